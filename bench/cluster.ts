@@ -25,6 +25,8 @@ export interface ClusterOptions {
   readonly nodes: number;
   /** Where the application runs; on the leader only, if absent, as by itself on one machine. */
   readonly app_on?: AppPlace;
+  /** The flags by which a node runs another program than the key-value application. `folder`: the cluster's. */
+  readonly runs?: (node: number, folder: string) => readonly string[];
   /** Whether it is given a key: `BenchCluster.key`. */
   readonly hasKey?: boolean;
   /** More for the environment of the nodes, and of their applications. */
@@ -51,16 +53,16 @@ export interface Roles {
 
 let clusters_made = 0;
 
-/** A fresh cluster of real nodes on this machine, with the key-value application. */
+/** A fresh cluster of real nodes on this machine, usually with the key-value application. */
 export class BenchCluster {
   readonly nodes: readonly BenchNode[];
   readonly key: BenchKey | undefined;
-  readonly #folder: string;
+  readonly folder: string;
 
   private constructor(nodes: readonly BenchNode[], folder: string, key: BenchKey | undefined) {
     this.nodes = nodes;
     this.key = key;
-    this.#folder = folder;
+    this.folder = folder;
   }
 
   static async start(options: ClusterOptions): Promise<BenchCluster> {
@@ -80,7 +82,8 @@ export class BenchCluster {
           folder,
           env,
           flags: [
-            ...['--app', 'kvapp', '--app-on', app_on, '--max-connections', String(MAX_CONNECTIONS)],
+            ...(options.runs?.(i, folder) ?? ['--app', 'kvapp', '--app-on', app_on]),
+            ...['--max-connections', String(MAX_CONNECTIONS)],
             ...(key === undefined ? [] : ['--key', key.file]),
           ],
           credentials: key?.credentials,
@@ -152,7 +155,7 @@ export class BenchCluster {
   /** Stops all nodes and removes their folders. */
   async remove(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.end('SIGTERM')));
-    await rm(this.#folder, { recursive: true, force: true });
+    await rm(this.folder, { recursive: true, force: true });
   }
 }
 

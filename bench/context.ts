@@ -28,7 +28,7 @@ export interface Context {
   /** A fresh cluster, which the measurement removes. */
   readonly freshCluster: (
     nodes?: number,
-    options?: Pick<ClusterOptions, 'app_on' | 'env' | 'hasKey'>,
+    options?: Pick<ClusterOptions, 'app_on' | 'env' | 'hasKey' | 'runs'>,
   ) => Promise<BenchCluster>;
   /** The cluster with the long history, made when it is first asked for, and how it grew. */
   readonly longHistory: () => Promise<LongHistory>;

@@ -15,6 +15,8 @@ import { crowd } from './measures/crowd.js';
 import { failover } from './measures/failover.js';
 import { fill, history } from './measures/history.js';
 import { half } from './measures/half.js';
+import { keptLarge } from './measures/kept-large.js';
+import { kept } from './measures/kept.js';
 import { nodes } from './measures/nodes.js';
 import { overload } from './measures/overload.js';
 import { peersMeasure } from './measures/peers.js';
@@ -41,6 +43,8 @@ const OTHERS: readonly Measure[] = [
   nodes,
   values,
   overload,
+  kept,
+  keptLarge,
   core,
 ];
 

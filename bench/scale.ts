@@ -22,6 +22,8 @@ export interface Scale {
   /** Requests that the core alone handles. */
   readonly core_requests: number;
   readonly overload_ms: number;
+  /** Of a kept program's large transaction. */
+  readonly transaction_mb: number;
   /** Sizes of clusters. */
   readonly nodes: readonly number[];
   readonly closed_clients: readonly number[];
@@ -45,6 +47,7 @@ export const TINY: Scale = {
   restarts: 1,
   core_requests: 500,
   overload_ms: 300,
+  transaction_mb: 3,
   nodes: [3],
   closed_clients: [1, 10],
 };
@@ -65,6 +68,7 @@ export const QUICK: Scale = {
   restarts: 1,
   core_requests: 50_000,
   overload_ms: 3_000,
+  transaction_mb: 50,
   nodes: [3, 5],
   closed_clients: CLOSED_CLIENTS,
 };
@@ -84,6 +88,7 @@ export const USUAL: Scale = {
   restarts: 3,
   core_requests: 200_000,
   overload_ms: 60_000,
+  transaction_mb: 200,
   nodes: [3, 5, 7],
   closed_clients: CLOSED_CLIENTS,
 };
@@ -103,6 +108,7 @@ export const FULL: Scale = {
   restarts: 5,
   core_requests: 500_000,
   overload_ms: 300_000,
+  transaction_mb: 1_000,
   nodes: [3, 5, 7],
   closed_clients: CLOSED_CLIENTS,
 };

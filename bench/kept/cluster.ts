@@ -1,0 +1,88 @@
+import { spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { joinWords } from '../../src/net/app/shell-words.js';
+import { endWithBench } from '../children.js';
+import { appPid, type BenchCluster } from '../cluster.js';
+import type { Context } from '../context.js';
+import type { BenchNode } from '../node.js';
+import { LOOPBACK, PROJECT } from '../paths.js';
+import { freePorts } from '../ports.js';
+import { until } from '../wait.js';
+
+const PROGRAM = join(PROJECT, 'bench', 'kept', 'program.py');
+
+const NODES = 3;
+const START_TIMEOUT_MS = 60_000;
+
+/** A node, and the port at which clients of the program come in there. */
+export interface Machine {
+  readonly node: BenchNode;
+  readonly front: number;
+}
+
+/** Where the program runs. */
+export interface Places {
+  readonly epoch: number;
+  readonly holder: Machine;
+  readonly others: readonly [Machine, ...Machine[]];
+}
+
+/** Three nodes that keep `program.py`, and the same program without paxosd beside them. */
+export class KeptCluster {
+  /** Where the program without paxosd listens. */
+  readonly bare_port: number;
+  readonly #cluster: BenchCluster;
+  readonly #machines: readonly Machine[];
+  readonly #bare: ChildProcess;
+
+  private constructor(cluster: BenchCluster, fronts: readonly number[], bare_port: number) {
+    this.bare_port = bare_port;
+    this.#cluster = cluster;
+    this.#machines = cluster.nodes.map((node, i) => ({ node, front: fronts[i] ?? 0 }));
+    const words = [PROGRAM, join(cluster.folder, 'bare.db'), String(bare_port)];
+    this.#bare = endWithBench(spawn('python3', words, { stdio: ['ignore', 'ignore', 'inherit'] }));
+  }
+
+  static async start(context: Context): Promise<KeptCluster> {
+    const [bare_port = 0, ...ports] = await freePorts(1 + 2 * NODES);
+    const runs = (node: number, folder: string): string[] => {
+      const file = join(folder, `machine-${node}`, 'data.db');
+      const port = String(ports[NODES + node]);
+      const run = joinWords(['python3', PROGRAM, file, port]);
+      return ['--run', run, '--keep', file, '--front', `${LOOPBACK}:${ports[node]}=${port}`];
+    };
+    return new KeptCluster(await context.freshCluster(NODES, { runs }), ports, bare_port);
+  }
+
+  /** Resolves when the program runs at the node that leads. */
+  places(): Promise<Places> {
+    return until('a leader that runs the program', START_TIMEOUT_MS, async () => {
+      const { leader, status } = await this.#cluster.roles();
+      const holder = this.#machines.find(({ node }) => node === leader);
+      const [other, ...more] = this.#machines.filter((machine) => machine !== holder);
+      if (status.kept?.runs_on !== leader.name || holder === undefined || other === undefined)
+        return undefined;
+      return { epoch: status.kept.epoch, holder, others: [other, ...more] };
+    });
+  }
+
+  /** The processes that paxosd adds to the program: the nodes, and their copies. */
+  async pids(): Promise<number[]> {
+    const { nodes } = this.#cluster;
+    const all = await Promise.all(nodes.map((node) => node.status()));
+    return [...nodes.map(({ pid }) => pid), ...all.map((status) => (status ? appPid(status) : 0))];
+  }
+
+  /** Starts the nodes that don't run, and resolves when all copies have the log. */
+  async mend(): Promise<void> {
+    await this.#cluster.startAll();
+    await this.#cluster.ready();
+  }
+
+  async remove(): Promise<void> {
+    const bare = this.#bare;
+    if (bare.kill('SIGKILL')) await once(bare, 'exit');
+    await this.#cluster.remove();
+  }
+}

@@ -1,0 +1,67 @@
+"""An ordinary program with a database, for the bench: python3 program.py DATABASE PORT. The path of a request says what it does."""
+
+import os
+import sqlite3
+import sys
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+DATABASE, PORT = sys.argv[1], int(sys.argv[2])
+
+SCHEMA = """
+pragma journal_mode = wal;
+create table if not exists notes (id integer primary key, text text, written text);
+create index if not exists notes_by_text on notes (text);
+create table if not exists files (id integer primary key, bytes blob);
+"""
+
+# Rows of 100,000 bytes, half of which no compression makes smaller.
+FILES = """
+with recursive numbers (n) as (select 1 union all select n + 1 from numbers where n < 10 * ?)
+insert into files (bytes) select randomblob(50000) || zeroblob(50000) from numbers
+"""
+
+PATIENCE_S = 600
+
+own = threading.local()
+
+
+def database():
+    if not hasattr(own, "db"):
+        own.db = sqlite3.connect(DATABASE, timeout=PATIENCE_S, isolation_level=None)
+    return own.db
+
+
+def answer(action, argument=""):
+    db = database()
+    if action == "write":
+        db.execute("insert into notes (text, written) values (hex(randomblob(16)), datetime())")
+    elif action == "megabytes":
+        db.execute(FILES, (int(argument),))
+    return db.execute("select max(id) from notes").fetchone()[0]
+
+
+class Requests(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+    wbufsize = -1
+
+    def do_POST(self):
+        body = str(answer(*self.path.split("/")[1:])).encode()
+        self.send_response(200)
+        self.send_header("content-length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, *_):
+        pass
+
+
+class Server(ThreadingHTTPServer):
+    daemon_threads = True
+    request_queue_size = 100
+
+
+os.makedirs(os.path.dirname(DATABASE), exist_ok=True)
+database().executescript(SCHEMA)
+Server(("127.0.0.1", PORT), Requests).serve_forever()

@@ -1,0 +1,60 @@
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
+import { LOOPBACK } from '../paths.js';
+import { BenchError, until } from '../wait.js';
+
+/** The program starts within that, also after a takeover. */
+const START_TIMEOUT_MS = 30_000;
+const RETRY_MS = 5;
+
+/** Nothing that the bench asks for takes so long. */
+const ANSWER_TIMEOUT_MS = 600_000;
+
+/**
+ * A client of `program.py`, with one connection and one request at a time. It shares the processors with what is measured, so it does
+ * less than a client of HTTP should: the program says each answer in one piece.
+ */
+export class Visitor {
+  readonly #socket: Socket;
+  #waiting: { readonly resolve: () => void; readonly reject: (error: Error) => void } | undefined;
+
+  private constructor(socket: Socket) {
+    this.#socket = socket;
+    socket.setTimeout(ANSWER_TIMEOUT_MS, () => socket.destroy());
+    socket.on('data', () => this.#waiting?.resolve());
+    socket.on('error', () => undefined);
+    socket.on('close', () => this.#waiting?.reject(new BenchError('the connection to the program broke')));
+  }
+
+  /** Resolves when the program has answered at this port. */
+  static open(port: number): Promise<Visitor> {
+    const attempt = async (): Promise<Visitor | undefined> => {
+      const socket = connect({ host: LOOPBACK, port, noDelay: true });
+      const visitor = new Visitor(socket);
+      try {
+        await once(socket, 'connect');
+        await visitor.ask('read');
+        return visitor;
+      } catch {
+        socket.destroy();
+        return undefined;
+      }
+    };
+    return until(`the program at port ${port}`, START_TIMEOUT_MS, attempt, RETRY_MS);
+  }
+
+  /** Resolves to the milliseconds that the answer took. */
+  async ask(path: string): Promise<number> {
+    if (this.#socket.destroyed) throw new BenchError('the connection to the program broke');
+    const from_ms = performance.now();
+    await new Promise<void>((resolve, reject) => {
+      this.#waiting = { resolve, reject };
+      this.#socket.write(`POST /${path} HTTP/1.1\r\n\r\n`);
+    });
+    return performance.now() - from_ms;
+  }
+
+  close(): void {
+    this.#socket.destroy();
+  }
+}

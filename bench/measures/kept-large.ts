@@ -1,0 +1,75 @@
+import type { Measure } from '../context.js';
+import { KeptCluster } from '../kept/cluster.js';
+import { Visitor } from '../kept/visitor.js';
+import { over } from '../stats.js';
+
+interface Round {
+  readonly bare_ms: number;
+  /** Undefined: its connection broke. */
+  readonly kept_ms: number | undefined;
+  /** Of the write right behind it. */
+  readonly next_ms: number;
+  readonly takeovers: number;
+}
+
+/** How long a large transaction of a kept program takes, and whether the program stays where it is meanwhile. */
+export const keptLarge: Measure = {
+  name: 'kept-large',
+  title: 'Large transactions of a kept program',
+  steps: ({ rounds }) => rounds,
+  async run(context) {
+    const { rounds: count, transaction_mb } = context.scale;
+    const cluster = await KeptCluster.start(context);
+    const rounds: Round[] = [];
+    try {
+      for (let round = 1; round <= count; round++) {
+        context.step(`a transaction of ${transaction_mb} MB, round ${round}`);
+        context.onLoad();
+        rounds.push(await measureRound(cluster, transaction_mb));
+      }
+    } finally {
+      await cluster.remove();
+    }
+    const answered_ms = rounds.flatMap(({ kept_ms }) => kept_ms ?? []);
+    return {
+      title: 'Large transactions of a kept program',
+      text: [
+        'One transaction of bench/kept/program.py inserts rows of 100 kB, half of which no compression makes smaller. ' +
+          'Seconds until its answer, and until that of a small write behind it.',
+      ],
+      tables: [
+        {
+          headings: ['MB', 'answered', 's without paxosd', 's kept', 's of the next write', 'takeovers'],
+          rows: [
+            [
+              String(transaction_mb),
+              `${answered_ms.length} of ${rounds.length}`,
+              over(rounds, ({ bare_ms }) => bare_ms / 1000),
+              over(answered_ms, (ms) => ms / 1000),
+              over(rounds, ({ next_ms }) => next_ms / 1000),
+              String(rounds.reduce((sum, { takeovers }) => sum + takeovers, 0)),
+            ],
+          ],
+        },
+      ],
+      plots: [],
+    };
+  },
+};
+
+async function measureRound(cluster: KeptCluster, megabytes: number): Promise<Round> {
+  const path = `megabytes/${megabytes}`;
+  const bare_ms = await askOnce(cluster.bare_port, path);
+  const { holder, epoch } = await cluster.places();
+  const kept_ms = await askOnce(holder.front, path).catch(() => undefined);
+  const next_ms = await askOnce(holder.front, 'write');
+  return { bare_ms, kept_ms, next_ms, takeovers: (await cluster.places()).epoch - epoch };
+}
+
+/** Milliseconds from connecting until the answer. */
+async function askOnce(port: number, path: string): Promise<number> {
+  const from_ms = performance.now();
+  const visitor = await Visitor.open(port);
+  await visitor.ask(path).finally(() => visitor.close());
+  return performance.now() - from_ms;
+}
