@@ -78,6 +78,7 @@ export class Client {
     this.#options = options;
     this.#servers = parseServers(options.servers);
     this.#session = options.session && { ...options.session };
+    this.#met.cluster = options.cluster;
     this.#timeout_ms = options.timeout_ms ?? DEFAULT_TIMEOUT_MS;
     this.#max_in_flight = options.max_in_flight ?? DEFAULT_MAX_IN_FLIGHT;
     this.#limits = {
@@ -204,8 +205,8 @@ export class Client {
       ...this.#options,
       servers: this.#servers.map(formatServer),
       session: { id: asked.id, no: asked.no + 1 },
+      cluster: this.#met.cluster,
     });
-    other.#met.cluster = this.#met.cluster;
     other.#met.members = this.#met.members;
     this.#others.add(other);
     try {

@@ -12,6 +12,8 @@ export interface ClientOptions {
   readonly servers: string | readonly string[];
   /** Go on with this session of an earlier client, instead of a new one. */
   readonly session?: Session;
+  /** The name of its cluster, as nodes say it in a ClientConn: nodes of another cluster refuse it. Default: that of the first node that it meets. */
+  readonly cluster?: string | undefined;
   /** How long a request may take, with all reconnecting and asking again, unless it says otherwise. Default 10,000. */
   readonly timeout_ms?: number;
   /**

@@ -1,5 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Client } from 'paxosd/client';
+import { OwnClient, type Session } from '../server/common/own-client.js';
 import { openSession } from '../server/http/requests/messenger.js';
 import type { Keepers } from '../server/members/keepers.js';
 
@@ -9,33 +10,53 @@ const RETRY_MS = 50;
 /** The log has that much time to answer; the holder asks again. */
 const TIMEOUT_MS = 5_000;
 
-/** A node's line to the log of the program that it keeps, in one session of its own. */
+type Node = Pick<Keepers, 'leads' | 'servers' | 'shown_cluster' | 'credentials' | 'ownClient'>;
+
+/**
+ * A node's line to the log of the program that it keeps, in one session of its own. A usual client finds the leader, and sees to all that goes
+ * wrong. The node that runs the program usually leads; as soon as it is answered then, a client within the node goes on with the session.
+ */
 export class LogClient {
-  readonly #client: Client;
+  readonly #node: Node;
+  readonly #newClient: (session?: Session) => Client;
   readonly #onSession: (session: number) => void;
+  #client: Client | OwnClient;
+  /** Requests that the usual client has to end yet. */
+  #open = 0;
   #session = 0;
   #closed = false;
 
-  private constructor(client: Client, onSession: (session: number) => void) {
-    this.#client = client;
+  private constructor(
+    node: Node,
+    newClient: (session?: Session) => Client,
+    onSession: (session: number) => void,
+  ) {
+    this.#node = node;
+    this.#newClient = newClient;
     this.#onSession = onSession;
+    this.#client = newClient();
+    void this.#introduce(this.#client);
   }
 
   /** `onSession`: all that is logged goes by this session from now on. */
-  static async open(keepers: Keepers, onSession: (session: number) => void): Promise<LogClient> {
+  static async open(node: Node, onSession: (session: number) => void): Promise<LogClient> {
     const { Client } = await import('paxosd/client');
-    const credentials = await keepers.credentials();
-    const client = new Client({ servers: keepers.servers, credentials, timeout_ms: TIMEOUT_MS });
-    const line = new LogClient(client, onSession);
-    void line.#introduce();
-    return line;
+    const options = {
+      credentials: await node.credentials(),
+      cluster: node.shown_cluster,
+      timeout_ms: TIMEOUT_MS,
+    };
+    const newClient = (session?: Session): Client =>
+      new Client({ ...options, servers: node.servers, ...(session && { session }) });
+    return new LogClient(node, newClient, onSession);
   }
 
-  async #introduce(): Promise<void> {
+  async #introduce(client: Client): Promise<void> {
     for (;;) {
-      await openSession(this.#client);
+      await openSession(client);
+      if (this.#closed || client !== this.#client) return;
       this.#look();
-      if (this.#closed || this.#client.session !== undefined) return;
+      if (client.session !== undefined) return;
       await pause(RETRY_MS);
     }
   }
@@ -50,23 +71,36 @@ export class LogClient {
 
   /** The log's answer to a question that changes nothing; undefined: there was none. */
   read(text: string): Promise<string | undefined> {
-    return this.#answer(this.#client.read(text));
+    return this.#ask(text, true);
   }
 
   /** The answer to a value that was logged; undefined: there was none, and the value may be logged all the same. */
   request(text: string): Promise<string | undefined> {
-    return this.#answer(this.#client.request(text));
+    return this.#ask(text, false);
   }
 
-  async #answer(asked: Promise<{ readonly value: string }>): Promise<string | undefined> {
-    try {
-      return (await asked).value;
-    } catch {
-      return undefined;
-    } finally {
-      this.#look();
-      if (this.#client.session === undefined) void this.#introduce();
+  #ask(text: string, read: boolean): Promise<string | undefined> {
+    const client = this.#client;
+    if (!(client instanceof OwnClient)) return this.#askUsually(client, text, read);
+    if (this.#closed || (client.is_open && this.#node.leads)) return client.ask(text, read);
+    client.close();
+    this.#client = this.#newClient(client.session);
+    return this.#askUsually(this.#client, text, read);
+  }
+
+  async #askUsually(client: Client, text: string, read: boolean): Promise<string | undefined> {
+    this.#open++;
+    const answer = await (read ? client.read(text) : client.request(text)).catch(() => undefined);
+    this.#open--;
+    if (this.#closed) return answer?.value;
+    this.#look();
+    const { session } = client;
+    if (session === undefined) void this.#introduce(client);
+    else if (answer !== undefined && this.#open === 0 && this.#node.leads) {
+      client.close();
+      this.#client = this.#node.ownClient(session);
     }
+    return answer?.value;
   }
 
   close(): void {

@@ -431,7 +431,7 @@ export class Node implements Described {
     const pass =
       guard && new ClientPass(options.data_dir, state.config.self + 1, 'operate', () => guard.keyring);
     return new Keepers({
-      ...{ state, peers: this.#peers, handover: this.#members.handover },
+      ...{ state, driver: this.#driver, peers: this.#peers, handover: this.#members.handover },
       servers: () => clientServers(this.#listener.address, state),
       credentials: async () => (await pass?.path()) ?? '',
       onRuns: (moved) => this.#vitals.programRuns(moved),

@@ -4,7 +4,7 @@ import { entry as entryOf, NO_CLIENT, type ConnectionId, type Entry } from '../t
 import { addressAt } from '../types/membership.js';
 import { MAX_REQUESTS_PER_CLIENT } from '../types/limits.js';
 import { MessageType, type ClientConnectRequest, type ClientRequest } from '../types/message.js';
-import { textOf } from '../types/value.js';
+import { fitsDatagram, textOf } from '../types/value.js';
 import { knownLeader } from '../liveness/election.js';
 import type { Outbox } from '../state/outbox.js';
 import type { AgentState } from '../state/state.js';
@@ -55,9 +55,13 @@ export function fail(
   settle(agent, out, name);
 }
 
-/** A request whose value was not read keeps all in memory that it came with; so a request that waits for long is read. */
+/**
+ * A request whose value was not read keeps all in memory that it came with; so a request that waits for long is read. A large one came with
+ * little else, and each of these waits for a moment.
+ */
 function withoutChunk(message: ClientConnectRequest | ClientRequest): ClientConnectRequest | ClientRequest {
-  return message.type === MessageType.ClientRequest ? { ...message, value: textOf(message.value) } : message;
+  if (message.type !== MessageType.ClientRequest || !fitsDatagram(message.value)) return message;
+  return { ...message, value: textOf(message.value) };
 }
 
 /** Keeps a message until there is a leader that can see to it, unless it is known that there will be none. */

@@ -1,7 +1,7 @@
 import { createServer, type Server, type Socket } from 'node:net';
 
 import type { Address } from '../../core/types/address.js';
-import { connectionId } from '../../core/types/ids.js';
+import { connectionId, type ConnectionId } from '../../core/types/ids.js';
 import { MessageType, type Message } from '../../core/types/message.js';
 import { Slab } from '../../wire/bytes/slab.js';
 import { MessageWriter } from '../../wire/bytes/message-writer.js';
@@ -69,6 +69,10 @@ export function newClientListener(options: ListenerOptions): ClientListener {
 
 /** One counter for all listeners of the process, so that a connection's name is never used twice in an agent's life. */
 let last_connection_id = 0;
+
+export function newConnectionId(): ConnectionId {
+  return connectionId(++last_connection_id);
+}
 
 /** `peer`: it carries large messages to an agent, of which there is one connection for each, and takes no place. */
 type Place = 'ordinary' | 'reserved' | 'peer';
@@ -387,7 +391,7 @@ class Listener implements ClientListener {
       settle: () => options.settle?.(),
     };
     return new ClientConnection(socket, {
-      id: connectionId(++last_connection_id),
+      id: newConnectionId(),
       writer: this.#writer,
       limits: this.#limits,
       allowed: options.allowed ?? CLIENT_TYPES,

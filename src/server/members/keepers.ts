@@ -3,6 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { indexOf, type Role } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
 import type { AgentState } from '../../core/state/state.js';
+import { OwnClient, type OwnDriver, type Session } from '../common/own-client.js';
 import {
   holderAmong,
   keptStatus,
@@ -34,6 +35,7 @@ export interface KeepingMember extends Keeps {
 
 export interface KeepersOptions {
   readonly state: AgentState;
+  readonly driver: OwnDriver;
   readonly peers: Pick<Peers, 'standing' | 'tellAll'>;
   readonly handover: Pick<Members['handover'], 'transfer' | 'is_under_way'>;
   /** Where nodes listen for clients, this one first. */
@@ -101,6 +103,11 @@ export class Keepers {
     return this.#options.state.config.cluster;
   }
 
+  /** The name by which clients know the cluster. */
+  get shown_cluster(): string | undefined {
+    return this.#options.state.config.shown;
+  }
+
   /** A leader that was silent for so long is replaced. */
   get leader_timeout_ms(): number {
     return this.#options.state.config.leader_timeout_ms;
@@ -125,6 +132,11 @@ export class Keepers {
 
   credentials(): Promise<string> {
     return this.#options.credentials();
+  }
+
+  /** A client within this node, which goes on with that session. */
+  ownClient(session: Session): OwnClient {
+    return new OwnClient(this.#options.driver, session);
   }
 
   /** Tells the others how this node stands to the program. */
