@@ -1,5 +1,6 @@
-import { fstatSync, ftruncateSync, readSync, writeSync } from 'node:fs';
+import { fstatSync, ftruncateSync } from 'node:fs';
 import { crc32, deflateRawSync, inflateRawSync } from 'node:zlib';
+import { PageWriter, readPage, writeAt } from './pages.js';
 
 /** A page of a database that a change has altered. Both buffers are used again for the next page. */
 export interface ChangedPage {
@@ -62,9 +63,13 @@ const MAX_DIFFERENT_SHARE = 3 / 4;
 const MIN_PAGE_BYTES = 512;
 const MAX_PAGE_BYTES = 65_536;
 
-/** The change as bytes, in parts. All but the last are nearly as large as a part may be before it is deflated. */
+/** A part is made here, in one go. */
+const BODY = Buffer.allocUnsafeSlow(MAX_INFLATED_BYTES);
+
+/** The change as bytes, in parts. All but the last have the same number of pages, so each takes about as long to make. */
 export function* encodeChange({ page_size, size, pages }: PageChanges): Generator<Buffer> {
-  let pieces: Buffer[] = [];
+  const most = pagesInPart(page_size);
+  let count = 0;
   let bytes = 0;
   let number = 0;
   let sum = 0;
@@ -78,46 +83,47 @@ export function* encodeChange({ page_size, size, pages }: PageChanges): Generato
       header.writeUInt32LE(size, PART.size);
       header.writeUInt32LE(sum, PART.sum);
     }
-    const body = deflateRawSync(
-      Buffer.concat(pieces, bytes),
-      bytes <= SMALL_BODY_BYTES ? DEFLATED_SMALL : DEFLATED,
-    );
-    pieces = [];
-    bytes = 0;
+    const body = deflate(BODY.subarray(0, bytes));
+    count = bytes = 0;
     return Buffer.concat([header, body]);
   };
   for (const page of pages) {
+    if (count === most) yield part(false);
     sum = addToSum(sum, page.number, page.after);
-    const piece = encodePage(page);
-    if (bytes + piece.length > MAX_INFLATED_BYTES) yield part(false);
-    pieces.push(piece);
-    bytes += piece.length;
+    bytes = encodePage(page, bytes);
+    count++;
   }
   yield part(true);
 }
 
-/** How many parts `encodeChange` makes of a whole database. */
-export function partsOfWhole({ page_size, size }: Omit<PageChanges, 'pages'>): number {
-  return Math.max(1, Math.ceil(size / Math.floor(MAX_INFLATED_BYTES / (PAGE_HEADER_BYTES + page_size))));
+/** How many parts `encodeChange` makes of so many pages. */
+export function partCount(pages: number, page_size: number): number {
+  return Math.max(1, Math.ceil(pages / pagesInPart(page_size)));
+}
+
+/** So many fit, though each is whole. */
+function pagesInPart(page_size: number): number {
+  return Math.floor(MAX_INFLATED_BYTES / (PAGE_HEADER_BYTES + page_size));
+}
+
+function deflate(body: Buffer): Buffer {
+  return deflateRawSync(body, body.length <= SMALL_BODY_BYTES ? DEFLATED_SMALL : DEFLATED);
 }
 
 function addToSum(sum: number, number: number, page: Buffer): number {
   return crc32(page, (sum ^ number) >>> 0);
 }
 
-function encodePage({ number, before, after }: ChangedPage): Buffer {
+/** Writes a page into `BODY` from `start` on, and gives back where it ends. */
+function encodePage({ number, before, after }: ChangedPage, start: number): number {
   const stretches = before === undefined ? undefined : stretchesOf(before, after);
-  const header = Buffer.alloc(PAGE_HEADER_BYTES);
-  header.writeUInt32LE(number, 0);
-  header.writeUInt16LE(stretches?.length ?? 0, 4);
-  if (stretches === undefined) return Buffer.concat([header, after]);
-  const pieces = stretches.flatMap(([from, to]) => {
-    const where = Buffer.alloc(STRETCH_HEADER_BYTES);
-    where.writeUInt16LE(from, 0);
-    where.writeUInt16LE(to - from, 2);
-    return [where, after.subarray(from * WORD_BYTES, to * WORD_BYTES)];
-  });
-  return Buffer.concat([header, ...pieces]);
+  let at = BODY.writeUInt16LE(stretches?.length ?? 0, BODY.writeUInt32LE(number, start));
+  if (stretches === undefined) return at + after.copy(BODY, at);
+  for (const [from, to] of stretches) {
+    at = BODY.writeUInt16LE(to - from, BODY.writeUInt16LE(from, at));
+    at += after.copy(BODY, at, from * WORD_BYTES, to * WORD_BYTES);
+  }
+  return at;
 }
 
 /** The stretches of words that differ, each from its first word to behind its last one; undefined if the whole page is cheaper. */
@@ -125,14 +131,13 @@ function stretchesOf(before: Buffer, after: Buffer): [from: number, to: number][
   const [a, b] = [wordsOf(before), wordsOf(after)];
   const stretches: [number, number][] = [];
   let last: [number, number] | undefined;
-  let different = 0;
   for (let i = 0; i < b.length; i++) {
     if (a[i] === b[i]) continue;
-    different++;
     if (last !== undefined && i - last[1] <= MAX_EQUAL_WORDS) last[1] = i + 1;
     else stretches.push((last = [i, i + 1]));
   }
-  const is_worth_it = different + stretches.length <= b.length * MAX_DIFFERENT_SHARE;
+  const words = stretches.reduce((sum, [from, to]) => sum + 1 + to - from, 0);
+  const is_worth_it = words <= b.length * MAX_DIFFERENT_SHARE;
   // A page that was written again as it was has one empty stretch, as 0 stretches mean the whole page.
   return is_worth_it ? (last === undefined ? [[0, 0]] : stretches) : undefined;
 }
@@ -147,51 +152,80 @@ const OTHER_SUM =
 
 /** A change that fits the copy for which it was checked. */
 export interface CheckedChange {
-  /** So long is the database afterwards. */
+  /** So long is the database afterwards, and before. */
   readonly bytes: number;
+  readonly old_bytes: number;
   /** The pages as they are then; undefined if there are many. */
   readonly pages: ReadonlyMap<number, Buffer> | undefined;
   readonly parts: Iterable<Buffer>;
 }
 
 /**
- * Refuses a change that doesn't fit a copy of the database, an open file, by a ChangeError, whatever its bytes are. Writes nothing: the checksum is
- * compared with what the pages would be. `parts` may be gone through again by `writeChange`.
+ * Finds out whether a change fits a copy of the database, an open file. It reads each part as it comes, so that the last one is answered as soon as
+ * any other. It writes nothing: the checksum is compared with what the pages would be.
  */
-export function checkChange(fd: number, parts: Iterable<Buffer>): CheckedChange {
-  let sum = 0;
-  let count = 0;
-  const pages = new Map<number, Buffer>();
-  const {
-    page_size,
-    size,
-    sum: expected,
-  } = readParts(fd, parts, (number, page) => {
-    sum = addToSum(sum, number, page);
-    if (++count <= MAX_REMEMBERED_PAGES) pages.set(number, Buffer.from(page));
-  });
-  const length = fstatSync(fd).size;
-  if (size * page_size > length + count * page_size) throw refusal('it leaves out pages at the end');
-  if (sum !== expected) throw refusal(OTHER_SUM);
-  return { bytes: size * page_size, pages: count === pages.size ? pages : undefined, parts };
+export class ChangeCheck {
+  readonly #fd: number;
+  readonly #reader: PartsReader;
+  readonly #pages = new Map<number, Buffer>();
+  #count = 0;
+  #sum = 0;
+  #refusal: ChangeError | undefined;
+
+  constructor(fd: number) {
+    this.#fd = fd;
+    this.#reader = new PartsReader(fd, (number, page) => {
+      this.#sum = addToSum(this.#sum, number, page);
+      if (++this.#count <= MAX_REMEMBERED_PAGES) this.#pages.set(number, Buffer.from(page));
+    });
+  }
+
+  /** Refuses nothing yet: all copies refuse a change at its last part, also one that has loaded the others with a saved state. */
+  take(part: Buffer): void {
+    try {
+      if (this.#refusal === undefined) this.#reader.take(part);
+    } catch (error) {
+      if (!(error instanceof ChangeError)) throw error;
+      this.#refusal = error;
+    }
+  }
+
+  /** Throws a ChangeError if the change doesn't fit, whatever its bytes are. `parts`: the same once more, which `writeChange` may go through. */
+  end(parts: Iterable<Buffer>): CheckedChange {
+    if (this.#refusal !== undefined) throw this.#refusal;
+    const { page_size, size, sum } = this.#reader.end();
+    const [bytes, old_bytes] = [size * page_size, fstatSync(this.#fd).size];
+    if (bytes > old_bytes + this.#count * page_size) throw refusal('it leaves out pages at the end');
+    if (sum !== this.#sum) throw refusal(OTHER_SUM);
+    const pages = this.#count === this.#pages.size ? this.#pages : undefined;
+    return { bytes, old_bytes, pages, parts };
+  }
 }
 
 /** Gives a copy a change that was checked. One that was interrupted by a crash can be checked and written once more. */
-export function writeChange(fd: number, { bytes, pages, parts }: CheckedChange, twin?: AnotherCopy): void {
-  const write = (number: number, page: Buffer): void => {
-    writePage(fd, number, page);
-    twin?.write(number, page);
+export function writeChange(fd: number, change: CheckedChange, twin?: AnotherCopy): void {
+  const { bytes, old_bytes, pages, parts } = change;
+  const write = (offset: number, run: Buffer): void => {
+    writeAt(fd, offset, run);
+    twin?.write(offset, run);
   };
-  if (pages === undefined) readParts(fd, parts, write);
-  else for (const [number, page] of pages) write(number, page);
-  if (fstatSync(fd).size === bytes) return;
+  if (pages === undefined) writeParts(fd, parts, new PageWriter(write));
+  else for (const [number, page] of pages) write((number - 1) * page.length, page);
+  if (bytes === old_bytes) return;
   ftruncateSync(fd, bytes);
   twin?.truncate(bytes);
 }
 
+function writeParts(fd: number, parts: Iterable<Buffer>, writer: PageWriter): void {
+  const reader = new PartsReader(fd, (number, page) => writer.add(number, page));
+  for (const part of parts) reader.take(part);
+  reader.end();
+  writer.flush();
+}
+
 /** Gets what is written to a copy, too. */
 interface AnotherCopy {
-  write(number: number, page: Buffer): void;
+  write(offset: number, bytes: Buffer): void;
   truncate(bytes: number): void;
 }
 
@@ -206,17 +240,6 @@ interface Outcome {
   readonly sum: number;
 }
 
-/** Shows each page as it is after the change. */
-function readParts(
-  fd: number,
-  parts: Iterable<Buffer>,
-  show: (number: number, page: Buffer) => void,
-): Outcome {
-  const reader = new PartsReader(fd, show);
-  for (const part of parts) reader.take(part);
-  return reader.end();
-}
-
 /** Where somebody stands who reads parts in turn. */
 export interface ReadParts {
   /** How many were read, and the last page in them. */
@@ -226,6 +249,7 @@ export interface ReadParts {
   readonly outcome?: Outcome | undefined;
 }
 
+/** Shows each page as it is after the change. */
 class PartsReader {
   readonly #fd: number;
   readonly #show: (number: number, page: Buffer) => void;
@@ -282,13 +306,13 @@ export interface Arrived extends ReadParts {
  * ChangeError if it isn't what it should be; what was written is of no use then.
  */
 export class ArrivingDatabase {
-  readonly #fd: number;
+  readonly #writer: PageWriter;
   readonly #reader: PartsReader;
   #pages: number;
   #sum: number;
 
   constructor(fd: number, { pages, sum, ...read }: Arrived = { parts: 0, last_page: 0, pages: 0, sum: 0 }) {
-    this.#fd = fd;
+    this.#writer = new PageWriter((offset, bytes) => writeAt(fd, offset, bytes));
     this.#pages = pages;
     this.#sum = sum;
     this.#reader = new PartsReader(fd, (number, page) => this.#write(number, page), read);
@@ -301,11 +325,12 @@ export class ArrivingDatabase {
   #write(number: number, page: Buffer): void {
     this.#pages++;
     this.#sum = addToSum(this.#sum, number, page);
-    writePage(this.#fd, number, page);
+    this.#writer.add(number, page);
   }
 
   take(part: Buffer): void {
     this.#reader.take(part);
+    this.#writer.flush();
   }
 
   end(): void {
@@ -364,18 +389,4 @@ function readPages(
     show(number, page);
   }
   return last;
-}
-
-/** Reads a page of a database file. What lies behind the end of the file is zero. */
-export function readPage(fd: number, number: number, page: Buffer): void {
-  const length = readSync(fd, page, 0, page.length, (number - 1) * page.length);
-  if (length < page.length) page.fill(0, length);
-}
-
-/** Writes a page of a database file. A disk that gets full may take a part first, and refuse the rest. */
-export function writePage(fd: number, number: number, page: Buffer): void {
-  const offset = (number - 1) * page.length;
-  for (let done = 0; done < page.length;) {
-    done += writeSync(fd, page, done, page.length - done, offset + done);
-  }
 }

@@ -6,7 +6,6 @@ import {
   mkdirSync,
   openSync,
   readFileSync,
-  readSync,
   renameSync,
   rmSync,
   statSync,
@@ -17,7 +16,7 @@ import {
 } from 'node:fs';
 import { copyFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { ArrivingDatabase, ChangeError, checkChange, writeChange } from './change.js';
+import { ArrivingDatabase, ChangeError, writeChange } from './change.js';
 import {
   answerQuestion,
   fold,
@@ -29,7 +28,9 @@ import {
   writeQuestion,
   type Deed,
   type Epochs,
+  type FilePart,
 } from './epochs.js';
+import { KeptParts, linesOf } from './kept-parts.js';
 import { lifeOf, PositionFile } from './position.js';
 import { takeTwin, Twin, twinOf } from './twin.js';
 import { PARTS_ON_THE_WAY } from './outgoing.js';
@@ -71,6 +72,8 @@ export class KeptCopy {
   readonly #twins: Twin[] = [];
   /** Those that come for the first time, by number. */
   #arriving: (ArrivingDatabase | undefined)[] = [];
+  /** The parts of a later change, until its last one comes. */
+  readonly #parts: KeptParts;
   #epochs: Epochs = NO_EPOCH;
   readonly #unfit: Set<string>;
   /** Writes the change of the present value; and what else is left to be done of it. */
@@ -84,6 +87,7 @@ export class KeptCopy {
   constructor(folder: string, node = lifeOf(process.ppid)) {
     this.#folder = folder;
     mkdirSync(dirname(this.#path('epoch')), { recursive: true });
+    this.#parts = new KeptParts(this.#path('parts'), (number) => this.#database(number));
     this.#unfit = new Set(linesOf(this.#path('unfit')));
     this.#position = new PositionFile(this.#path('position'), (number) => copyPath(folder, number), node);
     this.first = this.#goOn();
@@ -218,13 +222,12 @@ export class KeptCopy {
 
   #carryOut(deed: Deed, is_first: boolean): void {
     if (deed.type === 'begin') {
-      rmSync(this.#path('parts'), { force: true });
+      this.#parts.drop();
       if (is_first) this.#dropArriving();
       this.#tellEpoch();
     } else if (is_first) this.#arrive(deed);
-    else if (deed.type === 'keep')
-      writeFileSync(this.#path('parts'), `${lineOf(deed)}\n`, { flag: 'a', mode: 0o600 });
-    else this.#write = this.#apply(lineOf(deed));
+    else if (deed.type === 'keep') this.#parts.keep(deed);
+    else this.#write = this.#apply(deed);
   }
 
   /** A part of the first change, which has the whole databases. */
@@ -244,36 +247,20 @@ export class KeptCopy {
   }
 
   /** All databases get the whole change, or none of them anything. Gives back what writes it. */
-  #apply(last: string): () => void {
-    const changed = this.#epochs.files === 1 ? [0] : this.#changedBy(last);
-    const checked = changed.map((number) => {
-      const parts = { [Symbol.iterator]: () => this.#partsOf(number, last) };
-      return { number, change: checkChange(this.#database(number), parts) };
-    });
+  #apply(last: FilePart): () => void {
+    const checked = this.#parts.check(last);
     return () => {
-      for (const { number, change } of checked) {
+      for (const [number, change] of checked) {
         const twin = this.#twin(number);
         twin.look();
         writeChange(this.#database(number), change, twin);
       }
-      rmSync(this.#path('parts'), { force: true });
+      this.#parts.drop();
     };
   }
 
   #twin(number: number): Twin {
     return (this.#twins[number] ??= new Twin(copyPath(this.#folder, number), this.#database(number)));
-  }
-
-  #changedBy(last: string): number[] {
-    const changed = new Set([numberIn(last)]);
-    for (const line of linesOf(this.#path('parts'))) changed.add(numberIn(line));
-    return [...changed];
-  }
-
-  *#partsOf(number: number, last: string): Generator<Buffer> {
-    for (const line of linesOf(this.#path('parts')))
-      if (numberIn(line) === number) yield Buffer.from(line.slice(line.indexOf(' ') + 1), 'base64url');
-    if (numberIn(last) === number) yield Buffer.from(last.slice(last.indexOf(' ') + 1), 'base64url');
   }
 
   /** The node waits for the epoch that names it. A new file in the place of the old one tells that something has changed. */
@@ -317,6 +304,7 @@ export class KeptCopy {
 
   /** Closes the databases: others take their places. */
   #forget(): void {
+    this.#parts.forget();
     for (const twin of this.#twins.splice(0)) twin.close();
     for (const file of this.#databases.splice(0)) if (file !== undefined) closeSync(file);
   }
@@ -331,36 +319,6 @@ export class KeptCopy {
 
   #path(name: keyof typeof COPY_FILES): string {
     return join(this.#folder, COPY_FILES[name]);
-  }
-}
-
-/** A part as it is kept: its content, and before it the number of its database, if that isn't the first. */
-function lineOf({ file, content }: { readonly file: number; readonly content: string }): string {
-  return file === 0 ? content : `${file} ${content}`;
-}
-
-function numberIn(line: string): number {
-  return line[1] === ' ' ? Number(line[0]) : 0;
-}
-
-/** The lines of a file that may be larger than memory, but for its end; none if there is no such file. */
-function* linesOf(path: string): Generator<string> {
-  let file: number;
-  try {
-    file = openSync(path, 'r');
-  } catch {
-    return;
-  }
-  try {
-    const piece = Buffer.alloc(1 << 20);
-    let rest = '';
-    for (let length; (length = readSync(file, piece, 0, piece.length, null)) > 0;) {
-      const lines = (rest + piece.toString('latin1', 0, length)).split('\n');
-      rest = lines.pop() ?? '';
-      yield* lines;
-    }
-  } finally {
-    closeSync(file);
   }
 }
 

@@ -1,8 +1,9 @@
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
 import { describeError } from '../journal/journal-error.js';
 import type { Log } from '../net/common/logging.js';
+import type { FilePart } from './epochs.js';
 import { KeepError } from './keep-error.js';
-import { outgoing, type Outgoing } from './outgoing.js';
+import { Outgoing } from './outgoing.js';
 import { sizeOf } from './saved-copy.js';
 import type { Change } from './taken.js';
 import { FollowedDatabase } from './wal.js';
@@ -25,17 +26,9 @@ const NOTHING_YET = new Set(['missing', 'empty']);
 
 export interface DatabasesOptions {
   readonly paths: readonly string[];
-  /** Where a large change may wait for the log. */
-  readonly spool: string;
   readonly log: Log;
   /** Nobody can say any more what the program has committed. */
   readonly onLost: () => void;
-}
-
-/** A part for the log, and the number of the database that it is about. */
-export interface FilePart {
-  readonly file: number;
-  readonly content: string;
 }
 
 /** What was found in one database, on its way to the log. */
@@ -69,19 +62,12 @@ export class Databases {
     try {
       for (const [file, path] of this.#options.paths.entries())
         if (this.#followed[file] === undefined) this.#use(file, await this.#meet(path));
-      for (const one of this.#followed) while (!this.#isOver() && one?.readAhead() === true) await turn();
-      if (this.#isOver()) return undefined;
-      for (const [file, change] of this.#take().entries()) {
-        if (change === undefined) continue;
-        const parts = await outgoing(change, `${this.#options.spool}-${file}`);
-        if (this.#isOver()) {
-          parts.end();
-          return undefined;
-        }
-        this.#found.push({ file, change, parts });
+      for (;;) {
+        if (this.#isOver()) return undefined;
+        const are_new = this.#lookAtAll();
+        if (!this.#followed.some((one) => one?.readAhead() === true)) return this.#take(are_new);
+        await turn();
       }
-      this.#told_ms = performance.now();
-      return this.count;
     } catch (error) {
       if (this.#is_closed) return undefined;
       const { log, onLost } = this.#options;
@@ -111,12 +97,12 @@ export class Databases {
   }
 
   /**
-   * What was committed in each database. A program may write into one what it has read in another: so all are as they were at one moment,
-   * unless it never stops committing.
+   * In which databases something was committed. A program may write into one what it has read in another: so all are seen as they were at one
+   * moment, unless it never stops committing.
    */
-  #take(): (Change | undefined)[] {
+  #lookAtAll(): (boolean | undefined)[] {
     const all = this.#followed;
-    if (all.length === 1) return all.map((one) => (one?.look() === true ? one.take() : undefined));
+    if (all.length === 1) return all.map((one) => one?.look());
     let are_new: (boolean | undefined)[] = [];
     for (let looks = 0, seen = ''; looks < MAX_LOOKS; looks++) {
       are_new = all.map((one) => one?.look());
@@ -124,7 +110,17 @@ export class Databases {
       if (now === seen) break;
       seen = now;
     }
-    return all.map((one, file) => (are_new[file] === true ? one?.takeSeen() : undefined));
+    return are_new;
+  }
+
+  /** Takes what was seen, and says how many parts it has. */
+  #take(are_new: readonly (boolean | undefined)[]): number {
+    for (const [file, one] of this.#followed.entries()) {
+      const change = are_new[file] === true ? one?.takeSeen() : undefined;
+      if (change !== undefined) this.#found.push({ file, change, parts: new Outgoing(change) });
+    }
+    this.#told_ms = performance.now();
+    return this.count;
   }
 
   /** The database that a program has made by itself, with all that is in it; undefined if there is none yet. */
@@ -180,16 +176,13 @@ export class Databases {
 
   /** The log has all that was found last. */
   confirm(): void {
-    for (const { file, change, parts } of this.#found) {
-      this.#followed[file]?.confirm(change);
-      parts.end();
-    }
+    for (const { file, change } of this.#found) this.#followed[file]?.confirm(change);
     this.#found = [];
   }
 
   close(): void {
     this.#is_closed = true;
-    for (const { parts } of this.#found) parts.end();
+    this.#found = [];
     for (const one of this.#followed.splice(0)) one?.close();
   }
 }

@@ -60,14 +60,20 @@ export interface Part {
   readonly content: string;
 }
 
-/** What a copy has to do with an entry that counts. `file`: which database the content is about. */
+/** The content of a part, and the number of the database that it is about. */
+export interface FilePart {
+  readonly file: number;
+  readonly content: string;
+}
+
+/** What a copy has to do with an entry that counts. */
 export type Deed =
   /** An epoch begins: forget the parts that are kept. If this node is named, its holder has to hear of it. */
   | { readonly type: 'begin' }
   /** Keep this behind the other parts. They may be as large as the database: they belong on the disk. */
-  | { readonly type: 'keep'; readonly content: string; readonly file: number }
+  | ({ readonly type: 'keep' } & FilePart)
   /** Apply the parts that are kept, and this one, as one change. */
-  | { readonly type: 'apply'; readonly content: string; readonly file: number };
+  | ({ readonly type: 'apply' } & FilePart);
 
 export interface Folded {
   readonly epochs: Epochs;

@@ -19,30 +19,33 @@ export interface FrameHeader {
   readonly sums: readonly [number, number];
 }
 
-/** The frames that have a page: the last one until some moment, if there was one, and the last one since. */
-export interface PageFrames {
-  readonly before: number | undefined;
-  readonly after: number | undefined;
-}
-
 /**
  * What was read of the `-wal` since it last began anew. When all frames are in the database file and nobody reads them, the next writer begins
  * at the first frame again, under new salts (fileformat2.html, "WAL Reset").
  */
 export class Frames {
   readonly salts: bigint;
-  /** The page of each frame. */
+  /** So many frames are in changes that were taken. Those behind them were read ahead. */
+  count = 0;
+  /** For each frame its page, and the frame that had this page before; 0: none. */
   readonly #pages: number[] = [];
+  readonly #earlier: number[] = [];
   /** The last frame of each page. */
   readonly #latest = new Map<number, number>();
   #commits = 0;
+  #last: FrameHeader | undefined;
 
   constructor(salts: bigint) {
     this.salts = salts;
   }
 
-  get count(): number {
+  /** How many frames were read, and the last of them. */
+  get read(): number {
     return this.#pages.length;
+  }
+
+  get last(): FrameHeader | undefined {
+    return this.#last;
   }
 
   /**
@@ -53,28 +56,29 @@ export class Frames {
     return this.#commits;
   }
 
-  latestOf(page: number): number | undefined {
-    return this.#latest.get(page);
+  add(header: FrameHeader): void {
+    const { page, size } = header;
+    this.#earlier.push(this.#latest.get(page) ?? 0);
+    this.#latest.set(page, this.#pages.push(page));
+    if (size !== 0) this.#commits++;
+    this.#last = header;
   }
 
-  /** Adds frames, and gives back which pages they have. */
-  add(headers: readonly FrameHeader[]): Map<number, PageFrames> {
-    const changed = new Map<number, PageFrames>();
-    for (const { page, size } of headers) {
-      const before = changed.has(page) ? changed.get(page)?.before : this.#latest.get(page);
-      const after = this.#pages.push(page);
-      this.#latest.set(page, after);
-      changed.set(page, { before, after });
-      if (size !== 0) this.#commits++;
+  /** The last one of the first `count` frames that has this page. */
+  latestOf(page: number, count: number): number | undefined {
+    let frame = this.#latest.get(page) ?? 0;
+    while (frame > count) frame = this.#earlier[frame - 1] ?? 0;
+    return frame === 0 ? undefined : frame;
+  }
+
+  /** The pages of the frames behind `from` and up to `to`, each once and in their order; none behind the page `last`. */
+  pagesBetween(from: number, to: number, last = Infinity): Uint32Array {
+    const pages: number[] = [];
+    for (let i = from; i < to; i++) {
+      const page = this.#pages[i] ?? 0;
+      if (page <= last && (this.#earlier[i] ?? 0) <= from) pages.push(page);
     }
-    return changed;
-  }
-
-  /** The pages of some frames, each with its last frame among them. */
-  pagesBetween(from: number, to: number): Map<number, number> {
-    const pages = new Map<number, number>();
-    for (let i = from; i < to; i++) pages.set(this.#pages[i] ?? 0, i + 1);
-    return pages;
+    return new Uint32Array(pages).sort();
   }
 }
 

@@ -1,5 +1,4 @@
 import type { FSWatcher } from 'node:fs';
-import { join } from 'node:path';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
 import type { Address } from '../core/types/address.js';
 import { clientId } from '../core/types/ids.js';
@@ -32,7 +31,6 @@ import { Listener } from './listener.js';
 import { LogClient } from './log-client.js';
 import { Place } from './place.js';
 import { ProgramFiles } from './program-files.js';
-import { PARTS_ON_THE_WAY } from './outgoing.js';
 import { PartSender } from './part-sender.js';
 import { Program } from './program.js';
 import { Room } from './room.js';
@@ -296,7 +294,6 @@ export class Keeper {
     this.#databases?.close();
     const databases = new Databases({
       paths,
-      spool: join(folder, 'outgoing'),
       log,
       onLost: () => this.#databases === databases && this.#dispatch({ type: 'lost-track' }),
     });
@@ -359,8 +356,7 @@ export class Keeper {
     // What the program has said meanwhile is read now.
     await turn();
     if (parts === undefined || databases === undefined || databases !== this.#databases) return;
-    const at_a_time = this.#state.epochs.has_files ? 1 : PARTS_ON_THE_WAY;
-    this.#sender = new PartSender({ databases, at_a_time, request: (text) => this.#line?.request(text) });
+    this.#sender = new PartSender({ databases, request: (text) => this.#line?.request(text) });
     this.#dispatch({ type: 'looked', ask, parts, is_latest: databases.is_latest });
   }
 

@@ -2,6 +2,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import type { Databases } from './database.js';
 import { readAnswer, writePart } from './epochs.js';
 import type { HolderEffect } from './holder.js';
+import { PARTS_ON_THE_WAY } from './outgoing.js';
 
 type Send = Extract<HolderEffect, { type: 'send' }>;
 
@@ -9,12 +10,10 @@ export interface PartSenderOptions {
   /** The log's answer; undefined: there was none. */
   readonly request: (text: string) => Promise<string | undefined> | undefined;
   readonly databases: Pick<Databases, 'part' | 'count'>;
-  /** How many parts may be on their way at a time. */
-  readonly at_a_time: number;
 }
 
 /**
- * Brings the parts of one change to the log. The change with which a program begins may have thousands, and a disk may need as long for one as for
+ * Brings the parts of one change to the log. A large one may have thousands, and a disk may need as long for one as for
  * many. So the next ones leave before their turn comes. They count in their order only: if one counts, all before it do.
  */
 export class PartSender {
@@ -73,8 +72,8 @@ export class PartSender {
 
   /** Others have their turn in between: to make a part takes some ms. */
   async #goAhead(effect: Send): Promise<void> {
-    const { at_a_time, databases } = this.#options;
-    const end = Math.min(effect.part + at_a_time, databases.count);
+    const { databases } = this.#options;
+    const end = Math.min(effect.part + PARTS_ON_THE_WAY, databases.count);
     while (this.#last + 1 < end) {
       await turn();
       if (this.#last + 1 >= end) return;

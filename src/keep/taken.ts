@@ -1,25 +1,32 @@
-import { encodeChange, partsOfWhole, readPage, type ChangedPage, type PageChanges } from './change.js';
-import type { Frames, PageFrames, WalFile } from './frames.js';
+import { encodeChange, partCount, type ChangedPage, type PageChanges } from './change.js';
+import type { Frames, WalFile } from './frames.js';
+import { readPage } from './pages.js';
 
 /** What was committed since the last change, or the whole database. */
 export interface Change extends PageChanges {
-  /** The change as bytes for the log, in parts of at most `MAX_PART_BYTES`; `checkChange` wants all of them. */
+  /** The change as bytes for the log, in parts of at most `MAX_PART_BYTES`. */
   readonly parts: Iterable<Buffer>;
-  /** How many there are; undefined: that isn't known before all are made. */
-  readonly part_count: number | undefined;
-}
-
-/** Where a page can be read. */
-export interface PageSources extends PageFrames {
-  readonly number: number;
-  /** Whether the database file has what stood there before, if no frame has. */
-  readonly is_before_in_file: boolean;
+  readonly part_count: number;
 }
 
 /** The files of a database. */
 export interface Sources {
   readonly db: number;
   readonly wal: WalFile;
+}
+
+/** Where in the files a change lies. */
+export interface Stretch {
+  readonly page_size: number;
+  /** Pages that the database had before, 0 if the change is the whole database; and those that it has afterwards. */
+  readonly old_size: number;
+  readonly size: number;
+  /** The change has the frames behind `from`, up to `to`. With `to` 0 all is in the database file. */
+  readonly frames: Frames;
+  readonly from: number;
+  readonly to: number;
+  /** Whether the database file has what stood in a page before, if no frame has. */
+  readonly is_before_in_file: boolean;
 }
 
 /** A smaller change is turned into bytes at once, so that the files may change after that. */
@@ -30,30 +37,30 @@ export class TakenChange implements Change {
   readonly page_size: number;
   readonly size: number;
   readonly parts: Iterable<Buffer>;
-  readonly part_count: number | undefined;
+  readonly part_count: number;
+  readonly frames: Frames;
+  /** How many frames there were when it was taken. */
   readonly frame_count: number;
   /** Whether it needs the files no more. */
   readonly is_small: boolean;
   readonly #files: Sources;
-  readonly #pages: Iterable<PageSources>;
+  readonly #stretch: Stretch;
+  /** The pages that were there before, and were written. Those by which the database has grown belong to the change, written or not. */
+  readonly #written: Uint32Array;
   #is_over = false;
 
-  constructor(
-    files: Sources,
-    { page_size, size }: { readonly page_size: number; readonly size: number },
-    pages: Iterable<PageSources>,
-    /** The frames that it ends with. */
-    readonly frames: Frames,
-  ) {
-    this.frame_count = frames.count;
+  constructor(files: Sources, stretch: Stretch) {
+    const { page_size, old_size, size, frames, from, to } = stretch;
     this.#files = files;
+    this.#stretch = stretch;
+    this.#written = frames.pagesBetween(from, to, Math.min(old_size, size));
     this.page_size = page_size;
     this.size = size;
-    this.#pages = pages;
-    // A whole database has a generator, as its pages are too many for a list.
-    const is_whole = !Array.isArray(pages);
-    this.is_small = !is_whole && pages.length <= MAX_SMALL_PAGES;
-    this.part_count = is_whole ? partsOfWhole(this) : undefined;
+    this.frames = frames;
+    this.frame_count = frames.count;
+    const count = this.#written.length + Math.max(0, size - old_size);
+    this.part_count = partCount(count, page_size);
+    this.is_small = old_size > 0 && count <= MAX_SMALL_PAGES;
     this.parts = this.is_small ? [...encodeChange(this)] : { [Symbol.iterator]: () => encodeChange(this) };
   }
 
@@ -63,20 +70,29 @@ export class TakenChange implements Change {
   }
 
   get pages(): Iterable<ChangedPage> {
-    return { [Symbol.iterator]: () => this.#read() };
+    return this.#read();
   }
 
   *#read(): Generator<ChangedPage> {
-    const { db, wal } = this.#files;
-    const [old, page] = [Buffer.alloc(this.page_size), Buffer.alloc(this.page_size)];
-    for (const { number, before, after, is_before_in_file } of this.#pages) {
-      if (this.#is_over) throw new Error('A change has to be read before it is confirmed.');
-      if (after === undefined) readPage(db, number, page);
-      else wal.readPage(after, page);
-      if (before !== undefined) wal.readPage(before, old);
-      else if (is_before_in_file) readPage(db, number, old);
-      const is_known = before !== undefined || is_before_in_file;
-      yield { number, before: is_known ? old : undefined, after: page };
+    const { page_size, old_size, size, frames, from, to, is_before_in_file } = this.#stretch;
+    const [before, after] = [Buffer.allocUnsafe(page_size), Buffer.allocUnsafe(page_size)];
+    for (const number of this.#written) {
+      this.#readPage(number, frames.latestOf(number, to), after);
+      const frame = frames.latestOf(number, from);
+      const is_known = frame !== undefined || is_before_in_file;
+      if (is_known) this.#readPage(number, frame, before);
+      yield { number, before: is_known ? before : undefined, after };
     }
+    for (let number = old_size + 1; number <= size; number++) {
+      this.#readPage(number, frames.latestOf(number, to), after);
+      yield { number, before: undefined, after };
+    }
+  }
+
+  /** From this frame, or without one from the database file. */
+  #readPage(number: number, frame: number | undefined, page: Buffer): void {
+    if (this.#is_over) throw new Error('A change has to be read before it is confirmed.');
+    if (frame === undefined) readPage(this.#files.db, number, page);
+    else this.#files.wal.readPage(frame, page);
   }
 }

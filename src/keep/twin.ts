@@ -9,9 +9,8 @@ import {
   renameSync,
   rmSync,
   statSync,
-  writeSync,
 } from 'node:fs';
-import { writePage } from './change.js';
+import { writeAt } from './pages.js';
 
 /** A smaller database is copied in the moment in which a program is to begin with it. */
 export const MIN_TWIN_BYTES = 32 * 2 ** 20;
@@ -58,9 +57,9 @@ export class Twin {
     if (is_due && fstatSync(this.#from).size >= MIN_TWIN_BYTES) this.#after(PAUSE_MS);
   }
 
-  write(number: number, page: Buffer): void {
+  write(offset: number, bytes: Buffer): void {
     const to = this.#to;
-    if (to !== undefined) this.#attempt(() => writePage(to, number, page));
+    if (to !== undefined) this.#attempt(() => writeAt(to, offset, bytes));
   }
 
   truncate(bytes: number): void {
@@ -111,7 +110,7 @@ export class Twin {
     const start = this.#copied ?? 0;
     const chunk = Buffer.alloc(CHUNK_BYTES);
     const length = readSync(this.#from, chunk, 0, chunk.length, start);
-    for (let done = 0; done < length;) done += writeSync(this.#to, chunk, done, length - done, start + done);
+    writeAt(this.#to, start, chunk.subarray(0, length));
     this.#copied = start + length;
     if (length > 0) return this.#after(PAUSE_MS);
     renameSync(this.#unfinished, this.#path);

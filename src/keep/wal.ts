@@ -1,10 +1,10 @@
 import { fstatSync, ftruncateSync, statSync } from 'node:fs';
 import { describeError } from '../journal/journal-error.js';
 import { attach, detach, PATIENCE_MS, patiently, type Attached } from './attach.js';
-import { writePage } from './change.js';
-import { Frames, WalFile, type FrameHeader, type PageFrames } from './frames.js';
+import { Frames, WalFile } from './frames.js';
 import { KeepError } from './keep-error.js';
-import { TakenChange, type Change, type PageSources } from './taken.js';
+import { PageWriter, writeAt } from './pages.js';
+import { TakenChange, type Change } from './taken.js';
 
 /** How often we look whether a checkpoint of the program waits for us, and how often when one does, or we copy. */
 const IDLE_MS = 30;
@@ -31,6 +31,9 @@ const FRAMES_PER_TURN = 1_000;
  */
 const LONG_WAL_FRAMES = 4_000;
 
+/** That is done in one go, and so not while more than this is left to be copied, as after a large transaction. */
+const MAX_HURRIED_FRAMES = 2 * LONG_WAL_FRAMES;
+
 /**
  * Follows a SQLite database in WAL mode, from outside the program that writes it, and says what each commit has changed.
  *
@@ -40,7 +43,7 @@ const LONG_WAL_FRAMES = 4_000;
  *       while (database.readAhead()) await turn();
  *       const change = database.take();
  *       if (change !== undefined) {
- *         for (const part of change.parts) await log(part); // checkChange in change.ts takes the parts together
+ *         for (const part of change.parts) await log(part); // ChangeCheck in change.ts takes the parts together
  *         database.confirm(change);
  *       }
  *     }
@@ -52,7 +55,7 @@ const LONG_WAL_FRAMES = 4_000;
  * `look` says whether anything was committed that `take` hasn't given back; cheap and synchronous. SQLite publishes a commit before it returns to
  * the program. So after "no" the log has all that the program had committed before it said what you hold back, if all was confirmed.
  *
- * `readAhead` reads some of what `take` will need, and says whether there is more. After a large transaction others can have their turn in between.
+ * `readAhead` reads some of what `look` has seen, and says whether there is more. After a large transaction others can have their turn in between.
  *
  * `take` gives all that was committed when it was called, as one change. Go through its parts before you confirm it: they are read from
  * the program's files, which stand still beneath them until then. Confirm changes in the order in which they were taken; another may be taken
@@ -72,8 +75,8 @@ export class FollowedDatabase {
   readonly #identity: Identity;
   /** What was taken of the `-wal`. */
   #frames: Frames;
-  /** What was read behind them, and not taken yet. */
-  #ahead: Ahead = NOTHING_AHEAD;
+  /** What was read ahead: these frames, or those of a `-wal` that has begun anew since. */
+  #ahead: Frames;
   /** Up to which of these frames the log has all. */
   #logged = 0;
   /** Whether copying has begun, and goes on until all is copied that the log has. */
@@ -93,7 +96,7 @@ export class FollowedDatabase {
     this.#files = files;
     this.#wal = new WalFile(`${path}-wal`);
     this.#identity = fstatSync(files.db);
-    this.#frames = new Frames(files.index.salts);
+    this.#frames = this.#ahead = new Frames(files.index.salts);
     this.#commits = files.index.changes;
     this.#length = is_logged ? fstatSync(files.db).size : undefined;
     this.#tickAfter(IDLE_MS);
@@ -123,14 +126,9 @@ export class FollowedDatabase {
   }
 
   readAhead(): boolean {
-    this.#refresh();
-    const { index } = this.#files;
-    const { salts } = index;
-    if (this.#ahead.salts !== salts) this.#ahead = { salts, headers: [] };
-    const { headers } = this.#ahead;
-    const first = (salts === this.#frames.salts ? this.#frames.count : 0) + headers.length + 1;
-    const next = first + FRAMES_PER_TURN;
-    return next <= index.frames && this.#readInto(headers, first, next - 1, salts);
+    const frames = this.#present;
+    const last = frames.read + FRAMES_PER_TURN;
+    return last < this.#files.index.frames && this.#readUpTo(frames, last);
   }
 
   take(): Change | undefined {
@@ -199,56 +197,67 @@ export class FollowedDatabase {
 
   #take(): Change | undefined {
     const { index, hold, db } = this.#files;
-    const is_same = index.salts === this.#frames.salts;
-    const frames = is_same ? this.#frames : new Frames(index.salts);
+    const frames = this.#present;
     const from = frames.count;
     const page_size = this.#pageSize;
-    const headers = this.#readHeaders(frames);
-    if (headers === undefined) {
+    if (!this.#readToEnd(frames)) {
       // The -wal has begun anew meanwhile.
       if (!index.refresh() || index.salts === frames.salts) throw this.#damaged();
       return this.#take();
     }
     // If others have copied frames that weren't taken, the database file no longer has what stood there before.
-    const is_still = hold.isHolding && index.attempted <= from;
-    const changed = frames.add(headers);
-    if (!is_same) this.#beginAnew(frames);
+    const is_before_in_file = hold.isHolding && index.attempted <= from;
+    frames.count = frames.read;
+    if (frames !== this.#frames) this.#beginAnew(frames);
     this.#commits = index.changes;
     hold.readToEnd();
-    const old_size = this.#length === undefined ? undefined : this.#length / page_size;
-    if (headers.length === 0 && old_size !== undefined) return undefined;
+    const is_whole = this.#length === undefined;
+    if (frames.count === from && !is_whole) return undefined;
+    const old_size = (this.#length ?? 0) / page_size;
     const size = index.frames > 0 ? index.size : Math.ceil(fstatSync(db).size / page_size);
     this.#length = size * page_size;
-    const pages =
-      old_size === undefined ? this.#wholeDatabase(size) : pagesOf(changed, old_size, size, frames, is_still);
-    const change = new TakenChange({ db, wal: this.#wal }, { page_size, size }, pages, frames);
+    // If all of a whole database is in the file, the next writer may begin the -wal anew.
+    const to = is_whole && index.copied === index.frames ? 0 : frames.count;
+    const stretch = { page_size, old_size, size, frames, from, to, is_before_in_file };
+    const change = new TakenChange({ db, wal: this.#wal }, stretch);
     this.#open.push(change);
-    if (frames.count >= LONG_WAL_FRAMES && this.#open.every(({ is_small }) => is_small)) {
-      for (const one of this.#open) one.end();
-      this.#is_copying = true;
-      while (this.#copyBack(frames.count)) continue;
-    }
+    this.#hurry();
     return change;
   }
 
-  /** The frames that weren't taken yet; undefined if they are gone. */
-  #readHeaders({ salts, count }: Frames): FrameHeader[] | undefined {
+  /** Copies a long `-wal` to its end, with what the log doesn't have yet. */
+  #hurry(): void {
+    const { count } = this.#frames;
+    if (count < LONG_WAL_FRAMES || count - this.#files.index.copied > MAX_HURRIED_FRAMES) return;
+    if (!this.#open.every(({ is_small }) => is_small)) return;
+    for (const one of this.#open) one.end();
+    this.#is_copying = true;
+    while (this.#copyBack(count)) continue;
+  }
+
+  /** What was read of the life that the `-wal` had at the last look. */
+  get #present(): Frames {
+    const { salts } = this.#files.index;
+    if (salts === this.#frames.salts) return this.#frames;
+    if (salts !== this.#ahead.salts) this.#ahead = new Frames(salts);
+    return this.#ahead;
+  }
+
+  /** Reads the rest of the frames; false if they are gone. */
+  #readToEnd(frames: Frames): boolean {
     const { index } = this.#files;
-    const headers = this.#ahead.salts === salts ? this.#ahead.headers : [];
-    this.#ahead = NOTHING_AHEAD;
-    if (!this.#readInto(headers, count + headers.length + 1, index.frames, salts)) return undefined;
-    const last = headers.at(-1);
-    const is_whole = last === undefined || (last.size === index.size && index.hasSums(...last.sums));
-    return is_whole && index.frames >= count ? headers : undefined;
+    if (!this.#readUpTo(frames, index.frames) || frames.read !== index.frames) return false;
+    const { last, read, count } = frames;
+    return last === undefined || read === count || (last.size === index.size && index.hasSums(...last.sums));
   }
 
   /** Whether these frames are still there. */
-  #readInto(headers: FrameHeader[], first: number, last: number, salts: bigint): boolean {
+  #readUpTo(frames: Frames, last: number): boolean {
     const page_size = this.#pageSize;
-    for (let frame = first; frame <= last; frame++) {
-      const header = this.#wal.readHeader(frame, page_size, salts);
+    while (frames.read < last) {
+      const header = this.#wal.readHeader(frames.read + 1, page_size, frames.salts);
       if (header === undefined) return false;
-      headers.push(header);
+      frames.add(header);
     }
     return true;
   }
@@ -271,19 +280,6 @@ export class FollowedDatabase {
     }
     this.#frames = frames;
     this.#logged = 0;
-  }
-
-  #wholeDatabase(size: number): Iterable<PageSources> {
-    const { index } = this.#files;
-    // If all is in the file, the next writer may begin the -wal anew.
-    const latest =
-      index.copied === index.frames ? undefined : this.#frames.pagesBetween(0, this.#frames.count);
-    return {
-      *[Symbol.iterator]() {
-        for (let number = 1; number <= size; number++)
-          yield { number, before: undefined, after: latest?.get(number), is_before_in_file: false };
-      },
-    };
   }
 
   /**
@@ -309,13 +305,14 @@ export class FollowedDatabase {
     if (index.salts !== this.#frames.salts) return;
     const page = Buffer.alloc(index.pageSize);
     const is_all = frames === index.frames;
-    const pages = this.#frames.pagesBetween(index.copied, frames);
+    const pages = this.#frames.pagesBetween(index.copied, frames, is_all ? index.size : Infinity);
     index.setAttempted(frames);
-    for (const [number, frame] of pages) {
-      if (is_all && number > index.size) continue;
-      this.#wal.readPage(frame, page);
-      writePage(db, number, page);
+    const writer = new PageWriter((offset, bytes) => writeAt(db, offset, bytes));
+    for (const number of pages) {
+      this.#wal.readPage(this.#frames.latestOf(number, frames) ?? 0, page);
+      writer.add(number, page);
     }
+    writer.flush();
     if (is_all) ftruncateSync(db, index.size * page.length);
     index.setCopied(frames);
   }
@@ -340,14 +337,6 @@ export class FollowedDatabase {
   }
 }
 
-/** Frames of one life of the `-wal`, which stay as they are once they are committed. */
-interface Ahead {
-  readonly salts: bigint | undefined;
-  readonly headers: FrameHeader[];
-}
-
-const NOTHING_AHEAD: Ahead = { salts: undefined, headers: [] };
-
 /** Which file something is, whatever its name. */
 interface Identity {
   readonly dev: number;
@@ -357,24 +346,4 @@ interface Identity {
 function isAt(path: string, { dev, ino }: Identity): boolean {
   const found = statSync(path, { throwIfNoEntry: false });
   return found?.ino === ino && found.dev === dev;
-}
-
-/** Where the pages of a change are, by number. Pages by which the database has grown are among them, whether they were written or not. */
-function pagesOf(
-  changed: ReadonlyMap<number, PageFrames>,
-  old_size: number,
-  size: number,
-  frames: Frames,
-  is_still: boolean,
-): PageSources[] {
-  const pages = [...changed].map(([number, { before, after }]) =>
-    number > old_size
-      ? { number, before: undefined, after, is_before_in_file: false }
-      : { number, before, after, is_before_in_file: is_still },
-  );
-  for (let number = old_size + 1; number <= size; number++) {
-    if (changed.has(number)) continue;
-    pages.push({ number, before: undefined, after: frames.latestOf(number), is_before_in_file: false });
-  }
-  return pages.filter(({ number }) => number <= size).toSorted((a, b) => a.number - b.number);
 }

@@ -13,10 +13,10 @@ import {
 import { describeError, hasCode } from '../journal/journal-error.js';
 import { tryClaim, tryLockRange, unlockRange } from '../journal/native-lock.js';
 import { PATIENCE_MS, patiently } from './attach.js';
-import { readPage, writePage } from './change.js';
 import { findJournal, lockShared, openDatabase, openToUse, readMode, requireWhole } from './database-file.js';
 import { KeepError } from './keep-error.js';
 import { BEFORE_SHARED } from './locks.js';
+import { PageWriter, readPage, writeAt } from './pages.js';
 import { FollowedDatabase } from './wal.js';
 
 const CHUNK_BYTES = 1024 * 1024;
@@ -115,7 +115,7 @@ function copyFile(db: number, file: number): number {
   const chunk = Buffer.alloc(CHUNK_BYTES);
   for (let number = 1; (number - 1) * CHUNK_BYTES < size; number++) {
     readPage(db, number, chunk);
-    writePage(file, number, chunk);
+    writeAt(file, (number - 1) * CHUNK_BYTES, chunk);
   }
   ftruncateSync(file, size);
   return size;
@@ -125,6 +125,8 @@ function copyPages(database: FollowedDatabase, file: number): number {
   const change = database.take();
   if (change === undefined) throw new Error('The first change is the whole database.');
   const { page_size, size, pages } = change;
-  for (const { number, after } of pages) writePage(file, number, after);
+  const writer = new PageWriter((offset, bytes) => writeAt(file, offset, bytes));
+  for (const { number, after } of pages) writer.add(number, after);
+  writer.flush();
   return size * page_size;
 }

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ChangeError, encodeChange } from '../../src/keep/change.js';
@@ -89,6 +89,34 @@ describe('keep, the copy of a node', () => {
     expect(text()).to.equal('one');
     expect(next.handle(last, SESSION, 0)).to.equal('{"counts":1}');
     expect(readFileSync(join(folder, COPY_FILES.database)).length).to.equal(LARGE_PAGES * PAGE_BYTES);
+  });
+
+  it('refuses a change at its last part, whichever part is wrong, and wherever the copy has begun', async () => {
+    const [, last] = partsOf(2);
+    const wrong = writePart({ epoch: 1, no: 2, is_last: false, content: 'nonsense' });
+    const log = [HOLD, change(1, undefined, 'one'), wrong];
+    expect(() => fold(...log, last)).to.throw(ChangeError, 'it is no change');
+    const [counts, over] = ['{"counts":1}', '{"over":1,"node":1}'];
+    expect(fold(...log, last, last)).to.deep.equal([counts, counts, counts, over, over]);
+    const copy = new KeptCopy(folder);
+    for (const value of log) copy.handle(value, SESSION, 0);
+    await copy.save(join(folder, 'state'));
+    const next = new KeptCopy(folder);
+    await next.load(join(folder, 'state'));
+    expect(next.handle(last, SESSION, 0)).to.equal(over);
+    expect(text()).to.equal('one');
+  });
+
+  it('answers the last part of a change without reading the others again', () => {
+    const [first, last] = partsOf(2);
+    const copy = new KeptCopy(folder);
+    for (const value of [HOLD, change(1, undefined, 'one'), first]) copy.handle(value, SESSION, 0);
+    const parts = join(folder, COPY_FILES.parts);
+    renameSync(parts, `${parts}.away`);
+    expect(copy.answer(last, SESSION, 0)).to.equal('{"counts":1}');
+    renameSync(`${parts}.away`, parts);
+    copy.finish();
+    expect(readFileSync(copyPath(folder, 0))).to.have.length(LARGE_PAGES * PAGE_BYTES);
   });
 
   it('goes on from a state that was saved while its databases came for the first time', async () => {

@@ -28,7 +28,7 @@ describe('keep, a program with several databases', function () {
       const hold = writeHold({ epoch: ++epoch, node: 1, session: SESSION, files: paths.length });
       expect(copy.handle(hold, SESSION, 0)).to.equal(`{"counts":${epoch}}`);
       const lost = (): never => expect.fail('lost track');
-      return new Databases({ paths, spool: join(kept, 'outgoing'), log: () => undefined, onLost: lost });
+      return new Databases({ paths, log: () => undefined, onLost: lost });
     };
     const ship = async (databases: Databases): Promise<void> => {
       const count = (await databases.look()) ?? 0;

@@ -44,7 +44,6 @@ describe('keep, parts of a large change', () => {
       const databases = { count: COUNT, part: (i: number) => ({ file: 0, content: `part${i}` }) };
       const sender = new PartSender({
         databases,
-        at_a_time: PARTS_ON_THE_WAY,
         request: (text) => log.request(text),
       });
       for (let part = 0; part < COUNT;) {

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
-import { checkChange, writeChange } from '../../src/keep/change.js';
+import { ChangeCheck, writeChange } from '../../src/keep/change.js';
 import type { Change } from '../../src/keep/taken.js';
 import { FollowedDatabase } from '../../src/keep/wal.js';
 
@@ -30,7 +30,9 @@ for line in sys.stdin:
 
 /** Gives a copy of a database a change, as a node does. */
 export function applyChange(fd: number, parts: Iterable<Buffer>): void {
-  writeChange(fd, checkChange(fd, parts));
+  const check = new ChangeCheck(fd);
+  for (const part of parts) check.take(part);
+  writeChange(fd, check.end(parts));
 }
 
 /** The patience of SQLite in a program that is used to waiting. */

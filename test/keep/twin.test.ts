@@ -12,7 +12,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { writePage } from '../../src/keep/change.js';
+import { writeAt } from '../../src/keep/pages.js';
 import { MIN_TWIN_BYTES, takeTwin, Twin, twinOf } from '../../src/keep/twin.js';
 import { eventually } from '../support/process.js';
 
@@ -46,8 +46,8 @@ describe('keep, the twin of a large database', () => {
   function change(number: number, text: string): void {
     const page = Buffer.alloc(PAGE_BYTES, text);
     twin?.look();
-    writePage(file, number, page);
-    twin?.write(number, page);
+    writeAt(file, (number - 1) * page.length, page);
+    twin?.write((number - 1) * page.length, page);
   }
 
   const whole = (): Promise<true> =>

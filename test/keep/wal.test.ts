@@ -6,6 +6,7 @@ import {
   openSync,
   readFileSync,
   renameSync,
+  statSync,
   writeFileSync,
   writeSync,
 } from 'node:fs';
@@ -74,6 +75,7 @@ describe('keep, a followed database', () => {
     const { database } = followed;
     const readAhead = (): number => {
       let steps = 0;
+      database.look();
       while (database.readAhead()) steps++;
       return steps;
     };
@@ -88,12 +90,47 @@ describe('keep, a followed database', () => {
 
     // What was read counts for nothing when the -wal has begun anew.
     await sqlite.program.run(path, `${series} ${large}`);
-    expect(database.readAhead()).to.equal(true);
+    expect(database.look() && database.readAhead()).to.equal(true);
     expect(followed.ship()).to.equal(true);
     await followed.shipWhile(sqlite.program.run(path, 'pragma wal_checkpoint(restart)'));
     await insert(path);
-    expect(database.readAhead()).to.equal(false);
+    expect(readAhead()).to.equal(0);
     expect(followed.ship()).to.equal(true);
+    await followed.expectEqual(sqlite.program);
+  });
+
+  it('copies a large transaction into the database in steps, though a small one follows at once', async () => {
+    const path = await made();
+    const followed = await Followed.whole(path);
+    followed.ship();
+    await sqlite.program.run(path, 'insert into t (v) values (zeroblob(60000000))');
+    const large = followed.database.take();
+    await insert(path);
+    if (large !== undefined) followed.apply(large);
+    // The node does nothing else in the meantime.
+    expect(followed.ship()).to.equal(true);
+    expect(statSync(path).size).to.be.below(statSync(followed.copy).size / 4);
+    await followed.expectEqual(sqlite.program);
+  });
+
+  it('gives a change as it was when it was taken, whatever is taken behind it', async () => {
+    const path = await made();
+    const followed = await Followed.whole(path);
+    followed.ship();
+    const changes = [];
+    for (const sql of [
+      'insert into t (v) values (randomblob(2000000))',
+      'update t set v = randomblob(2000000)',
+    ]) {
+      await sqlite.program.run(path, sql);
+      changes.push(followed.database.take() ?? expect.fail('no change'));
+    }
+    await sqlite.program.run(path, 'update t set v = v || 1');
+    changes.push(followed.database.take() ?? expect.fail('no change'));
+    for (const change of changes) {
+      expect([...change.parts]).to.have.length(change.part_count);
+      followed.apply(change);
+    }
     await followed.expectEqual(sqlite.program);
   });
 
