@@ -51,6 +51,14 @@ const SMALL_BODY_BYTES = 4_096;
 const DEFLATED = { level: 1 };
 const DEFLATED_SMALL = { level: 1, windowBits: 12, memLevel: 4, chunkSize: SMALL_BODY_BYTES };
 
+/**
+ * An ordinary write has fewer bytes than this. To deflate and inflate them would take longer than all else that is done to a change, and save
+ * a tenth: so they stand in the one kind of block that deflates nothing (RFC 1951, 3.2.4).
+ */
+const MAX_STORED_BYTES = 1_024;
+const STORED = { kind: 0, length: 1, complement: 3, bytes: 5 } as const;
+const LAST_STORED_BLOCK = 1;
+
 /** A change of no more pages is written from memory; of a larger one they are worked out twice. */
 const MAX_REMEMBERED_PAGES = 64;
 
@@ -107,7 +115,16 @@ function pagesInPart(page_size: number): number {
 }
 
 function deflate(body: Buffer): Buffer {
+  if (body.length <= MAX_STORED_BYTES) return Buffer.concat([storedHeader(body.length), body]);
   return deflateRawSync(body, body.length <= SMALL_BODY_BYTES ? DEFLATED_SMALL : DEFLATED);
+}
+
+function storedHeader(length: number): Buffer {
+  const header = Buffer.allocUnsafe(STORED.bytes);
+  header[STORED.kind] = LAST_STORED_BLOCK;
+  header.writeUInt16LE(length, STORED.length);
+  header.writeUInt16LE(length ^ 0xffff, STORED.complement);
+  return header;
 }
 
 function addToSum(sum: number, number: number, page: Buffer): number {
@@ -346,8 +363,12 @@ function requirePageSize(bytes: number): number {
 }
 
 function inflate(part: Buffer): Buffer {
+  const body = part.subarray(PART_HEADER_BYTES);
+  const stored = body.subarray(STORED.bytes);
+  if (stored.length <= MAX_STORED_BYTES && storedHeader(stored.length).equals(body.subarray(0, STORED.bytes)))
+    return stored;
   try {
-    return inflateRawSync(part.subarray(PART_HEADER_BYTES), { maxOutputLength: MAX_INFLATED_BYTES });
+    return inflateRawSync(body, { maxOutputLength: MAX_INFLATED_BYTES });
   } catch (error) {
     throw refusal('its bytes are damaged', { cause: error });
   }

@@ -36,6 +36,7 @@ import { Program } from './program.js';
 import { Room } from './room.js';
 import { sizeOf } from './saved-copy.js';
 import { Speech } from './speech.js';
+import { saidSinceLook } from './trips.js';
 import { Unkept } from './unkept.js';
 
 /** How often this node looks how the others are. */
@@ -357,7 +358,7 @@ export class Keeper {
     await turn();
     if (parts === undefined || databases === undefined || databases !== this.#databases) return;
     this.#sender = new PartSender({ databases, request: (text) => this.#line?.request(text) });
-    this.#dispatch({ type: 'looked', ask, parts, is_latest: databases.is_latest });
+    this.#dispatch({ type: 'looked', ask, parts, is_latest: this.#isLatest() });
   }
 
   async #send(effect: Extract<HolderEffect, { type: 'send' }>): Promise<void> {
@@ -377,10 +378,15 @@ export class Keeper {
 
   /** Undefined: there was none, and nobody knows whether it has happened. */
   #onAnswer(ask: number, answer: string | undefined): void {
-    const is_latest = this.#databases?.is_latest === true;
+    const is_latest = this.#isLatest();
     this.#dispatch(
       answer === undefined ? { type: 'failed', ask } : { type: 'answered', ask, answer, is_latest },
     );
+  }
+
+  /** The files are looked at only if that could let more go. */
+  #isLatest(): boolean {
+    return saidSinceLook(this.#state.tenure) && this.#databases?.is_latest === true;
   }
 
   /* --- what the program says --------------------------------------------------------------------------------------- */

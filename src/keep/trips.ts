@@ -52,6 +52,11 @@ export function somethingWaits({ said, let_go }: Tenure): boolean {
   return said > let_go.said;
 }
 
+/** Whether the program has said more than the trip under way covers: only then `is_latest` makes a difference. */
+export function saidSinceLook(tenure: Tenure | undefined): boolean {
+  return tenure?.trip !== undefined && tenure.said > tenure.trip.said;
+}
+
 /** R4: commits are looked for after the bytes were read, and the log is asked after that. */
 export function look(state: HolderState, out: HolderEffect[], tenure: Tenure): void {
   const ask = ++state.asks;
