@@ -30,7 +30,8 @@ import {
   type Epochs,
   type FilePart,
 } from './epochs.js';
-import { KeptParts, linesOf } from './kept-parts.js';
+import { KeptParts } from './kept-parts.js';
+import { linesOf } from './lines.js';
 import { lifeOf, PositionFile } from './position.js';
 import { takeTwin, Twin, twinOf } from './twin.js';
 import { PARTS_ON_THE_WAY } from './outgoing.js';

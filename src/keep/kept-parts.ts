@@ -1,6 +1,7 @@
-import { closeSync, openSync, readSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { ChangeCheck, type CheckedChange } from './change.js';
 import type { FilePart } from './epochs.js';
+import { linesOf } from './lines.js';
 
 /**
  * The parts of a change that isn't whole yet, at a copy. They may be as large as the database, so they wait in a file, one in each line: its
@@ -72,26 +73,5 @@ export class KeptParts {
   *#kept(): Generator<FilePart> {
     for (const line of linesOf(this.#path))
       yield line[1] === ' ' ? { file: Number(line[0]), content: line.slice(2) } : { file: 0, content: line };
-  }
-}
-
-/** The lines of a file that may be larger than memory, but for its end; none if there is no such file. */
-export function* linesOf(path: string): Generator<string> {
-  let file: number;
-  try {
-    file = openSync(path, 'r');
-  } catch {
-    return;
-  }
-  try {
-    const piece = Buffer.alloc(1 << 20);
-    let rest = '';
-    for (let length; (length = readSync(file, piece, 0, piece.length, null)) > 0;) {
-      const lines = (rest + piece.toString('latin1', 0, length)).split('\n');
-      rest = lines.pop() ?? '';
-      yield* lines;
-    }
-  } finally {
-    closeSync(file);
   }
 }

@@ -1,5 +1,6 @@
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { readdirSync, readlinkSync } from 'node:fs';
 import { hasCode } from '../journal/journal-error.js';
+import { linesOf } from './lines.js';
 import { markedBy, statOf } from './marked.js';
 
 /** The state of a socket that listens, as the system writes it. */
@@ -65,22 +66,26 @@ function isOwn(sockets: ReadonlySet<string>, session: number, database: string):
 function socketsAt(port: number): Set<string> {
   const end = `:${port.toString(16).toUpperCase().padStart(4, '0')}`;
   for (const [table, address] of TAKEN_BY) {
-    const found = linesOf(`/proc/self/net/${table}`)
-      .map((line) => line.trim().split(/\s+/))
-      .filter((words) => words[SOCKET.state] === LISTENING && words[SOCKET.local]?.endsWith(end) === true)
+    // A system without IPv6 has only one of the tables.
+    const found = [...listeningIn(linesOf(`/proc/self/net/${table}`))]
+      .filter((words) => words[SOCKET.local]?.endsWith(end) === true)
       .filter((words) => address.test(words[SOCKET.local]?.slice(0, -end.length) ?? ''));
     if (found.length > 0) return new Set(found.map((words) => words[SOCKET.inode] ?? ''));
   }
   return new Set();
 }
 
-function linesOf(path: string): string[] {
-  try {
-    return readFileSync(path, 'latin1').split('\n');
-  } catch (error) {
-    // A system without IPv6 has only one of the tables.
-    if (hasCode(error, 'ENOENT')) return [];
-    throw error;
+/**
+ * The words of each line about a socket that listens. These lines come first, behind the headings. A line for each connection of the last minute
+ * follows, and to read those of a busy program would silence the node for so long that another one leads.
+ */
+export function* listeningIn(table: Iterable<string>): Generator<string[]> {
+  let is_first = true;
+  for (const line of table) {
+    const words = line.trim().split(/\s+/);
+    if (words[SOCKET.state] === LISTENING) yield words;
+    else if (!is_first) return;
+    is_first = false;
   }
 }
 

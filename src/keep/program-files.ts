@@ -7,11 +7,10 @@ import {
   mkdirSync,
   openSync,
   readFileSync,
-  rmSync,
   statSync,
   writeFileSync,
 } from 'node:fs';
-import { rename } from 'node:fs/promises';
+import { rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { tryLock } from '../journal/native-lock.js';
 import { takeCopy } from './copy.js';
@@ -142,10 +141,11 @@ class ProgramFile {
     if (aside !== undefined) await rename(path, aside);
     for (const end of BESIDE) {
       if (aside !== undefined && existsSync(path + end)) await rename(path + end, aside + end);
-      rmSync(path + end, { force: true });
+      // A -wal may be as large as the database, and take the system long to remove.
+      await rm(path + end, { force: true });
     }
     if (is_there) await rename(this.#freshPath, path);
-    else rmSync(path, { force: true });
+    else await rm(path, { force: true });
     this.#is_noted = false;
     return aside === undefined ? [] : [{ from: path, to: aside }];
   }

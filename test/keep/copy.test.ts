@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ChangeError, encodeChange } from '../../src/keep/change.js';
@@ -169,6 +169,11 @@ describe('keep, the copy of a node', () => {
     await copy.load(join(folder, 'state'));
     expect(copy.handle(last, SESSION, 0)).to.equal('{"counts":1}');
     expect(readFileSync(copyPath(folder, 0)).length).to.equal(LARGE_PAGES * PAGE_BYTES);
+  });
+
+  it('takes no file for missing that it cannot read', () => {
+    symlinkSync(COPY_FILES.unfit, join(folder, COPY_FILES.unfit));
+    expect(() => new KeptCopy(folder)).to.throw('ELOOP');
   });
 
   it('is of no use when its holder has heard that such a change counts', () => {

@@ -3,7 +3,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { createInterface } from 'node:readline';
-import { Listener } from '../../src/keep/listener.js';
+import { Listener, listeningIn } from '../../src/keep/listener.js';
 
 /** Listens by itself, or has a child do so. */
 const PROGRAM = `
@@ -46,6 +46,20 @@ describe('keep, who listens at a port', () => {
       [true, false, false],
       [false, true, false],
       [false, false, true],
+    ]);
+  });
+
+  it('reads nothing of the connections that there are, or were lately', () => {
+    function* table(): Generator<string> {
+      yield '  sl  local_address rem_address   st tx_queue rx_queue';
+      yield '   0: 0100007F:1F40 00000000:0000 0A 00000000:00000000';
+      yield '   1: 00000000:1F9A 00000000:0000 0A 00000000:00000000';
+      yield '   2: 0100007F:1F40 0100007F:C350 06 00000000:00000000';
+      expect.fail('it reads on');
+    }
+    expect([...listeningIn(table())].map(([, local]) => local)).to.deep.equal([
+      '0100007F:1F40',
+      '00000000:1F9A',
     ]);
   });
 
