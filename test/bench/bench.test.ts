@@ -236,6 +236,15 @@ describe('bench', function () {
     expect(write.reduce((sum, us) => sum + us)).to.be.closeTo(all, 0.01 * all + write.length);
   });
 
+  itIfEvery('reports what a kept program pays, for small writes and for a large one', async () => {
+    const { text } = await report({ only: ['kept', 'kept-large'] });
+    expect(text.match(/^\| (write|read) \| 10? \| (its own|another) (\| -?[\d,.]+ ){8}\|$/gm)).to.have.length(
+      4,
+    );
+    expect(text).to.match(/ms until another front answers .*\n.*\n\| 1 \| [1-9]/);
+    expect(text).to.match(/^\| 3 \| 1 of 1 (\| [\d.]+ ){3}\| 0 \|$/m);
+  });
+
   it('refuses a measurement that it does not know', async () => {
     const error = await runBench(options({ only: ['fast'] })).catch((reason: unknown) => reason);
     expect(error)

@@ -1,4 +1,5 @@
 import { execFileSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -13,6 +14,8 @@ import { needsPython } from '../support/python.js';
 import { moveToSmallDisk, whyNoMounts } from '../faults/support/small-disk.js';
 
 const TEST_TIMEOUT_MS = 120_000;
+
+const LARGE_NOTE_BYTES = 7_000_000;
 
 /** A member with a folder of its own, as on a machine of its own. */
 interface Machine {
@@ -150,6 +153,10 @@ describe('integration: a program that is kept', function () {
       await write(machine, text);
       written.push(text);
     }
+    // A change of many parts.
+    const large = randomBytes(LARGE_NOTE_BYTES / 2).toString('hex');
+    await write(await holder(machines), large);
+    written.push(large);
     await showsProgram(machines);
     await moves(all, machines);
     expect(await notes(machines[0] as Machine)).to.deep.equal(written);

@@ -1,7 +1,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
+import { eventually } from '../../support/process.js';
 import { SeededRandom } from '../../support/random.js';
 import { SEED } from '../support/chance.js';
-import { Kept, type KeepingMachine } from '../support/kept.js';
+import { Kept, Visitor, type KeepingMachine } from '../support/kept.js';
 import type { Load } from '../support/load.js';
 import { alike, deep, EVERY } from '../support/mode.js';
 import type { Network } from '../support/namespaces.js';
@@ -18,6 +19,10 @@ const MIXED = Number(process.env['FAULTS_KEPT'] ?? deep(8, 1_000));
 
 /** A program that stands still for so long at most goes on where it was. */
 const MAX_PAUSE_MS = deep(1_000, 10_000);
+
+/** Of a large transaction: more parts than are on their way at a time. */
+const MIN_LARGE_BYTES = 6_000_000;
+const MAX_LARGE_BYTES = 12_000_000;
 
 interface Scene {
   readonly kept: Kept;
@@ -41,7 +46,7 @@ async function endNode(
   await machine.start();
 }
 
-const FAULTS = {
+const SINGLE_FAULTS = {
   'kill -9 of the node that runs it': async (scene) => endNode(scene, await scene.kept.holder(), 'SIGKILL'),
   'kill -9 of another node': async (scene) => {
     const [other] = scene.kept.others(await scene.kept.holder());
@@ -90,6 +95,24 @@ const FAULTS = {
     return Promise.resolve();
   },
 } satisfies Record<string, Fault>;
+
+/** Has one of the other faults come while the parts of a large transaction are on their way. */
+async function withinLargeTransaction(scene: Scene): Promise<void> {
+  const { kept, random } = scene;
+  const holder = await kept.holder();
+  const bytes = MIN_LARGE_BYTES + random.below(MAX_LARGE_BYTES - MIN_LARGE_BYTES);
+  let is_over = false;
+  const filled = new Visitor([holder.address], 1)
+    .request(JSON.stringify({ op: 'fill', bytes }))
+    .catch(() => undefined)
+    .finally(() => (is_over = true));
+  await eventually('a part of it', () => (is_over || holder.is_within_change ? true : undefined));
+  const faults = Object.values<Fault>(SINGLE_FAULTS);
+  await faults[random.below(faults.length)]?.(scene);
+  await filled;
+}
+
+const FAULTS = { ...SINGLE_FAULTS, 'a fault within a large transaction': withinLargeTransaction };
 
 async function run({ start }: World, faults: readonly Fault[], times: number): Promise<void> {
   const { all, network } = await start({ nodes: 3, starting: [] });

@@ -1,10 +1,11 @@
 import { expect } from 'chai';
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { Agent, request as httpRequest } from 'node:http';
 import { join } from 'node:path';
 import { requestError } from '../../../clients/typescript/errors.js';
 import type { Answer } from '../../../clients/typescript/index.js';
+import { COPY_FILES } from '../../../src/keep/copy.js';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 import { eventually, PROJECT } from '../../support/process.js';
 import { SeededRandom } from '../../support/random.js';
@@ -62,6 +63,11 @@ export class KeepingMachine {
 
   get #copy(): string {
     return join(this.node.directory, 'kept');
+  }
+
+  /** Whether the copy has some parts of a change, and not the last one. */
+  get is_within_change(): boolean {
+    return existsSync(join(this.#copy, COPY_FILES.parts));
   }
 
   /** The copy's bytes. */

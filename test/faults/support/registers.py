@@ -13,6 +13,7 @@ SCHEMA = """
 create table if not exists registers (key text primary key, value text);
 create table if not exists visits (id integer primary key, key text, value text, at text);
 create index if not exists visits_by_key on visits (key, at);
+create table if not exists ballast (id integer primary key, bytes blob);
 """
 
 PATIENCE_S = 20
@@ -34,6 +35,9 @@ def answer(request):
         db.execute("insert into visits (key, value, at) values (?, ?, datetime())", (request["key"], request["value"]))
         db.execute("commit")
         return {"ok": True, "value": request["value"]}
+    if request["op"] == "fill":
+        db.execute("insert or replace into ballast values (1, randomblob(?))", (request["bytes"],))
+        return {"ok": True}
     row = db.execute("select value from registers where key = ?", (request["key"],)).fetchone()
     return {"ok": False, "error": "not found"} if row is None else {"ok": True, "value": row[0]}
 
