@@ -33,7 +33,8 @@ export class SegmentReader {
     const end = Math.min(offset + length, this.size);
     if (end <= offset) return Buffer.alloc(0);
     if (offset < this.window_at || end > this.window_at + this.window.length) {
-      this.window = await this.read(offset, Math.min(Math.max(length, WINDOW_BYTES), this.size - offset));
+      const room = Buffer.allocUnsafe(Math.min(Math.max(length, WINDOW_BYTES), this.size - offset));
+      this.window = await this.read(offset, room);
       this.window_at = offset;
     }
     return this.window.subarray(offset - this.window_at, Math.max(0, end - this.window_at));
@@ -52,8 +53,10 @@ export class SegmentReader {
 
   /** The offset of the first byte from `offset` on that isn't zero; undefined if there is none. */
   async firstNonZero(offset: number): Promise<number | undefined> {
+    // Each start reads some 30 MiB of zeros. With new memory for each read, a process would keep a third of that for good.
+    const room = Buffer.allocUnsafe(WINDOW_BYTES);
     for (let at = offset; at < this.size; at += WINDOW_BYTES) {
-      const bytes = await this.read(at, Math.min(WINDOW_BYTES, this.size - at));
+      const bytes = await this.read(at, room.subarray(0, this.size - at));
       if (!isZero(bytes)) return at + bytes.findIndex((byte) => byte !== 0);
     }
     return undefined;
@@ -63,8 +66,7 @@ export class SegmentReader {
     return this.file.close();
   }
 
-  private async read(offset: number, length: number): Promise<Buffer> {
-    const bytes = Buffer.allocUnsafe(length);
+  private async read(offset: number, bytes: Buffer): Promise<Buffer> {
     const count = await this.file.read(bytes, offset).catch((error: unknown) => {
       throw unreadable(`${this.path}, offset ${offset},`, error);
     });
