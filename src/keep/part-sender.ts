@@ -56,7 +56,12 @@ export class PartSender {
     let answer: string | undefined;
     for (let part = effect.part; part <= this.#last; part++) {
       answer = await this.#request(effect, part);
-      if (answer === undefined || this.#counts(part, answer)) return answer;
+      if (answer === undefined) return undefined;
+      if (!this.#counts(part, answer)) continue;
+      // Those behind it have come too early as well, and so would each that follows them.
+      for (let next = part + 1; next <= this.#last; next++)
+        this.#early.set(next, this.#request(effect, next));
+      break;
     }
     return answer;
   }

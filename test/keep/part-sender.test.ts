@@ -7,10 +7,11 @@ import { SeededRandom } from '../support/random.js';
 
 const SESSION = 7;
 const COUNT = 40;
+const HELD = fold(NO_EPOCH, writeHold({ epoch: 1, node: 1, session: SESSION }), SESSION).epochs;
 
 /** A log that takes values at any time, and doesn't always say so. */
 class Log {
-  #epochs = fold(NO_EPOCH, writeHold({ epoch: 1, node: 1, session: SESSION }), SESSION).epochs;
+  #epochs = HELD;
   readonly taken: string[] = [];
   waiting = 0;
   most = 0;
@@ -33,35 +34,42 @@ class Log {
   }
 }
 
+/** Sends all parts as a holder does. */
+async function sendAll(request: (text: string) => Promise<string | undefined>): Promise<void> {
+  const databases = { count: COUNT, part: (i: number) => ({ file: 0, content: `part${i}` }) };
+  const sender = new PartSender({ databases, request });
+  for (let part = 0; part < COUNT;) {
+    const is_last = part === COUNT - 1;
+    const answer = await sender.send({ type: 'send', ask: 0, epoch: 1, no: part + 1, part, is_last });
+    if (answer === undefined) continue;
+    expect(readAnswer(answer), `part ${part}`).to.deep.equal({ type: 'counts', epoch: 1 });
+    part++;
+  }
+}
+
 describe('keep, parts of a large change', () => {
   it('count once and in their order, though many are on their way at a time', async () => {
     const expected = Array.from(
       { length: COUNT },
       (_, i) => `${i === COUNT - 1 ? 'apply' : 'keep'} part${i}`,
     );
-    for (let seed = 1; seed <= 10; seed++) {
+    for (let seed = 1; seed <= 50; seed++) {
       const log = new Log(new SeededRandom(seed));
-      const databases = { count: COUNT, part: (i: number) => ({ file: 0, content: `part${i}` }) };
-      const sender = new PartSender({
-        databases,
-        request: (text) => log.request(text),
-      });
-      for (let part = 0; part < COUNT;) {
-        const send = {
-          type: 'send',
-          ask: 0,
-          epoch: 1,
-          no: part + 1,
-          part,
-          is_last: part === COUNT - 1,
-        } as const;
-        const answer = await sender.send(send);
-        if (answer === undefined) continue;
-        expect(readAnswer(answer), `seed ${seed}, part ${part}`).to.deep.equal({ type: 'counts', epoch: 1 });
-        part++;
-      }
+      await sendAll((text) => log.request(text));
       expect(log.taken, `seed ${seed}`).to.deep.equal(expected);
-      expect(log.most).to.be.within(2, PARTS_ON_THE_WAY + 2);
+      expect(log.most).to.be.within(2, 2 * PARTS_ON_THE_WAY);
     }
+  });
+
+  it('are in their turn again soon after one was lost', async () => {
+    let epochs = HELD;
+    let sent = 0;
+    await sendAll(async (text) => {
+      const folded = ++sent === PARTS_ON_THE_WAY ? undefined : fold(epochs, text, SESSION);
+      epochs = folded?.epochs ?? epochs;
+      for (let i = 0; i < 2 * PARTS_ON_THE_WAY; i++) await turn();
+      return folded?.answer;
+    });
+    expect(sent).to.be.within(COUNT + 1, COUNT + PARTS_ON_THE_WAY + 1);
   });
 });
