@@ -57,7 +57,7 @@ export class LogClient {
       if (this.#closed || client !== this.#client) return;
       this.#look();
       if (client.session !== undefined) return;
-      await pause(RETRY_MS);
+      await Promise.all([this.#renewCredentials(), pause(RETRY_MS)]);
     }
   }
 
@@ -84,8 +84,18 @@ export class LogClient {
     if (!(client instanceof OwnClient)) return this.#askUsually(client, text, read);
     if (this.#closed || (client.is_open && this.#node.leads)) return client.ask(text, read);
     client.close();
-    this.#client = this.#newClient(client.session);
+    try {
+      this.#client = this.#newClient(client.session);
+    } catch {
+      // The client file can't be read. The closed client keeps the session until the next try.
+      return this.#renewCredentials().then(() => undefined);
+    }
     return this.#askUsually(this.#client, text, read);
+  }
+
+  /** The key may have been exchanged. A client looks at its file for each connection. */
+  async #renewCredentials(): Promise<void> {
+    await this.#node.credentials().catch(() => undefined);
   }
 
   async #askUsually(client: Client, text: string, read: boolean): Promise<string | undefined> {
@@ -93,6 +103,7 @@ export class LogClient {
     const answer = await (read ? client.read(text) : client.request(text)).catch(() => undefined);
     this.#open--;
     if (this.#closed) return answer?.value;
+    if (answer === undefined) void this.#renewCredentials();
     this.#look();
     const { session } = client;
     if (session === undefined) void this.#introduce(client);

@@ -6,7 +6,9 @@ import { Client } from '../../clients/typescript/index.js';
 import { createAgent, formatAddress, initialise, type Agent } from '../../src/index.js';
 import { LogClient } from '../../src/keep/log-client.js';
 import { PARTS_ON_THE_WAY } from '../../src/keep/outgoing.js';
+import { beginRotation, finishRotation, makeKeyFile } from '../../src/keys/key-file.js';
 import type { Keepers } from '../../src/server/members/keepers.js';
+import { itIfEvery } from '../faults/support/mode.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { eventually } from '../support/process.js';
 
@@ -91,5 +93,68 @@ describe("keep, a node's line to the log", () => {
     const asked = line.request('under way');
     line.close();
     expect([await asked, await line.request('too late')]).to.deep.equal([undefined, undefined]);
+  });
+});
+
+describe("keep, a node's line to the log of a cluster with a key", () => {
+  let folder = '';
+  let agent: Agent;
+  let line: LogClient;
+  let session = 0;
+  const key = (): string => join(folder, 'cluster.key');
+
+  beforeEach(async () => {
+    folder = await mkdtemp(join(tmpdir(), 'paxosd-line-'));
+    const self = { address: '127.0.0.1', port: String((await freePorts(1))[0]) };
+    await initialise(join(folder, 'node'), { self, agents: [self] });
+    await makeKeyFile(key());
+    agent = createAgent({ data_dir: join(folder, 'node'), key: key() });
+    await agent.start();
+    line = await LogClient.open(keepersOf(agent), (id) => (session = id));
+    await eventually('an answer', () => line.request('first'));
+  });
+
+  afterEach(async () => {
+    line.close();
+    await agent.stop();
+    await rm(folder, { recursive: true, force: true });
+  });
+
+  /** Has the line need its client file: it connects anew when somebody else has spoken in its session. */
+  async function expectToConnectAgain(): Promise<void> {
+    const other = keepersOf(agent).ownClient({ id: session, no: 1_000 });
+    await other.ask('in its name', false);
+    other.close();
+    expect(await eventually('an answer', () => line.request('again'))).to.equal('again');
+  }
+
+  it('goes on when its client file is gone', async () => {
+    await rm(await keepersOf(agent).credentials());
+    await expectToConnectAgain();
+  });
+
+  // A node looks at its key file every ten seconds.
+  itIfEvery('goes on when the key was exchanged', async () => {
+    const path = await keepersOf(agent).credentials();
+    const hasEnded = (): Promise<true | undefined> => {
+      const client = new Client({
+        servers: formatAddress(agent.address),
+        credentials: path,
+        timeout_ms: 500,
+      });
+      return client
+        .query(0)
+        .then(
+          () => undefined,
+          () => true as const,
+        )
+        .finally(() => client.close());
+    };
+    const before = agent.status.security?.key;
+    await beginRotation(key());
+    await eventually('the new key', () => (agent.status.security?.key === before ? undefined : true));
+    await finishRotation(key());
+    await eventually('the end of the old key', hasEnded);
+    await expectToConnectAgain();
   });
 });

@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { replaceFile } from '../../../journal/storage.js';
 import { clientFile } from '../../../keys/client-file.js';
@@ -9,14 +10,16 @@ export type Right = 'read' | 'write';
 
 /**
  * A client file of a node that asks its cluster on behalf of others. It follows from the key, which the node's user has on
- * this machine anyway, and is written anew when that was exchanged.
+ * this machine anyway, and is written anew when that was exchanged, or the file is gone.
  */
 export class ClientPass {
   readonly #path: string;
   readonly #role: Role;
   readonly #name: string;
   readonly #keyring: () => Keyring;
-  #written: { readonly by: Keyring; readonly done: Promise<void> } | undefined;
+  /** By which keys the file was written last. */
+  #written_by: Keyring | undefined;
+  #writing: Promise<void> | undefined;
 
   constructor(directory: string, member: number, role: Role, keyring: () => Keyring) {
     this.#path = join(directory, `http-${role}.client`);
@@ -27,12 +30,13 @@ export class ClientPass {
 
   /** The path of the file. Rejects if the key file revokes the name under which this node asks. */
   async path(): Promise<string> {
+    while (this.#writing !== undefined) await this.#writing;
     const keyring = this.#keyring();
-    if (this.#written?.by !== keyring) {
-      const text = clientFile(keyring, { name: this.#name, role: this.#role, ends_s: 0 });
-      this.#written = { by: keyring, done: replaceFile(this.#path, text, 0o600) };
-    }
-    await this.#written.done;
+    if (this.#written_by === keyring && existsSync(this.#path)) return this.#path;
+    const text = clientFile(keyring, { name: this.#name, role: this.#role, ends_s: 0 });
+    this.#writing = replaceFile(this.#path, text, 0o600).finally(() => (this.#writing = undefined));
+    await this.#writing;
+    this.#written_by = keyring;
     return this.#path;
   }
 }
