@@ -1,4 +1,4 @@
-import { MAX_SESSIONS, RETAINED_ENTRIES } from '../core/types/limits.js';
+import { MAX_SESSIONS } from '../core/types/limits.js';
 import { drawTime } from './draw-time.js';
 import { drawVersions } from './draw-versions.js';
 import type { Damage } from './world/damage.js';
@@ -36,8 +36,8 @@ export function drawPlan(seed: number, longest_ms = LONGEST_MS): Plan {
   const nodes = random.pick([1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7]);
   const duration_ms = random.spread(5_000, LONGEST_MS) * (longest_ms / LONGEST_MS);
   const has_app = random.chance(0.5);
-  // Long enough that most of it is in no memory any more.
-  const prehistory = random.chance(0.04) ? random.whole(RETAINED_ENTRIES, RETAINED_ENTRIES + 1000) : 0;
+  // Long enough that it fills the table of sessions, and much of it is in no memory any more.
+  const prehistory = random.chance(0.04) ? random.whole(MAX_SESSIONS, MAX_SESSIONS + 1000) : 0;
   const isCrowd = random.chance(0.05);
   const clients = drawClients(random, isCrowd);
   const snapshots = has_app ? drawSnapshots(new Random(seed, 'snapshots')) : undefined;
@@ -66,7 +66,7 @@ export function drawPlan(seed: number, longest_ms = LONGEST_MS): Plan {
       ...drawHandovers(new Random(seed, 'handing over'), nodes, duration_ms),
       ...(snapshots ? drawDamagedSnapshots(new Random(seed, 'damaged snapshots'), nodes, duration_ms) : []),
     ],
-    ...(random.chance(0.5) ? { past_sessions: random.whole(MAX_SESSIONS - 50, RETAINED_ENTRIES) } : {}),
+    ...(random.chance(0.5) ? { past_sessions: random.whole(MAX_SESSIONS - 50, MAX_SESSIONS) } : {}),
     ...(nodes >= 3 && random.chance(0.05) ? { strange_lists: drawStrangeLists(random, nodes) } : {}),
     intruder_ms: random.chance(0.3) ? random.spread(100, 5_000) : 0,
     odd_answers: random.chance(0.3) ? random.spread(0.001, 0.1) : 0,

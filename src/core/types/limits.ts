@@ -103,8 +103,12 @@ export const MAX_OPEN_READS = 4096;
  */
 export const MAX_READS_ASKED = 256;
 
-/** Chosen entries kept in memory behind the commit index; older ones are read back from the journal. */
-export const RETAINED_ENTRIES = 4096;
+/**
+ * Chosen entries kept in memory behind the commit index; older ones are read back from the journal. As many as a leader may have open
+ * requests, so that its application gets them from memory. Twice as many would outlive two collections of young objects on a busy leader,
+ * and cost it 20 MiB.
+ */
+export const RETAINED_ENTRIES = 2048;
 
 /** Total length of values kept in memory behind the commit index, or of the JSON texts of raw ones. */
 export const RETAINED_VALUE_LENGTH = 16 * 1024 * 1024;
