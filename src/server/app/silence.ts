@@ -1,6 +1,6 @@
 import { ownRound } from '../../core/liveness/election.js';
 import type { AgentState } from '../../core/state/state.js';
-import { entry as entryOf, type Entry } from '../../core/types/ids.js';
+import { entry as entryOf, type AgentIndex, type Entry } from '../../core/types/ids.js';
 
 /** What a voter says of itself. */
 export interface Word {
@@ -29,6 +29,7 @@ export class Silence {
   #reign_from = entryOf(0);
   /** What the application here has answered while this node led lies below that. */
   #answered = entryOf(0);
+  #voters: readonly AgentIndex[];
 
   /** `from`: as the last life of the node has noted it; undefined: it has noted nothing. */
   constructor(
@@ -36,6 +37,7 @@ export class Silence {
     from: Entry | undefined,
   ) {
     this.#from = from;
+    this.#voters = state.learner.membership.voters;
   }
 
   /** Undefined: that isn't known. */
@@ -62,6 +64,15 @@ export class Silence {
   /** Events were handled, and clients are told next what came of them. */
   handled(): void {
     if (this.#leads) this.#note();
+    if (this.state.learner.membership.voters !== this.#voters) this.#inherit();
+  }
+
+  /** Nobody asks a voter that was removed what it has told, which may be all that was chosen before. So those that stay speak for it. */
+  #inherit(): void {
+    const { membership, committed } = this.state.learner;
+    const is_removed = this.#voters.some((voter) => !membership.voters.includes(voter));
+    this.#voters = membership.voters;
+    if (is_removed && this.#from !== undefined) this.#from = entryOf(Math.max(this.#from, committed));
   }
 
   #note(): void {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { entry } from '../../../src/core/types/ids.js';
+import { agentIndex, entry } from '../../../src/core/types/ids.js';
 import { Silence, silentFrom } from '../../../src/server/app/silence.js';
 import { OneAgent } from '../../support/one-agent.js';
 
@@ -60,6 +60,19 @@ describe('what a node has told clients', () => {
     silence.handled();
     one.passOver();
     expect([one.state.proposer.reign, silence.from]).to.deep.equal([undefined, 1]);
+  });
+
+  it('is all that was chosen when a voter is removed, as nobody asks that one any more', () => {
+    const { one, silence } = leader(0, 'a', 'b');
+    const { learner } = one.state;
+    const follower = new Silence({ ...one.state, proposer: new OneAgent().state.proposer }, entry(0));
+    const change = (voters: readonly number[]): unknown[] => {
+      learner.membership = { ...learner.membership, voters: voters.map(agentIndex) };
+      for (const each of [silence, follower]) each.handled();
+      return [silence.from, follower.from];
+    };
+    expect(change([0, 1, 2, 3])).to.deep.equal([0, 0]);
+    expect(change([0, 1, 3])).to.deep.equal([2, 2]);
   });
 
   it('is all that a leader knows chosen, if the node has noted nothing before it died', () => {
