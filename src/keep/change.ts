@@ -53,7 +53,7 @@ const DEFLATED_SMALL = { level: 1, windowBits: 12, memLevel: 4, chunkSize: SMALL
 
 /**
  * An ordinary write has fewer bytes than this. To deflate and inflate them would take longer than all else that is done to a change, and save
- * a tenth: so they stand in the one kind of block that deflates nothing (RFC 1951, 3.2.4).
+ * some 40 bytes: so they stand in the one kind of block that deflates nothing (RFC 1951, 3.2.4).
  */
 const MAX_STORED_BYTES = 1_024;
 const STORED = { kind: 0, length: 1, complement: 3, bytes: 5 } as const;

@@ -208,7 +208,7 @@ export class KeptCopy {
     const { epoch, no, session: holder, has_files } = this.#epochs;
     if (session !== holder || !this.#unfit.has(`${epoch} ${no + 1}`)) return;
     const part = readPart(value);
-    // Parts of the first change leave before the holder has heard of those before them.
+    // The first change may be refused at any part, when others are on their way behind it; a later one at its last part only.
     const on_the_way = has_files ? 1 : PARTS_ON_THE_WAY;
     if (part?.epoch === epoch && part.no > no + on_the_way)
       throw new ChangeError(
