@@ -1,3 +1,4 @@
+import { setTimeout } from 'node:timers/promises';
 import { sharedNow_ms, TIMELINE_BUCKET_MS } from '../../src/cli/load/load.js';
 import type { LoadResult } from '../../src/cli/load/plan.js';
 import type { BenchCluster } from '../cluster.js';
@@ -106,7 +107,8 @@ async function killLeader({ generator }: Context, cluster: BenchCluster): Promis
   leader.kill();
   const answered = generator.firstAnswerAfter(at_ms);
   const gone = leader.end('SIGKILL');
-  const timeout = pause(OUTAGE_TIMEOUT_MS).then(() => {
+  // The bench doesn't wait for this timer when it is done.
+  const timeout = setTimeout(OUTAGE_TIMEOUT_MS, undefined, { ref: false }).then(() => {
     throw new BenchError(`no answer within ${OUTAGE_TIMEOUT_MS} ms after the leader was killed`);
   });
   timeout.catch(() => undefined);
