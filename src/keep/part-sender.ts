@@ -58,7 +58,8 @@ export class PartSender {
       answer = await this.#request(effect, part);
       if (answer === undefined) return undefined;
       if (!this.#counts(part, answer)) continue;
-      // Those behind it have come too early as well, and so would each that follows them.
+      // Those behind it have come too early as well, and so would each that follows them. They leave again when they are back.
+      await Promise.all(this.#early.values());
       for (let next = part + 1; next <= this.#last; next++)
         this.#early.set(next, this.#request(effect, next));
       break;

@@ -57,7 +57,7 @@ describe('keep, parts of a large change', () => {
       const log = new Log(new SeededRandom(seed));
       await sendAll((text) => log.request(text));
       expect(log.taken, `seed ${seed}`).to.deep.equal(expected);
-      expect(log.most).to.be.within(2, 2 * PARTS_ON_THE_WAY);
+      expect(log.most).to.be.within(2, PARTS_ON_THE_WAY + 2);
     }
   });
 
