@@ -52,7 +52,7 @@ const DEFLATED = { level: 1 };
 const DEFLATED_SMALL = { level: 1, windowBits: 12, memLevel: 4, chunkSize: SMALL_BODY_BYTES };
 
 /**
- * An ordinary write has fewer bytes than this. To deflate and inflate them would take longer than all else that is done to a change, and save
+ * An ordinary write has fewer bytes than this. To deflate and inflate them would be the dearest step of a change, and save
  * some 40 bytes: so they stand in the one kind of block that deflates nothing (RFC 1951, 3.2.4).
  */
 const MAX_STORED_BYTES = 1_024;
