@@ -73,23 +73,24 @@ describe('a build from the sources without a compiler', () => {
     await writeFile(path('npm'), `#!/bin/sh\necho "$@" >> asked\nexit ${status}\n`, { mode: 0o755 });
     const PATH = `${path()}:${process.env['PATH'] ?? ''}`;
     const env = { PATH, npm_command: 'ci', npm_lifecycle_event: 'postprepare' };
-    const outcome = await runToEnd([process.execPath, 'build.js'], { cwd: path(), env });
+    const outcome = await runToEnd([process.execPath, 'scripts/build.js'], { cwd: path(), env });
     const asked = (await readFile(path('asked'), 'utf8')).split('\n').slice(0, -1);
     return { ...outcome, asked };
   }
 
   beforeEach(async () => {
+    await mkdir(path('scripts'));
     for (const file of [
-      'build.js',
+      'scripts/build.js',
       'package.json',
       'package-lock.json',
-      'compile-schemas.js',
-      'make-pages.js',
+      'scripts/compile-schemas.js',
+      'scripts/make-pages.js',
     ])
       await copyFile(`${PROJECT}${file}`, path(file));
     // Made of the commands, which nobody has built here.
     await writeFile(
-      path('make-manual.js'),
+      path('scripts/make-manual.js'),
       `import fs from 'node:fs'; fs.writeFileSync('dist/paxosd.1', '');`,
     );
     await mkdir(path('node_modules'));
@@ -120,7 +121,7 @@ describe('a build from the sources without a compiler', () => {
   it('builds nothing again but what is made of something that has changed, or is gone', async () => {
     await build();
     expect((await build()).asked).to.deep.equal([]);
-    await appendFile(path('make-pages.js'), '// Other pages.\n');
+    await appendFile(path('scripts/make-pages.js'), '// Other pages.\n');
     expect((await build()).asked.join()).to.match(/^exec [^,]* pages$/);
     await rm(path('dist/main.js'));
     expect((await build()).asked.join()).to.match(/^exec [^,]* bundle$/);

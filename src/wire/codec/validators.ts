@@ -4,7 +4,7 @@ import { MESSAGE_NAMES, type MessageType } from '../../core/types/message.js';
 import type { WireObject } from './normalise.js';
 
 /**
- * The JSON Schemas of `schema/`, made into functions when the program was built (compile-schemas.js). They say what
+ * The JSON Schemas of `schema/`, made into functions when the program was built (scripts/compile-schemas.js). They say what
  * `src/core/types/message.ts` does, as a test holds them to it and writes them (test/schema/agreement.test.ts): a message
  * that one of them lets through holds in every field of its type what is described there.
  */

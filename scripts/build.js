@@ -29,11 +29,11 @@ const PROGRAM = ['src', 'clients/typescript'];
 /** Each step is a script of package.json: what it reads, and a file that is there when it was done. */
 const STEPS = {
   compile: { reads: [...PROGRAM, 'bench', 'test', 'tsconfig.json'], makes: 'dist/src/cli/paxosd.js' },
-  checks: { reads: ['schema', 'compile-schemas.js'], makes: 'dist/checks.cjs' },
-  scan: { reads: ['src/wire/bytes/scan.wat', 'compile-scan.js'], makes: 'dist/scan.cjs' },
+  checks: { reads: ['schema', 'scripts/compile-schemas.js'], makes: 'dist/checks.cjs' },
+  scan: { reads: ['src/wire/bytes/scan.wat', 'scripts/compile-scan.js'], makes: 'dist/scan.cjs' },
   bundle: { reads: PROGRAM, makes: 'dist/main.js' },
-  pages: { reads: ['src', 'make-pages.js'], makes: 'dist/pages/lab.html' },
-  manual: { reads: [...PROGRAM, 'package.json', 'make-manual.js'], makes: 'dist/paxosd.1' },
+  pages: { reads: ['src', 'scripts/make-pages.js'], makes: 'dist/pages/lab.html' },
+  manual: { reads: [...PROGRAM, 'package.json', 'scripts/make-manual.js'], makes: 'dist/paxosd.1' },
 };
 
 /** Tests read much that no step does. */
