@@ -19,7 +19,6 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   server: ['core', 'recording', 'keys', 'wire', 'journal', 'snapshots', 'driver', 'net'],
   keep: ['core', 'journal', 'net', 'server'],
   backup: ['core', 'keys', 'wire', 'journal', 'snapshots', 'net', 'server'],
-  sim: ['core', 'recording', 'lab', 'wire', 'journal', 'snapshots', 'driver', 'net', 'server'],
   conform: ['core', 'wire'],
   top: ['core', 'wire', 'journal', 'net', 'server'],
   // For browsers: nothing of Node.
@@ -32,7 +31,6 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'journal',
     'snapshots',
     'net',
-    'sim',
     'driver',
     'server',
     'keep',
@@ -59,7 +57,6 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
     'http',
     'recorder',
   ],
-  'src/sim': ['report', 'checkers', 'world', 'node', 'clients', 'explorer'],
   'src/pages': ['common', 'lab', 'live'],
   'src/conform': ['common', 'harness', 'clients', 'apps', 'agents'],
   'src/cli': ['arguments', 'terminal', 'manual', 'cluster', 'load', 'commands'],

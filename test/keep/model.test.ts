@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { readFileSync } from 'node:fs';
 import { MUTANTS, mutants, withMutant, type Mutant } from '../../src/keep/mutants.js';
-import { Counters } from '../../src/sim/report/counters.js';
+import { Counters } from '../simulator/report/counters.js';
 import { urlOf } from '../support/project.js';
 import { ENOUGH_SEEDS, run, unseen, type Options } from './model/run.js';
 

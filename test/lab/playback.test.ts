@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { Playback } from '../../src/lab/playback.js';
 import { readRecording } from '../../src/recording/text.js';
-import { drawPlan } from '../../src/sim/draw-plan.js';
+import { drawPlan } from '../simulator/draw-plan.js';
 import { record } from '../recording/support.js';
 
 describe('laboratory: recordings', () => {

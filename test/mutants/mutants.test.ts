@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { readdirSync, readFileSync } from 'node:fs';
 import { mutants, MUTANTS, withMutant, type Mutant } from '../../src/core/types/mutants.js';
-import type { Plan } from '../../src/sim/world/plan.js';
-import { simulate, type RunResult } from '../../src/sim/simulation.js';
+import type { Plan } from '../simulator/world/plan.js';
+import { simulate, type RunResult } from '../simulator/simulation.js';
 import { Bag, USUAL } from '../support/bag.js';
 import { SeededRandom } from '../support/random.js';
 import { Scenario } from '../../src/lab/scenario.js';

@@ -13,7 +13,7 @@ import { pack, type Packed } from '../../src/recording/pack.js';
 import { Tape } from '../../src/recording/tape.js';
 import { readRecording, RecordingError, RecordingWriter, writeRecording } from '../../src/recording/text.js';
 import { unpack } from '../../src/recording/unpack.js';
-import { drawPlan } from '../../src/sim/draw-plan.js';
+import { drawPlan } from '../simulator/draw-plan.js';
 import { anyMessage } from '../wire/arbitraries.js';
 import { ORIGIN, record, replayAll, textOf } from './support.js';
 

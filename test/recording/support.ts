@@ -7,8 +7,8 @@ import type { Recording } from '../../src/recording/recording.js';
 import { Replay } from '../../src/recording/replay.js';
 import { addressOf, Tape } from '../../src/recording/tape.js';
 import { RecordingWriter } from '../../src/recording/text.js';
-import type { Plan } from '../../src/sim/world/plan.js';
-import { simulate } from '../../src/sim/simulation.js';
+import type { Plan } from '../simulator/world/plan.js';
+import { simulate } from '../simulator/simulation.js';
 
 export const ORIGIN = { release: '1.2.3', made: '2026-01-01T00:00:00.000Z', why: 'a test', is_veiled: false };
 

@@ -4,10 +4,10 @@ import { agentIndex, clientId, entry, requestNumber, round } from '../../src/cor
 import { MAX_NUMBERS_PER_SESSION } from '../../src/core/types/limits.js';
 import type { JournalRecord } from '../../src/core/types/record.js';
 import { Facts } from '../../src/core/types/facts.js';
-import { DurableRecords } from '../../src/sim/checkers/compaction.js';
-import { History } from '../../src/sim/checkers/history.js';
-import { LogModel } from '../../src/sim/checkers/model.js';
-import { Votes } from '../../src/sim/checkers/votes.js';
+import { DurableRecords } from '../simulator/checkers/compaction.js';
+import { History } from '../simulator/checkers/history.js';
+import { LogModel } from '../simulator/checkers/model.js';
+import { Votes } from '../simulator/checkers/votes.js';
 
 function decree(no: number, value = `value ${no}`, id = 65_537): Decree {
   return { id: clientId(id), no: requestNumber(no), noset: false, value };

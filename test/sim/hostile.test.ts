@@ -2,9 +2,9 @@ import { expect } from 'chai';
 import type { Effect } from '../../src/core/types/effect.js';
 import { agentIndex, entry, position, round } from '../../src/core/types/ids.js';
 import { MessageType } from '../../src/core/types/message.js';
-import { drawPlan } from '../../src/sim/draw-plan.js';
-import { checkHostile, type Hostile, type Outcome } from '../../src/sim/checkers/hostile.js';
-import { simulate } from '../../src/sim/simulation.js';
+import { drawPlan } from '../simulator/draw-plan.js';
+import { checkHostile, type Hostile, type Outcome } from '../simulator/checkers/hostile.js';
+import { simulate } from '../simulator/simulation.js';
 
 const KINDS = [
   'answered: claim of a round promised to another',

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import { drawPlan } from '../../src/sim/draw-plan.js';
-import { Counters } from '../../src/sim/report/counters.js';
-import { SimulationFailure } from '../../src/sim/report/failure.js';
-import { shrink } from '../../src/sim/shrink.js';
-import type { RunResult } from '../../src/sim/simulation.js';
-import { CALM_NETWORK, type Plan } from '../../src/sim/world/plan.js';
+import { drawPlan } from '../simulator/draw-plan.js';
+import { Counters } from '../simulator/report/counters.js';
+import { SimulationFailure } from '../simulator/report/failure.js';
+import { shrink } from '../simulator/shrink.js';
+import type { RunResult } from '../simulator/simulation.js';
+import { CALM_NETWORK, type Plan } from '../simulator/world/plan.js';
 
 function resultOf(plan: Plan, failure: SimulationFailure | undefined): RunResult {
   const counters = new Counters();

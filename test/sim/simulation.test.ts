@@ -2,11 +2,11 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { drawPlan } from '../../src/sim/draw-plan.js';
-import { Counters, ENOUGH_SEEDS, SOMETIMES, unseen } from '../../src/sim/report/counters.js';
-import { shrink } from '../../src/sim/shrink.js';
-import { simulate, type RunResult } from '../../src/sim/simulation.js';
-import { CALM_NETWORK, type Plan, type TimedAction } from '../../src/sim/world/plan.js';
+import { drawPlan } from '../simulator/draw-plan.js';
+import { Counters, ENOUGH_SEEDS, SOMETIMES, unseen } from '../simulator/report/counters.js';
+import { shrink } from '../simulator/shrink.js';
+import { simulate, type RunResult } from '../simulator/simulation.js';
+import { CALM_NETWORK, type Plan, type TimedAction } from '../simulator/world/plan.js';
 import { urlOf } from '../support/project.js';
 
 /** Short runs, so that many fit into seconds; `npm run sim` takes longer ones. */

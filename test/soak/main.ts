@@ -1,5 +1,5 @@
 import { Command, InvalidArgumentError } from 'commander';
-import { commit } from '../../src/sim/commit.js';
+import { commit } from '../simulator/commit.js';
 import { porcupineMissing } from '../faults/support/porcupine.js';
 import { porcupine } from './histories.js';
 import { soak } from './soak.js';

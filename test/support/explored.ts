@@ -1,7 +1,7 @@
 import type { AgentState } from '../../src/core/state/state.js';
-import { PRESETS, type Bounds } from '../../src/sim/explorer/bounds.js';
-import { Explorer, type Result } from '../../src/sim/explorer/explorer.js';
-import { SHIPPED } from '../../src/sim/explorer/protocol.js';
+import { PRESETS, type Bounds } from '../simulator/explorer/bounds.js';
+import { Explorer, type Result } from '../simulator/explorer/explorer.js';
+import { SHIPPED } from '../simulator/explorer/protocol.js';
 
 type Agents = readonly AgentState[];
 

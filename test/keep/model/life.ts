@@ -9,7 +9,7 @@ import {
 } from '../../../src/keep/holder.js';
 import { mutants } from '../../../src/keep/mutants.js';
 import { MAX_WAITING_BYTES } from '../../../src/keep/trips.js';
-import type { Appointment } from '../../../src/sim/world/schedule.js';
+import type { Appointment } from '../../simulator/world/schedule.js';
 import type { Copy } from './copy.js';
 import { writeChange, type Message } from './judge.js';
 import type { Log } from './log.js';

@@ -1,8 +1,8 @@
 import { answerQuestion, fold, NO_EPOCH, readAnswer, type Epochs } from '../../../src/keep/epochs.js';
 import type { Judge } from './judge.js';
-import type { Counters } from '../../../src/sim/report/counters.js';
-import type { Random } from '../../../src/sim/world/random.js';
-import type { Schedule } from '../../../src/sim/world/schedule.js';
+import type { Counters } from '../../simulator/report/counters.js';
+import type { Random } from '../../simulator/world/random.js';
+import type { Schedule } from '../../simulator/world/schedule.js';
 
 export interface Entry {
   readonly value: string;

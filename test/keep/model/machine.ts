@@ -1,6 +1,6 @@
-import type { Counters } from '../../../src/sim/report/counters.js';
-import type { Random } from '../../../src/sim/world/random.js';
-import type { Schedule } from '../../../src/sim/world/schedule.js';
+import type { Counters } from '../../simulator/report/counters.js';
+import type { Random } from '../../simulator/world/random.js';
+import type { Schedule } from '../../simulator/world/schedule.js';
 import type { Commit, Judge, Message } from './judge.js';
 
 /** A database file. When another one takes its place, a program that has it open goes on with it. */

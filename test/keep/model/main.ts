@@ -1,7 +1,7 @@
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { MUTANTS, withMutant, type Mutant } from '../../../src/keep/mutants.js';
-import { commit } from '../../../src/sim/commit.js';
-import { Counters } from '../../../src/sim/report/counters.js';
+import { commit } from '../../simulator/commit.js';
+import { Counters } from '../../simulator/report/counters.js';
 import { run, unseen, type Result } from './run.js';
 
 interface Options {

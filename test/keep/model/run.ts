@@ -1,6 +1,6 @@
-import { Counters } from '../../../src/sim/report/counters.js';
-import { Random } from '../../../src/sim/world/random.js';
-import { Schedule } from '../../../src/sim/world/schedule.js';
+import { Counters } from '../../simulator/report/counters.js';
+import { Random } from '../../simulator/world/random.js';
+import { Schedule } from '../../simulator/world/schedule.js';
 import { isFailing, type Member } from '../../../src/keep/holder.js';
 import { Judge, Violation } from './judge.js';
 import { Log } from './log.js';

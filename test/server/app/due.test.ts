@@ -4,7 +4,7 @@ import { entry, round, type Entry } from '../../../src/core/types/ids.js';
 import { ownEntryOf } from '../../../src/core/types/own-entry.js';
 import { Wishes } from '../../../src/net/log/wishes.js';
 import { Due } from '../../../src/server/app/due.js';
-import { Schedule } from '../../../src/sim/world/schedule.js';
+import { Schedule } from '../../simulator/world/schedule.js';
 
 /** A leader whose application hears what is logged when the test says so. */
 class Leader {

@@ -3,9 +3,9 @@ import { newAgent, step } from '../../../src/core/agent.js';
 import type { Event } from '../../../src/core/types/event.js';
 import { position } from '../../../src/core/types/ids.js';
 import type { AgentState } from '../../../src/core/state/state.js';
-import { cloneAgent } from '../../../src/sim/explorer/clone.js';
-import { Explorer } from '../../../src/sim/explorer/explorer.js';
-import { stateText } from '../../../src/sim/checkers/hostile.js';
+import { cloneAgent } from '../../simulator/explorer/clone.js';
+import { Explorer } from '../../simulator/explorer/explorer.js';
+import { stateText } from '../../simulator/checkers/hostile.js';
 import * as make from '../../support/make.js';
 
 const BOUNDS = { agents: 3, entries: 2, rounds: 2, restarts: 0, learners: true };

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import { withMutant, type Mutant } from '../../../src/core/types/mutants.js';
 import { MessageType } from '../../../src/core/types/message.js';
-import type { Bounds, Reduction } from '../../../src/sim/explorer/bounds.js';
-import { decreeKey } from '../../../src/sim/explorer/items.js';
-import { Explorer, type Result } from '../../../src/sim/explorer/explorer.js';
-import { checkLiveness } from '../../../src/sim/explorer/liveness.js';
-import { SHIPPED, type Protocol } from '../../../src/sim/explorer/protocol.js';
+import type { Bounds, Reduction } from '../../simulator/explorer/bounds.js';
+import { decreeKey } from '../../simulator/explorer/items.js';
+import { Explorer, type Result } from '../../simulator/explorer/explorer.js';
+import { checkLiveness } from '../../simulator/explorer/liveness.js';
+import { SHIPPED, type Protocol } from '../../simulator/explorer/protocol.js';
 import { preset } from '../../support/explored.js';
 
 function explored(bounds: Bounds, reduction: Reduction = 'full'): [Explorer, Result] {

@@ -4,10 +4,10 @@ import type { Decree } from '../../../src/core/types/decree.js';
 import { entry } from '../../../src/core/types/ids.js';
 import { withMutant, type Mutant } from '../../../src/core/types/mutants.js';
 import type { AgentState } from '../../../src/core/state/state.js';
-import type { Bounds } from '../../../src/sim/explorer/bounds.js';
-import { Explorer } from '../../../src/sim/explorer/explorer.js';
-import { checkLiveness } from '../../../src/sim/explorer/liveness.js';
-import { SHIPPED } from '../../../src/sim/explorer/protocol.js';
+import type { Bounds } from '../../simulator/explorer/bounds.js';
+import { Explorer } from '../../simulator/explorer/explorer.js';
+import { checkLiveness } from '../../simulator/explorer/liveness.js';
+import { SHIPPED } from '../../simulator/explorer/protocol.js';
 import { foundBehind, leads, preset, type Wanted } from '../../support/explored.js';
 
 /** What an agent has accepted at an entry, and at which round. */

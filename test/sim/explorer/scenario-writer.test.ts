@@ -1,9 +1,9 @@
 import { expect } from 'chai';
-import { PRESETS } from '../../../src/sim/explorer/bounds.js';
-import { Explorer } from '../../../src/sim/explorer/explorer.js';
-import type { Action } from '../../../src/sim/explorer/local.js';
-import { SHIPPED } from '../../../src/sim/explorer/protocol.js';
-import { ScenarioWriter } from '../../../src/sim/explorer/scenario-writer.js';
+import { PRESETS } from '../../simulator/explorer/bounds.js';
+import { Explorer } from '../../simulator/explorer/explorer.js';
+import type { Action } from '../../simulator/explorer/local.js';
+import { SHIPPED } from '../../simulator/explorer/protocol.js';
+import { ScenarioWriter } from '../../simulator/explorer/scenario-writer.js';
 import { showDecree } from '../../../src/lab/scenario-text.js';
 import { Scenario } from '../../../src/lab/scenario.js';
 import { some } from '../../faults/support/mode.js';

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import { withMutant, type Mutant } from '../../../src/core/types/mutants.js';
 import { MessageType } from '../../../src/core/types/message.js';
-import type { Bounds } from '../../../src/sim/explorer/bounds.js';
-import { Explorer } from '../../../src/sim/explorer/explorer.js';
-import { checkLiveness } from '../../../src/sim/explorer/liveness.js';
-import { SHIPPED, type Protocol } from '../../../src/sim/explorer/protocol.js';
+import type { Bounds } from '../../simulator/explorer/bounds.js';
+import { Explorer } from '../../simulator/explorer/explorer.js';
+import { checkLiveness } from '../../simulator/explorer/liveness.js';
+import { SHIPPED, type Protocol } from '../../simulator/explorer/protocol.js';
 import { foundBehind, knows, leads, preset, type Wanted } from '../../support/explored.js';
 
 const hasReadOnce: Wanted = (agents) => {

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { PairMap } from '../../../src/sim/explorer/pair-map.js';
-import { StateTable } from '../../../src/sim/explorer/state-table.js';
+import { PairMap } from '../../simulator/explorer/pair-map.js';
+import { StateTable } from '../../simulator/explorer/state-table.js';
 
 const small = fc.nat({ max: 40 });
 

@@ -1,0 +1,473 @@
+import { recover } from '../../../src/core/agent.js';
+import { configurationOf } from '../../../src/core/types/configuration.js';
+import { isNoOp, sameDecree, type Decree, type Request } from '../../../src/core/types/decree.js';
+import type { ClientReply } from '../../../src/core/types/effect.js';
+import { agentIndex, entry as entryOf, type AgentIndex, type Entry } from '../../../src/core/types/ids.js';
+import { chosenDecree } from '../../../src/core/safety/learner.js';
+import { MAX_VOTED_LENGTH } from '../../../src/core/types/limits.js';
+import { memberAt } from '../../../src/core/types/membership.js';
+import { MessageType, type PeerMessage } from '../../../src/core/types/message.js';
+import type { JournalRecord } from '../../../src/core/types/record.js';
+import { textOf } from '../../../src/core/types/value.js';
+import type { AgentState } from '../../../src/core/state/state.js';
+import type { Counters } from '../report/counters.js';
+import { mustHold } from '../report/failure.js';
+import type { Trace } from '../report/trace.js';
+import { Tables, type Beginning } from './compaction.js';
+import { LogModel } from './model.js';
+import type { Rules } from './program.js';
+import { Times } from './times.js';
+import { show, Votes } from './votes.js';
+
+/** Records up to which recovery is done twice and compared. */
+const RECOVERED_TWICE_RECORDS = 2_000;
+
+interface Seen {
+  committed: number;
+  chosen: number;
+}
+
+/** A node, as far as it has to be seen here. */
+export interface Watched {
+  readonly index: number;
+  /** What its core knows, while a process runs. */
+  readonly state: AgentState | undefined;
+}
+
+/** Watches over all nodes and their history: the invariants of faults.md, by their numbers. */
+export class Checker {
+  nodes: readonly Watched[] = [];
+  /** Which node runs the first release, if any does. */
+  older = (): number | undefined => undefined;
+  readonly votes: Votes;
+  readonly model: LogModel;
+  readonly times = new Times();
+  /** What the time is; undefined: the clocks of a majority may be off. */
+  right_ms = (): number | undefined => undefined;
+  readonly #tables: Tables;
+  readonly #counters: Counters;
+  readonly #trace: Trace;
+  /** Round → its proposer, and entry → decree, over all AcceptRequests ever sent. */
+  readonly #proposals = new Map<number, { readonly owner: number; readonly decrees: Map<number, Decree> }>();
+  readonly #seen = new WeakMap<AgentState, Seen>();
+  /** The highest round at which anybody has led. */
+  #last_reign = -1;
+  /** Whether the log says that all nodes know today's format. */
+  #is_agreed = false;
+  /** Changes of voters that were counted. */
+  #generation = 0;
+
+  /** `nodes`: so many vote at first, of so many `machines`. */
+  constructor(
+    nodes: number,
+    has_app: boolean,
+    counters: Counters,
+    trace: Trace,
+    machines = nodes,
+    rulesOf?: (version: string | undefined) => Rules | undefined,
+  ) {
+    this.#counters = counters;
+    this.#trace = trace;
+    this.model = new LogModel(has_app, rulesOf);
+    this.votes = new Votes(nodes, (entry, decree, round) => this.#onChosen(entry, decree, round), machines);
+    this.#tables = new Tables(this.votes.chosen);
+  }
+
+  #onChosen(entry: number, decree: Decree, round: number): void {
+    this.#trace.note('chosen', entry, round, show(decree));
+    this.#counters.add('entries chosen');
+    if (round > 0) this.#counters.add('commit at a round above 0');
+    if (isNoOp(decree)) this.#counters.add('no-op chosen');
+    this.#checkReleases(entry, decree);
+    for (; this.#generation < this.votes.generation; this.#generation++)
+      this.#counters.add('voters have changed');
+    for (;;) {
+      const next = this.votes.chosen.get(this.model.length);
+      if (next === undefined) return;
+      const { changes } = this.model.answers;
+      this.times.fold(next.decree, this.right_ms());
+      const entry = this.model.length;
+      this.model.fold(next.decree, this.votes.applicationAt(entry), this.times.of(entry));
+      if (next.decree.id === 0 && this.model.outcome(entry)?.executed === true)
+        this.#counters.add('alarms heard');
+      if (this.model.answers.changes > changes) this.#counters.add('versions that have taken over');
+      if (this.votes.applicationAt(entry)?.skip !== undefined) this.#counters.add('entries passed over');
+    }
+  }
+
+  /** The first entry about the cluster allows what the first release can't read: whoever has that one has to be leaving. */
+  #checkReleases(entry: number, decree: Decree): void {
+    const said = this.#is_agreed ? undefined : configurationOf(decree);
+    if (said === undefined) return;
+    this.#is_agreed = true;
+    const older = this.older();
+    const stays =
+      older !== undefined &&
+      (said.list === undefined || memberAt(said.list, agentIndex(older))?.leaving === undefined);
+    mustHold(!stays, '14 releases', () => `entry ${entry} allows what node ${older ?? ''} can't read`);
+  }
+
+  /* --- the disk -------------------------------------------------------------------------------------------------- */
+
+  /** `first`: where the log begins that this disk can give. */
+  onDurable(node: number, records: readonly JournalRecord[], first = 0): void {
+    const disk = this.votes.disk(node);
+    disk.held = Math.max(disk.held, first);
+    for (const record of records) {
+      this.votes.fold(node, record);
+      if (record.verdict !== 'committed') continue;
+      for (; disk.held < record.committed; disk.held++) {
+        const isHeld = disk.accepted.has(disk.held) || disk.learnt.has(disk.held);
+        mustHold(
+          isHeld,
+          '3 durable',
+          () => `node ${node} says that entry ${disk.held} is chosen, and lacks it`,
+        );
+      }
+    }
+  }
+
+  /**
+   * A journal was read back: nothing durable is missing but what was compacted; what was under way may have become
+   * durable.
+   */
+  onReadBack(node: number, records: readonly JournalRecord[], beginning: Beginning): void {
+    const unknown = this.votes.disk(node).records.onReadBack(records, beginning);
+    this.onDurable(node, unknown, beginning.first);
+  }
+
+  /** `again`: an agent that begins where this one did. */
+  onRecovered(node: number, state: AgentState, records: readonly JournalRecord[], again: AgentState): void {
+    const disk = this.votes.disk(node);
+    const { acceptor, proposer, learner } = state;
+    const owner = acceptor.promised.owner;
+    const same =
+      acceptor.promised.round === disk.promised &&
+      (disk.promised < 0 || owner === disk.owners.get(disk.promised)) &&
+      proposer.used === disk.highest_used &&
+      learner.committed >= disk.committed &&
+      acceptor.length === disk.length;
+    mustHold(same, '10 recovery', () => `node ${node} recovers to another state than its disk holds`);
+    for (const [entry, { round, decree }] of acceptor.accepted) {
+      const durable = disk.accepted.get(entry)?.get(round);
+      mustHold(
+        durable !== undefined && sameDecree(durable, decree),
+        '10 recovery',
+        () => `node ${node} recovers an acceptance of entry ${entry} that it never made`,
+      );
+    }
+    this.#checkLearner(node, state);
+    if (state.learner.first > 0) {
+      this.#tables.mustBe(node, state.learner.committed, state.learner.sessions);
+      this.#checkLog(node, state, records);
+    }
+    if (records.length > RECOVERED_TWICE_RECORDS) return;
+    for (const record of records) recover(again, record);
+    mustHold(
+      fingerprint(again) === fingerprint(state),
+      '10 recovery',
+      () => `node ${node}: twice is not once`,
+    );
+  }
+
+  /** What a journal can give back of the chosen log is what was chosen: the latest record of an entry counts. */
+  #checkLog(node: number, { learner }: AgentState, records: readonly JournalRecord[]): void {
+    const latest = new Map<number, Decree>();
+    for (const record of records) if ('decree' in record) latest.set(record.entry, record.decree);
+    for (let { first: entry } = learner; entry < learner.committed; entry = entryOf(entry + 1)) {
+      const decree = latest.get(entry);
+      mustHold(decree !== undefined, '3 durable', () => `node ${node} has lost entry ${entry}`);
+      this.votes.mustBeChosen(node, entry, decree, 'in the journal');
+    }
+  }
+
+  /** A node has begun to give up what lies below an entry: a snapshot that no crash takes away has to be there. */
+  onCompacted(node: number, first: number, snapshots: readonly number[]): void {
+    const isThere = snapshots.some((entry) => entry >= first);
+    mustHold(
+      isThere,
+      '3 durable',
+      () => `node ${node} gives up what is before entry ${first}, and has no snapshot`,
+    );
+  }
+
+  /** A node has made a snapshot: its journal has to know that all in it is chosen. */
+  onSnapshot(node: number, entry: number): void {
+    const { committed } = this.votes.disk(node);
+    mustHold(
+      entry <= committed,
+      '3 durable',
+      () => `node ${node} has a snapshot at ${entry}, and knows ${committed}`,
+    );
+  }
+
+  /** A snapshot has taken the place of what a node lacked. */
+  onInstalled(node: number, { learner }: AgentState): void {
+    this.#tables.mustBe(node, learner.committed, learner.sessions);
+  }
+
+  /**
+   * An application whose version decides writes its state, or begins with one that was written. `known`: its node has read all entries
+   * below this one.
+   */
+  onAppState(node: number, entry: number, state: string, known: number): void {
+    const due = this.model.answers.stateAt(entry, known);
+    mustHold(
+      state === due,
+      '7 applied',
+      () => `node ${node} has state ${state} at entry ${entry}, not ${due ?? ''}`,
+    );
+  }
+
+  /* --- the core -------------------------------------------------------------------------------------------------- */
+
+  afterStep(node: number, state: AgentState): void {
+    this.#checkLearner(node, state);
+    this.#checkVoters(node, state);
+    this.model.compacted = Math.max(this.model.compacted, state.learner.first);
+    const disk = this.votes.disk(node);
+    mustHold(
+      state.acceptor.promised.round >= disk.promised && state.proposer.used >= disk.highest_used,
+      '4 monotonic',
+      () => `node ${node} is behind its own disk`,
+    );
+  }
+
+  /** A node goes by the voters of the log that it knows. One that was added knows later ones at first, and says so (13). */
+  #checkVoters(node: number, { learner }: AgentState): void {
+    const { committed, membership, is_membership_ahead } = learner;
+    const due = this.votes.generationAt(committed);
+    mustHold(
+      is_membership_ahead || membership.generation === due,
+      '13 voters',
+      () => `node ${node} goes by voters ${membership.generation} at entry ${committed}, not by ${due}`,
+    );
+  }
+
+  /** What is learnt was chosen by then (6). */
+  #checkLearner(node: number, state: AgentState): void {
+    const { learner } = state;
+    let seen = this.#seen.get(state);
+    if (seen === undefined) this.#seen.set(state, (seen = { committed: 0, chosen: 0 }));
+    for (; seen.committed < learner.committed; seen.committed++) {
+      const decree = chosenDecree(state, entryOf(seen.committed));
+      if (decree !== undefined) this.votes.mustBeChosen(node, seen.committed, decree, 'committed');
+      else
+        mustHold(seen.committed < learner.retained, '6 chosen', () => `entry ${seen.committed} is unknown`);
+    }
+    // Entries beyond a hole: as many as the map holds beyond the commit index.
+    let ahead = learner.chosen.size - (learner.committed - learner.retained);
+    if (ahead === seen.chosen) return;
+    seen.chosen = ahead;
+    for (let entry = learner.committed; ahead > 0; entry = entryOf(entry + 1)) {
+      const decree = learner.chosen.get(entry);
+      if (decree === undefined) continue;
+      ahead--;
+      this.votes.mustBeChosen(node, entry, decree, 'learnt');
+    }
+  }
+
+  onReign(node: number, state: AgentState): void {
+    const { reign } = state.proposer;
+    if (reign === undefined) return;
+    this.#last_reign = Math.max(this.#last_reign, reign.round);
+    for (const other of this.nodes) {
+      const rival = other.state?.proposer.reign;
+      if (other.index !== node && rival !== undefined) this.#counters.add('two leaders at once');
+    }
+    if (this.votes.tail() > 0) this.#counters.add('leader change with a tail not chosen');
+    for (const decree of reign.inherited)
+      this.#counters.add(isNoOp(decree) ? 'no-op proposed' : 'old value proposed again');
+  }
+
+  /** A message leaves a node: its disk justifies it (3), and its proposer may propose it (2, 5). */
+  onSend(node: number, to: AgentIndex, message: PeerMessage): void {
+    const disk = this.votes.disk(node);
+    const justified = (holds: boolean): void =>
+      mustHold(
+        holds,
+        '3 durable',
+        () => `node ${node} sends what its disk doesn't hold: ${JSON.stringify(message)}`,
+      );
+    switch (message.type) {
+      case MessageType.Prepare:
+        return justified(disk.used.has(message.round));
+      case MessageType.Promise:
+        justified(disk.promised >= message.round && disk.owners.get(message.round) === to);
+        justified(disk.committed >= message.committed && disk.length >= message.length);
+        return justified(this.#reportIsTrue(node, message.entry, message.roundvalue, message.round));
+      case MessageType.Nack:
+        this.#counters.add('Nack sent');
+        justified(message.promised === 0 || disk.promised >= message.promised);
+        return justified(this.#reportIsTrue(node, message.entry, message.roundvalue, message.round));
+      case MessageType.Accepted: {
+        const { entry, round, preceding, request, value } = message;
+        const decree = disk.accepted.get(entry)?.get(round);
+        // Of a long value it only says whose it is.
+        const isLeftOut = value === '' && decree !== undefined && decree.value.length > MAX_VOTED_LENGTH;
+        if (isLeftOut) this.#counters.add('votes for long values');
+        justified(
+          decree !== undefined &&
+            sameDecree(isLeftOut ? { ...decree, value } : decree, { ...request, value }),
+        );
+        if (preceding > 0) this.#counters.add('entries accepted as one');
+        for (let e = entry - preceding; e < entry; e++) justified(disk.accepted.get(e)?.has(round) === true);
+        return;
+      }
+      case MessageType.AcceptRequest:
+        this.#checkNotice(node, message.committed);
+        return this.#checkProposal(node, message.entry, message.round, {
+          ...message.request,
+          value: message.value,
+        });
+      case MessageType.Heartbeat:
+        if (message.successor !== undefined) this.#checkCall(node);
+        return this.#checkNotice(node, message.committed);
+    }
+  }
+
+  #reportIsTrue(
+    node: number,
+    entry: number,
+    reported: { readonly round: number; readonly value: string; readonly request: Omit<Decree, 'value'> },
+    asked: number,
+  ): boolean {
+    if (reported.round < 0) return true;
+    const decree = { ...reported.request, value: reported.value };
+    const accepted = this.votes.disk(node).accepted.get(entry)?.get(reported.round);
+    if (accepted !== undefined && sameDecree(accepted, decree)) return true;
+    const chosen = this.votes.chosen.get(entry);
+    return reported.round === asked - 1 && chosen !== undefined && sameDecree(chosen.decree, decree);
+  }
+
+  /** Who calls a successor has finished what it had begun: nobody is to lose an answer by it. */
+  #checkCall(node: number): void {
+    const open = this.nodes[node]?.state?.proposer.reign?.in_flight.size ?? 0;
+    mustHold(
+      open === 0,
+      '12 handing over',
+      () => `node ${node} calls a successor with ${open} entries in flight`,
+    );
+  }
+
+  #checkNotice(node: number, committed: number): void {
+    mustHold(
+      committed <= this.model.length,
+      '6 chosen',
+      () => `node ${node} says that ${committed} entries are chosen; ${this.model.length} are`,
+    );
+  }
+
+  #checkProposal(node: number, entry: number, round: number, decree: Decree): void {
+    const known = this.#proposals.get(round) ?? { owner: node, decrees: new Map<number, Decree>() };
+    this.#proposals.set(round, known);
+    mustHold(
+      known.owner === node,
+      '2 owner',
+      () => `nodes ${node} and ${known.owner} propose at round ${round}`,
+    );
+    const before = known.decrees.get(entry);
+    if (before !== undefined) {
+      mustHold(
+        sameDecree(before, decree),
+        '2 one value',
+        () => `node ${node} proposes ${show(before)} and ${show(decree)} at entry ${entry}, round ${round}`,
+      );
+      return;
+    }
+    known.decrees.set(entry, decree);
+    this.votes.mustBeSafe(entry, round, decree, node);
+  }
+
+  /* --- what is told ---------------------------------------------------------------------------------------------- */
+
+  /** An entry is streamed to a peer or an application. */
+  onTold(node: number, entry: Entry, decree: Decree): void {
+    this.votes.mustBeChosen(node, entry, decree, 'streamed');
+  }
+
+  /** An entry came up for an application, and was sent to it or not. `known`: its node has read all entries below this one. */
+  onOffered(entry: Entry, sent: boolean, known: number): void {
+    const isOwn = this.votes.chosen.get(entry)?.decree.id === 0;
+    mustHold(
+      this.model.isGiven(entry, known) === sent,
+      isOwn ? '17 due' : '8 once',
+      () => `entry ${entry} is sent to the application: ${sent}`,
+    );
+  }
+
+  /** An application whose version decides has applied an entry: its answer shows all it has applied before (7). */
+  onApplied(entry: Entry, answer: string, known: number): void {
+    const due = this.model.answerTo(entry, known);
+    mustHold(
+      due === answer,
+      '7 applied',
+      () => `entry ${entry} is answered ${answer}, and should be ${due ?? 'nothing'}`,
+    );
+  }
+
+  /** A node answers a client: with what the chosen log says, and nothing else (6, 8). */
+  onReply(node: number, message: ClientReply): void {
+    if (message.type === MessageType.ClientConn) return this.#checkUnused(node, message.request);
+    if (message.type !== MessageType.ClientResponse) return;
+    const { entry, request } = message;
+    const value = textOf(message.value);
+    if (request.noset) {
+      const chosen = this.votes.chosen.get(entry);
+      mustHold(
+        chosen !== undefined && textOf(chosen.decree.value) === value,
+        '6 chosen',
+        () => `node ${node} answers a query falsely`,
+      );
+      return;
+    }
+    // What a read says is held against the history by who asked.
+    if (message.read === true) return this.model.answers.show(value);
+    const answer = this.model.answerTo(entry);
+    this.#mustBeDeciding(node, entry, value);
+    this.model.answers.tell(entry, value);
+    mustHold(
+      this.model.entryOf(request.id, request.no) === entry && answer === value,
+      '8 once',
+      () => `node ${node} answers ${request.id}/${request.no} with entry ${entry} and ${value}`,
+    );
+  }
+
+  /** No version answers what another one has decided, or decides (15). */
+  #mustBeDeciding(node: number, entry: Entry, value: string): void {
+    const { answers } = this.model;
+    mustHold(
+      answers.changes === 0 || answers.answerTo(entry) === value,
+      '15 versions',
+      () =>
+        `node ${node} answers entry ${entry} with ${value}; version ${answers.version ?? ''} decides, and says otherwise`,
+    );
+  }
+
+  /** A client is told from which number to go on. Of what a later leader has executed, an earlier one needn't know. */
+  #checkUnused(node: number, { id, no }: Request): void {
+    const round = this.nodes[node]?.state?.proposer.reign?.round;
+    if (round !== this.#last_reign || no === Number.MAX_SAFE_INTEGER) return;
+    mustHold(
+      no > this.model.greatestNumber(id),
+      '8 once',
+      () => `node ${node} has session ${id} go on from ${no}, which is used`,
+    );
+  }
+}
+
+/** Everything of a state that recovery rebuilds, as text. */
+function fingerprint({ acceptor, learner, proposer, seen }: AgentState): string {
+  return JSON.stringify([
+    acceptor.promised,
+    acceptor.length,
+    [...acceptor.accepted],
+    learner.committed,
+    learner.recorded,
+    [...learner.chosen],
+    [...learner.sessions.sessions].map(([id, { entries, floor }]) => [id, [...entries], floor]),
+    learner.sessions.floor,
+    proposer.used,
+    seen,
+  ]);
+}

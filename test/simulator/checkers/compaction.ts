@@ -1,0 +1,127 @@
+import { sameDecree } from '../../../src/core/types/decree.js';
+import type { JournalFacts, JournalRecord } from '../../../src/core/types/record.js';
+import type { SessionTable } from '../../../src/core/collections/sessions.js';
+import { mustHold } from '../report/failure.js';
+import { LogModel } from './model.js';
+import type { Chosen } from './votes.js';
+
+/** Where a journal begins, and what it says of the records that are gone. */
+export interface Beginning {
+  readonly first: number;
+  readonly before: JournalFacts;
+}
+
+/** The facts of the records that a journal has given up, worked out apart from it. */
+class Past {
+  used = -1;
+  promised = -1;
+  owner: number | undefined;
+  length = 0;
+  committed = 0;
+
+  add(record: JournalRecord): void {
+    if (record.verdict === 'used') this.used = record.round;
+    if (record.verdict === 'committed') this.committed = record.committed;
+    if (record.verdict === 'accepted') this.length = Math.max(this.length, record.entry + 1);
+    if (record.verdict !== 'accepted' && record.verdict !== 'promised') return;
+    this.promised = record.round;
+    this.owner = record.owner;
+  }
+
+  is({ used, promised, length, committed }: JournalFacts): boolean {
+    const known = [promised.round, promised.owner, used, length, committed];
+    return [this.promised, this.owner, this.used, this.length, this.committed].every(
+      (n, i) => n === known[i],
+    );
+  }
+}
+
+/** What became durable on a node's disk, record by record: a journal that was compacted gives back the end of it. */
+export class DurableRecords {
+  #kept: JournalRecord[] = [];
+  #past = new Past();
+
+  constructor(private readonly node: number) {}
+
+  add(record: JournalRecord): void {
+    this.#kept.push(record);
+  }
+
+  /** Holds what was read back against what was durable. Returns the records that nobody knew to be. */
+  onReadBack(records: readonly JournalRecord[], { first, before }: Beginning): readonly JournalRecord[] {
+    const { node } = this;
+    let isEnd = false;
+    for (let given_up = 0; given_up <= this.#kept.length; given_up++) {
+      if (this.#isRest(given_up, records)) {
+        isEnd = true;
+        if (this.#past.is(before)) {
+          this.#giveUp(given_up, first);
+          return records.slice(this.#kept.length);
+        }
+      }
+      const next = this.#kept[given_up];
+      if (first === 0 || next === undefined) break;
+      this.#past.add(next);
+    }
+    const text = `node ${node} reads back ${records.length} records of ${this.#kept.length}, from entry ${first} on`;
+    mustHold(isEnd, '3 durable', () => text);
+    mustHold(false, '10 recovery', () => `node ${node}: its journal's base isn't what was before it`);
+  }
+
+  #isRest(given_up: number, records: readonly JournalRecord[]): boolean {
+    const length = this.#kept.length - given_up;
+    // A journal keeps the last of what it had, at least.
+    if (records.length < length || (length === 0 && given_up > 0)) return false;
+    for (let i = 0; i < length; i++) if (!isSame(this.#kept[given_up + i], records[i])) return false;
+    return true;
+  }
+
+  #giveUp(count: number, first: number): void {
+    for (const record of this.#kept.splice(0, count)) {
+      const isGone = (record.verdict !== 'accepted' && record.verdict !== 'learnt') || record.entry < first;
+      mustHold(
+        isGone,
+        '3 durable',
+        () => `node ${this.node} has given up a record of entry ${first} or later`,
+      );
+    }
+  }
+}
+
+function isSame(a: JournalRecord | undefined, b: JournalRecord | undefined): boolean {
+  if (a === undefined || b === undefined || a.verdict !== b.verdict) return false;
+  if ('decree' in a && !('decree' in b && sameDecree(a.decree, b.decree))) return false;
+  const [one, other] = [a, b].map((record) => {
+    const { entry, round, committed } = record as { entry?: number; round?: number; committed?: number };
+    return `${entry ?? ''} ${round ?? ''} ${committed ?? ''}`;
+  });
+  return one === other;
+}
+
+/** What the chosen log makes of the exactly-once table: the same on every agent, and in every snapshot. */
+export class Tables {
+  #model = new LogModel(true);
+
+  constructor(private readonly chosen: ReadonlyMap<number, Chosen>) {}
+
+  /** Holds a node's table against that of all entries below `entry`. */
+  mustBe(node: number, entry: number, { sessions, floor }: SessionTable): void {
+    if (entry < this.#model.length) this.#model = new LogModel(true);
+    while (this.#model.length < entry) {
+      const next = this.chosen.get(this.#model.length);
+      mustHold(
+        next !== undefined,
+        '6 chosen',
+        () => `node ${node} knows ${entry} entries chosen, which aren't`,
+      );
+      this.#model.fold(next.decree);
+    }
+    const own = [...sessions].map(([id, session]) => [
+      id,
+      session.floor,
+      [...session.entries].sort(([a], [b]) => a - b),
+    ]);
+    const isSame = JSON.stringify([floor, own]) === this.#model.table;
+    mustHold(isSame, '8 once', () => `node ${node} has another session table at entry ${entry}`);
+  }
+}

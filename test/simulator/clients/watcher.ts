@@ -1,0 +1,76 @@
+import { clientId, entry as entryOf, requestNumber, type Entry } from '../../../src/core/types/ids.js';
+import { MessageType, type ClientRequest, type Message } from '../../../src/core/types/message.js';
+import { textOf } from '../../../src/core/types/value.js';
+import { encodeMessage } from '../../../src/wire/codec/codec.js';
+import type { History, Operation } from '../checkers/history.js';
+import { SimulationFailure } from '../report/failure.js';
+import type { Host, StreamEnd } from '../world/network.js';
+import type { World } from '../world/world.js';
+import { Visitor } from './visitor.js';
+
+/** How long a watcher stays with one node, on average. */
+const MEAN_STAY_MS = 3000;
+
+/** Different questions of all watchers: some are asked by several at once. */
+const QUESTIONS = 3;
+
+/**
+ * A client that watches: it is told a new answer whenever there is one, and goes on at another node now and then. No answer may be
+ * older than one that it has had.
+ */
+export class Watcher extends Visitor {
+  readonly #value: string;
+  #no = 0;
+  /** The read that the first answer of a node is to. */
+  #first: Operation | undefined;
+  /** On how much of the log the last answer rested. */
+  #seen: Entry = entryOf(0);
+
+  constructor(
+    world: World,
+    private readonly history: History,
+    index: number,
+    host: Host,
+  ) {
+    super(world, 'watcher', index, host);
+    this.#value = `w${index % QUESTIONS}`;
+  }
+
+  protected forget(): void {
+    if (this.#first?.state === 'pending') this.#first.state = 'unknown';
+  }
+
+  protected ask(end: StreamEnd): number {
+    const no = ++this.#no;
+    this.#first = this.history.begin(this.index, 0, no, this.#value, true);
+    const message: ClientRequest = {
+      type: MessageType.ClientRequest,
+      request: { id: clientId(0), no: requestNumber(no), noset: false },
+      entry: this.#seen,
+      value: this.#value,
+      read: true,
+      watch: true,
+    };
+    end.send(encodeMessage(message, undefined));
+    return this.random.interval(MEAN_STAY_MS);
+  }
+
+  protected hear(message: Message, text: string): boolean {
+    if (message.type === MessageType.Error && message.error.startsWith('not-known-chosen'))
+      throw new SimulationFailure('9 linearizable', `the leader knows less than a watcher has seen: ${text}`);
+    // The members have changed, and it knows them all.
+    if (message.type === MessageType.ClientConn) return true;
+    if (message.type !== MessageType.ClientResponse) return false;
+    const { counters } = this.world;
+    const { entry, watch, request } = message;
+    const value = textOf(message.value);
+    if (watch !== true || request.no !== this.#no)
+      throw new SimulationFailure('replies', `no answer to a watch: ${text}`);
+    if (this.#first?.state === 'pending') this.history.onRead(this.#first, entry, value);
+    else counters.add('news of watched reads');
+    this.history.onWatched(this.#value, this.#seen, entry, value);
+    counters.add('answers to watched reads');
+    this.#seen = entry;
+    return true;
+  }
+}

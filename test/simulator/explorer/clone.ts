@@ -1,0 +1,104 @@
+import { EntryMap } from '../../../src/core/collections/entry-map.js';
+import { AnswerCache } from '../../../src/core/collections/answer-cache.js';
+import { newNumbers, type Session, type SessionTable } from '../../../src/core/collections/sessions.js';
+import type { AgentState } from '../../../src/core/state/state.js';
+import { newAnswers } from '../../../src/core/state/answers-state.js';
+import { newClients, type ClientsState } from '../../../src/core/state/clients-state.js';
+import type { LearnerState } from '../../../src/core/state/learner-state.js';
+import type { Candidate, ProposerState, Reign } from '../../../src/core/state/proposer-state.js';
+
+/** Copies an agent so that a step on the copy leaves the original as it was. What never changes in place is shared. */
+export function cloneAgent(agent: AgentState): AgentState {
+  const { acceptor, catchup } = agent;
+  return {
+    config: agent.config,
+    acceptor: { ...acceptor, accepted: new EntryMap(acceptor.accepted) },
+    learner: cloneLearner(agent.learner),
+    proposer: cloneProposer(agent.proposer),
+    election: { ...agent.election },
+    catchup: { ...catchup, heard: new Map(catchup.heard), fruitless: new Set(catchup.fruitless) },
+    clients: cloneClients(agent.clients),
+    journal: { ...agent.journal },
+    seen: agent.seen,
+    loaded: agent.loaded,
+    obstacle: agent.obstacle,
+    older: agent.older,
+  };
+}
+
+function cloneLearner(learner: LearnerState): LearnerState {
+  return {
+    ...learner,
+    chosen: new EntryMap(learner.chosen),
+    sessions: cloneSessions(learner.sessions),
+    skipped: learner.skipped.copy(),
+  };
+}
+
+function cloneSessions(table: SessionTable): SessionTable {
+  const sessions = new Map<Parameters<typeof table.sessions.set>[0], Session>();
+  for (const [id, session] of table.sessions)
+    sessions.set(id, { ...session, entries: newNumbers(session.entries) });
+  return { ...table, sessions };
+}
+
+function cloneProposer(proposer: ProposerState): ProposerState {
+  return {
+    used: proposer.used,
+    candidate: proposer.candidate && cloneCandidate(proposer.candidate),
+    reign: proposer.reign && cloneReign(proposer.reign),
+    own_votes: [...proposer.own_votes],
+  };
+}
+
+function cloneCandidate(candidate: Candidate): Candidate {
+  const reports: Candidate['reports'] = new Map();
+  for (const [agent, report] of candidate.reports)
+    reports.set(agent, { ...report, values: new Map(report.values) });
+  return { ...candidate, reports };
+}
+
+function cloneReign(reign: Reign): Reign {
+  const in_flight: Reign['in_flight'] = new EntryMap();
+  for (const [entry, flight] of reign.in_flight) in_flight.set(entry, { ...flight });
+  return { ...reign, in_flight };
+}
+
+/** A copy of clients that are there. */
+function copyOf(clients: ClientsState): ClientsState {
+  const { answers } = clients;
+  const pairs = { given: [...answers.given], waiters: [...answers.waiters] };
+  const copy = structuredClone({ ...clients, proposed: new Map(), answers: { ...answers, ...pairs } });
+  const { given, waiters } = copy.answers;
+  const proposed = new Map([...clients.proposed].map(([id, numbers]) => [id, newNumbers(numbers)]));
+  return {
+    ...copy,
+    proposed,
+    answers: { ...copy.answers, given: new AnswerCache(given), waiters: new EntryMap(waiters) },
+  };
+}
+
+/** Between two steps of the explorer no client is there, or one that only reads, and there is next to nothing to copy. */
+function cloneClients(clients: ClientsState): ClientsState {
+  const { connections, bound, proposed, queue, answers, reads, patient, ticking } = clients;
+  const held = bound.size + proposed.size + queue.length + patient.size + reads.asked.size;
+  const owed = answers.waiters.size + answers.given.size + answers.answered;
+  if (held + owed > 0) return copyOf(clients);
+  const copy = newClients(newAnswers(false));
+  copy.answers.app = answers.app;
+  copy.ticking = ticking;
+  for (const [name, connection] of connections) copy.connections.set(name, { ...connection, waiting: [] });
+  const { waiting, probe } = reads;
+  Object.assign(copy.reads, {
+    ...reads,
+    waiting: waiting.map((read) => ({ ...read })),
+    probe: probe && {
+      ...probe,
+      reads: new Map([...probe.reads].map(([ticket, read]) => [ticket, { ...read }])),
+    },
+    asked: new Map(),
+    asking: new Map(reads.asking),
+    question: reads.question && { ...reads.question, reads: [...reads.question.reads] },
+  });
+  return copy;
+}

@@ -1,0 +1,163 @@
+import type { Decree } from '../../../src/core/types/decree.js';
+import { NO_REQUEST } from '../../../src/core/types/decree.js';
+import {
+  entry as entryOf,
+  NO_ROUND,
+  round,
+  type AgentIndex,
+  type Entry,
+  type Round,
+} from '../../../src/core/types/ids.js';
+import { isProbe } from '../../../src/core/types/limits.js';
+import type { Electorate } from '../../../src/core/types/membership.js';
+import { MessageType, type Nack, type PeerMessage } from '../../../src/core/types/message.js';
+import { mutants } from '../../../src/core/types/mutants.js';
+import type { Snapshot } from '../../../src/core/types/snapshot.js';
+import { textOf } from '../../../src/core/types/value.js';
+import type { Bounds } from './bounds.js';
+
+/**
+ * What an agent has put into the world and can't take back. Messages and log entries stay for ever, to be delivered any
+ * number of times or never, in any order: that is what loss, duplication and reordering come to. The others are
+ * facts, which only the checks look at.
+ */
+export type Item =
+  | {
+      readonly kind: 'message';
+      readonly from: AgentIndex;
+      readonly to: AgentIndex;
+      readonly message: PeerMessage;
+    }
+  /** A chosen entry that a peer streams to whoever fetches it. */
+  | {
+      readonly kind: 'streamed';
+      readonly from: AgentIndex;
+      readonly to: AgentIndex;
+      readonly entry: Entry;
+      readonly decree: Decree;
+    }
+  /** What a peer has given up its log for, and gives to whoever lacks that. */
+  | {
+      readonly kind: 'snapshot';
+      readonly from: AgentIndex;
+      readonly to: AgentIndex;
+      readonly snapshot: Snapshot;
+    }
+  /** An acceptance that became durable. */
+  | { readonly kind: 'vote'; readonly by: AgentIndex; readonly slot: Slot }
+  /** An AcceptRequest that was sent to anybody. */
+  | { readonly kind: 'proposal'; readonly by: AgentIndex; readonly slot: Slot }
+  /** A leader has said that everything below `committed` is chosen, and what it proposed there at `round` with it. */
+  | {
+      readonly kind: 'notice';
+      readonly by: AgentIndex;
+      readonly round: Round;
+      readonly committed: Entry;
+    }
+  /** An agent has come to lead; votes at its round are counted among these. Only where voters come and go. */
+  | ({ readonly kind: 'reign'; readonly by: AgentIndex; readonly round: Round } & Electorate);
+
+export interface Slot {
+  readonly entry: Entry;
+  readonly round: Round;
+  readonly decree: Decree;
+}
+
+export type Addressed = Item & { readonly to: AgentIndex };
+
+export function isAddressed(item: Item): item is Addressed {
+  return item.kind === 'message' || item.kind === 'streamed' || item.kind === 'snapshot';
+}
+
+export function decreeKey(decree: Decree): string {
+  return `${decree.id}.${decree.no}.${decree.noset ? 1 : 0}.${textOf(decree.value)}`;
+}
+
+export function slotKey({ entry, round, decree }: Slot): string {
+  return `${entry}@${round}=${decreeKey(decree)}`;
+}
+
+function itemKey(item: Item): string {
+  switch (item.kind) {
+    case 'message':
+      return `m${item.from}>${item.to}${JSON.stringify(item.message)}`;
+    case 'streamed':
+      return `s${item.from}>${item.to}:${item.entry}=${decreeKey(item.decree)}`;
+    case 'snapshot':
+      return `z${item.from}>${item.to}:${item.snapshot.entry}=${JSON.stringify(item.snapshot.sessions)}`;
+    case 'notice':
+      return `n${item.by}@${item.round}:${item.committed}`;
+    case 'reign':
+      return `r${item.by}@${item.round}:${item.generation}=${item.voters.join()}`;
+    case 'vote':
+    case 'proposal':
+      return `${item.kind}${item.by}:${slotKey(item.slot)}`;
+  }
+}
+
+/** Gives each different item a small number. */
+export class ItemTable {
+  readonly items: Item[] = [];
+  readonly #ids = new Map<string, number>();
+
+  id(item: Item): number {
+    const key = itemKey(item);
+    const known = this.#ids.get(key);
+    if (known !== undefined) return known;
+    this.items.push(item);
+    this.#ids.set(key, this.items.length - 1);
+    return this.items.length - 1;
+  }
+
+  get(id: number): Item {
+    const item = this.items[id];
+    if (item === undefined) throw new RangeError(`there is no item ${id}`);
+    return item;
+  }
+}
+
+/**
+ * A message without what no receiver reads, or undefined if nobody needs it. A Nack that promises nothing higher only
+ * makes its receiver lose a try, and the `try` timer does that too; but where voters come and go, a leader may be told that its
+ * very round is promised to another agent. Without learners nobody is told what is chosen.
+ */
+export function readPart(message: PeerMessage, { learners, voters }: Bounds): PeerMessage | undefined {
+  switch (message.type) {
+    case MessageType.Nack:
+      if (message.promised < message.round) return undefined;
+      if (message.promised === message.round && voters === undefined) return undefined;
+      return {
+        ...message,
+        request: NO_REQUEST,
+        entry: readsNacks(message) ? message.entry : entryOf(0),
+        roundvalue: { round: NO_ROUND, value: '', request: NO_REQUEST },
+        leaderaddress: '',
+        leaderport: '',
+      };
+    case MessageType.Accepted:
+    case MessageType.Heartbeat:
+      return learners ? message : undefined;
+    case MessageType.Prepare:
+    case MessageType.Promise:
+    case MessageType.AcceptRequest:
+      return message;
+  }
+}
+
+/** Only a deliberate mistake looks at what was refused. */
+function readsNacks({ entry }: Nack): boolean {
+  return mutants.nack_confirms_probe && isProbe(entry);
+}
+
+/** The round at which a receiver must be a candidate or reign to look at a reply; −1 for what isn't a reply. */
+export function replyRound(item: Item): Round {
+  if (item.kind !== 'message') return round(-1);
+  switch (item.message.type) {
+    case MessageType.Promise:
+    case MessageType.Nack:
+    case MessageType.Accepted:
+      return item.message.round;
+    default:
+      return round(-1);
+  }
+}

@@ -1,0 +1,424 @@
+import type { AppRead } from '../../../src/core/types/effect.js';
+import type { OpenWish } from '../../../src/core/types/open-wish.js';
+import { entry as entryOf, type Entry, type ReadTicket } from '../../../src/core/types/ids.js';
+import { MessageType, type LogResponse } from '../../../src/core/types/message.js';
+import { textOf } from '../../../src/core/types/value.js';
+import { AppFiles, type LoadFile } from '../../../src/net/log/app-files.js';
+import { AppReads, passOn } from '../../../src/net/log/app-reads.js';
+import {
+  AppStream,
+  MAX_UNANSWERED_ENTRIES,
+  type AnswerVerdict,
+  type AppSource,
+} from '../../../src/net/log/app-stream.js';
+import { LogTime } from '../../../src/net/log/log-time.js';
+import type { Wishes } from '../../../src/net/log/wishes.js';
+import { Program, wishesOf, type Rules } from '../checkers/program.js';
+import { mustHold, SimulationFailure } from '../report/failure.js';
+import type { Core, Process } from './process.js';
+import type { Records } from './records.js';
+
+const RESTART_MS = 100;
+
+/** Of so many clusters one has an application that knows nothing of reads. */
+const CLUSTERS_WITH_IGNORANT_APP = 5;
+
+/** The node around an application, as the application's process meets it. */
+export interface AppHost<State extends LoadFile = LoadFile> {
+  readonly source: Pick<AppSource, 'committed' | 'isExecuted' | 'isRemembered'>;
+  /** By which rules it answers; the first ones, if nothing is said. */
+  readonly rules?: Rules;
+  /** Whether its answers and its state are what the log says. An application that waits may give others. */
+  readonly counts: () => boolean;
+  /** Whether it dies of this value; absent: it dies of none. */
+  readonly diesOf?: (value: string) => boolean;
+  /** The state that it begins with; absent: it can neither write nor read one. */
+  readonly choose?: (() => Promise<State | undefined>) | undefined;
+  /** Whether it is tried again after such a failure. */
+  readonly mayChooseAgain: (error: unknown) => boolean;
+  onAttached(first: Entry, reads: boolean, state: State | undefined): void;
+  onDetached(): void;
+  onAnswer(entry: Entry, value: string): void;
+  /** An answer that doesn't count, as the application has given it already. */
+  onAnswerAgain(entry: Entry, value: string): void;
+  onReadAnswered(ticket: ReadTicket, value: string): void;
+  onBusy(busy: boolean): void;
+  onLoadFailed(state: LoadFile): void;
+  /** It has ended by itself. `entry`: the answer to this one was due. */
+  onEnded(entry: Entry | undefined): void;
+}
+
+/** What an answer is worth that was given before. So much may have been sent since that its entry is forgotten. */
+const AGAIN = ['twice', 'not-awaited'] as const;
+
+/** The application of a node, or of a leader: started with it, ended with it, restarted when it crashes. */
+export class AppProcess<State extends LoadFile = LoadFile> {
+  #stream: AppStream | undefined;
+  #reads = new AppReads();
+  #program: Program;
+  #killed = false;
+  /** Counts runs of the program, so that what one was sent doesn't reach the next. */
+  #run = 0;
+  /** What is said about its state. */
+  #files = new AppFiles();
+  #queue: LogResponse[] = [];
+  #working = false;
+  /** Entries that were answered before their turn. */
+  readonly #spoilt = new Set<Entry>();
+  /** Whether any ever was: nobody gets its answer from this process. */
+  #spoils = false;
+  #hangs_until_ms = 0;
+  #slow_until_ms = 0;
+
+  constructor(
+    private readonly process: Process,
+    private readonly core: Core,
+    private readonly records: Records,
+    private readonly host: AppHost<State>,
+  ) {
+    this.#program = new Program(host.rules);
+    this.#start();
+  }
+
+  #start(): void {
+    const { schedule, random } = this.process.world;
+    const run = ++this.#run;
+    schedule.after(random.between(1, RESTART_MS), () =>
+      this.process.arrive(() => {
+        if (this.#killed || run !== this.#run) return;
+        if (this.host.choose === undefined) return this.#attach();
+        this.process.world.stir();
+        this.host.choose().then(
+          (state) => this.#hear(run, () => this.#attach(state)),
+          (error: unknown) => this.#hear(run, () => this.#refused(error)),
+        );
+      }),
+    );
+  }
+
+  /** Something reaches this run of the program, unless it is over. */
+  #hear(run: number, happens: () => void): void {
+    this.process.world.enter(() =>
+      this.process.arrive(() => {
+        if (!this.#killed && run === this.#run) happens();
+      }),
+    );
+  }
+
+  /** What the system refuses for a moment is tried again. */
+  #refused(error: unknown): void {
+    if (this.host.mayChooseAgain(error))
+      return this.#startLater('application begun later, as its state was refused');
+    throw new SimulationFailure('app', `node ${this.process.machine.index}: ${String(error)}`);
+  }
+
+  /** It asks for the log, and gets it from its state on. */
+  #attach(state?: State): void {
+    const { learner } = this.core.state;
+    const { entry: first = entryOf(0) } = state ?? {};
+    this.#program = new Program(this.host.rules);
+    if (first < learner.first) return this.#startLater('application refused: the log begins later');
+    this.#files = new AppFiles((busy) => this.host.onBusy(busy));
+    if (state !== undefined) this.#queue.push(this.#files.load(state));
+    const source = this.core.time?.keeper;
+    const time = source && new LogTime(source, state?.time_ms);
+    this.#stream = new AppStream(first, this.host.source, MAX_UNANSWERED_ENTRIES, time, state?.open);
+    this.#reads = new AppReads(time);
+    const reads = this.process.world.plan.seed % CLUSTERS_WITH_IGNORANT_APP !== 0;
+    this.host.onAttached(first, reads, state);
+    this.feed();
+  }
+
+  #startLater(why: string): void {
+    this.process.world.counters.add(why);
+    this.#start();
+  }
+
+  /** Whether it could write its state now. */
+  get can_save(): boolean {
+    return this.host.choose !== undefined && this.#stream !== undefined && this.#files.busy === undefined;
+  }
+
+  /** What it has been sent, and has answered; undefined: it isn't there yet. */
+  get progress(): Pick<AppStream, 'next' | 'firstUnanswered' | 'unanswered'> | undefined {
+    return this.#stream;
+  }
+
+  /** What it has wished and not heard of yet; undefined: it isn't there. */
+  get wishes(): Wishes | undefined {
+    return this.#stream?.wishes;
+  }
+
+  /** What keeps it from answering now. */
+  get busy(): AppFiles['busy'] {
+    return this.#files.busy;
+  }
+
+  /** Has it write its state after all entries below `entry`, which is as much as is committed. */
+  save(entry: Entry, file: string): Promise<readonly OpenWish[]> {
+    if (this.#stream === undefined) return Promise.reject(new Error('no application is there'));
+    const saved = this.#files.save(entry, file);
+    this.process.world.enter(() => this.feed());
+    return saved;
+  }
+
+  /** The process is ended for good. */
+  kill(): void {
+    if (this.#killed) return;
+    const wasAttached = this.#stream !== undefined;
+    this.#drop();
+    this.#killed = true;
+    if (wasAttached && !this.process.dead) {
+      // The core is in the midst of a step's effects: it hears of it next.
+      this.process.world.schedule.after(0, () => this.process.arrive(() => this.host.onDetached()));
+    }
+  }
+
+  crash(): void {
+    if (this.#killed || this.#stream === undefined) return;
+    this.process.world.trace.note('app-crash', this.process.machine.index);
+    const due = this.#stream.firstUnanswered;
+    this.#restart();
+    this.host.onEnded(due);
+  }
+
+  /** It begins anew: what it knows is older than the log. */
+  restart(): void {
+    if (!this.#killed && this.#stream !== undefined) this.#restart();
+  }
+
+  /** The same, whether it is there yet or not. */
+  renew(): void {
+    if (this.#stream !== undefined) return this.restart();
+    this.#drop();
+    if (!this.#killed) this.#start();
+  }
+
+  #restart(): void {
+    this.#drop();
+    this.host.onDetached();
+    this.#start();
+  }
+
+  hang(for_ms: number): void {
+    this.#hangs_until_ms = this.process.world.schedule.now_ms + for_ms;
+  }
+
+  slow(for_ms: number): void {
+    this.#slow_until_ms = this.process.world.schedule.now_ms + for_ms;
+  }
+
+  /** One that hangs is replaced, and one that owes an answer for good. */
+  heal(): void {
+    const hangs = this.#hangs_until_ms > this.process.world.schedule.now_ms || this.#spoils;
+    this.#hangs_until_ms = 0;
+    this.#slow_until_ms = 0;
+    if (hangs) this.crash();
+  }
+
+  #drop(): void {
+    this.#stream = undefined;
+    const unloaded = this.#files.end();
+    if (unloaded !== undefined) this.host.onLoadFailed(unloaded);
+    this.#files = new AppFiles();
+    this.#queue = [];
+    this.#working = false;
+    this.#spoilt.clear();
+    this.#spoils = false;
+    this.#run++;
+  }
+
+  /** It is asked when it has been given every entry below `index`. */
+  read(index: Entry, reads: readonly AppRead[]): void {
+    if (this.#stream === undefined) return;
+    this.#reads.put(index, reads);
+    this.feed();
+  }
+
+  /** Sends the application what is chosen by now, as far as its window allows. */
+  feed(): void {
+    const stream = this.#stream;
+    if (stream === undefined) return;
+    const { machine, world } = this.process;
+    const { learner } = this.core.state;
+    const { source } = this.host;
+    if (stream.lacks_time) return;
+    while (!stream.full) {
+      if (this.#files.isDue(stream.next)) {
+        if (!stream.is_settled) break;
+        const between = this.#files.due(stream.next, stream.open);
+        if (between !== undefined) this.#queue.push(between);
+        continue;
+      }
+      if (stream.next >= source.committed()) break;
+      if (stream.next < learner.first) return this.restart();
+      const stored = this.records.stored(stream.next);
+      if (stream.mustWait(stored)) break;
+      world.checker.onTold(machine.index, stored.entry, stored.decree);
+      const message = stream.offer(stored);
+      world.checker.onOffered(stored.entry, message !== undefined, learner.committed);
+      if (message !== undefined) this.#queue.push(message);
+    }
+    while (this.#reads.isReady(stream.next)) this.#queue.push(this.#reads.take(stream.next));
+    this.#work();
+  }
+
+  #work(): void {
+    if (this.#working || this.#queue.length === 0) return;
+    this.#working = true;
+    const { schedule, random } = this.process.world;
+    const { now_ms } = schedule;
+    const slow_ms = now_ms < this.#slow_until_ms ? random.between(10, 500) : 0;
+    const run = this.#run;
+    schedule.after(random.between(0.01, 0.5) + slow_ms, () =>
+      this.process.arrive(() => {
+        if (this.#killed || run !== this.#run) return;
+        this.#working = false;
+        const wait_ms = this.#hangs_until_ms - schedule.now_ms;
+        if (wait_ms <= 0) return this.#answer();
+        // A process that hangs longer than the driver's patience is replaced; a shorter time it only loses.
+        this.#working = true;
+        schedule.after(wait_ms, () =>
+          this.process.arrive(() => {
+            if (this.#killed || run !== this.#run) return;
+            this.#working = false;
+            this.#work();
+          }),
+        );
+      }),
+    );
+  }
+
+  #answer(): void {
+    const sent = this.#queue.shift();
+    const stream = this.#stream;
+    if (sent === undefined || stream === undefined) return;
+    if (sent.save !== undefined || sent.load !== undefined) return this.#useFile(sent);
+    if (sent.time_ms !== undefined)
+      this.process.world.checker.times.mustBe(sent.entry, sent.time_ms, sent.read === true);
+    if (sent.read === true) {
+      this.#answerRead(sent);
+      return this.feed();
+    }
+    const { entry, request } = sent;
+    if (this.host.diesOf?.(textOf(sent.value)) === true) return this.crash();
+    const value = this.#program.apply(textOf(sent.value));
+    if (this.host.counts())
+      this.process.world.checker.onApplied(entry, value, this.core.state.learner.committed);
+    const isSpoilt = this.#spoilt.delete(entry);
+    if (isSpoilt) this.#say(sent, value, ...AGAIN);
+    else if (!request.noset) {
+      this.#say(sent, value, 'answered');
+      this.host.onAnswer(entry, value);
+    }
+    const { random, plan, calm } = this.process.world;
+    const isOdd = !calm && random.chance(plan.odd_answers ?? 0);
+    if (isOdd && !isSpoilt && !this.#killed) this.#beOdd(sent);
+    this.feed();
+  }
+
+  #answerRead({ entry, request, value: asked }: LogResponse): void {
+    const value = this.#program.look(textOf(asked));
+    const read = this.#reads.match({ type: MessageType.AppResponse, request, entry, value, read: true });
+    mustHold(read !== undefined, 'app', () => `a read at entry ${entry} is answered, and was not asked`);
+    passOn(read, value, (ticket) => this.host.onReadAnswered(ticket, value));
+  }
+
+  /** Writes its state, or reads one. It does nothing else meanwhile, and may fail or die in it. */
+  #useFile(sent: LogResponse): void {
+    const { request, entry, save, load } = sent;
+    const { machine, world } = this.process;
+    const { failures = 0 } = world.plan.snapshots ?? {};
+    const fate =
+      !world.calm && world.random.chance(failures) ? world.random.pick(['dies', 'fails'] as const) : 'lives';
+    const run = this.#run;
+    const program = this.#program;
+    this.#working = true;
+    const over = (value: string): void => {
+      world.schedule.after(world.random.between(0.1, 20), () =>
+        this.#hear(run, () => {
+          this.#working = false;
+          if (fate !== 'lives')
+            world.counters.add(`fault: application ${fate} in ${save === undefined ? 'load' : 'save'}`);
+          if (fate === 'dies' || (load !== undefined && value !== '')) return this.crash();
+          const problem = this.#files.answered({
+            type: MessageType.AppResponse,
+            request,
+            entry,
+            value,
+            ...(save !== undefined && { save }),
+            ...(load !== undefined && { load }),
+          });
+          mustHold(problem === undefined, 'app', () => problem ?? '');
+          this.feed();
+        }),
+      );
+    };
+    const using =
+      save === undefined
+        ? machine.readFile(load ?? '').then((state) => {
+            program.state = state;
+            world.enter(() => this.#checkState(entry, program.state));
+          })
+        : this.#write(entry, save, fate === 'dies');
+    world.stir();
+    using.then(
+      () => world.enter(() => over(fate === 'fails' ? 'on purpose' : '')),
+      (error: unknown) => world.enter(() => over(String(error))),
+    );
+  }
+
+  #write(entry: Entry, path: string, isCut: boolean): Promise<void> {
+    const { machine, world } = this.process;
+    const { state } = this.#program;
+    world.enter(() => this.#checkState(entry, state));
+    const text = state + ' '.repeat(world.plan.snapshots?.state_bytes ?? 0);
+    return machine.writeFile(path, isCut ? text.slice(0, text.length / 2) : text);
+  }
+
+  #checkState(entry: Entry, state: string): void {
+    const { machine, world } = this.process;
+    if (this.host.counts())
+      world.checker.onAppState(machine.index, entry, state, this.core.state.learner.committed);
+  }
+
+  #say(
+    { entry, request, time_ms }: LogResponse,
+    value: string,
+    ...verdicts: AnswerVerdict['verdict'][]
+  ): void {
+    const wishes = this.process.world.plan.time?.wishes === true && time_ms !== undefined;
+    const later = wishes ? wishesOf(this.#program.draw, time_ms) : [];
+    const said = { type: MessageType.AppResponse, request, entry, value, ...(later.length > 0 && { later }) };
+    const result = this.#stream?.check(said);
+    mustHold(
+      result === undefined || verdicts.includes(result.verdict),
+      'app',
+      () => `entry ${entry}: ${result?.verdict ?? ''}`,
+    );
+  }
+
+  /** Answers twice, for nothing, or before its turn: none of it counts (faults.md, row 62). */
+  #beOdd(sent: LogResponse): void {
+    const { world } = this.process;
+    const oddity = world.random.pick(['twice', 'never-sent', 'out-of-order'] as const);
+    if (oddity === 'twice') {
+      if (sent.request.noset) return;
+      this.#say(sent, 'another answer', ...AGAIN);
+      this.host.onAnswerAgain(sent.entry, 'another answer');
+    } else if (oddity === 'never-sent') {
+      const next = this.#stream?.next ?? 0;
+      this.#say({ ...sent, entry: entryOf(next + world.random.below(1000)) }, '', 'never-sent');
+    } else {
+      const [first, later] = this.#queue.filter(
+        ({ entry, request, read, save, load }) =>
+          !request.noset && (read ?? save ?? load) === undefined && !this.#spoilt.has(entry),
+      );
+      if (first === undefined || later === undefined) return;
+      this.#say(later, 'too early', 'out-of-order');
+      this.#spoilt.add(later.entry);
+      this.#spoils = true;
+    }
+    world.counters.add(`fault: application answers, ${oddity}`);
+  }
+}

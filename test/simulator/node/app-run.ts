@@ -1,0 +1,123 @@
+import type { AppRead } from '../../../src/core/types/effect.js';
+import type { OpenWish } from '../../../src/core/types/open-wish.js';
+import type { Entry } from '../../../src/core/types/ids.js';
+import { FAILING_DEATHS, type AppProcessOptions, type AppStatus } from '../../../src/net/app/app-process.js';
+import type { Application } from '../../../src/server/app/application.js';
+import type { AppRunner } from '../../../src/server/app/application-options.js';
+import { isDeadly, type Rules } from '../checkers/program.js';
+import { AppProcess, type AppHost } from './app-process.js';
+import type { Core, Process } from './process.js';
+import type { Records } from './records.js';
+
+interface SimulatedProgram {
+  readonly rules: Rules | undefined;
+  /** Whether it can write its state, and read it. */
+  readonly saves: boolean;
+  /** One of so many values ends it; undefined: none does. */
+  readonly deadly_one_of: number | undefined;
+}
+
+/** Runs a simulated program for the shipped `Application`, in the place of processes and sockets. */
+export class AppRun implements AppRunner {
+  /** The process that runs now; undefined: none is wanted. */
+  app: AppProcess | undefined;
+  #host: AppHost | undefined;
+  /** Where it has died last, and how often in a row. */
+  #death: { readonly entry: Entry; readonly times: number } | undefined;
+
+  constructor(
+    private readonly process: Process,
+    private readonly core: Core,
+    private readonly records: Records,
+    private readonly program: SimulatedProgram,
+  ) {}
+
+  with({ source, callbacks, chooseState }: AppProcessOptions, application: Application): this {
+    const { world } = this.process;
+    const { rules, saves, deadly_one_of } = this.program;
+    this.#host = {
+      source,
+      ...(rules && { rules }),
+      counts: () => {
+        // Before the node has read that the log names a version, it takes any.
+        const isNamed = world.checker.model.answers.version !== undefined;
+        if (isNamed && this.core.state.learner.deciding === undefined) return false;
+        return !application.waits && application.answers.difference === undefined;
+      },
+      diesOf: (value) => isDeadly(value, deadly_one_of),
+      choose: saves ? chooseState : undefined,
+      mayChooseAgain: () => true,
+      onAttached: (first, reads) => callbacks.onAttached(first, reads),
+      onDetached: () => callbacks.onDetached(true),
+      onAnswer: (entry, value) => {
+        if (entry >= (this.#death?.entry ?? Infinity)) this.#death = undefined;
+        callbacks.onAnswer(entry, value, 0);
+      },
+      onAnswerAgain: () => undefined,
+      onReadAnswered: (ticket, value) => callbacks.onReadAnswered(ticket, value),
+      onBusy: (busy) => callbacks.onBusy?.(busy),
+      onLoadFailed: (state) => callbacks.onLoadFailed?.(state),
+      onEnded: (entry) => {
+        const { entry: last, times = 0 } = this.#death ?? {};
+        this.#death = entry === undefined ? undefined : { entry, times: entry === last ? times + 1 : 1 };
+        callbacks.onTrouble({ kind: 'exited', text: 'it has ended', ...(entry !== undefined && { entry }) });
+      },
+    };
+    return this;
+  }
+
+  /** As the shipped process counts them. */
+  get #failing_entry(): Entry | undefined {
+    const { entry, times = 0 } = this.#death ?? {};
+    return times >= FAILING_DEATHS ? entry : undefined;
+  }
+
+  get status(): AppStatus {
+    const { app } = this;
+    const progress = app?.progress;
+    return {
+      state: app === undefined ? 'stopped' : progress === undefined ? 'starting' : 'connected',
+      next: progress?.next,
+      done: progress?.firstUnanswered ?? progress?.next,
+      unanswered: progress?.unanswered ?? 0,
+      saves: progress !== undefined && this.program.saves,
+      busy: app?.busy,
+      ...{ command: 'simulated', pid: undefined, restarts: 0, last_end: '' },
+      ...{ failing_entry: this.#failing_entry, hanging_entry: undefined },
+    };
+  }
+
+  start(): void {
+    if (this.#host !== undefined)
+      this.app ??= new AppProcess(this.process, this.core, this.records, this.#host);
+  }
+
+  stop(): Promise<void> {
+    this.kill();
+    return Promise.resolve();
+  }
+
+  kill(): void {
+    this.app?.kill();
+    this.app = undefined;
+  }
+
+  /** It begins as soon as it can. */
+  hurry(): void {}
+
+  restart(): void {
+    this.app?.renew();
+  }
+
+  wake(): void {
+    this.app?.feed();
+  }
+
+  save(entry: Entry, file: string): Promise<readonly OpenWish[]> {
+    return this.app?.save(entry, file) ?? Promise.reject(new Error('no application is there'));
+  }
+
+  read(index: Entry, reads: readonly AppRead[]): void {
+    this.app?.read(index, reads);
+  }
+}

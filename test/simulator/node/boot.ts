@@ -1,0 +1,35 @@
+import { newAgent } from '../../../src/core/agent.js';
+import { agentIndex } from '../../../src/core/types/ids.js';
+import type { JournalRecord } from '../../../src/core/types/record.js';
+import { DEFAULT_TIMES, type AgentConfig, type AgentState } from '../../../src/core/state/state.js';
+import type { NodeSnapshots } from '../../../src/server/snapshots/node-snapshots.js';
+import type { DiskSession } from '../world/disk-session.js';
+import type { Disk } from '../world/disk.js';
+import type { Life } from './life.js';
+import type { StoredAnswers } from './versioned-app.js';
+
+/** A process from its first file operation on. */
+export interface Boot {
+  readonly session: DiskSession;
+  /** An agent that begins where the journal does, and another one like it. */
+  readonly state: AgentState;
+  readonly again: AgentState;
+  snapshots: NodeSnapshots | undefined;
+  /** What clients were answered, where versions of the application take turns. */
+  answers: StoredAnswers | undefined;
+  /** What it has read back so far. */
+  readonly records: JournalRecord[];
+  life: Life | undefined;
+  /** Whether the disk failed it. */
+  faulty: boolean;
+  /** The disk as it was found, to be recovered from once more. */
+  image: Disk | undefined;
+}
+
+const NO_AGENTS = { self: agentIndex(0), agents: [], has_app: false, ...DEFAULT_TIMES };
+
+export function newBoot(session: DiskSession, config: AgentConfig = NO_AGENTS): Boot {
+  const [state, again] = [newAgent(config), newAgent(config)];
+  const nothing = { snapshots: undefined, answers: undefined, life: undefined, image: undefined };
+  return { session, state, again, records: [], faulty: false, ...nothing };
+}

@@ -1,0 +1,156 @@
+import { isBehind, target } from '../../../src/core/liveness/catchup.js';
+import { agentIndex, type AgentIndex } from '../../../src/core/types/ids.js';
+import { isRemoved } from '../../../src/core/types/membership.js';
+import type { Ports } from '../../../src/driver/ports.js';
+import { Changes } from '../../../src/server/members/changes.js';
+import { Handover } from '../../../src/server/members/handover.js';
+import type { Peers } from '../../../src/server/members/peers.js';
+import { toldBy, type AboutApp, type Standing, type Told } from '../../../src/server/members/standing.js';
+import type { Card } from '../world/network.js';
+import { REFUSED } from './releases.js';
+import type { Core, Process } from './process.js';
+
+/** A peer is there if it was heard within so many heartbeat intervals. */
+const PRESENT_BEATS = 2.5;
+
+interface Heard {
+  readonly at_ms: number;
+  readonly behind: number;
+  readonly journal: string;
+  readonly told: Told;
+}
+
+/** An application whose versions take turns, as the members go by it. */
+export interface ChangingApp {
+  readonly standing: AboutApp;
+  /** Why it couldn't go on in the place of the leader's; undefined: it could. */
+  readonly no_substitute: string | undefined;
+  /** A member has said how it is. */
+  heard(from: AgentIndex): void;
+}
+
+const NOTHING_TOLD: Told = { release: 'simulated', unfit: undefined, version: undefined, behind: undefined };
+
+/** Has members come and go for good, in shipped code. Only what members tell each other of themselves is simulated. */
+export class ClusterMembers {
+  readonly #changes: Changes;
+  readonly handover: Handover;
+  readonly peers: Pick<Peers, 'standing' | 'journalOf' | 'whyNotAll' | 'tellAll'>;
+  readonly #heard = new Map<AgentIndex, Heard>();
+
+  constructor(
+    private readonly process: Process,
+    private readonly core: Core,
+    private readonly ports: Ports,
+    drawHex: () => string,
+    private readonly app: () => ChangingApp | undefined = () => undefined,
+  ) {
+    const { state, driver } = core;
+    const { now_ms } = ports.clock;
+    const peers = {
+      standing: (peer: AgentIndex) => this.#standing(peer),
+      journalOf: (peer: AgentIndex) => this.#heard.get(peer)?.journal ?? '',
+      whyNotAll: (_format: number, isExempt?: (peer: AgentIndex) => boolean) => {
+        const { older, counters } = process.world;
+        if (older === undefined || isExempt?.(agentIndex(older)) === true) return undefined;
+        counters.add(REFUSED);
+        return 'a member is of the first release';
+      },
+      tellAll: () => {
+        if (this.app() !== undefined) this.#tellAll();
+      },
+    };
+    this.peers = peers;
+    const after = (ms: number, done: () => void): (() => void) =>
+      ports.after(ms, () => {
+        process.world.stir();
+        done();
+      });
+    const noSubstitute = (): string | undefined => this.app()?.no_substitute;
+    this.handover = new Handover({ state, peers, driver, after, noSubstitute, now_ms });
+    this.#changes = new Changes({
+      ...{ state, peers, driver, after, now_ms, drawHex },
+      journal: process.machine.journal,
+      command: (words) => words,
+      handOver: async () => !this.handover.is_under_way && (await this.handover.transfer(undefined)).ok,
+    });
+  }
+
+  /** Tells the others of this node, again and again, and goes on with what is under way. */
+  beat(): void {
+    this.#tellAll();
+    this.look();
+    this.ports.after(this.core.state.config.heartbeat_ms, () => this.beat());
+  }
+
+  #tellAll(): void {
+    const { world, machine } = this.process;
+    const { network, schedule } = world;
+    const { committed, membership } = this.core.state.learner;
+    const app = this.app();
+    if (app !== undefined && app.standing.next_version !== '') world.onTakeover(machine.index);
+    const about = app && { app: { ...app.standing, unfit: this.handover.unfit ?? '' } };
+    const card: Card = { committed, membership, journal: machine.journal, ...about };
+    for (const [peer, listener] of network.machines.entries()) {
+      if (peer === machine.index || network.isCut(machine.index, peer)) continue;
+      schedule.after(network.delay_ms(), () => listener.meet(machine.self, card));
+    }
+  }
+
+  /** Another node has said how it is. */
+  meet(from: AgentIndex, { committed, membership, journal, app }: Card): void {
+    const { state, driver } = this.core;
+    const known = Math.max(state.learner.committed, target(state));
+    const behind = Math.max(0, known - committed);
+    const told =
+      app === undefined ? NOTHING_TOLD : toldBy({ release: 'simulated', committed, ...app }, behind);
+    this.#heard.set(from, { at_ms: this.ports.clock.now_ms(), behind, journal, told });
+    const isNews = membership.no > state.learner.membership.no;
+    if (isNews && isRemoved(membership, state.config.self)) return this.process.machine.leave();
+    if (isNews || (isBehind(state) && committed > state.learner.committed))
+      driver.dispatch({ type: 'outdated', peer: from, committed });
+    this.handover.heard(from);
+    this.handover.relieve();
+    this.look();
+    this.app()?.heard(from);
+  }
+
+  #standing(peer: AgentIndex): Standing {
+    const heard = this.#heard.get(peer);
+    const heard_ms_ago = heard && this.ports.clock.now_ms() - heard.at_ms;
+    const is_present = (heard_ms_ago ?? Infinity) < PRESENT_BEATS * this.core.state.config.heartbeat_ms;
+    const { told = NOTHING_TOLD, behind } = heard ?? {};
+    return { ...told, refusal: undefined, is_present, heard_ms_ago, behind };
+  }
+
+  /** Goes on with the change that is under way. */
+  look(): void {
+    this.process.world.stir();
+    this.#changes.look();
+  }
+
+  /** The next machine that isn't a member yet becomes one, perhaps in the place of another. */
+  add(replaces?: number): void {
+    const { world } = this.process;
+    const place = world.places[this.core.state.learner.membership.next - 1];
+    if (place === undefined) return;
+    world.stir();
+    if (replaces === undefined) void this.#changes.add(place, 'joining');
+    else void this.#changes.replace(replaces, place);
+  }
+
+  remove(member: number): void {
+    this.process.world.stir();
+    void this.#changes.remove(member);
+  }
+
+  onHandedOver(leader: AgentIndex | undefined): void {
+    this.process.world.stir();
+    this.handover.over(leader);
+  }
+
+  stop(): void {
+    this.#changes.stop();
+    this.handover.stop();
+  }
+}

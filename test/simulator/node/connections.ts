@@ -1,0 +1,141 @@
+import { connectionId, type ConnectionId, type Entry } from '../../../src/core/types/ids.js';
+import { MessageType, type Message } from '../../../src/core/types/message.js';
+import { NEWEST_SNAPSHOT } from '../../../src/net/log/snapshot-stream.js';
+import { decodeMessage } from '../../../src/wire/codec/codec.js';
+import { InputReader } from '../../../src/wire/bytes/raw-reader.js';
+import { SimulationFailure } from '../report/failure.js';
+import type { StreamEnd } from '../world/network.js';
+import { LogServer } from './log-transfer.js';
+import type { Core, Process } from './process.js';
+import { Reception } from './reception.js';
+import type { Records } from './records.js';
+import type { ProcessSnapshots } from './snapshots.js';
+
+/** Within so long requests come at once. */
+const AT_ONCE_MS = 0.5;
+
+/** The streams of one process. A client or a peer says with its first message which it is. */
+export class Connections {
+  readonly clients: Reception;
+  readonly #input = new InputReader();
+  readonly #ends = new Set<StreamEnd>();
+  #accepted = 0;
+  readonly #servers = new Set<LogServer>();
+  /** Requests that come at once, and are handled together. */
+  #asked: (() => void)[] = [];
+
+  constructor(
+    private readonly process: Process,
+    private readonly core: Core,
+    private readonly records: Records,
+    private readonly snapshots: ProcessSnapshots | undefined,
+  ) {
+    this.clients = new Reception(process, (name, end) => this.#onClosed(name, end));
+  }
+
+  accept(end: StreamEnd): void {
+    this.track(end);
+    const name = connectionId(++this.#accepted);
+    end.onText = (text) => this.process.arrive(() => this.#onText(name, end, text));
+    end.onEnd = () => this.process.arrive(() => this.#onEnded(name));
+    end.onClose = () => this.process.arrive(() => this.#onClosed(name, end));
+  }
+
+  /** A connection that goes when the process does. */
+  track(end: StreamEnd): void {
+    this.#ends.add(end);
+  }
+
+  /** More entries are chosen: those who read the log get them. */
+  wakeReaders(): void {
+    for (const server of this.#servers) server.wake();
+  }
+
+  /** As the shipped agent reads it. */
+  #readMessage(text: string): Message {
+    const bytes = Buffer.from(text);
+    const request = this.#input.read(bytes, 0, bytes.length);
+    if (request !== undefined) this.process.world.counters.add('ClientRequests read as they came');
+    const decoded =
+      request === undefined ? decodeMessage(text) : { ok: true as const, message: request as Message };
+    if (decoded.ok) return decoded.message;
+    throw new SimulationFailure('wire', `a client's message can't be read: ${text}`);
+  }
+
+  #onText(name: ConnectionId, end: StreamEnd, text: string): void {
+    if (!end.open && !this.clients.knows(name)) return;
+    const message = this.#readMessage(text);
+    switch (message.type) {
+      case MessageType.ClientApp: {
+        const isGone = message.entry < this.core.state.learner.first;
+        if (!isGone && message.snapshot !== NEWEST_SNAPSHOT) return this.#serve(end, message.entry);
+        return this.snapshots?.lend(end, message, (entry) => this.#serve(end, entry));
+      }
+      case MessageType.ClientConnectRequest:
+      case MessageType.ClientRequest:
+        this.clients.asked(name, end);
+        this.process.world.trace.note('client', this.process.machine.index, name, text);
+        return this.#ask(() => {
+          const client = this.clients.portOf(name);
+          if (this.core.watches.take(this.clients.watchPortOf(name), message))
+            return this.clients.watches(name);
+          this.core.driver.dispatchClient(client, { type: 'client', connection: name, message });
+        });
+      default:
+        throw new SimulationFailure('wire', `a client sent ${text}`);
+    }
+  }
+
+  /** Streams the log to a peer. */
+  #serve(end: StreamEnd, first: Entry): void {
+    const server = new LogServer(this.process, this.core.state, this.records, end, first);
+    this.#servers.add(server);
+    end.onClose = () => this.#servers.delete(server);
+    server.wake();
+  }
+
+  /** A request comes, and perhaps more of them before anything else does. */
+  #ask(handle: () => void): void {
+    this.#asked.push(handle);
+    if (this.#asked.length === 1) this.process.after(AT_ONCE_MS, () => this.settle());
+  }
+
+  /** Handles the requests that have come so far. */
+  settle(): void {
+    const asked = this.#asked;
+    if (asked.length === 0) return;
+    this.#asked = [];
+    if (asked.length > 1) this.process.world.counters.add('requests handled together', asked.length);
+    this.core.driver.together(() => {
+      for (const handle of asked) handle();
+    });
+  }
+
+  #onEnded(name: ConnectionId): void {
+    this.settle();
+    if (!this.core.watches.ended(name)) this.core.driver.clientEnded(this.clients.portOf(name));
+  }
+
+  #onClosed(name: ConnectionId, end: StreamEnd): void {
+    this.settle();
+    this.#ends.delete(end);
+    this.clients.forget(name);
+    this.core.watches.closed(name);
+    this.core.driver.clientClosed(this.clients.portOf(name));
+  }
+
+  /** Every connection is torn, and the process goes on. */
+  tear(): void {
+    for (const end of [...this.#ends]) {
+      if (!end.open) continue;
+      const told = end.onClose;
+      end.reset(false);
+      told();
+    }
+  }
+
+  /** The process is dead. Silent: with its machine, so that nobody is told. */
+  stop(silent: boolean): void {
+    for (const end of this.#ends) end.reset(silent);
+  }
+}

@@ -1,0 +1,56 @@
+import { indexOfName, sameAddress, type Address } from '../../../src/core/types/address.js';
+import { agentIndex, type AgentIndex } from '../../../src/core/types/ids.js';
+import { isPeerMessage, MessageType, type PeerMessage } from '../../../src/core/types/message.js';
+import { decodeMessage } from '../../../src/wire/codec/codec.js';
+import { splitDatagram } from '../../../src/wire/bytes/datagram.js';
+import { frameOf } from '../../../src/wire/bytes/frame.js';
+import { RawReader } from '../../../src/wire/bytes/raw-reader.js';
+
+/** What a node makes of a datagram before its core sees anything of it. */
+export interface Received {
+  readonly from: AgentIndex;
+  readonly messages: readonly { readonly message: PeerMessage; readonly text: string }[];
+  /** Whether they were taken as they came, without being parsed. */
+  readonly is_raw: boolean;
+  /** Why it, or an object in it, was dropped; the names are those of the shipped socket. */
+  readonly dropped: readonly string[];
+}
+
+function nothing(dropped: string): Received {
+  return { from: agentIndex(-1), messages: [], is_raw: false, dropped: [dropped] };
+}
+
+/** Reads a datagram by the rules of the shipped socket: from a peer's own address, and naming no other. */
+export function readDatagram(
+  agents: readonly Address[],
+  self: AgentIndex,
+  source: Address,
+  datagram: Buffer,
+): Received {
+  const index = indexOfName(agents, source);
+  if (index === undefined || index === self) return nothing('datagram-stranger');
+  const lines =
+    new RawReader(frameOf(MessageType.AcceptRequest, source)).readAll(datagram) ??
+    new RawReader(frameOf(MessageType.Accepted, source)).readAll(datagram);
+  if (lines !== undefined) {
+    const texts = datagram.toString('latin1').split('\n');
+    const messages = lines.map((message, i) => ({ message, text: texts[i] ?? '' }));
+    return { from: index, messages, is_raw: true, dropped: [] };
+  }
+  const split = splitDatagram(datagram);
+  if (!split.ok) return nothing('datagram-malformed');
+  const messages: { message: PeerMessage; text: string }[] = [];
+  const dropped: string[] = [];
+  const { bounds } = split;
+  for (let i = 0; i < bounds.length; i += 2) {
+    const decoded = decodeMessage(split.text, bounds[i], bounds[i + 1]);
+    const text = split.text.slice(bounds[i], bounds[i + 1]);
+    if (!decoded.ok) dropped.push('datagram-malformed');
+    else if (decoded.from === undefined || !sameAddress(decoded.from, source))
+      return nothing('datagram-forged');
+    else if (isPeerMessage(decoded.message)) messages.push({ message: decoded.message, text });
+    else if (decoded.message.type !== MessageType.Empty && decoded.message.type !== MessageType.Done)
+      dropped.push('datagram-not-allowed');
+  }
+  return { from: index, messages, is_raw: false, dropped };
+}

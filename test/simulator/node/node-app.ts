@@ -1,0 +1,139 @@
+import { recall } from '../../../src/core/collections/sessions.js';
+import { wasExecuted } from '../../../src/core/safety/learner.js';
+import type { AppRead } from '../../../src/core/types/effect.js';
+import type { OpenWish } from '../../../src/core/types/open-wish.js';
+import type { Entry } from '../../../src/core/types/ids.js';
+import { JournalError } from '../../../src/journal/journal-error.js';
+import type { NodeSnapshots } from '../../../src/server/snapshots/node-snapshots.js';
+import type { SavingApp } from '../../../src/server/snapshots/snapshot-keeper.js';
+import { AppProcess, type AppHost } from './app-process.js';
+import type { Core, Process } from './process.js';
+import type { Records } from './records.js';
+
+const FOLLOWER_FEED_MS = 20;
+
+/** All that a node does about its application. */
+export interface NodeApp extends SavingApp {
+  /** The process that runs now; undefined: none does. */
+  readonly program: Pick<AppProcess, 'crash' | 'hang' | 'slow' | 'heal' | 'wishes' | 'progress'> | undefined;
+  /** The node takes part from now on. */
+  begin(): void;
+  lead(): void;
+  follow(): void;
+  /** The commit index has moved. */
+  wake(): void;
+  read(index: Entry, reads: readonly AppRead[]): void;
+  /** What it knows is older than the log. */
+  reload(): void;
+  /** The node is dead. */
+  kill(): void;
+}
+
+type BeginningState = NonNullable<Awaited<ReturnType<NodeSnapshots['states']['choose']>>>;
+
+/** An application of one version, which never changes. */
+export class SteadyApp implements NodeApp {
+  #app: AppProcess<BeginningState> | undefined;
+  #feeding = false;
+
+  constructor(
+    private readonly process: Process,
+    private readonly core: Core,
+    private readonly records: Records,
+    /** The states that it can begin with; without, it can neither write nor read one. */
+    private readonly states?: NodeSnapshots['states'],
+  ) {}
+
+  get program(): AppProcess<BeginningState> | undefined {
+    return this.#app;
+  }
+
+  begin(): void {
+    if (this.#follows) this.#start();
+  }
+
+  get #follows(): boolean {
+    return this.core.state.config.app_follows === true;
+  }
+
+  #start(): void {
+    this.#app = new AppProcess(this.process, this.core, this.records, this.#host());
+    this.#feeding = false;
+  }
+
+  #host(): AppHost<BeginningState> {
+    const { core, states } = this;
+    const { driver, state } = core;
+    const { learner } = state;
+    return {
+      source: {
+        committed: () => learner.committed,
+        isExecuted: (entry) => wasExecuted(learner, entry),
+        isRemembered: (_entry, { id, no }) => recall(learner.sessions, id, no).kind === 'executed',
+      },
+      counts: () => true,
+      choose: states && (() => states.choose()),
+      mayChooseAgain: (error) => error instanceof JournalError && error.code === 'unreadable',
+      onAttached: (first, reads, beginning) => {
+        // The application won't give them again.
+        if (beginning !== undefined) driver.dispatch({ type: 'recalled', answers: beginning.answers });
+        driver.dispatch({ type: 'app-attached', first, reads });
+      },
+      onDetached: () => driver.dispatch({ type: 'app-detached', expected: true }),
+      onAnswer: (entry, value) => driver.dispatch({ type: 'app-response', entry, value }),
+      // The core doesn't rely on the stream's check either.
+      onAnswerAgain: (entry, value) => driver.dispatch({ type: 'app-response', entry, value }),
+      onReadAnswered: (ticket, value) => driver.dispatch({ type: 'read-answered', ticket, value }),
+      onBusy: () => undefined,
+      onLoadFailed: (unloaded) => states?.failed(unloaded),
+      onEnded: () => {
+        if (this.#follows) driver.dispatch({ type: 'app-failed', reason: 'its application has ended' });
+      },
+    };
+  }
+
+  lead(): void {
+    if (this.#app !== undefined) this.#app.feed();
+    else if (this.core.state.config.has_app) this.#start();
+  }
+
+  follow(): void {
+    if (this.#follows) return;
+    this.kill();
+    this.#app = undefined;
+  }
+
+  /** More is chosen: a follower's application is told of it a little later, as by the shipped driver. */
+  wake(): void {
+    const app = this.#app;
+    if (app === undefined || this.core.state.proposer.reign !== undefined) return app?.feed();
+    if (this.#feeding) return;
+    this.#feeding = true;
+    this.process.world.schedule.after(FOLLOWER_FEED_MS, () =>
+      this.process.arrive(() => {
+        if (this.#app === app) this.#feeding = false;
+        app.feed();
+      }),
+    );
+  }
+
+  read(index: Entry, reads: readonly AppRead[]): void {
+    this.#app?.read(index, reads);
+  }
+
+  reload(): void {
+    this.#app?.restart();
+  }
+
+  get can_save(): boolean {
+    return this.#app?.can_save === true;
+  }
+
+  save(entry: Entry, file: string): Promise<readonly OpenWish[]> {
+    return this.#app?.save(entry, file) ?? Promise.reject(new Error('there is no application'));
+  }
+
+  kill(): void {
+    this.#app?.kill();
+  }
+}

@@ -1,0 +1,486 @@
+import { nameOf, type Address } from '../../../src/core/types/address.js';
+import { agentIndex, type AgentIndex, type Entry } from '../../../src/core/types/ids.js';
+import { memberAt } from '../../../src/core/types/membership.js';
+import type { JournalRecord } from '../../../src/core/types/record.js';
+import { DEFAULT_TIMES, type AgentConfig, type AgentState } from '../../../src/core/state/state.js';
+import { readBase } from '../../../src/journal/base.js';
+import { membersOf, RAISED_VERSION, writeNewJournal, type Identity } from '../../../src/journal/identity.js';
+import { JournalError } from '../../../src/journal/journal-error.js';
+import { openJournal, type Journal } from '../../../src/journal/journal.js';
+import { writeWhole } from '../../../src/journal/storage.js';
+import type { LogFetch } from '../../../src/driver/ports.js';
+import type { FetchOptions } from '../../../src/net/log/fetch-log.js';
+import { snapshotsPath } from '../../../src/snapshots/files.js';
+import type { Watched } from '../checkers/checker.js';
+import type { Beginning } from '../checkers/compaction.js';
+import { mustHold } from '../report/failure.js';
+import { damage, damageSnapshot, harm, HARMS, mustBeBeginning, type Damage } from '../world/damage.js';
+import { CALM_HOST, DiskSession, type DiskFault, type DiskHost } from '../world/disk-session.js';
+import { Disk, DIRECTORY } from '../world/disk.js';
+import type { Card, Listener, StreamEnd } from '../world/network.js';
+import { Random } from '../world/random.js';
+import { addresses, type World } from '../world/world.js';
+import { newBoot, type Boot } from './boot.js';
+import { DiskTroubles } from './disk-troubles.js';
+import { Life } from './life.js';
+import type { Machine } from './process.js';
+import { openSnapshots } from './snapshots.js';
+import { openAnswers } from './versioned-app.js';
+
+/** Large enough for any value that clients send here; seeds draw others. */
+const DEFAULT_SEGMENT_BYTES = 64 * 1024;
+
+/** A new member asks so often, on average, who the others are. */
+const JOIN_MS = 300;
+
+const SNAPSHOTS = snapshotsPath(DIRECTORY);
+
+/** What the journal says that a set of runs must see, in the words of the list. */
+const COUNTED: Readonly<Record<string, string>> = {
+  'journal-torn': 'torn tail dropped',
+  'journal-segment': 'segment begun',
+  'journal-compacted': 'journals compacted',
+};
+
+/** A machine of the cluster: a disk that lasts, and one process after the other. */
+export class Node implements Listener, Machine, Watched {
+  readonly self: AgentIndex;
+  /** What names it in messages between agents. */
+  readonly address: Address;
+  readonly place: Address;
+  /** The agents as this node has been told: those of the cluster, and perhaps some that don't exist. */
+  readonly agents: readonly Address[];
+  readonly disk: Disk;
+  /** The process, once it has read its journal. */
+  life: Life | undefined;
+  readonly diskTroubles: DiskTroubles;
+  /** Kept down for good. */
+  retired = false;
+  /** What was durable has been changed behind the node's back, and it hasn't started since. */
+  damaged = false;
+  /** The same of a snapshot: it does without. */
+  snapshot_damaged = false;
+  /** It has seen damage in its journal, and doesn't take part any more. */
+  refused = false;
+  /** Which version of the application the next process runs. */
+  app_version = 0;
+  /** The next process dies at the file operation after so many. */
+  dies_after: number | undefined;
+  readonly timerSpeed: number;
+  readonly #random: Random;
+  readonly #refusing: Random;
+  /** Draws where a life's questions begin. */
+  readonly #questions: Random;
+  #identity: Identity;
+  /** Whether it has a data directory. */
+  #is_made = false;
+  /** Draws when, and of whom, a new member asks who the others are. */
+  readonly #joining: Random;
+  readonly #segment_bytes: number;
+  #boot: Boot | undefined;
+  /** For how long the node is down when its disk has failed it. */
+  #fault_down_ms = 0;
+  #death = { power: false, down_ms: 0 };
+  readonly #host: DiskHost = {
+    flush: (over) => this.#flush(over),
+    arrive: (happens) => this.#arrive(happens),
+    fails: (kind) => this.#fails(kind),
+    refuses: (path) => this.#refuses(path),
+    die: () => this.#dieAtDisk(),
+  };
+
+  constructor(
+    readonly world: World,
+    readonly index: number,
+  ) {
+    this.self = agentIndex(index);
+    this.#random = new Random(world.plan.seed, `node ${index}`);
+    this.#refusing = new Random(world.plan.seed, `refusing ${index}`);
+    this.#questions = new Random(world.plan.seed, `questions ${index}`);
+    const strangers = world.plan.strange_lists?.[index] ?? 0;
+    this.agents = [...world.agents, ...addresses(world.plan.nodes, strangers)];
+    this.#joining = new Random(world.plan.seed, `joining ${index}`);
+    this.place = world.places[index] as Address;
+    this.address = nameOf(world.agents, this.self);
+    this.#identity = { self: this.place, agents: this.agents, journal: String(index).padStart(32, '0') };
+    this.#segment_bytes = world.plan.segment_bytes ?? DEFAULT_SEGMENT_BYTES;
+    this.disk = new Disk(this.#random);
+    this.diskTroubles = new DiskTroubles(world, this.#random);
+    this.timerSpeed = 1 + this.#random.between(-world.plan.skew, world.plan.skew);
+  }
+
+  /** What the journal of a new member is: as `paxosd init` leaves it. */
+  async initialise(): Promise<void> {
+    const session = new DiskSession(this.disk, CALM_HOST);
+    await writeNewJournal(session, DIRECTORY, this.#identity, this.#segment_bytes);
+    this.#is_made = true;
+  }
+
+  /** As `paxosd init --join`, again and again: begins as a member when somebody knows it for one. */
+  #askToJoin(): void {
+    const { checker, counters, schedule } = this.world;
+    if (this.#is_made || this.retired) return;
+    const membership = this.#joining.pick(checker.nodes).state?.learner.membership;
+    const member = membership && memberAt(membership, this.self);
+    if (membership === undefined || member === undefined || member.role === 'gone') {
+      schedule.after(this.#joining.interval(JOIN_MS), () => this.#askToJoin());
+      return;
+    }
+    const joined = { id: member.id, membership };
+    this.#identity = { ...this.#identity, joined, format: RAISED_VERSION };
+    counters.add('members that joined late');
+    this.world.stir();
+    this.initialise().then(
+      () => this.world.enter(() => this.start()),
+      (error: unknown) => this.world.fail(error as Error),
+    );
+  }
+
+  get journal(): string {
+    return this.#identity.journal;
+  }
+
+  /** Writes records from before the run. */
+  async write(records: readonly JournalRecord[]): Promise<void> {
+    const journal = await this.#open(newBoot(new DiskSession(this.disk, CALM_HOST)));
+    for (const record of records) journal.append(record);
+    await journal.close();
+  }
+
+  /** Opens the journal as the shipped agent does; resolves before virtual time goes on, or never if the process dies. */
+  #open(boot: Boot): Promise<Journal> {
+    const { counters } = this.world;
+    return openJournal({
+      directory: DIRECTORY,
+      agents: this.agents,
+      segment_bytes: this.#segment_bytes,
+      storage: boot.session,
+      onRecord: (record) => boot.records.push(record),
+      onDurable: (durable) =>
+        this.world.enter(() => {
+          if (this.#boot === boot) boot.life?.onDurable(durable);
+        }),
+      mayBegin: () => this.#boot !== boot || (boot.life?.mayBegin() ?? true),
+      onWriting: () =>
+        this.world.enter(() => {
+          if (this.#boot === boot) boot.life?.onWriting();
+        }),
+      onFailure: (error) => this.world.enter(() => this.#onDiskFailure(boot, error)),
+      log: (_level, code, _text, details) => {
+        counters.add(COUNTED[code] ?? `journal: ${code}`);
+        if (code !== 'journal-compacted') return;
+        const first = Number(details?.['entry']);
+        this.world.enter(() =>
+          this.world.checker.onCompacted(
+            this.index,
+            first,
+            this.disk.durableSnapshots.map(({ entry }) => entry),
+          ),
+        );
+      },
+    });
+  }
+
+  /** Finds its snapshots, begins with one of them if the journal was compacted, and reads the journal back. */
+  async #recover(boot: Boot): Promise<Journal> {
+    if (this.#saves) {
+      const random = new Random(
+        this.world.plan.seed,
+        `snapshots ${this.index} ${this.world.schedule.now_ms}`,
+      );
+      const open = (options: FetchOptions): LogFetch => {
+        if (boot.life === undefined) throw new Error('nothing is fetched before the start');
+        return boot.life.fetchLog(options);
+      };
+      boot.snapshots = await openSnapshots(this, boot.session, random, open);
+      await boot.snapshots.restore(boot.state, this.#identity);
+      await boot.snapshots.restore(boot.again, this.#identity);
+    }
+    const { session, state } = boot;
+    if (this.world.plan.versions !== undefined)
+      boot.answers = await openAnswers(session, state, () => undefined);
+    return this.#open(boot);
+  }
+
+  get #saves(): boolean {
+    const { has_app, snapshots, versions } = this.world.plan;
+    return has_app && (snapshots ?? versions) !== undefined && this.world.older !== this.index;
+  }
+
+  get #config(): AgentConfig {
+    const { self, agents } = this;
+    const { has_app, seed } = this.world.plan;
+    // Of two clusters one runs it on every node, and one on the leader only.
+    const app_follows = has_app && seed % 2 === 0;
+    const first_question = Math.floor(this.#questions.next() * 2 ** 48);
+    const { joined } = this.#identity;
+    const later = joined && { joined: joined.membership };
+    return { self, agents, ...later, has_app, app_follows, first_question, ...DEFAULT_TIMES };
+  }
+
+  /** Starts the process: it reads its journal back, and then takes part. */
+  start(): void {
+    if (this.#boot !== undefined || this.retired || this.refused) return;
+    if (!this.#is_made) return this.#askToJoin();
+    const session = new DiskSession(this.disk, this.#host);
+    const boot = newBoot(session, this.#config);
+    if (this.#random.chance(this.world.plan.probes ?? 0)) boot.image = this.disk.clone();
+    boot.session.dies_after = this.dies_after;
+    boot.session.dies_at_share = this.#random.next();
+    this.dies_after = undefined;
+    this.#boot = boot;
+    this.world.stir();
+    this.#recover(boot)
+      .then((journal) => this.#attach(boot, journal))
+      .catch((error: unknown) => this.world.enter(() => this.#refuse(boot, error)));
+  }
+
+  async #attach(boot: Boot, journal: Journal): Promise<void> {
+    const { world } = this;
+    const calm = new DiskSession(this.disk, CALM_HOST);
+    const beginning = await readBase(calm, DIRECTORY, membersOf(this.#identity));
+    world.enter(() => this.#putTogether(boot, journal, beginning));
+    if (this.#boot !== boot || boot.life === undefined) return;
+    if (boot.snapshots !== undefined) await boot.life.attach();
+    world.enter(() => this.#begin(boot));
+  }
+
+  #putTogether(boot: Boot, journal: Journal, beginning: Beginning): void {
+    // It died at the last file operation of its start.
+    if (this.#boot !== boot) return;
+    const { checker, counters, trace } = this.world;
+    const { records } = boot;
+    trace.note('start', this.index, records.length, beginning.first);
+    checker.onReadBack(this.index, records, beginning);
+    if (this.damaged) counters.add('damage without loss');
+    this.damaged = false;
+    boot.life = new Life(this, journal, boot, (error) => this.#onDiskFailure(boot, error));
+    checker.onRecovered(this.index, boot.state, records, boot.again);
+    counters.add('lives');
+    if (beginning.first > 0) counters.add('lives that began with a snapshot');
+    if (boot.image !== undefined) this.#probe(boot.image, records);
+  }
+
+  #begin(boot: Boot): void {
+    if (this.#boot !== boot) return;
+    this.life = boot.life;
+    this.life?.begin();
+  }
+
+  /** What the node's application does with files. */
+  async readFile(path: string): Promise<string> {
+    const file = await this.#storage.open(path, 'read');
+    const bytes = Buffer.alloc(file.size);
+    await file.read(bytes, 0);
+    await file.close();
+    return bytes.toString();
+  }
+
+  async writeFile(path: string, text: string): Promise<void> {
+    const file = await this.#storage.open(path, 'create');
+    await writeWhole(file, Buffer.from(text), 0);
+    await file.close();
+  }
+
+  get #storage(): DiskSession {
+    if (this.#boot === undefined) throw new Error('nothing runs there');
+    return this.#boot.session;
+  }
+
+  /** Recovers once more, from a copy of the disk that may have lost its end, and perhaps after a crash again. */
+  #probe(image: Disk, records: readonly JournalRecord[]): void {
+    const { world } = this;
+    const how = this.#random.pick(HARMS);
+    harm(image, how, this.#random);
+    const first = newBoot(new DiskSession(image, CALM_HOST));
+    const again = async (): Promise<void> => {
+      await this.#open(first);
+      first.session.dead = true;
+      image.crash(this.#random.chance(0.5));
+      const second = newBoot(new DiskSession(image, CALM_HOST));
+      await this.#open(second);
+      world.enter(() => {
+        mustBeBeginning(first.records, records, how);
+        mustBeBeginning(second.records, first.records, 'none');
+        world.counters.add(`recovered again: ${how}`);
+      });
+    };
+    world.stir();
+    again().catch((error: unknown) =>
+      world.enter(() => {
+        if (how === 'none' || !(error instanceof JournalError)) throw error;
+        world.counters.add(`refused: ${how}`);
+      }),
+    );
+  }
+
+  /** Something changes durable bytes while the node is down; then it starts, and must not trust them. */
+  damage(how: Damage | 'snapshot', down_ms: number): void {
+    const { counters, schedule, trace } = this.world;
+    const first = this.life?.state.learner.first ?? Infinity;
+    this.crash(this.#random.chance(0.5));
+    if (how === 'snapshot') {
+      const done = damageSnapshot(this.disk, first, this.#random);
+      trace.note('damage', this.index, how, done);
+      this.snapshot_damaged ||= done;
+      schedule.after(down_ms, () => this.start());
+      return;
+    }
+    const done = damage(this.disk, how, this.#random);
+    trace.note('damage', this.index, how, done);
+    if (done) counters.add(`fault: damaged, ${how}`);
+    this.damaged ||= done;
+    schedule.after(down_ms, () => this.start());
+  }
+
+  /** The journal can't be trusted: the node stays down, and the others go on without it. */
+  #refuse(boot: Boot, error: unknown): void {
+    if (this.#boot !== boot) return;
+    if (boot.faulty && !(error instanceof JournalError && error.code === 'corrupt'))
+      return this.crashFor(false, this.#fault_down_ms);
+    const isExpected = this.damaged && error instanceof JournalError && error.offset !== undefined;
+    mustHold(isExpected, 'disk', () => `node ${this.index} refuses its journal: ${String(error)}`);
+    this.world.trace.note('refuse', this.index, String(error));
+    this.world.counters.add('damaged journal refused');
+    this.refused = true;
+    this.#boot = undefined;
+  }
+
+  /** The disk failed the journal: the process stops by itself. Sometimes the power goes as well. */
+  #onDiskFailure(boot: Boot, error: Error): void {
+    if (this.#boot !== boot) return;
+    this.world.trace.note('disk-failed', this.index, error.message);
+    this.crashFor(this.#random.chance(0.3), this.#fault_down_ms);
+  }
+
+  /** Ends the process at once. */
+  crash(power: boolean): void {
+    const boot = this.#boot;
+    if (boot === undefined) return;
+    this.world.trace.note('crash', this.index, power ? 'power' : 'kill');
+    boot.session.dead = true;
+    this.#boot = undefined;
+    this.life = undefined;
+    this.diskTroubles.abandon();
+    boot.life?.die(power);
+    this.disk.crash(power);
+  }
+
+  crashFor(power: boolean, down_ms: number): void {
+    this.crash(power);
+    this.world.schedule.after(down_ms, () => this.start());
+  }
+
+  leave(): void {
+    this.world.counters.add('members removed for good');
+    this.world.schedule.after(0, () => this.retire());
+  }
+
+  retire(): void {
+    this.retired = true;
+    this.crash(false);
+  }
+
+  /** No more trouble with this machine. */
+  heal(): void {
+    this.dies_after = undefined;
+    if (this.#boot !== undefined) this.#boot.session.dies_after = undefined;
+    this.diskTroubles.heal();
+    if (this.life === undefined) this.start();
+    else this.life.heal();
+  }
+
+  /* --- the disk as the process meets it -------------------------------------------------------------------------- */
+
+  /** The next operation of that kind fails; the process stops, and is down for a while. */
+  failDisk(fault: DiskFault, down_ms: number): void {
+    this.diskTroubles.fail(fault);
+    this.#fault_down_ms = down_ms;
+  }
+
+  /** The process dies at the file operation after `calls` more, or the next process does if there is none. */
+  dieAfter(calls: number, power: boolean, down_ms: number): void {
+    this.#death = { power, down_ms };
+    if (this.#boot === undefined) this.dies_after = calls;
+    else this.#boot.session.dies_after = calls;
+  }
+
+  #dieAtDisk(): void {
+    const { power, down_ms } = this.#death;
+    this.world.counters.add(this.life === undefined ? 'died in recovery' : 'died at a file operation');
+    const { segments, snapshots } = this.disk.unfinished;
+    if (segments > 0) this.world.counters.add('died while a segment was made');
+    if (snapshots > 0) this.world.counters.add('died while a snapshot was made');
+    this.crashFor(power, down_ms);
+  }
+
+  #fails(kind: 'flush' | 'write'): DiskFault | undefined {
+    const fault = this.diskTroubles.fails(kind);
+    if (fault !== undefined && this.#boot !== undefined) this.#boot.faulty = true;
+    return fault;
+  }
+
+  /** For a moment the system lacks something, or the disk does: the next time all is well. */
+  #refuses(path: string): boolean {
+    const { plan, calm, counters } = this.world;
+    const { refusals = 0 } = plan.snapshots ?? {};
+    if (calm || refusals === 0 || !path.startsWith(SNAPSHOTS) || !this.#refusing.chance(refusals))
+      return false;
+    counters.add('fault: a file of a snapshot is refused');
+    if (this.#boot !== undefined) this.#boot.faulty = true;
+    return true;
+  }
+
+  /** Recovery takes no time; a process that runs waits for its disk. */
+  #flush(over: () => void): void {
+    if (this.life === undefined) over();
+    else this.diskTroubles.flush(over);
+  }
+
+  #arrive(happens: () => void): void {
+    const stirring = (): void => {
+      this.world.stir();
+      happens();
+    };
+    if (this.life === undefined) stirring();
+    else this.life.arrive(stirring);
+  }
+
+  /* --- as others see it ------------------------------------------------------------------------------------------ */
+
+  get state(): AgentState | undefined {
+    return this.life?.state;
+  }
+
+  get listens(): boolean {
+    return this.life !== undefined;
+  }
+
+  accept(end: StreamEnd): boolean {
+    if (this.life === undefined) return false;
+    this.life.accept(end);
+    return true;
+  }
+
+  receive(source: Address, datagram: Buffer): void {
+    this.life?.receive(source, datagram);
+  }
+
+  meet(from: AgentIndex, card: Card): void {
+    const { life } = this;
+    life?.arrive(() => life.members?.meet(from, card));
+  }
+
+  hearClock(from: AgentIndex, told: Parameters<Listener['hearClock']>[1]): void {
+    const { life } = this;
+    life?.arrive(() => life.time?.keeper.heard(from, told));
+  }
+
+  digests(first: Entry, count: number): string | undefined {
+    return this.life?.paused === false ? this.life.versioned?.digests(first, count) : undefined;
+  }
+
+  hasAnswered(entry: Entry): boolean | undefined {
+    return this.life?.paused === false ? this.life.versioned?.hasAnswered(entry) : undefined;
+  }
+}

@@ -1,0 +1,92 @@
+import { entry as entryOf } from '../../../src/core/types/ids.js';
+import type { Ports } from '../../../src/driver/ports.js';
+import { Due } from '../../../src/server/app/due.js';
+import { Timekeeper } from '../../../src/server/time/timekeeper.js';
+import type { NodeApp } from './node-app.js';
+import type { Core, Process } from './process.js';
+
+/** How often machines tell one another what their clocks show. */
+const BEAT_MS = 500;
+
+/** How often an open alarm is logged although it isn't due. */
+const MISTAKES = 0.2;
+
+/** So many alarms are logged once more later on. */
+const REMEMBERED = 4;
+
+/** What a process makes of the time, in shipped code. Only what members tell each other of their clocks is simulated. */
+export class ProcessTime {
+  readonly keeper: Timekeeper;
+  readonly #due: Due;
+  /** Some alarms that were open. */
+  readonly #last: string[] = [];
+
+  constructor(
+    private readonly process: Process,
+    core: Core,
+    private readonly ports: Ports,
+    program: () => NodeApp['program'],
+  ) {
+    const { machine, world } = process;
+    this.keeper = new Timekeeper({
+      state: core.state,
+      isWanted: () => true,
+      whyNotAll: () => undefined,
+      answered: () => entryOf(0),
+      dispatch: (event) => core.driver.dispatch(event),
+      now_ms: ports.clock.now_ms,
+      wall_ms: () => world.time_ms + (world.clocks.get(machine.index) ?? 0),
+      log: () => undefined,
+    });
+    this.#due = new Due({
+      reign: () => core.state.proposer.reign,
+      app: {
+        get wishes() {
+          return program()?.wishes;
+        },
+        get done() {
+          const { firstUnanswered, next } = program()?.progress ?? {};
+          return firstUnanswered ?? next;
+        },
+      },
+      dispatch: (event) => core.driver.dispatch(event),
+      time_ms: () => this.keeper.time_ms,
+      now_ms: ports.clock.now_ms,
+      after: ports.after,
+    });
+  }
+
+  /** Logs what isn't due yet, or was logged before: whoever does so, nothing may ring early, or twice. */
+  #err(): void {
+    const { world } = this.process;
+    const { wishes } = this.#due;
+    if (wishes === undefined || world.calm) return;
+    for (const of of wishes.open.keys()) if (world.random.chance(MISTAKES)) this.#due.say({ of });
+    this.#last.push(...wishes.open.keys());
+    for (const of of this.#last.splice(0, this.#last.length - REMEMBERED)) this.#due.say({ of });
+  }
+
+  /** Events were handled. */
+  look(): void {
+    this.keeper.look();
+    this.#due.look();
+  }
+
+  stop(): void {
+    this.#due.stop();
+  }
+
+  /** Tells the others, again and again. */
+  beat(): void {
+    const { machine, world } = this.process;
+    const { network, schedule } = world;
+    const told = this.keeper.greeting;
+    for (const [peer, listener] of network.machines.entries()) {
+      if (peer === machine.index || network.isCut(machine.index, peer)) continue;
+      schedule.after(network.delay_ms(), () => listener.hearClock(machine.self, told));
+    }
+    this.#err();
+    this.look();
+    this.ports.after(BEAT_MS, () => this.beat());
+  }
+}

@@ -1,0 +1,279 @@
+import type { AppRead } from '../../../src/core/types/effect.js';
+import type { OpenWish } from '../../../src/core/types/open-wish.js';
+import type { AgentIndex, Entry } from '../../../src/core/types/ids.js';
+import { isBehind, target } from '../../../src/core/liveness/catchup.js';
+import { indexOfAddress } from '../../../src/core/types/address.js';
+import type { After } from '../../../src/driver/ports.js';
+import { AnswerRecord } from '../../../src/journal/answer-record.js';
+import { ApplicationNote } from '../../../src/journal/application-note.js';
+import type { Journal } from '../../../src/journal/journal.js';
+import type { Log } from '../../../src/journal/log.js';
+import type { Storage } from '../../../src/journal/storage.js';
+import type { askDigests } from '../../../src/net/agents/ask-digests.js';
+import { AnswerKeeper } from '../../../src/server/app/answer-keeper.js';
+import { whyNoSubstitute } from '../../../src/server/app/app-summary.js';
+import { Application } from '../../../src/server/app/application.js';
+import { Comparison } from '../../../src/server/app/comparison.js';
+import { toldDigests } from '../../../src/server/app/digests.js';
+import { Silence } from '../../../src/server/app/silence.js';
+import { Skips } from '../../../src/server/app/skips.js';
+import { Versions } from '../../../src/server/app/versions.js';
+import { logSource } from '../../../src/server/clients/log-source.js';
+import type { AboutApp } from '../../../src/server/members/standing.js';
+import type { NodeSnapshots } from '../../../src/server/snapshots/node-snapshots.js';
+import type { AgentState } from '../../../src/core/state/state.js';
+import { DIRECTORY } from '../world/disk.js';
+import type { Listener } from '../world/network.js';
+import { versionName } from '../world/plan.js';
+import type { AppProcess } from './app-process.js';
+import { AppRun } from './app-run.js';
+import type { ChangingApp, ClusterMembers } from './cluster-members.js';
+import type { NodeApp } from './node-app.js';
+import type { Core, Process } from './process.js';
+import type { Records } from './records.js';
+
+/** How often the shipped classes compare answers. */
+const COMPARE_MS = 200;
+const SEARCH_MS = 10;
+
+/** What a node has on its disk about answers, from one life to the next. */
+export interface StoredAnswers {
+  readonly record: AnswerRecord;
+  readonly note: ApplicationNote;
+  readonly silence: Silence;
+}
+
+/** Reads it before the journal, as a node does. */
+export async function openAnswers(storage: Storage, state: AgentState, log: Log): Promise<StoredAnswers> {
+  const note = await ApplicationNote.open(storage, DIRECTORY);
+  const silence = new Silence(state, note.silent_from);
+  // It holds for as long as the node is off.
+  await note.keep({ silent_from: undefined });
+  return { record: await AnswerRecord.open(storage, DIRECTORY, log), note, silence };
+}
+
+interface Surroundings {
+  readonly core: Core;
+  readonly records: Records;
+  readonly journal: Journal;
+  readonly stored: StoredAnswers;
+  readonly snapshots: NodeSnapshots;
+  readonly members: ClusterMembers;
+  readonly after: After;
+  readonly now_ms: () => number;
+  readonly drawHex: () => string;
+  readonly log: Log;
+}
+
+/** An application whose versions take turns. Shipped code decides which of them answers; only the program itself is simulated. */
+export class VersionedApp implements NodeApp, ChangingApp {
+  /** Which one runs here: that of its machine when the process began. */
+  readonly version: number;
+  readonly #application: Application;
+  readonly #run: AppRun;
+  readonly #versions: Versions;
+  /** Has entries passed over. */
+  readonly skips: Skips;
+  readonly #comparison: Comparison;
+  readonly #keeper: AnswerKeeper;
+
+  constructor(
+    private readonly process: Process,
+    private readonly around: Surroundings,
+  ) {
+    const { core, records, stored, snapshots, after, log } = around;
+    const { state } = core;
+    const { machine, world } = process;
+    this.version = machine.app_version;
+    const { rules, deadly_one_of } = world.plan.versions ?? {};
+    const { request_timeout_ms: hang_ms, app_follows } = state.config;
+    this.#run = new AppRun(process, core, records, {
+      ...{ rules: rules?.[this.version], deadly_one_of },
+      saves: world.plan.snapshots !== undefined,
+    });
+    this.#application = new Application({
+      ...{ hang_ms, states: snapshots.states, told: stored.record, note: stored.note, log, after },
+      command: 'simulated',
+      version: versionName(this.version),
+      place: app_follows === true ? 'all' : 'leader',
+      run: (options) => this.#run.with(options, this.#application),
+    });
+    this.#keeper = new AnswerKeeper(state, stored.record, around.now_ms, after);
+    this.#comparison = this.#newComparison();
+    this.#versions = this.#newVersions();
+    this.skips = this.#newSkips();
+  }
+
+  #newComparison(): Comparison {
+    const { core, stored, snapshots } = this.around;
+    return new Comparison({
+      ...{ state: core.state, here: this.process.machine.place, record: stored.record, keeper: this.#keeper },
+      ...{ app: this.#application, check: this.#application.answers, ask: this.#ask },
+      newestState: () => snapshots.newest,
+    });
+  }
+
+  #newVersions(): Versions {
+    const { core, stored, snapshots, members, after, now_ms, drawHex, log } = this.around;
+    const { state, driver } = core;
+    const { peers, handover } = members;
+    return new Versions({
+      ...{ state, driver, snapshots, peers, handover, after, now_ms, drawHex, log },
+      application: this.#application,
+      silence: stored.silence,
+      explain: () => Promise.resolve({}),
+    });
+  }
+
+  #newSkips(): Skips {
+    const { core, stored, members, after, now_ms, drawHex } = this.around;
+    const { state, driver } = core;
+    return new Skips({
+      ...{ state, driver, application: this.#application, told: stored.record, after, now_ms, drawHex },
+      peers: members.peers,
+      hasGotPast: (member, entry) =>
+        new Promise((resolve) => {
+          this.#reach(member, (there) => resolve(there?.hasAnswered(entry)));
+        }),
+    });
+  }
+
+  /** Asks another node over the simulated network. */
+  readonly #ask: typeof askDigests = (_here, peer, { entry, digests }, onAnswer) =>
+    this.#reach(indexOfAddress(this.process.world.places, peer) ?? 0, (there) =>
+      onAnswer(there?.digests(entry, digests)),
+    );
+
+  /** `ask` gets undefined if no answer would come back. */
+  #reach(there: number, ask: (there: Listener | undefined) => void): () => void {
+    const { world, machine } = this.process;
+    const { network } = world;
+    return this.around.after(2 * network.delay_ms(), () => {
+      const reaches = !network.isCut(machine.index, there) && !network.isCut(there, machine.index);
+      ask(reaches ? network.machines[there] : undefined);
+    });
+  }
+
+  /** What another node is told of the answers here. */
+  digests(first: Entry, count: number): string {
+    const { core, stored } = this.around;
+    return toldDigests(core.state, first, count, stored.record);
+  }
+
+  /** Whether the application here has answered that entry, or a later one, as another node is told. */
+  hasAnswered(entry: Entry): boolean {
+    const { given } = this.around.core.state.clients.answers;
+    return this.digests(entry, 1) !== '' || given.get(entry) !== undefined;
+  }
+
+  /** The entry at which it dies again and again; undefined: there is none. */
+  get failing_entry(): Entry | undefined {
+    return this.#run.status.failing_entry;
+  }
+
+  get program(): AppProcess | undefined {
+    return this.#run.app;
+  }
+
+  get versions(): Versions {
+    return this.#versions;
+  }
+
+  /** The log is there. */
+  attach(): void {
+    const { core, journal } = this.around;
+    const { state, driver } = core;
+    const known = (): Entry => (isBehind(state) ? target(state) : state.learner.committed);
+    this.#application.attach(logSource(state, journal), driver, known, state.learner);
+    driver.dispatch({ type: 'app-version', version: this.#application.version });
+  }
+
+  begin(): void {
+    this.#application.start();
+    this.#compareIn(COMPARE_MS);
+    void this.around.stored.record.prepare();
+    this.#keeper.start();
+    this.#versions.start();
+  }
+
+  /** Events were handled, and clients are told answers next. */
+  handled(): void {
+    this.around.stored.silence.handled();
+    this.#keeper.soon();
+  }
+
+  #compareIn(ms: number): void {
+    this.around.after(ms, () => {
+      void this.#comparison.look().then((isMore) => {
+        const isWaitedFor = isMore && !this.#comparison.is_over;
+        this.process.world.enter(() => this.#compareIn(isWaitedFor ? SEARCH_MS : COMPARE_MS));
+      });
+    });
+  }
+
+  lead(): void {
+    this.around.stored.silence.lead();
+    this.#application.lead();
+  }
+
+  follow(): void {
+    this.around.stored.silence.follow();
+    this.#application.follow();
+  }
+
+  wake(): void {
+    this.#application.wake();
+    this.#versions.committed();
+  }
+
+  finished(): void {
+    this.#versions.finished();
+  }
+
+  heard(from: AgentIndex): void {
+    this.#versions.heard(from);
+  }
+
+  read(index: Entry, reads: readonly AppRead[]): void {
+    this.#application.read(index, reads);
+  }
+
+  reload(): void {
+    this.#application.reload();
+  }
+
+  get can_save(): boolean {
+    return this.#application.can_save;
+  }
+
+  save(entry: Entry, file: string): Promise<readonly OpenWish[]> {
+    return this.#application.save(entry, file);
+  }
+
+  get standing(): AboutApp {
+    return this.#versions.standing;
+  }
+
+  get no_substitute(): string | undefined {
+    const { summary, is_everywhere: follows } = this.#application;
+    return whyNoSubstitute(summary, { follows, is_compared: this.#comparison.is_over });
+  }
+
+  /** The node is told to stop, and others go on. */
+  beforeStop(): Promise<void> {
+    return this.#versions.beforeStop();
+  }
+
+  /** Nothing is answered any more: what the next life has to know is on the disk when this resolves. */
+  async close(): Promise<void> {
+    const { note, silence } = this.around.stored;
+    await this.#application.end();
+    this.#versions.stop();
+    await this.#keeper.stop();
+    await note.keep({ silent_from: silence.from });
+  }
+
+  kill(): void {
+    this.#run.kill();
+  }
+}

@@ -1,0 +1,118 @@
+import { entry as entryOf } from '../../src/core/types/ids.js';
+import { changeVersion } from './change-version.js';
+import { mustHold } from './report/failure.js';
+import type { Node } from './node/node.js';
+import { versionName } from './world/plan.js';
+import { Random } from './world/random.js';
+import type { World } from './world/world.js';
+
+/** So long the nodes get to find a way by themselves. */
+const PATIENCE_MS = 20_000;
+
+const DOWN_MS = 100;
+
+/** So often somebody looks, on average, whether a value ends all programs. */
+const LOOK_MS = 1_000;
+
+/**
+ * Helps where no version of the application can answer: all machines came back with a program that answers otherwise than clients were
+ * told. The nodes say so, and go on as soon as one of them has the version before, or somebody gives those answers up.
+ */
+export class Operator {
+  /** When it did something last. */
+  acted_ms = -Infinity;
+  /** Drawn by itself, so that it moves nothing else. */
+  readonly #random: Random;
+
+  constructor(private readonly world: World) {
+    this.#random = new Random(world.plan.seed, 'operator');
+  }
+
+  /** Has entries passed over that end all programs, now and as long as the run takes. */
+  start(nodes: readonly Node[]): void {
+    const { plan, schedule } = this.world;
+    if (plan.versions?.deadly_one_of === undefined) return;
+    schedule.after(this.#random.interval(LOOK_MS), () => {
+      this.#passOver(nodes);
+      this.start(nodes);
+    });
+  }
+
+  #passOver(nodes: readonly Node[]): void {
+    const { world } = this;
+    const leader = nodes.find(
+      ({ life }) => life?.paused === false && life.state.proposer.reign !== undefined,
+    );
+    const entry = leader?.life?.versioned?.failing_entry;
+    if (leader?.life?.versioned === undefined || entry === undefined) return;
+    const { versioned, members } = leader.life;
+    world.stir();
+    void versioned.skips.skip(entry).then((outcome) =>
+      world.enter(() => {
+        world.trace.note('skip', leader.index, entry, JSON.stringify(outcome));
+        if (typeof outcome === 'object') this.acted_ms = world.schedule.now_ms;
+        // Whoever is away then never comes back.
+        const refusal = typeof outcome === 'string' ? outcome : '';
+        const [, silent] = /^member (\d+) may have .* or remove it$/.exec(refusal) ?? [];
+        if (world.calm && silent !== undefined) members?.remove(Number(silent));
+      }),
+    );
+  }
+
+  /** What the leader among them has yet to do about versions; undefined: nothing. */
+  lacks(nodes: readonly Node[]): string | undefined {
+    const leader = nodes.find(({ life }) => life?.state.proposer.reign !== undefined);
+    const { versions } = leader?.life?.versioned ?? {};
+    const { kind = 'wait' } = versions?.step ?? {};
+    // An empty log begins with a request.
+    const isOver = kind === 'wait' || leader?.life?.state.learner.committed === 0;
+    if (versions === undefined) return undefined;
+    return versions.obstacle ?? (isOver ? this.#awaited(nodes) : `has yet to see to versions: ${kind}`);
+  }
+
+  /** A version that can go on from the state of the one before takes over as soon as a majority has it. */
+  #awaited(nodes: readonly Node[]): string | undefined {
+    const { plan, checker } = this.world;
+    const { version } = checker.model.answers;
+    const voters = nodes[0]?.life?.state.learner.membership.voters ?? [];
+    const here = nodes.filter(({ life, self }) => life !== undefined && voters.includes(self));
+    const next = plan.versions?.rules.findIndex(
+      (_rules, i) => 2 * here.filter(({ life }) => life?.versioned?.version === i).length > voters.length,
+    );
+    const isDue = plan.snapshots !== undefined && next !== undefined && next >= 0;
+    if (!isDue || version === undefined || versionName(next) === version) return undefined;
+    return `version ${versionName(next)} has yet to take over from ${version}`;
+  }
+
+  /** To be called when something has been lacking for so long. */
+  look(nodes: readonly Node[], lacking_ms: number): void {
+    const { checker, counters, schedule, trace, plan } = this.world;
+    const { version } = checker.model.answers;
+    const leader = nodes.find(({ life }) => life?.state.proposer.reign !== undefined);
+    const obstacle = leader?.life?.versioned?.versions.obstacle;
+    if (lacking_ms < PATIENCE_MS || leader === undefined || obstacle === undefined) return;
+    const { voters } = leader.life?.state.learner.membership ?? {};
+    const here = nodes.filter(({ life, self }) => life !== undefined && voters?.includes(self) === true);
+    if (here.some(({ life }) => life?.versioned && versionName(life.versioned.version) === version)) return;
+    const old = plan.versions?.rules.findIndex((_rules, i) => versionName(i) === version) ?? 0;
+    const [own, decides] = [leader.life?.versioned?.version ?? 0, old].map((each) =>
+      JSON.stringify(plan.versions?.rules[each]),
+    );
+    mustHold(
+      own !== decides || !obstacle.includes('otherwise than clients were told'),
+      'liveness',
+      () => `node ${leader.index} says wrongly: ${obstacle}`,
+    );
+    trace.note('operator', leader.index, obstacle);
+    this.acted_ms = schedule.now_ms;
+    const [, wrong] = /paxosd rewrite (\d+)\)?$/.exec(obstacle) ?? [];
+    // Nobody has the old program any more, in half of the cases.
+    if (wrong !== undefined && Number(wrong) % 2 === 0) {
+      counters.add('answers taken back, as nobody could be answered');
+      void leader.life?.versioned?.versions.rewrite(entryOf(Number(wrong)));
+      return;
+    }
+    counters.add('old versions brought back, as nobody could be answered');
+    changeVersion(here.find((node) => node !== leader) ?? leader, old, 'stop', DOWN_MS);
+  }
+}

@@ -1,0 +1,288 @@
+import { indexOf } from '../../src/core/types/membership.js';
+import type { Tape } from '../../src/recording/tape.js';
+import { Adversary } from './adversary.js';
+import { Operator } from './operator.js';
+import { Alarms } from './checkers/alarms.js';
+import { Checker } from './checkers/checker.js';
+import { History } from './checkers/history.js';
+import { Node } from './node/node.js';
+import { writePrehistory } from './prehistory.js';
+import { Counters } from './report/counters.js';
+import { SimulationFailure } from './report/failure.js';
+import { Trace } from './report/trace.js';
+import { Client } from './clients/client.js';
+import { Intruder } from './clients/intruder.js';
+import { Reader } from './clients/reader.js';
+import { Watcher } from './clients/watcher.js';
+import { FIRST_CLIENT_HOST, Network } from './world/network.js';
+import type { Rules } from './checkers/program.js';
+import { versionName, type Plan } from './world/plan.js';
+import { Random } from './world/random.js';
+import { Schedule } from './world/schedule.js';
+import { addresses, World } from './world/world.js';
+
+/** After healing, the cluster has this long to agree on a leader and a log, and to answer everything. */
+export const LIVENESS_LIMIT_MS = 60_000;
+
+/** How often it is looked whether it has. */
+const LIVENESS_LOOK_MS = 50;
+
+/** How long a whole cluster is watched: nothing may happen in it any more but heartbeats. */
+const QUIET_MS = 5_000;
+
+/** More events than any run needs: a storm of messages is a failure too. */
+const MAX_EVENTS = 20_000_000;
+
+export interface RunResult {
+  readonly plan: Plan;
+  readonly hash: string;
+  readonly events: number;
+  readonly virtual_ms: number;
+  /** How long the healed majority took to have a leader. */
+  readonly healed_ms: number;
+  readonly counters: Counters;
+  readonly failure: SimulationFailure | undefined;
+  /** The latest lines of the trace, if it failed. */
+  readonly trace: readonly string[];
+}
+
+/** Runs a plan from start to end; the same plan gives the same run to the last event. `tape`: where it is recorded. */
+export function simulate(plan: Plan, print?: (line: string) => void, tape?: Tape): Promise<RunResult> {
+  return new Simulation(plan, print, tape).run();
+}
+
+class Simulation {
+  readonly #world: World;
+  readonly #nodes: readonly Node[];
+  readonly #clients: readonly Client[];
+  readonly #history: History;
+  readonly #intruder: Intruder;
+  readonly #readers: readonly (Reader | Watcher)[];
+  readonly #adversary: Adversary;
+  readonly #operator: Operator;
+  #healed_ms = 0;
+
+  constructor(
+    private readonly plan: Plan,
+    print?: (line: string) => void,
+    tape?: Tape,
+  ) {
+    const schedule = new Schedule();
+    const counters = new Counters();
+    const trace = new Trace(() => schedule.now_ms, print);
+    const places = addresses(0, plan.nodes + (plan.spares ?? 0));
+    const { rules = [] } = plan.versions ?? {};
+    const rulesOf = (version: string | undefined): Rules | undefined =>
+      rules.find((_rule, i) => versionName(i) === (version ?? versionName(0)));
+    const checker = new Checker(plan.nodes, plan.has_app, counters, trace, places.length, rulesOf);
+    const network = new Network(
+      schedule,
+      new Random(plan.seed, 'network'),
+      counters,
+      plan.nodes,
+      plan.network,
+    );
+    const random = new Random(plan.seed, 'driver');
+    const agents = places.slice(0, plan.nodes);
+    this.#world = new World(plan, schedule, trace, counters, network, checker, agents, places, random, tape);
+    const world = this.#world;
+    this.#nodes = places.map((_, i) => new Node(world, i));
+    network.machines = this.#nodes;
+    checker.nodes = this.#nodes;
+    checker.older = () => world.older;
+    if (plan.time?.wishes === true) checker.model.alarms = new Alarms();
+    if (plan.time?.is_right === true) checker.right_ms = () => world.time_ms;
+    this.#history = new History(
+      () => checker.model,
+      () => schedule.now_ms,
+    );
+    this.#clients = Array.from({ length: plan.clients.count }, (_, i) => new Client(world, this.#history, i));
+    this.#intruder = new Intruder(world, this.#history, FIRST_CLIENT_HOST + plan.clients.count);
+    const behind = FIRST_CLIENT_HOST + plan.clients.count + 1;
+    const { readers = 0, watchers = 0 } = plan.clients;
+    this.#readers = [
+      ...Array.from({ length: readers }, (_, i) => new Reader(world, this.#history, i, behind + i)),
+      ...Array.from(
+        { length: watchers },
+        (_, i) => new Watcher(world, this.#history, i, behind + readers + i),
+      ),
+    ];
+    this.#adversary = new Adversary(world, this.#nodes);
+    this.#operator = new Operator(world);
+  }
+
+  async run(): Promise<RunResult> {
+    const { schedule, counters, trace } = this.#world;
+    let failure: SimulationFailure | undefined;
+    try {
+      const first = this.#nodes.slice(0, this.plan.nodes);
+      for (const node of first) await node.initialise();
+      if (this.plan.prehistory > 0) await writePrehistory(this.#world, first);
+      await this.#safetyPhase();
+      await this.#livenessPhase();
+      this.#history.finish();
+    } catch (thrown) {
+      const { error } = this.#world.failed ?? { error: thrown };
+      if (!(error instanceof SimulationFailure)) throw error;
+      failure = error;
+      trace.note('failure', error.message);
+    }
+    return {
+      plan: this.plan,
+      hash: trace.hash,
+      events: schedule.events,
+      virtual_ms: schedule.now_ms,
+      healed_ms: this.#healed_ms,
+      counters,
+      failure,
+      trace: failure ? trace.latest() : [],
+    };
+  }
+
+  async #advance(until_ms: number): Promise<void> {
+    const { schedule } = this.#world;
+    await this.#world.settle();
+    while (schedule.step(until_ms)) {
+      // What decides about versions works in promises all over.
+      if (this.plan.versions !== undefined) this.#world.stir();
+      if (this.#world.stirred) await this.#world.settle();
+      if (schedule.events > MAX_EVENTS) throw new SimulationFailure('storm', `${MAX_EVENTS} events`);
+    }
+  }
+
+  async #safetyPhase(): Promise<void> {
+    const { schedule, random } = this.#world;
+    for (const node of this.#nodes) schedule.after(random.between(0, 300), () => node.start());
+    for (const client of this.#clients) client.start();
+    this.#intruder.start();
+    for (const reader of this.#readers) reader.start();
+    this.#adversary.start();
+    this.#operator.start(this.#nodes);
+    await this.#advance(this.plan.duration_ms);
+  }
+
+  /* --- liveness -------------------------------------------------------------------------------------------------- */
+
+  /** Heals a random majority, keeps the rest dead, and waits until the cluster is whole and idle. */
+  async #livenessPhase(): Promise<void> {
+    const { schedule, network, random, trace } = this.#world;
+    const whole = this.#nodes.filter(({ damaged, refused }) => !damaged && !refused);
+    const living = random.whole(this.#adversary.leastLiving, whole.length);
+    const majority = new Set(random.shuffle(whole).slice(0, living));
+    trace.note('heal', [...majority].map(({ index }) => index).join(','));
+    this.#world.calm = true;
+    this.#world.clocks.clear();
+    network.heal();
+    for (const node of this.#nodes) if (!majority.has(node)) node.retire();
+    if (this.plan.older !== undefined) this.#adversary.update(1);
+    for (const node of majority) node.heal();
+    for (const client of this.#clients) client.calmDown();
+    this.#intruder.calmDown();
+    for (const reader of this.#readers) reader.calmDown();
+    const began_ms = schedule.now_ms;
+    await this.#await(began_ms, () => this.#lacksLeader([...majority]));
+    this.#healed_ms = schedule.now_ms - began_ms;
+    this.#world.counters.most('most ms until led', Math.round(this.#healed_ms));
+    // First what was left over, then one more operation each, which shows that the cluster goes on.
+    await this.#await(began_ms, () => this.#lacks([...majority]));
+    for (const client of this.#clients) client.askOnce();
+    await this.#await(began_ms, () => this.#lacks([...majority]));
+    this.#world.counters.most('most ms until idle', Math.round(schedule.now_ms - began_ms));
+    if (!this.#isStrange) await this.#expectQuiet([...majority]);
+  }
+
+  /**
+   * Whether lists of agents differ. Then a node claims rounds of others, and somebody may have promised to one the very
+   * round that another leads at: it hears no leader until there is a higher one. Nothing better is said of such clusters
+   * (spec.md, "Proof") but that all stay safe; here also that somebody leads, and clients are answered.
+   */
+  get #isStrange(): boolean {
+    return this.#nodes.some(({ agents }) => agents.length !== this.plan.nodes);
+  }
+
+  /** Nobody stands against a living leader, and it doesn't give way. */
+  async #expectQuiet(majority: readonly Node[]): Promise<void> {
+    const { schedule, counters } = this.#world;
+    const prepares = counters.get('sent: Prepare');
+    const reigns = counters.get('reigns');
+    const changes = changesOf(majority);
+    await this.#advance(schedule.now_ms + QUIET_MS);
+    // Members may still have been on their way in or out, and other voters take another round.
+    if (changesOf(majority) > changes) return this.#expectQuiet(majority);
+    if (counters.get('sent: Prepare') !== prepares || counters.get('reigns') !== reigns)
+      throw new SimulationFailure('unrest', 'an election in a cluster that is whole and idle');
+    const lack = this.#lacks(majority);
+    if (lack !== undefined) throw new SimulationFailure('unrest', lack);
+  }
+
+  async #await(began_ms: number, lacks: () => string | undefined): Promise<void> {
+    const { schedule } = this.#world;
+    for (;;) {
+      await this.#advance(schedule.now_ms + LIVENESS_LOOK_MS);
+      const lack = lacks();
+      if (lack === undefined) return;
+      const since_ms = Math.max(began_ms, this.#operator.acted_ms);
+      if (schedule.now_ms - since_ms > LIVENESS_LIMIT_MS) throw new SimulationFailure('liveness', lack);
+      this.#operator.look(this.#nodes, schedule.now_ms - since_ms);
+    }
+  }
+
+  /** Those of them that belong to the cluster, as its leader knows: whoever was removed for good needn't know anything. */
+  #membersOf(nodes: readonly Node[]): readonly Node[] {
+    if (this.plan.spares === undefined) return nodes;
+    const leader = nodes.find(({ life }) => life?.state.proposer.reign !== undefined)?.life?.state;
+    const members = leader?.learner.membership.members ?? [];
+    return nodes.filter(({ self }) =>
+      members.some((member) => indexOf(member) === self && member.role !== 'gone'),
+    );
+  }
+
+  /** What the healed majority lacks to have one leader, whom all follow; undefined if nothing. */
+  #lacksLeader(all: readonly Node[]): string | undefined {
+    const majority = this.#membersOf(all);
+    const leaders = majority.filter(({ life }) => life?.state.proposer.reign !== undefined);
+    const [leader] = leaders;
+    if (leader === undefined || leaders.length > 1) return `${leaders.length} leaders`;
+    if (this.#isStrange) return undefined;
+    const astray = majority.find(
+      ({ self, life }) => self !== leader.self && life?.state.election.leader !== leader.self,
+    );
+    return astray && `node ${astray.index} doesn't follow ${leader.index}`;
+  }
+
+  /** What the healed majority lacks to be whole and idle; undefined if nothing. */
+  #lacks(all: readonly Node[]): string | undefined {
+    const leaderless = this.#lacksLeader(all);
+    if (leaderless !== undefined) return leaderless;
+    const majority = this.#membersOf(all);
+    const leader = majority.find(({ life }) => life?.state.proposer.reign !== undefined)?.life?.state;
+    const committed = leader?.learner.committed;
+    for (const { index, life } of this.#isStrange ? [] : majority) {
+      const known = life?.state.learner.committed;
+      if (index === this.#world.older && isCompactedAmong(majority, known ?? 0)) continue;
+      if (known !== committed) return `node ${index} knows ${known ?? 0} entries chosen of ${committed ?? 0}`;
+    }
+    if ((leader?.proposer.reign?.in_flight.size ?? 0) > 0) return 'entries are in flight';
+    const trouble = this.#operator.lacks(majority);
+    if (trouble !== undefined) return trouble;
+    const changing = leader?.learner.membership.members.find(
+      ({ role, leaving }) => role === 'joining' || (role === 'voter' && leaving !== undefined),
+    );
+    if (changing !== undefined) return `member ${changing.id} is still coming or going`;
+    const { model } = this.#world.checker;
+    if (committed !== model.length) return 'chosen entries are not known';
+    if ((model.alarms?.open ?? 0) > 0) return 'an alarm has yet to ring';
+    const busy = this.#clients.find((client) => !client.idle);
+    return busy?.describe();
+  }
+}
+
+/** How often the members have changed, as far as one of these nodes knows. */
+function changesOf(nodes: readonly Node[]): number {
+  return Math.max(...nodes.map(({ life }) => life?.state.learner.membership.no ?? 0));
+}
+
+/** Whether some node has given up what follows so many entries: one that knows no snapshots may lack it for ever. */
+function isCompactedAmong(nodes: readonly Node[], known: number): boolean {
+  return nodes.some(({ life }) => (life?.state.learner.first ?? 0) > known);
+}
