@@ -7,13 +7,13 @@ import type { Log } from '../net/common/logging.js';
 import type { Keepers } from '../server/members/keepers.js';
 import type { KeeperReport } from '../server/members/kept-program.js';
 import { OptionError } from '../server/common/options.js';
-import { Account } from './account.js';
-import { Candidates } from './candidates.js';
-import { readCopyState, watchCopyState } from './copy.js';
-import { Databases } from './database.js';
-import { noteOrder, orderFault } from './file-order.js';
-import { digestOf } from './first-file.js';
-import { Front, type Way } from './front.js';
+import { Account } from './stats.js';
+import { Candidates } from './primary/candidates.js';
+import { readCopyState, watchCopyState } from './replica/replica.js';
+import { Databases } from './primary/capture.js';
+import { noteOrder, orderFault } from './program/file-order.js';
+import { digestOf } from './program/initial-database.js';
+import { Front, type Way } from './proxy/proxy.js';
 import {
   hasOtherFiles,
   isFailing,
@@ -26,18 +26,18 @@ import {
   type HolderState,
   type HolderTimer,
   type Member,
-} from './holder.js';
-import { Listener } from './listener.js';
-import { LogClient } from './log-client.js';
-import { Place } from './place.js';
-import { ProgramFiles } from './program-files.js';
-import { PartSender } from './part-sender.js';
-import { Program } from './program.js';
-import { Room } from './room.js';
-import { sizeOf } from './saved-copy.js';
-import { Speech } from './speech.js';
-import { saidSinceLook } from './trips.js';
-import { Unkept } from './unkept.js';
+} from './primary/state-machine.js';
+import { Listener } from './program/port-owner.js';
+import { LogClient } from './primary/log-client.js';
+import { Place } from './program/start-lock.js';
+import { ProgramFiles } from './program/working-files.js';
+import { PartSender } from './primary/chunk-sender.js';
+import { Program } from './program/supervisor.js';
+import { Room } from './program/disk-space.js';
+import { sizeOf } from './replica/snapshot.js';
+import { Speech } from './proxy/output-gate.js';
+import { saidSinceLook } from './primary/trips.js';
+import { Unkept } from './program/unreplicated-files.js';
 
 /** How often this node looks how the others are. */
 const MEMBERS_MS = 50;

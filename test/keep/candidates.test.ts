@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { Candidates } from '../../src/keep/candidates.js';
-import { NO_EPOCH } from '../../src/keep/epochs.js';
+import { Candidates } from '../../src/keep/primary/candidates.js';
+import { NO_EPOCH } from '../../src/keep/common/log-entries.js';
 import { clientId } from '../../src/core/types/ids.js';
 import type { KeepingMember, Keepers } from '../../src/server/members/keepers.js';
 

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { attach, detach } from '../../src/keep/attach.js';
+import { attach, detach } from '../../src/keep/sqlite/attach.js';
 import { eventually } from '../support/process.js';
 import { useSqlite } from './support.js';
 import { needsPython } from '../support/python.js';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { readFileSync } from 'node:fs';
-import { MUTANTS, mutants, withMutant, type Mutant } from '../../src/keep/mutants.js';
+import { MUTANTS, mutants, withMutant, type Mutant } from '../../src/keep/common/mutants.js';
 import { Counters } from '../simulator/report/counters.js';
 import { urlOf } from '../support/project.js';
 import { ENOUGH_SEEDS, run, unseen, type Options } from './model/run.js';

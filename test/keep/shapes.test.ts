@@ -12,8 +12,8 @@ import {
   readSync,
   writeSync,
 } from 'node:fs';
-import { FollowedDatabase } from '../../src/keep/wal.js';
-import { writeCopy } from '../../src/keep/write-copy.js';
+import { FollowedDatabase } from '../../src/keep/sqlite/wal-reader.js';
+import { writeCopy } from '../../src/keep/sqlite/online-backup.js';
 import { itWith } from '../support/it-with.js';
 import { runToEnd } from '../support/process.js';
 import { applyChange, Followed, useSqlite } from './support.js';

@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
-import { ChangeCheck, writeChange } from '../../src/keep/change.js';
-import type { Change } from '../../src/keep/taken.js';
-import { FollowedDatabase } from '../../src/keep/wal.js';
+import { ChangeCheck, writeChange } from '../../src/keep/sqlite/changeset.js';
+import type { Change } from '../../src/keep/sqlite/captured-changeset.js';
+import { FollowedDatabase } from '../../src/keep/sqlite/wal-reader.js';
 
 /** Runs SQL from lines of JSON with the SQLite of Python: an ordinary program that knows nothing of who follows it. */
 const INTERPRETER = `

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { formatAddress, OptionError, parseAddress, type AgentOptions, type Log } from '../../index.js';
-import { MAX_FILES } from '../../keep/epochs.js';
+import { MAX_FILES } from '../../keep/common/log-entries.js';
 import { Keeper, type FrontPorts } from '../../keep/keeper.js';
 import { joinWords } from '../../net/app/shell-words.js';
 import type { NodeFlags } from './node-flags.js';
@@ -86,7 +86,7 @@ export function checkKeepFlags(
 /** What the node runs as its application: the copy of the database. */
 export function copyOptions({ keep }: KeepFlags, data_dir: string): Partial<AgentOptions> {
   if (keep === undefined) return {};
-  const script = join(packageFolder(), 'dist', 'src', 'keep', 'copy-program.js');
+  const script = join(packageFolder(), 'dist', 'src', 'keep', 'replica', 'main.js');
   const app = joinWords([process.execPath, script, copyFolder(data_dir)]);
   return { app, app_on: 'all', app_version: COPY_VERSION, members_write: true };
 }

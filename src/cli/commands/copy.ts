@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { writeCopy } from '../../keep/write-copy.js';
+import { writeCopy } from '../../keep/sqlite/online-backup.js';
 import { print } from '../terminal/print.js';
 import { sizeText } from '../terminal/task.js';
 

@@ -5,7 +5,7 @@ import { Agent, request as httpRequest } from 'node:http';
 import { join } from 'node:path';
 import { requestError } from '../../../clients/typescript/errors.js';
 import type { Answer } from '../../../clients/typescript/index.js';
-import { COPY_FILES } from '../../../src/keep/copy.js';
+import { COPY_FILES } from '../../../src/keep/replica/replica.js';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 import { eventually, PROJECT } from '../../support/process.js';
 import { SeededRandom } from '../../support/random.js';

@@ -1,4 +1,4 @@
-import { fold, loadEpochs, NO_EPOCH, saveEpochs, type Epochs } from '../../../src/keep/epochs.js';
+import { fold, loadEpochs, NO_EPOCH, saveEpochs, type Epochs } from '../../../src/keep/common/log-entries.js';
 import { applyChange, type Commit } from './judge.js';
 import type { Entry } from './log.js';
 

@@ -1,4 +1,4 @@
-import { readAnswer, writePart } from '../../../src/keep/epochs.js';
+import { readAnswer, writePart } from '../../../src/keep/common/log-entries.js';
 import {
   DOUBT_MS,
   newHolder,
@@ -6,9 +6,9 @@ import {
   type HolderEffect,
   type HolderEvent,
   type HolderTimer,
-} from '../../../src/keep/holder.js';
-import { mutants } from '../../../src/keep/mutants.js';
-import { MAX_WAITING_BYTES } from '../../../src/keep/trips.js';
+} from '../../../src/keep/primary/state-machine.js';
+import { mutants } from '../../../src/keep/common/mutants.js';
+import { MAX_WAITING_BYTES } from '../../../src/keep/primary/trips.js';
 import type { Appointment } from '../../simulator/world/schedule.js';
 import type { Copy } from './copy.js';
 import { writeChange, type Message } from './judge.js';

@@ -1,4 +1,10 @@
-import { answerQuestion, fold, NO_EPOCH, readAnswer, type Epochs } from '../../../src/keep/epochs.js';
+import {
+  answerQuestion,
+  fold,
+  NO_EPOCH,
+  readAnswer,
+  type Epochs,
+} from '../../../src/keep/common/log-entries.js';
 import type { Judge } from './judge.js';
 import type { Counters } from '../../simulator/report/counters.js';
 import type { Random } from '../../simulator/world/random.js';

@@ -1,5 +1,5 @@
 import { Command, InvalidArgumentError, Option } from 'commander';
-import { MUTANTS, withMutant, type Mutant } from '../../../src/keep/mutants.js';
+import { MUTANTS, withMutant, type Mutant } from '../../../src/keep/common/mutants.js';
 import { commit } from '../../simulator/commit.js';
 import { Counters } from '../../simulator/report/counters.js';
 import { run, unseen, type Result } from './run.js';

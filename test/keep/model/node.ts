@@ -1,4 +1,4 @@
-import type { HolderEvent } from '../../../src/keep/holder.js';
+import type { HolderEvent } from '../../../src/keep/primary/state-machine.js';
 import { Copy } from './copy.js';
 import { Life, type World } from './life.js';
 import type { Machine } from './machine.js';

@@ -1,7 +1,7 @@
 import { Counters } from '../../simulator/report/counters.js';
 import { Random } from '../../simulator/world/random.js';
 import { Schedule } from '../../simulator/world/schedule.js';
-import { isFailing, type Member } from '../../../src/keep/holder.js';
+import { isFailing, type Member } from '../../../src/keep/primary/state-machine.js';
 import { Judge, Violation } from './judge.js';
 import { Log } from './log.js';
 import type { Machine, Program } from './machine.js';

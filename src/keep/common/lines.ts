@@ -1,0 +1,26 @@
+import { closeSync, openSync, readSync } from 'node:fs';
+import { hasCode } from '../../journal/journal-error.js';
+
+const PIECE_BYTES = 1 << 20;
+
+/** The whole lines of a file that may be larger than memory, read as far as they are asked for; none if there is no such file. */
+export function* linesOf(path: string): Generator<string> {
+  let file: number;
+  try {
+    file = openSync(path, 'r');
+  } catch (error) {
+    if (hasCode(error, 'ENOENT')) return;
+    throw error;
+  }
+  try {
+    const piece = Buffer.allocUnsafe(PIECE_BYTES);
+    let rest = '';
+    for (let length; (length = readSync(file, piece, 0, piece.length, null)) > 0;) {
+      const lines = (rest + piece.toString('latin1', 0, length)).split('\n');
+      rest = lines.pop() ?? '';
+      yield* lines;
+    }
+  } finally {
+    closeSync(file);
+  }
+}

@@ -1,0 +1,90 @@
+import { setImmediate as turn } from 'node:timers/promises';
+import type { Databases } from './capture.js';
+import { readAnswer, writePart } from '../common/log-entries.js';
+import type { HolderEffect } from './state-machine.js';
+import { PARTS_ON_THE_WAY } from './chunk-window.js';
+
+type Send = Extract<HolderEffect, { type: 'send' }>;
+
+export interface PartSenderOptions {
+  /** The log's answer; undefined: there was none. */
+  readonly request: (text: string) => Promise<string | undefined> | undefined;
+  readonly databases: Pick<Databases, 'part' | 'count'>;
+}
+
+/**
+ * Brings the parts of one change to the log. A large one may have thousands, and a disk may need as long for one as for
+ * many. So the next ones leave before their turn comes. They count in their order only: if one counts, all before it do.
+ */
+export class PartSender {
+  readonly #options: PartSenderOptions;
+  /** What left before its turn, by the number of the part. */
+  readonly #early = new Map<number, Promise<string | undefined>>();
+  /** The last part that has left, and the last one that counts, with what the log has answered. */
+  #last = -1;
+  #counted = -1;
+  #answer: string | undefined;
+
+  constructor(options: PartSenderOptions) {
+    this.#options = options;
+  }
+
+  /** Resolves to the log's answer. Rejects with a RangeError if the part can't be had any more. */
+  async send(effect: Send): Promise<string | undefined> {
+    const { part } = effect;
+    if (part <= this.#counted) return this.#answer;
+    this.#last = Math.max(part, this.#last);
+    const asked = this.#early.get(part) ?? this.#request(effect, part);
+    const is_in_turn = !this.#early.delete(part) && this.#last === part;
+    void this.#goAhead(effect).catch(() => undefined);
+    const answer = await asked;
+    return this.#counts(part, answer) || is_in_turn ? answer : this.#findTurn(effect);
+  }
+
+  #counts(part: number, answer: string | undefined): boolean {
+    if (answer === undefined || readAnswer(answer)?.type !== 'counts') return false;
+    this.#counted = Math.max(part, this.#counted);
+    this.#answer = answer;
+    return true;
+  }
+
+  /**
+   * This part has come too early, or the log has later ones already. It takes the next one in turn, and confirms the last one that counts: one of
+   * those that have left is that, as long as the epoch lasts.
+   */
+  async #findTurn(effect: Send): Promise<string | undefined> {
+    let answer: string | undefined;
+    for (let part = effect.part; part <= this.#last; part++) {
+      answer = await this.#request(effect, part);
+      if (answer === undefined) return undefined;
+      if (!this.#counts(part, answer)) continue;
+      // Those behind it have come too early as well, and so would each that follows them. They leave again when they are back.
+      await Promise.all(this.#early.values());
+      for (let next = part + 1; next <= this.#last; next++)
+        this.#early.set(next, this.#request(effect, next));
+      break;
+    }
+    return answer;
+  }
+
+  #request(effect: Send, part: number): Promise<string | undefined> {
+    const { databases, request } = this.#options;
+    const found = databases.part(part);
+    if (found === undefined) throw new RangeError(`part ${part} can't be had`);
+    const no = effect.no + part - effect.part;
+    const text = writePart({ epoch: effect.epoch, no, is_last: part === databases.count - 1, ...found });
+    return request(text) ?? Promise.resolve(undefined);
+  }
+
+  /** Others have their turn in between: to make a part takes some ms. */
+  async #goAhead(effect: Send): Promise<void> {
+    const { databases } = this.#options;
+    const end = Math.min(effect.part + PARTS_ON_THE_WAY, databases.count);
+    while (this.#last + 1 < end) {
+      await turn();
+      if (this.#last + 1 >= end) return;
+      const next = ++this.#last;
+      this.#early.set(next, this.#request(effect, next));
+    }
+  }
+}

@@ -1,0 +1,34 @@
+import type { Change } from '../sqlite/captured-changeset.js';
+
+/** So many parts of a large change are on their way to the log at a time. */
+export const PARTS_ON_THE_WAY = 8;
+
+/**
+ * The parts of one change on their way to the log, as text. A change may be as large as the database. So each part is made when it is asked for
+ * the first time, in its turn, and only the last ones can be had again.
+ */
+export class Outgoing {
+  readonly length: number;
+  readonly #parts: Iterator<Buffer>;
+  readonly #made = new Map<number, string>();
+  #count = 0;
+
+  constructor({ parts, part_count }: Pick<Change, 'parts' | 'part_count'>) {
+    this.#parts = parts[Symbol.iterator]();
+    this.length = part_count;
+  }
+
+  part(number: number): string {
+    if (number === this.#count && number < this.length) this.#make();
+    const part = this.#made.get(number);
+    if (part === undefined) throw new RangeError(`there is no part ${number} now`);
+    return part;
+  }
+
+  #make(): void {
+    const next = this.#parts.next();
+    if (next.done === true) throw new RangeError('the change has fewer parts than it should');
+    this.#made.set(this.#count++, next.value.toString('base64url'));
+    this.#made.delete(this.#count - 1 - PARTS_ON_THE_WAY);
+  }
+}

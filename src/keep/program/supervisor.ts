@@ -1,0 +1,116 @@
+import { AppChild, STOP_GRACE_MS } from '../../net/app/app-child.js';
+import { checkCommand, inheritedEnvironment, type CommandOptions } from '../../net/app/app-command.js';
+import { AppPipes } from '../../net/app/app-pipes.js';
+import { missingProgram } from '../../net/app/program-files.js';
+import { describeError } from '../../journal/journal-error.js';
+import type { Log } from '../../net/common/logging.js';
+import { endMarked, markedBy, markedWith, markOf } from '../common/process-tags.js';
+
+/** Runs the program that is kept, in a process group of its own; what it prints goes to the log. */
+export class Program {
+  readonly #command: CommandOptions;
+  readonly #database: string;
+  readonly #log: Log;
+  #child: AppChild | undefined;
+  /** The word by which the processes of its last run are known; undefined: it hasn't run yet. */
+  #mark: string | undefined;
+  /** What was asked of it while its process was being made. */
+  #wanted: 'running' | 'frozen' | 'ended' = 'running';
+
+  constructor(command: string, database: string, log: Log) {
+    this.#command = { command, flag: '--run', ownCommands: {}, env: process.env };
+    this.#database = database;
+    this.#log = log;
+  }
+
+  /**
+   * What is wrong with its command; undefined if it can be started. A file that is missing here would show only when another machine has died, and
+   * this one is to go on.
+   */
+  async fault(): Promise<string | undefined> {
+    const checked = await checkCommand(this.#command);
+    if (!checked.ok) return checked.text;
+    const missing = missingProgram([checked.file, ...checked.args]);
+    return missing === undefined
+      ? undefined
+      : `--run: there is no ${missing} here; the program has to lie on every machine`;
+  }
+
+  /** Starts it, with a lock that all its processes inherit. `onEnded` is called once, also if it can't be started. */
+  async start(lock: number, onEnded: (reason: string) => void): Promise<void> {
+    this.#wanted = 'running';
+    try {
+      await this.#begin(lock, onEnded);
+    } catch (error) {
+      onEnded(`could not be started: ${describeError(error)}`);
+    }
+  }
+
+  async #begin(lock: number, onEnded: (reason: string) => void): Promise<void> {
+    const [checked, pipes] = await Promise.all([checkCommand(this.#command), AppPipes.open(this.#log)]);
+    if (!checked.ok || this.#isWanted('ended')) {
+      pipes.drop();
+      onEnded(checked.ok ? 'was ended before it began' : checked.text);
+      return;
+    }
+    // What Python prints is shown at once.
+    const { mark, env: marked } = markOf(this.#database);
+    this.#mark = mark;
+    const env = { PYTHONUNBUFFERED: '1', ...inheritedEnvironment(this.#command), ...marked };
+    this.#child = new AppChild({
+      ...{ file: checked.file, args: checked.args, env, mark },
+      ...{ grace_ms: STOP_GRACE_MS, pipes, inherited: lock, log: this.#log },
+      onGone: (reason) => {
+        this.#child = undefined;
+        this.clear(false);
+        onEnded(reason);
+      },
+    });
+    if (this.#isWanted('frozen')) this.#child.freeze();
+  }
+
+  #isWanted(state: 'frozen' | 'ended'): boolean {
+    return this.#wanted === state;
+  }
+
+  get pid(): number | undefined {
+    return this.#child?.pid;
+  }
+
+  freeze(): void {
+    if (this.#wanted === 'running') this.#wanted = 'frozen';
+    this.#child?.freeze();
+  }
+
+  thaw(): void {
+    if (this.#wanted === 'frozen') this.#wanted = 'running';
+    this.#child?.thaw();
+  }
+
+  /** Tells it to end, and ends it if it takes too long. */
+  stop(): void {
+    this.#wanted = 'ended';
+    this.#child?.thaw();
+    this.#child?.terminate();
+  }
+
+  kill(): void {
+    this.#wanted = 'ended';
+    this.#child?.kill();
+    this.clear(false);
+  }
+
+  /**
+   * Ends what its last run has left outside its process group; and what earlier lives of the node have, which only those may end who have the lock.
+   * Whether nothing was left, as far as can be told.
+   */
+  clear(has_lock: boolean): boolean {
+    try {
+      const own = this.#mark === undefined ? [] : markedWith(this.#mark);
+      return endMarked(has_lock ? markedBy(this.#database) : own);
+    } catch {
+      // The node has no descriptor left to look at the processes.
+      return false;
+    }
+  }
+}

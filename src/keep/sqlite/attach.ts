@@ -1,0 +1,155 @@
+import {
+  closeSync,
+  constants,
+  fchmodSync,
+  fchownSync,
+  fstatSync,
+  ftruncateSync,
+  statSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { tryLockRange } from '../../journal/native-lock.js';
+import {
+  lockShared,
+  openDatabase,
+  openToUse,
+  readMode,
+  readPageSize,
+  turnToWalMode,
+  type JournalMode,
+} from './database-file.js';
+import { KeepError } from '../common/errors.js';
+import { ALL_OF_DATABASE, Hold, OPEN } from './locks.js';
+import { recoverIndex } from './wal-index-recovery.js';
+import { WalIndex } from './wal-index.js';
+
+/** A database with the locks that let us follow it. */
+export interface Attached {
+  readonly db: number;
+  readonly shm: number;
+  readonly index: WalIndex;
+  readonly hold: Hold;
+  /** In bytes. */
+  readonly page_size: number;
+}
+
+/** Where pages are encrypted nobody but the program can read their size. It doesn't matter as long as the `-wal` is empty. */
+const USUAL_PAGE_BYTES = 4_096;
+const MIN_PAGE_BYTES = 512;
+
+/** SQLite holds the locks that are in our way for moments: while a checkpoint copies, a transaction commits, or a connection closes. */
+export const PATIENCE_MS = 10_000;
+const RETRY_MS = 5;
+
+/** Tries again as long as locks are in the way. */
+export async function patiently<T>(patience_ms: number, attempt: () => T): Promise<T> {
+  const end_ms = performance.now() + patience_ms;
+  for (;;) {
+    try {
+      return attempt();
+    } catch (error) {
+      if (!(error instanceof KeepError) || error.code !== 'in-use' || performance.now() > end_ms) throw error;
+    }
+    await sleep(RETRY_MS);
+  }
+}
+
+/**
+ * Takes the locks by which a database is followed. One with a rollback journal is turned to WAL mode first. With `is_logged` it is a copy of
+ * what the log has, and nobody has opened it yet.
+ */
+export function attach(path: string, is_logged: boolean): Attached {
+  const db = openDatabase(path);
+  let shm: number | undefined;
+  try {
+    lockShared(path, db);
+    const mode = readMode(path, db);
+    if (mode === 'rollback') turnToWalMode(path, db);
+    shm = openIndex(path, db, mode !== undefined || is_logged);
+    const is_first = tryLockRange(shm, OPEN, 'exclusive');
+    if (is_first) makeIndex(path, shm);
+    const index = new WalIndex(shm);
+    const hold = new Hold(shm, index);
+    if (!tryLockRange(shm, OPEN, 'shared') || !hold.begin() || !index.refresh()) {
+      throw new KeepError(
+        'in-use',
+        `${path} is being opened or checkpointed by its program. Try again when the program is less busy.`,
+      );
+    }
+    if (is_logged && (!is_first || index.frames > 0)) {
+      throw new KeepError(
+        'unsupported',
+        `${path} isn't as the log has it: a program has opened it. Copy it anew, without a -wal beside it, and start the program ` +
+          'afterwards.',
+      );
+    }
+    return { db, shm, index, hold, page_size: pageSize(path, db, mode, is_logged, index) };
+  } catch (error) {
+    if (shm !== undefined) closeSync(shm);
+    closeSync(db);
+    throw error;
+  }
+}
+
+/**
+ * Gives the locks back. If no program has the database open, the `-shm` file goes, too, as it does when the last connection closes
+ * (walformat.html, "File Lifecycles").
+ */
+export function detach(path: string, { db, shm }: Attached): void {
+  if (tryLockRange(db, ALL_OF_DATABASE, 'exclusive')) {
+    try {
+      // Another database may lie there by now.
+      if (statSync(`${path}-shm`).ino === fstatSync(shm).ino) unlinkSync(`${path}-shm`);
+    } catch {
+      // It is of no use, and does no harm: the next one who opens the database makes it anew.
+    }
+  }
+  closeSync(shm);
+  closeSync(db);
+}
+
+/** It gets the owner and the rights of the database, so that the program can open it as well. */
+function openIndex(path: string, db: number, may_create: boolean): number {
+  const { mode, uid, gid } = fstatSync(db);
+  const rights = mode & 0o777;
+  const flags = constants.O_RDWR | constants.O_NOFOLLOW | (may_create ? constants.O_CREAT : 0);
+  const shm = openToUse(`${path}-shm`, flags, rights);
+  if (shm === undefined) throw foreign(path);
+  if (fstatSync(shm).size === 0) {
+    fchmodSync(shm, rights);
+    if (process.getuid?.() === 0) fchownSync(shm, uid, gid);
+  }
+  return shm;
+}
+
+function foreign(path: string): KeepError {
+  const advice = 'If its pages are encrypted, start its program first, with journal_mode=WAL';
+  return new KeepError('foreign', `${path} is no SQLite database. ${advice}.`);
+}
+
+/** What stands in a `-shm` file counts only as long as somebody has it open. We are the first, so it is made anew from the `-wal`. */
+function makeIndex(path: string, shm: number): void {
+  const wal = openToUse(`${path}-wal`, constants.O_RDONLY);
+  try {
+    const index = recoverIndex(wal);
+    ftruncateSync(shm, 0);
+    writeFileSync(shm, index);
+  } finally {
+    if (wal !== undefined) closeSync(wal);
+  }
+}
+
+function pageSize(
+  path: string,
+  db: number,
+  mode: JournalMode | undefined,
+  is_logged: boolean,
+  index: WalIndex,
+): number {
+  if (index.pageSize !== 0) return index.pageSize;
+  if (mode !== undefined) return readPageSize(db);
+  if (!is_logged) throw foreign(path);
+  return fstatSync(db).size % USUAL_PAGE_BYTES === 0 ? USUAL_PAGE_BYTES : MIN_PAGE_BYTES;
+}

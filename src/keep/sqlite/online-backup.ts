@@ -1,0 +1,132 @@
+import {
+  closeSync,
+  constants,
+  existsSync,
+  fdatasyncSync,
+  fstatSync,
+  ftruncateSync,
+  linkSync,
+  renameSync,
+  rmSync,
+  statSync,
+} from 'node:fs';
+import { describeError, hasCode } from '../../journal/journal-error.js';
+import { tryClaim, tryLockRange, unlockRange } from '../../journal/native-lock.js';
+import { PATIENCE_MS, patiently } from './attach.js';
+import { findJournal, lockShared, openDatabase, openToUse, readMode, requireWhole } from './database-file.js';
+import { KeepError } from '../common/errors.js';
+import { BEFORE_SHARED } from './locks.js';
+import { PageWriter, readPage, writeAt } from './pages.js';
+import { FollowedDatabase } from './wal-reader.js';
+
+const CHUNK_BYTES = 1024 * 1024;
+
+/**
+ * Writes what a database holds now into a new file, while its program goes on: all that was committed when the copying began, and nothing that
+ * came later. Resolves to the number of bytes.
+ */
+export async function writeCopy(path: string, target: string): Promise<number> {
+  const db = openDatabase(path);
+  const rights = fstatSync(db).mode & 0o777;
+  let followed: FollowedDatabase;
+  try {
+    if (existsSync(target)) throw exists(target);
+    // With this lock nobody changes the journal mode.
+    await patiently(PATIENCE_MS, () => lockShared(path, db));
+    if (readMode(path, db) === 'rollback') {
+      requireNoCrash(path, db);
+      return writeNew(target, rights, (file) => copyFile(db, file));
+    }
+    followed = await FollowedDatabase.open(path, { is_logged: false });
+  } finally {
+    closeSync(db);
+  }
+  try {
+    return writeNew(target, rights, (file) => copyPages(followed, file));
+  } finally {
+    followed.close();
+  }
+}
+
+function exists(target: string): KeepError {
+  return new KeepError('exists', `${target} exists already. Name a new file, or remove that one.`);
+}
+
+/** A journal beside the database is that of a writer, who waits with writing to the database until we are done; or a crash has left it. */
+function requireNoCrash(path: string, db: number): void {
+  if (findJournal(path) === undefined || !tryLockRange(db, BEFORE_SHARED, 'exclusive')) return;
+  try {
+    requireWhole(path);
+  } finally {
+    unlockRange(db, BEFORE_SHARED);
+  }
+}
+
+/** The file gets its name when it is whole. Who may not read the database may not read the copy. */
+function writeNew(target: string, rights: number, write: (file: number) => number): number {
+  const part = `${target}.part`;
+  const file = openToUse(part, constants.O_RDWR | constants.O_CREAT, rights);
+  if (file === undefined) throw new KeepError('missing', `There is no folder for ${target}. Make it first.`);
+  try {
+    // Two who write there at once would mix what they copy, also in the file that has its name already.
+    if (!tryClaim(file) || !isAt(part, file))
+      throw new KeepError(
+        'in-use',
+        `${target} is being written by another copy. Wait for it, or name a new file.`,
+      );
+  } catch (error) {
+    closeSync(file);
+    throw error;
+  }
+  try {
+    ftruncateSync(file);
+    const bytes = write(file);
+    fdatasyncSync(file);
+    giveName(part, target);
+    return bytes;
+  } catch (error) {
+    if (error instanceof KeepError) throw error;
+    throw new KeepError('unreadable', `${target} can't be written: ${describeError(error)}.`, {
+      cause: error,
+    });
+  } finally {
+    if (isAt(part, file)) rmSync(part);
+    closeSync(file);
+  }
+}
+
+/** Whether that name is still the name of this open file. */
+function isAt(path: string, file: number): boolean {
+  return statSync(path, { throwIfNoEntry: false })?.ino === fstatSync(file).ino;
+}
+
+/** Never in the place of another file, where the file system can do that. */
+function giveName(part: string, target: string): void {
+  try {
+    linkSync(part, target);
+  } catch (error) {
+    if (hasCode(error, 'EEXIST')) throw exists(target);
+    renameSync(part, target);
+  }
+}
+
+function copyFile(db: number, file: number): number {
+  const { size } = fstatSync(db);
+  const chunk = Buffer.alloc(CHUNK_BYTES);
+  for (let number = 1; (number - 1) * CHUNK_BYTES < size; number++) {
+    readPage(db, number, chunk);
+    writeAt(file, (number - 1) * CHUNK_BYTES, chunk);
+  }
+  ftruncateSync(file, size);
+  return size;
+}
+
+function copyPages(database: FollowedDatabase, file: number): number {
+  const change = database.take();
+  if (change === undefined) throw new Error('The first change is the whole database.');
+  const { page_size, size, pages } = change;
+  const writer = new PageWriter((offset, bytes) => writeAt(file, offset, bytes));
+  for (const { number, after } of pages) writer.add(number, after);
+  writer.flush();
+  return size * page_size;
+}

@@ -1,0 +1,93 @@
+import { readSync } from 'node:fs';
+import { FRAME, FRAME_HEADER_BYTES, frameOffset, WAL_HEADER_BYTES } from './wal-frames.js';
+import {
+  INDEX_BLOCK_BYTES,
+  INDEX_HEADER_BYTES,
+  newIndexHeader,
+  sumsOf,
+  WAL_VERSION,
+  type Sums,
+} from './wal-index.js';
+
+/**
+ * Makes the wal-index of a database that nobody has open, as the first program that opens it would (walformat.html, "Recovery"). Releases of SQLite
+ * up to 2016 want all locks for that, ours too, and fail with `locking protocol`; so it has to be there before the program starts.
+ */
+
+/** Of the header of a `-wal` file (fileformat2.html, "WAL File Format"). */
+const HEADER = { magic: 0, version: 4, page_size: 8, salts: 16, sums: 24 } as const;
+
+/** The lowest bit says whether checksums are made of big-endian numbers. */
+const MAGIC = 0x377f0682;
+
+/** Hash tables (walformat.html, "WAL-Index Hash Tables"): numbers of pages, in the order of frames, then 8,192 places of two bytes. */
+const PLACES = 8_192;
+const TABLE_BYTES = PLACES * 2;
+const PAGES_IN_BLOCK = (INDEX_BLOCK_BYTES - TABLE_BYTES) / 4;
+const PAGES_IN_HEADER = INDEX_HEADER_BYTES / 4;
+const HASH_FACTOR = 383;
+
+/** The whole `-shm` file for what is committed in this `-wal`; an empty one if nothing is, or `wal` is undefined. */
+export function recoverIndex(wal: number | undefined): Buffer {
+  const header = Buffer.alloc(WAL_HEADER_BYTES);
+  if (wal === undefined || readSync(wal, header, 0, WAL_HEADER_BYTES, 0) < WAL_HEADER_BYTES)
+    return emptyIndex();
+  const magic = header.readUInt32BE(HEADER.magic);
+  const is_big_endian = (magic & 1) === 1;
+  const page_size = header.readUInt32BE(HEADER.page_size);
+  const begin = sumsOfWords(header.subarray(0, HEADER.sums), [0, 0], is_big_endian);
+  const is_valid =
+    (magic & ~1) === MAGIC &&
+    header.readUInt32BE(HEADER.version) === WAL_VERSION &&
+    hasSums(header, HEADER.sums, begin);
+  if (!is_valid) return emptyIndex();
+  const salts = header.subarray(HEADER.salts, HEADER.sums);
+  const pages: number[] = [];
+  let committed = { frames: 0, size: 0, sums: begin };
+  let sums = begin;
+  const frame = Buffer.alloc(FRAME_HEADER_BYTES + page_size);
+  while (readSync(wal, frame, 0, frame.length, frameOffset(pages.length + 1, page_size)) === frame.length) {
+    sums = sumsOfWords(frame.subarray(0, FRAME.salts), sums, is_big_endian);
+    sums = sumsOfWords(frame.subarray(FRAME_HEADER_BYTES), sums, is_big_endian);
+    const is_whole =
+      frame.subarray(FRAME.salts, FRAME.sums).equals(salts) && hasSums(frame, FRAME.sums, sums);
+    if (!is_whole) break;
+    pages.push(frame.readUInt32BE(FRAME.page));
+    const size = frame.readUInt32BE(FRAME.size);
+    if (size !== 0) committed = { frames: pages.length, size, sums };
+  }
+  const index = withTables(pages.slice(0, committed.frames));
+  newIndexHeader({ ...committed, page_size, is_big_endian, salts }).copy(index);
+  return index;
+}
+
+function emptyIndex(): Buffer {
+  const index = Buffer.alloc(INDEX_BLOCK_BYTES);
+  newIndexHeader().copy(index);
+  return index;
+}
+
+function sumsOfWords(bytes: Buffer, sums: Sums, is_big_endian: boolean): Sums {
+  return sumsOf(is_big_endian ? Buffer.from(bytes).swap32() : bytes, sums);
+}
+
+function hasSums(bytes: Buffer, offset: number, [sum1, sum2]: Sums): boolean {
+  return bytes.readUInt32BE(offset) === sum1 && bytes.readUInt32BE(offset + 4) === sum2;
+}
+
+/** Blocks with hash tables, by which programs find the last frame of a page. The first one leaves room for the header. */
+function withTables(pages: readonly number[]): Buffer {
+  const blocks = Math.floor((pages.length + PAGES_IN_HEADER - 1) / PAGES_IN_BLOCK) + 1;
+  const index = Buffer.alloc(blocks * INDEX_BLOCK_BYTES);
+  for (const [i, page] of pages.entries()) {
+    const block = Math.floor((i + PAGES_IN_HEADER) / PAGES_IN_BLOCK);
+    const first = block === 0 ? PAGES_IN_HEADER : 0;
+    const at = (i + PAGES_IN_HEADER) % PAGES_IN_BLOCK;
+    const table = (block + 1) * INDEX_BLOCK_BYTES - TABLE_BYTES;
+    index.writeUInt32LE(page, block * INDEX_BLOCK_BYTES + at * 4);
+    let place = (page * HASH_FACTOR) % PLACES;
+    while (index.readUInt16LE(table + place * 2) !== 0) place = (place + 1) % PLACES;
+    index.writeUInt16LE(at - first + 1, table + place * 2);
+  }
+  return index;
+}

@@ -1,0 +1,349 @@
+import { fstatSync, ftruncateSync, statSync } from 'node:fs';
+import { describeError } from '../../journal/journal-error.js';
+import { attach, detach, PATIENCE_MS, patiently, type Attached } from './attach.js';
+import { Frames, WalFile } from './wal-frames.js';
+import { KeepError } from '../common/errors.js';
+import { PageWriter, writeAt } from './pages.js';
+import { TakenChange, type Change } from './captured-changeset.js';
+
+/** How often we look whether a checkpoint of the program waits for us, and how often when one does, or we copy. */
+const IDLE_MS = 30;
+const BUSY_MS = 1;
+
+/** The program's own automatic checkpoints begin at 1,000 frames. */
+const MIN_COPIED_FRAMES = 500;
+
+/**
+ * Frames that are copied at a time: all that there are, usually, so that the `-wal` can begin anew. After a large transaction others have their turn
+ * in between: this process, and readers of the database.
+ */
+const MAX_COPIED_FRAMES = 1_000;
+
+/**
+ * So many frames are read in one go. A transaction such as VACUUM may have hundreds of thousands, and a node that reads all of them before it does
+ * anything else is silent for so long that another one leads.
+ */
+const FRAMES_PER_TURN = 1_000;
+
+/**
+ * A program that never stops writing always has something that the log doesn't have yet. From here on that is copied as well, as the `-wal`
+ * begins anew only when all is copied.
+ */
+const LONG_WAL_FRAMES = 4_000;
+
+/** That is done in one go, and so not while more than this is left to be copied, as after a large transaction. */
+const MAX_HURRIED_FRAMES = 2 * LONG_WAL_FRAMES;
+
+/**
+ * Follows a SQLite database in WAL mode, from outside the program that writes it, and says what each commit has changed.
+ *
+ *     const database = await FollowedDatabase.open('notes/data.db', { is_logged: true });
+ *     // … start the program; then, before anything that it says may leave, and every 50 ms:
+ *     if (database.look()) {
+ *       while (database.readAhead()) await turn();
+ *       const change = database.take();
+ *       if (change !== undefined) {
+ *         for (const part of change.parts) await log(part); // ChangeCheck in change.ts takes the parts together
+ *         database.confirm(change);
+ *       }
+ *     }
+ *     database.close(); // when the program has ended
+ *
+ * `open` takes the locks, and turns a rollback journal to WAL mode. With `is_logged` the file is a fresh copy of what the log has, no program has
+ * opened it yet, and changes count from there. Without, the first change is the whole database, whoever has it open.
+ *
+ * `look` says whether anything was committed that `take` hasn't given back; cheap and synchronous. SQLite publishes a commit before it returns to
+ * the program. So after "no" the log has all that the program had committed before it said what you hold back, if all was confirmed.
+ *
+ * `readAhead` reads some of what `look` has seen, and says whether there is more. After a large transaction others can have their turn in between.
+ *
+ * `take` gives all that was committed when it was called, as one change. Go through its parts before you confirm it: they are read from
+ * the program's files, which stand still beneath them until then. Confirm changes in the order in which they were taken; another may be taken
+ * before.
+ *
+ * `confirm` says that the log has a change and all before it. Then frames are copied into the database file, and checkpoints that the program
+ * waits for may pass. If a change is never confirmed, the program's next FULL, RESTART or TRUNCATE checkpoint waits as long as it is patient.
+ *
+ * All of them throw a KeepError, whose message says what to do. If its `endsEpoch` is true, some commit isn't known and won't be: what the
+ * program says from then on must not leave, and the program has to be started again from the log's state. Its files are of no use then.
+ */
+export class FollowedDatabase {
+  readonly #path: string;
+  readonly #files: Attached;
+  readonly #wal: WalFile;
+  /** Which file it is: another one at its path is another database. */
+  readonly #identity: Identity;
+  /** What was taken of the `-wal`. */
+  #frames: Frames;
+  /** What was read ahead: these frames, or those of a `-wal` that has begun anew since. */
+  #ahead: Frames;
+  /** Up to which of these frames the log has all. */
+  #logged = 0;
+  /** Whether copying has begun, and goes on until all is copied that the log has. */
+  #is_copying = false;
+  /** SQLite's count of commits when something was taken last. */
+  #commits: number;
+  /** Bytes that the database had then; undefined if nothing was taken. */
+  #length: number | undefined;
+  /** What was taken and isn't confirmed yet. */
+  #open: TakenChange[] = [];
+  /** Why the database can't be followed any longer. */
+  #failure: KeepError | undefined;
+  #timer: NodeJS.Timeout | undefined;
+
+  private constructor(path: string, files: Attached, is_logged: boolean) {
+    this.#path = path;
+    this.#files = files;
+    this.#wal = new WalFile(`${path}-wal`);
+    this.#identity = fstatSync(files.db);
+    this.#frames = this.#ahead = new Frames(files.index.salts);
+    this.#commits = files.index.changes;
+    this.#length = is_logged ? fstatSync(files.db).size : undefined;
+    this.#tickAfter(IDLE_MS);
+  }
+
+  /** Waits for `patience_ms` at most until locks are free that programs hold for moments. */
+  static async open(
+    path: string,
+    { is_logged, patience_ms = PATIENCE_MS }: { readonly is_logged: boolean; readonly patience_ms?: number },
+  ): Promise<FollowedDatabase> {
+    const files = await patiently(patience_ms, () => attach(path, is_logged));
+    return new FollowedDatabase(path, files, is_logged);
+  }
+
+  look(): boolean {
+    this.#refresh();
+    const { index } = this.#files;
+    if (this.#length === undefined) return true;
+    if (index.salts === this.#frames.salts) return index.frames !== this.#frames.count;
+    return index.frames > 0 || index.changes !== this.#commits;
+  }
+
+  /** Another text when `look` has seen another commit. */
+  get seen(): string {
+    const { salts, frames, changes } = this.#files.index;
+    return `${salts} ${frames} ${changes}`;
+  }
+
+  readAhead(): boolean {
+    const frames = this.#present;
+    const last = frames.read + FRAMES_PER_TURN;
+    return last < this.#files.index.frames && this.#readUpTo(frames, last);
+  }
+
+  take(): Change | undefined {
+    this.#refresh();
+    return this.takeSeen();
+  }
+
+  /** Takes what `look` has seen last, and no later commit. To be called at once. */
+  takeSeen(): Change | undefined {
+    try {
+      return this.#take();
+    } catch (error) {
+      throw this.#fail(error);
+    }
+  }
+
+  confirm(change: Change): void {
+    const last = this.#open.findIndex((one) => one === change);
+    for (const one of this.#open.splice(0, last + 1)) {
+      one.end();
+      if (one.frames === this.#frames) this.#logged = one.frame_count;
+    }
+    this.#copyBack(this.#logged);
+  }
+
+  close(): void {
+    clearTimeout(this.#timer);
+    for (const change of this.#open) change.end();
+    this.#wal.close();
+    detach(this.#path, this.#files);
+  }
+
+  #fail(error: unknown): KeepError {
+    const failure =
+      error instanceof KeepError
+        ? error
+        : new KeepError('unreadable', `The files of ${this.#path} can't be used: ${describeError(error)}.`, {
+            cause: error,
+          });
+    if (failure.endsEpoch) this.#failure = failure;
+    return failure;
+  }
+
+  /** Takes over what the program has published. */
+  #refresh(): void {
+    if (this.#failure !== undefined) throw this.#failure;
+    if (!isAt(this.#path, this.#identity)) {
+      throw this.#fail(
+        new KeepError(
+          'replaced',
+          `${this.#path} was deleted, or replaced by another file, which can't be followed. Have the program write into the ` +
+            'database that is there, by SQL or by the backup functions of SQLite.',
+        ),
+      );
+    }
+    if (!this.#files.index.refresh()) throw this.#fail(this.#damaged());
+  }
+
+  #damaged(): KeepError {
+    return new KeepError(
+      'damaged',
+      `The -wal and -shm files of ${this.#path} contradict each other. Has somebody deleted or copied them? The program has ` +
+        'to begin again from what the log has.',
+    );
+  }
+
+  #take(): Change | undefined {
+    const { index, hold, db } = this.#files;
+    const frames = this.#present;
+    const from = frames.count;
+    const page_size = this.#pageSize;
+    if (!this.#readToEnd(frames)) {
+      // The -wal has begun anew meanwhile.
+      if (!index.refresh() || index.salts === frames.salts) throw this.#damaged();
+      return this.#take();
+    }
+    // If others have copied frames that weren't taken, the database file no longer has what stood there before.
+    const is_before_in_file = hold.isHolding && index.attempted <= from;
+    frames.count = frames.read;
+    if (frames !== this.#frames) this.#beginAnew(frames);
+    this.#commits = index.changes;
+    hold.readToEnd();
+    const is_whole = this.#length === undefined;
+    if (frames.count === from && !is_whole) return undefined;
+    const old_size = (this.#length ?? 0) / page_size;
+    const size = index.frames > 0 ? index.size : Math.ceil(fstatSync(db).size / page_size);
+    this.#length = size * page_size;
+    // If all of a whole database is in the file, the next writer may begin the -wal anew.
+    const to = is_whole && index.copied === index.frames ? 0 : frames.count;
+    const stretch = { page_size, old_size, size, frames, from, to, is_before_in_file };
+    const change = new TakenChange({ db, wal: this.#wal }, stretch);
+    this.#open.push(change);
+    this.#hurry();
+    return change;
+  }
+
+  /** Copies a long `-wal` to its end, with what the log doesn't have yet. */
+  #hurry(): void {
+    const { count } = this.#frames;
+    if (count < LONG_WAL_FRAMES || count - this.#files.index.copied > MAX_HURRIED_FRAMES) return;
+    if (!this.#open.every(({ is_small }) => is_small)) return;
+    for (const one of this.#open) one.end();
+    this.#is_copying = true;
+    while (this.#copyBack(count)) continue;
+  }
+
+  /** What was read of the life that the `-wal` had at the last look. */
+  get #present(): Frames {
+    const { salts } = this.#files.index;
+    if (salts === this.#frames.salts) return this.#frames;
+    if (salts !== this.#ahead.salts) this.#ahead = new Frames(salts);
+    return this.#ahead;
+  }
+
+  /** Reads the rest of the frames; false if they are gone. */
+  #readToEnd(frames: Frames): boolean {
+    const { index } = this.#files;
+    if (!this.#readUpTo(frames, index.frames) || frames.read !== index.frames) return false;
+    const { last, read, count } = frames;
+    return last === undefined || read === count || (last.size === index.size && index.hasSums(...last.sums));
+  }
+
+  /** Whether these frames are still there. */
+  #readUpTo(frames: Frames, last: number): boolean {
+    const page_size = this.#pageSize;
+    while (frames.read < last) {
+      const header = this.#wal.readHeader(frames.read + 1, page_size, frames.salts);
+      if (header === undefined) return false;
+      frames.add(header);
+    }
+    return true;
+  }
+
+  get #pageSize(): number {
+    const { index, page_size } = this.#files;
+    return index.pageSize === 0 ? page_size : index.pageSize;
+  }
+
+  /** The `-wal` has begun anew: there must be no commit between what was taken and its first frame. */
+  #beginAnew(frames: Frames): void {
+    // The count is smaller, if anything, when SQLite had to make the wal-index anew after a crash.
+    const commits = (this.#files.index.changes - this.#commits) | 0;
+    if (this.#length !== undefined && commits > frames.commits) {
+      throw new KeepError(
+        'missed',
+        `${commits - frames.commits} transactions of ${this.#path} were overwritten before they were read. The program has to ` +
+          'begin again from what the log has. This must not happen: please report it.',
+      );
+    }
+    this.#frames = frames;
+    this.#logged = 0;
+  }
+
+  /**
+   * Copies frames into the database file, if there are enough of them; whether it did. If the disk is full they stay in the `-wal`, which is as good, and
+   * are tried again.
+   */
+  #copyBack(frames: number): boolean {
+    const { index, hold } = this.#files;
+    const from = index.copied;
+    if (frames - from < (this.#is_copying ? 1 : MIN_COPIED_FRAMES)) return false;
+    try {
+      hold.copying(Math.min(frames, from + MAX_COPIED_FRAMES), (allowed) => this.#copy(allowed));
+    } catch (error) {
+      this.#fail(error);
+    }
+    this.#is_copying = index.copied < frames;
+    return index.copied !== from;
+  }
+
+  /** Does what a checkpoint does, under its locks (fileformat2.html, "Checkpoint Algorithm"); but for flushes, as nobody needs these files after a crash. */
+  #copy(frames: number): void {
+    const { index, db } = this.#files;
+    if (index.salts !== this.#frames.salts) return;
+    const page = Buffer.alloc(index.pageSize);
+    const is_all = frames === index.frames;
+    const pages = this.#frames.pagesBetween(index.copied, frames, is_all ? index.size : Infinity);
+    index.setAttempted(frames);
+    const writer = new PageWriter((offset, bytes) => writeAt(db, offset, bytes));
+    for (const number of pages) {
+      this.#wal.readPage(this.#frames.latestOf(number, frames) ?? 0, page);
+      writer.add(number, page);
+    }
+    writer.flush();
+    if (is_all) ftruncateSync(db, index.size * page.length);
+    index.setCopied(frames);
+  }
+
+  #tickAfter(delay_ms: number): void {
+    this.#timer = setTimeout(() => this.#tick(), delay_ms).unref();
+  }
+
+  /** Lets checkpoints of the program pass, and goes on with copying. */
+  #tick(): void {
+    const { hold, shm } = this.#files;
+    const is_logged = this.#length !== undefined && this.#open.length === 0;
+    let is_passing = false;
+    try {
+      if (!isAt(`${this.#path}-shm`, fstatSync(shm))) throw this.#damaged();
+      is_passing = hold.letPass(this.#frames.salts, this.#frames.count, is_logged) || hold.mend();
+    } catch (error) {
+      this.#fail(error);
+    }
+    const is_busy = is_passing || this.#copyBack(this.#logged);
+    this.#tickAfter(is_busy ? BUSY_MS : IDLE_MS);
+  }
+}
+
+/** Which file something is, whatever its name. */
+interface Identity {
+  readonly dev: number;
+  readonly ino: number;
+}
+
+function isAt(path: string, { dev, ino }: Identity): boolean {
+  const found = statSync(path, { throwIfNoEntry: false });
+  return found?.ino === ino && found.dev === dev;
+}

@@ -1,0 +1,158 @@
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { deflateRawSync } from 'node:zlib';
+import {
+  ChangeError,
+  encodeChange,
+  MAX_PART_BYTES,
+  type ChangedPage,
+} from '../../src/keep/sqlite/changeset.js';
+import { applyChange } from './support.js';
+
+const PAGE_BYTES = 512;
+
+/** A database as the pages that it has. */
+type Pages = readonly Buffer[];
+
+function pageOf(seed: number, bytes = PAGE_BYTES): Buffer {
+  return Buffer.from(Uint8Array.from({ length: bytes }, (_, i) => (seed * 31 + i * (seed % 7)) % 251));
+}
+
+/** The pages that differ, as they are taken from a program. */
+function* changed(before: Pages, after: Pages): Generator<ChangedPage> {
+  for (const [i, page] of after.entries()) {
+    if (before[i]?.equals(page) !== true) yield { number: i + 1, before: before[i], after: page };
+  }
+}
+
+function partsOf(before: Pages, after: Pages): Buffer[] {
+  const page_size = after[0]?.length ?? PAGE_BYTES;
+  return [...encodeChange({ page_size, size: after.length, pages: changed(before, after) })];
+}
+
+describe('keep, a change', () => {
+  let folder = '';
+  let path = '';
+  before(() => {
+    folder = mkdtempSync(join(tmpdir(), 'paxosd-change-'));
+    path = join(folder, 'copy.db');
+  });
+  after(() => rmSync(folder, { recursive: true, force: true }));
+
+  /** What a copy is after a change that was made for some state. */
+  function apply(copy: Pages, parts: Iterable<Buffer>): Buffer {
+    writeFileSync(path, Buffer.concat([...copy]));
+    const fd = openSync(path, 'r+');
+    try {
+      applyChange(fd, parts);
+    } finally {
+      closeSync(fd);
+    }
+    return readFileSync(path);
+  }
+
+  function expectRefused(copy: Pages, parts: Iterable<Buffer>, reason: string | RegExp): void {
+    expect(() => apply(copy, parts)).to.throw(ChangeError, reason);
+    expect(readFileSync(path).equals(Buffer.concat([...copy])), 'the copy is as it was').to.equal(true);
+  }
+
+  it('leads from any state to any other, whatever its pages are', () => {
+    const page = fc.oneof(
+      fc.uint8Array({ minLength: PAGE_BYTES, maxLength: PAGE_BYTES }).map((bytes) => Buffer.from(bytes)),
+      fc.nat(5).map((seed) => pageOf(seed)),
+      fc.tuple(fc.nat(5), fc.nat(PAGE_BYTES - 1)).map(([seed, at]) => {
+        const one = pageOf(seed);
+        one[at] = 255;
+        return one;
+      }),
+    );
+    const pages = fc.array(page, { minLength: 1, maxLength: 6 });
+    fc.assert(
+      fc.property(pages, pages, (before, after) => {
+        const made = apply(before, partsOf(before, after));
+        expect(made.equals(Buffer.concat(after))).to.equal(true);
+      }),
+    );
+  });
+
+  it('is small where little differs, and can be applied once more', () => {
+    const before = [pageOf(1, 4096), pageOf(2, 4096)];
+    const page = Buffer.from(before[1] ?? '');
+    page.write('another word', 1001);
+    const after = [pageOf(1, 4096), page];
+    const parts = partsOf(before, after);
+    expect(parts).to.have.length(1);
+    expect(parts[0]?.length).to.be.below(60);
+    expect(apply(after, parts).equals(Buffer.concat(after))).to.equal(true);
+  });
+
+  it('comes in parts of a limited size, and counts only with all of them', () => {
+    // What can't be deflated is as large as it gets.
+    let drawn = 1;
+    const noise = (): Buffer =>
+      Buffer.from(Uint8Array.from({ length: 65_536 }, () => (drawn = (drawn * 48_271) % 2_147_483_647)));
+    const after = Array.from({ length: 22 }, noise);
+    const parts = partsOf([], after);
+    expect(parts.length).to.equal(3);
+    for (const part of parts) expect(part.length).to.be.at.most(MAX_PART_BYTES);
+    expect(apply([], parts).equals(Buffer.concat(after))).to.equal(true);
+    const [first, second, third] = parts as [Buffer, Buffer, Buffer];
+    expectRefused([], [first, second], 'its last part is missing');
+    expectRefused([], [first, third], 'part 2 is missing');
+    expectRefused([], [second, third], 'part 1 is missing');
+    expectRefused([], [...parts, third], 'there are parts behind the last one');
+    expectRefused([], [], 'its last part is missing');
+  });
+
+  it('is refused by a copy that differs from the one it was made for', () => {
+    const before = [pageOf(1), pageOf(2), pageOf(3)];
+    const after = [pageOf(1), Buffer.from(pageOf(2)).fill(9, 0, 8), pageOf(3)];
+    const parts = partsOf(before, after);
+    expectRefused([pageOf(1), pageOf(4), pageOf(3)], parts, 'This copy differs from the one');
+    expectRefused([pageOf(1)], parts, 'it leaves out pages at the end');
+  });
+
+  it('of any bytes at all is refused without harm', () => {
+    const before = [pageOf(1), pageOf(2), pageOf(3)];
+    const [good = Buffer.alloc(0)] = partsOf(before, [pageOf(1), pageOf(5), pageOf(3), pageOf(6)]);
+    const damaged = fc
+      .tuple(fc.nat(good.length - 1), fc.integer({ min: 1, max: 255 }), fc.nat(good.length))
+      .map(([at, bits, length]) => {
+        const bytes = Buffer.from(good);
+        bytes[at] = (bytes[at] ?? 0) ^ bits;
+        return bytes.subarray(0, Math.max(length, at + 1));
+      });
+    const any = fc.uint8Array({ maxLength: 100 }).map((bytes) => Buffer.from(bytes));
+    // A header that passes leads further in.
+    const headed = any.map((bytes) => Buffer.concat([good.subarray(0, 18), bytes]));
+    fc.assert(
+      fc.property(fc.oneof(damaged, any, headed), (bytes) => {
+        try {
+          apply(before, [bytes]);
+        } catch (error) {
+          expect(error).to.be.instanceOf(ChangeError);
+          expect(readFileSync(path).equals(Buffer.concat(before))).to.equal(true);
+          return;
+        }
+        // Some bits of the deflated bytes mean nothing.
+        expect(readFileSync(path).length).to.equal(4 * PAGE_BYTES);
+      }),
+      { numRuns: 200 },
+    );
+  });
+
+  it('that would make a file of absurd size, or grow in memory, is refused', () => {
+    const [part = Buffer.alloc(0)] = partsOf([], [pageOf(1)]);
+    const large = Buffer.from(part);
+    large.writeUInt32LE(0xffffffff, 10);
+    expectRefused([], [large], 'it leaves out pages at the end');
+    const odd = Buffer.from(part);
+    odd.writeUInt32LE(1000, 6);
+    expectRefused([], [odd], 'no database has pages of 1000 bytes');
+    const zeros = deflateRawSync(Buffer.alloc(10_000_000));
+    expectRefused([], [Buffer.concat([part.subarray(0, 18), zeros])], 'its bytes are damaged');
+  });
+});

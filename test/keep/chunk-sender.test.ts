@@ -1,0 +1,75 @@
+import { setImmediate as turn } from 'node:timers/promises';
+import { expect } from 'chai';
+import { fold, NO_EPOCH, readAnswer, writeHold } from '../../src/keep/common/log-entries.js';
+import { PARTS_ON_THE_WAY } from '../../src/keep/primary/chunk-window.js';
+import { PartSender } from '../../src/keep/primary/chunk-sender.js';
+import { SeededRandom } from '../support/random.js';
+
+const SESSION = 7;
+const COUNT = 40;
+const HELD = fold(NO_EPOCH, writeHold({ epoch: 1, node: 1, session: SESSION }), SESSION).epochs;
+
+/** A log that takes values at any time, and doesn't always say so. */
+class Log {
+  #epochs = HELD;
+  readonly taken: string[] = [];
+  waiting = 0;
+  most = 0;
+
+  constructor(private readonly random: SeededRandom) {}
+
+  async request(text: string): Promise<string | undefined> {
+    this.most = Math.max(this.most, ++this.waiting);
+    // Most values arrive in the order in which they were sent.
+    if (this.random.next() < 0.1) for (let i = 0; i < 3; i++) await turn();
+    const isLost = this.random.next() < 0.05;
+    const { epochs, answer, deed } = isLost
+      ? { epochs: this.#epochs, answer: undefined, deed: undefined }
+      : fold(this.#epochs, text, SESSION);
+    this.#epochs = epochs;
+    if (deed !== undefined && deed.type !== 'begin') this.taken.push(`${deed.type} ${deed.content}`);
+    await turn();
+    this.waiting--;
+    return this.random.next() < 0.05 ? undefined : answer;
+  }
+}
+
+/** Sends all parts as a holder does. */
+async function sendAll(request: (text: string) => Promise<string | undefined>): Promise<void> {
+  const databases = { count: COUNT, part: (i: number) => ({ file: 0, content: `part${i}` }) };
+  const sender = new PartSender({ databases, request });
+  for (let part = 0; part < COUNT;) {
+    const is_last = part === COUNT - 1;
+    const answer = await sender.send({ type: 'send', ask: 0, epoch: 1, no: part + 1, part, is_last });
+    if (answer === undefined) continue;
+    expect(readAnswer(answer), `part ${part}`).to.deep.equal({ type: 'counts', epoch: 1 });
+    part++;
+  }
+}
+
+describe('keep, parts of a large change', () => {
+  it('count once and in their order, though many are on their way at a time', async () => {
+    const expected = Array.from(
+      { length: COUNT },
+      (_, i) => `${i === COUNT - 1 ? 'apply' : 'keep'} part${i}`,
+    );
+    for (let seed = 1; seed <= 50; seed++) {
+      const log = new Log(new SeededRandom(seed));
+      await sendAll((text) => log.request(text));
+      expect(log.taken, `seed ${seed}`).to.deep.equal(expected);
+      expect(log.most).to.be.within(2, PARTS_ON_THE_WAY + 2);
+    }
+  });
+
+  it('are in their turn again soon after one was lost', async () => {
+    let epochs = HELD;
+    let sent = 0;
+    await sendAll(async (text) => {
+      const folded = ++sent === PARTS_ON_THE_WAY ? undefined : fold(epochs, text, SESSION);
+      epochs = folded?.epochs ?? epochs;
+      for (let i = 0; i < 2 * PARTS_ON_THE_WAY; i++) await turn();
+      return folded?.answer;
+    });
+    expect(sent).to.be.within(COUNT + 1, COUNT + PARTS_ON_THE_WAY + 1);
+  });
+});

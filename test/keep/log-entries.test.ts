@@ -1,0 +1,198 @@
+import { expect } from 'chai';
+import fc from 'fast-check';
+import { fitsLog } from '../../src/core/types/value.js';
+import {
+  answerQuestion,
+  fold,
+  loadEpochs,
+  MAX_CONTENT_LENGTH,
+  NO_EPOCH,
+  readAnswer,
+  readHold,
+  readPart,
+  saveEpochs,
+  writeHold,
+  writePart,
+  writeQuestion,
+  type Deed,
+  type Epochs,
+} from '../../src/keep/common/log-entries.js';
+
+const whole = (least: number): fc.Arbitrary<number> =>
+  fc.integer({ min: least, max: Number.MAX_SAFE_INTEGER });
+const contents = fc.stringMatching(/^[\w-]*$/);
+const holds = fc.record({ epoch: whole(1), node: whole(0), session: whole(1) });
+const parts = fc.record({ epoch: whole(1), no: whole(1), is_last: fc.boolean(), content: contents });
+
+/** Folds values that one session has sent, and returns what they were answered and what was to be done. */
+function foldAll(epochs: Epochs, session: number, ...values: string[]) {
+  const answers: string[] = [];
+  const deeds: (Deed | undefined)[] = [];
+  let now = epochs;
+  for (const value of values) {
+    const { epochs: next, answer, deed } = fold(now, value, session);
+    now = next;
+    answers.push(answer);
+    deeds.push(deed);
+  }
+  return { epochs: now, answers, deeds };
+}
+
+const part = (epoch: number, no: number, content: string, is_last = true): string =>
+  writePart({ epoch, no, is_last, content });
+
+/** Epoch 1 of node 2, which goes by session 7. */
+const held = fold(NO_EPOCH, writeHold({ epoch: 1, node: 2, session: 7 }), 7).epochs;
+
+describe('keep, entries', () => {
+  it('are read as they were written, and in no other spelling', () => {
+    expect(writeHold({ epoch: 2, node: 3, session: 131077 })).to.equal(
+      '{"hold":2,"node":3,"session":131077}',
+    );
+    expect(part(2, 17, '5Vb-_')).to.equal('{"hold":2,"no":17,"pages":"5Vb-_"}');
+    expect(part(2, 18, '7X0H', false)).to.equal('{"hold":2,"no":18,"part":"7X0H"}');
+    fc.assert(fc.property(holds, (hold) => void expect(readHold(writeHold(hold))).to.deep.equal(hold)));
+    fc.assert(fc.property(parts, (one) => void expect(readPart(writePart(one))).to.deep.equal(one)));
+    const others = [
+      '{"hold":2, "node":3,"session":131077}',
+      '{"hold":02,"node":3,"session":131077}',
+      '{"hold":0,"node":3,"session":131077}',
+      '{"hold":2,"node":3,"session":9007199254740993}',
+      '{"hold":2,"node":3,"session":131077}\n',
+      '{"hold":2,"no":17,"pages":"5V+/"}',
+      '{"hold":2,"no":17,"pages":"5V","pages":"6"}',
+      '{"hold":2,"no":0,"pages":"5V"}',
+      '{"hold":2,"no":17,"pages":"',
+      '{"hold":2,"no":17,"pages":"}',
+    ];
+    for (const text of others)
+      expect([readHold(text), readPart(text)], text).to.deep.equal([undefined, undefined]);
+  });
+
+  it('fit into the log, and are no larger than what they hold', () => {
+    const most = Number.MAX_SAFE_INTEGER;
+    expect(fitsLog(part(most, most, '_'.repeat(MAX_CONTENT_LENGTH)))).to.equal(true);
+  });
+
+  it('answer anything at all, and leave everything as it is for what is none', () => {
+    const some = fc.oneof(fc.string(), fc.json(), fc.constantFrom('', '\0', '\ud800', '{"hold":'));
+    fc.assert(
+      fc.property(some, (text) => {
+        const { epochs, answer, deed } = fold(held, text, 7);
+        expect([epochs, deed]).to.deep.equal([held, undefined]);
+        expect(answer).to.match(/^\{"error":"this log belongs to a program that is kept/);
+        expect(readAnswer(answer)).to.equal(undefined);
+        expect(answerQuestion(held, text)).to.equal(answer);
+      }),
+    );
+  });
+});
+
+describe('keep, epochs', () => {
+  it('begin one after the other (R1)', () => {
+    const of = (epoch: number, node: number): string => writeHold({ epoch, node, session: node + 5 });
+    const { answers, epochs } = foldAll(
+      NO_EPOCH,
+      1,
+      of(2, 1),
+      of(1, 2),
+      of(1, 1),
+      of(1, 2),
+      of(3, 1),
+      of(2, 1),
+      of(1, 2),
+    );
+    expect(answers.map(readAnswer)).to.deep.equal([
+      { type: 'over', epoch: 0, node: 0 },
+      { type: 'counts', epoch: 1 },
+      { type: 'over', epoch: 1, node: 2 },
+      // Asked a second time.
+      { type: 'counts', epoch: 1 },
+      { type: 'over', epoch: 1, node: 2 },
+      { type: 'counts', epoch: 2 },
+      { type: 'over', epoch: 2, node: 1 },
+    ]);
+    expect(epochs).to.deep.equal({ ...NO_EPOCH, epoch: 2, node: 1, session: 6 });
+  });
+
+  it('take changes in turn, from the session that holds, and hand them on once (R2)', () => {
+    const first = part(1, 1, 'a');
+    const { answers, deeds, epochs } = foldAll(
+      held,
+      7,
+      first,
+      first,
+      part(1, 3, 'c'),
+      part(1, 2, 'b'),
+      first,
+      part(2, 3, 'd'),
+    );
+    expect(answers.map((answer) => readAnswer(answer)?.type)).to.deep.equal([
+      'counts',
+      'counts',
+      'over',
+      'counts',
+      'over',
+      'over',
+    ]);
+    expect(deeds.flatMap((deed) => deed ?? [])).to.deep.equal([
+      { type: 'apply', content: 'a', file: 0 },
+      { type: 'apply', content: 'b', file: 0 },
+    ]);
+    expect(epochs).to.include({ no: 2, has_files: true });
+    const stranger = fold(epochs, part(1, 3, 'x'), 8);
+    expect([readAnswer(stranger.answer)?.type, stranger.epochs, stranger.deed]).to.deep.equal([
+      'over',
+      epochs,
+      undefined,
+    ]);
+  });
+
+  it('have a change of several parts whole or not at all', () => {
+    const begun = foldAll(held, 7, part(1, 1, 'a', false), part(1, 2, 'b', false));
+    expect(begun.epochs).to.include({ unfinished: 2, has_files: false });
+    expect(foldAll(begun.epochs, 7, part(1, 3, 'c')).deeds).to.deep.equal([
+      { type: 'apply', content: 'c', file: 0 },
+    ]);
+    const next = foldAll(begun.epochs, 9, writeHold({ epoch: 2, node: 1, session: 9 }), part(2, 1, 'd'));
+    expect(next.deeds).to.deep.equal([{ type: 'begin' }, { type: 'apply', content: 'd', file: 0 }]);
+    expect(next.epochs).to.deep.equal({
+      epoch: 2,
+      node: 1,
+      session: 9,
+      no: 1,
+      unfinished: 0,
+      has_files: true,
+      files: 1,
+    });
+  });
+
+  it('say whether they last, in the log and beside it', () => {
+    for (const [epoch, type] of [
+      [1, 'counts'],
+      [2, 'over'],
+      [0, 'over'],
+    ] as const) {
+      const { answer, epochs } = fold(held, writeQuestion(epoch), 0);
+      expect([readAnswer(answer)?.type, epochs]).to.deep.equal([type, held]);
+      expect(answerQuestion(held, writeQuestion(epoch))).to.equal(answer);
+    }
+    // A change is no question: it has no effect there.
+    expect(readAnswer(answerQuestion(held, part(1, 1, 'a')))).to.equal(undefined);
+  });
+
+  it('are saved and loaded', () => {
+    const { epochs } = foldAll(held, 7, part(1, 1, 'a'), part(1, 2, 'b', false));
+    expect(loadEpochs(saveEpochs(epochs))).to.deep.equal(epochs);
+    for (const text of [
+      '',
+      '{}',
+      'null',
+      '[1]',
+      '{"epoch":-1}',
+      '{"epoch":1,"has_files":1}',
+      saveEpochs(epochs).slice(1),
+    ])
+      expect(() => loadEpochs(text), text).to.throw(RangeError, 'no saved state of a kept program');
+  });
+});

@@ -1,0 +1,166 @@
+import { expect } from 'chai';
+import {
+  closeSync,
+  copyFileSync,
+  existsSync,
+  openSync,
+  readFileSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { tryLock } from '../../src/journal/native-lock.js';
+import { KeepError, type KeepErrorCode } from '../../src/keep/common/errors.js';
+import { writeCopy } from '../../src/keep/sqlite/online-backup.js';
+import { paxosd, runToEnd } from '../support/process.js';
+import { useSqlite } from './support.js';
+import { needsPython } from '../support/python.js';
+
+describe('keep, a copy of a database', () => {
+  needsPython();
+  const sqlite = useSqlite();
+
+  async function expectRefused(
+    path: string,
+    target: string,
+    code: KeepErrorCode,
+    words: string,
+  ): Promise<void> {
+    const error: unknown = await writeCopy(path, target).then(
+      () => undefined,
+      (reason: unknown) => reason,
+    );
+    expect(error).to.be.instanceOf(KeepError).that.includes({ code });
+    expect((error as KeepError).message).to.include(words);
+    if (code !== 'exists') expect(existsSync(target)).to.equal(false);
+    expect(existsSync(`${target}.part`)).to.equal(false);
+  }
+
+  it('has one moment of a database that is being written', async () => {
+    const path = sqlite.path();
+    const { program } = sqlite;
+    await program.runAll(path, 'pragma journal_mode=wal', 'create table t (k integer primary key, n, v)');
+    const rows = 'with recursive k(i) as (select 1 union all select i + 1 from k where i < 500)';
+    await program.run(path, `${rows} insert into t select i, 0, randomblob(1000) from k`);
+    const writer = sqlite.another();
+    let isOver = false;
+    let written = 0;
+    const write = async (): Promise<void> => {
+      for (; !isOver; written++) await writer.run(path, 'update t set n = n + 1');
+    };
+    const copy = async (): Promise<void> => {
+      for (let i = 0; i < 5; i++) {
+        const before = written;
+        const target = sqlite.path();
+        const bytes = await writeCopy(path, target);
+        expect(bytes).to.equal(statSync(target).size);
+        const [row = []] = await program.run(target, 'select min(n), max(n), count(*) from t');
+        expect(row[0]).to.equal(row[1]).and.to.be.at.least(before);
+        expect(row[2]).to.equal(500);
+        expect(await program.run(target, 'pragma integrity_check')).to.deep.equal([['ok']]);
+        await program.close(target);
+      }
+      isOver = true;
+    };
+    await Promise.all([write(), copy()]);
+    await writer.close(path);
+    await writer.kill();
+    await program.close(path);
+    expect(existsSync(`${path}-shm`), 'something is left').to.equal(false);
+  });
+
+  it('of a database with a rollback journal is as it was before an open transaction', async () => {
+    const path = sqlite.path();
+    const target = sqlite.path();
+    const { program } = sqlite;
+    await program.runAll(
+      path,
+      'create table t (v)',
+      'insert into t values (1)',
+      'begin',
+      'insert into t values (2)',
+    );
+    const before = readFileSync(path);
+    await writeCopy(path, target);
+    expect(readFileSync(target).equals(before)).to.equal(true);
+    await program.run(path, 'commit');
+    expect(await program.run(path, 'pragma journal_mode')).to.deep.equal([['delete']]);
+    expect(await program.run(target, 'select * from t')).to.deep.equal([[1]]);
+    for (const one of [path, target]) await program.close(one);
+  });
+
+  it('has what is only in the -wal that a crash has left', async () => {
+    const path = sqlite.path();
+    const target = sqlite.path();
+    const program = sqlite.another();
+    await program.runAll(path, 'pragma journal_mode=wal', 'create table t (v)', 'insert into t values (1)');
+    await program.kill();
+    const wal = readFileSync(`${path}-wal`);
+    await writeCopy(path, target);
+    expect(readFileSync(`${path}-wal`).equals(wal), 'the -wal is as it was').to.equal(true);
+    expect(await sqlite.program.run(target, 'select * from t')).to.deep.equal([[1]]);
+    await sqlite.program.close(target);
+  });
+
+  it('is refused with a reason', async () => {
+    const path = sqlite.path();
+    const target = sqlite.path();
+    const { program } = sqlite;
+    await expectRefused(path, target, 'missing', 'There is no');
+    writeFileSync(path, 'no database '.repeat(100));
+    await expectRefused(path, target, 'foreign', 'is no SQLite database');
+    const database = sqlite.path();
+    await program.run(database, 'create table t (v)');
+    await program.close(database);
+    await expectRefused(database, path, 'exists', 'exists already');
+    await expectRefused(database, join(target, 'x.db'), 'missing', 'Make it first');
+    const journal = sqlite.path();
+    copyFileSync(database, journal);
+    writeFileSync(`${journal}-journal`, Buffer.from('d9d505f920a163d7', 'hex'));
+    await expectRefused(journal, target, 'interrupted', 'Start its program once');
+    const future = readFileSync(database).fill(3, 18, 20);
+    writeFileSync(path, future);
+    await expectRefused(path, target, 'unsupported', 'Use journal_mode=WAL');
+  });
+
+  it('can be read by nobody who may not read the database', async () => {
+    const path = sqlite.path();
+    await sqlite.program.run(path, 'create table t (v)');
+    await sqlite.program.close(path);
+    writeFileSync(`${path}.private`, readFileSync(path), { mode: 0o600 });
+    const target = sqlite.path();
+    await writeCopy(`${path}.private`, target);
+    expect(statSync(target).mode & 0o777).to.equal(0o600);
+  });
+
+  it('is written by one process at a time, also over what an earlier one has left', async () => {
+    const path = sqlite.path();
+    await sqlite.program.run(path, 'create table t (v)');
+    await sqlite.program.close(path);
+    const target = sqlite.path();
+    const left = 'what another one writes '.repeat(1000);
+    writeFileSync(`${target}.part`, left);
+    const other = openSync(`${target}.part`, 'r+');
+    expect(tryLock(other)).to.equal(true);
+    const refused: unknown = await writeCopy(path, target).catch((error: unknown) => error);
+    expect(refused).to.be.instanceOf(KeepError).that.includes({ code: 'in-use' });
+    expect(readFileSync(`${target}.part`, 'utf8')).to.equal(left);
+    closeSync(other);
+    await writeCopy(path, target);
+    expect(readFileSync(target).equals(readFileSync(path))).to.equal(true);
+    expect(existsSync(`${target}.part`)).to.equal(false);
+  });
+
+  it('is written by a command', async () => {
+    const path = sqlite.path();
+    await sqlite.program.runAll(path, 'pragma journal_mode=wal', 'create table t (v)');
+    const copied = await runToEnd(paxosd('copy', path, `${path}.copy`));
+    expect(copied).to.include({ code: 0, stderr: '', stdout: `${path}.copy has what ${path} held: 8 KiB\n` });
+    const refused = await runToEnd(paxosd('copy', path, `${path}.copy`));
+    expect(refused.code).to.equal(1);
+    expect(refused.stderr).to.equal(
+      `paxosd: ${path}.copy exists already. Name a new file, or remove that one.\n`,
+    );
+    await sqlite.program.close(path);
+  });
+});

@@ -1,0 +1,76 @@
+import { expect } from 'chai';
+import { spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import { createInterface } from 'node:readline';
+import { Listener, listeningIn } from '../../src/keep/program/port-owner.js';
+
+/** Listens by itself, or has a child do so. */
+const PROGRAM = `
+import os, socket, sys, time
+if sys.argv[1] == 'child' and os.fork() > 0: time.sleep(60)
+server = socket.create_server((sys.argv[2], 0), family=socket.AF_INET6 if ':' in sys.argv[2] else socket.AF_INET)
+server.listen()
+print(server.getsockname()[1], flush=True)
+time.sleep(60)
+`;
+import { needsPython } from '../support/python.js';
+
+describe('keep, who listens at a port', () => {
+  needsPython();
+  const programs: ChildProcess[] = [];
+  afterEach(() => {
+    for (const { pid } of programs.splice(0)) if (pid !== undefined) process.kill(-pid, 'SIGKILL');
+  });
+
+  async function start(who: 'itself' | 'child', host: string): Promise<{ pid: number; port: number }> {
+    const program = spawn('python3', ['-c', PROGRAM, who, host], {
+      detached: true,
+      stdio: ['ignore', 'pipe', 'inherit'],
+    });
+    programs.push(program);
+    const [port] = (await once(createInterface(program.stdout), 'line')) as string[];
+    return { pid: program.pid ?? 0, port: Number(port) };
+  }
+
+  it('knows the program and its children, and nobody else', async () => {
+    const programs = await Promise.all([
+      start('itself', '127.0.0.1'),
+      start('child', '0.0.0.0'),
+      start('itself', '::'),
+    ]);
+    const found = programs.map(({ port }) =>
+      programs.map(({ pid }) => new Listener(port, '/notes/data.db').belongsTo(pid)),
+    );
+    expect(found).to.deep.equal([
+      [true, false, false],
+      [false, true, false],
+      [false, false, true],
+    ]);
+  });
+
+  it('reads nothing of the connections that there are, or were lately', () => {
+    function* table(): Generator<string> {
+      yield '  sl  local_address rem_address   st tx_queue rx_queue';
+      yield '   0: 0100007F:1F40 00000000:0000 0A 00000000:00000000';
+      yield '   1: 00000000:1F9A 00000000:0000 0A 00000000:00000000';
+      yield '   2: 0100007F:1F40 0100007F:C350 06 00000000:00000000';
+      expect.fail('it reads on');
+    }
+    expect([...listeningIn(table())].map(([, local]) => local)).to.deep.equal([
+      '0100007F:1F40',
+      '00000000:1F9A',
+    ]);
+  });
+
+  it('says so of a port where this process listens, or nobody', async () => {
+    const server = createServer().listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const { port } = server.address() as { port: number };
+    const { pid } = await start('itself', '127.0.0.1');
+    expect(new Listener(port, '/notes/data.db').belongsTo(pid)).to.equal(false);
+    server.close();
+    await once(server, 'close');
+    expect(new Listener(port, '/notes/data.db').belongsTo(pid)).to.equal(false);
+  });
+});

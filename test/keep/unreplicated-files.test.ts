@@ -1,0 +1,101 @@
+import { mkdirSync, mkdtempSync, rmSync, truncateSync, utimesSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { Unkept } from '../../src/keep/program/unreplicated-files.js';
+
+const MINUTE_MS = 60_000;
+
+describe("keep: what of a program isn't kept", () => {
+  let folder: string;
+  let lines: string[];
+  let unkept: Unkept;
+  const file = (name: string): string => join(folder, name);
+
+  /** Writes a file, as if that were so much later. */
+  function write(name: string, after_ms = 1_000, bytes = 1): void {
+    writeFileSync(file(name), '');
+    truncateSync(file(name), bytes);
+    const at = new Date(Date.now() + after_ms);
+    utimesSync(file(name), at, at);
+  }
+
+  beforeEach(() => {
+    folder = mkdtempSync(join(tmpdir(), 'paxosd-unkept-'));
+    lines = [];
+    unkept = new Unkept({
+      ...{
+        run: 'notes.py',
+        files: [file('data.db'), file('log.db')],
+        names: ['notes/data.db', 'notes/log.db'],
+      },
+      ...{ folder: file('nodes/node-1/kept'), log: (_level, _code, text) => lines.push(text) },
+    });
+  });
+  afterEach(() => {
+    unkept.ended();
+    rmSync(folder, { recursive: true });
+  });
+
+  it('is said at the first start of its calls, and once of each file that it writes beside its database', () => {
+    write('notes.py', -1_000);
+    unkept.started(true);
+    expect(lines.splice(0)).to.eql(["mails and other calls that notes.py makes itself aren't held back"]);
+    for (const name of ['data.db', 'data.db-wal', 'data.db.held', 'log.db', 'log.db-wal']) write(name);
+    for (const name of ['nodes', '__pycache__']) mkdirSync(file(name));
+    unkept.look(Date.now());
+    expect(lines).to.eql([]);
+    write('uploads');
+    unkept.look(Date.now());
+    unkept.look(Date.now());
+    expect(lines.splice(0)).to.eql([
+      "notes/uploads isn't kept: after a takeover it is what lies on that machine",
+    ]);
+    unkept.started(false);
+    expect(lines).to.eql([]);
+  });
+
+  it('is everything if the program makes its database elsewhere', () => {
+    unkept.started(false);
+    unkept.look(Date.now());
+    expect(lines).to.eql([]);
+    unkept.look(Date.now() + MINUTE_MS);
+    expect(lines).to.have.length(2);
+    expect(lines[0]).to.match(/^notes.py has made no database at notes\/data.db, .*--keep/);
+    expect(unkept.lines).to.eql(lines);
+    for (const name of ['data.db', 'log.db']) write(name);
+    unkept.look(Date.now() + MINUTE_MS);
+    expect(unkept.lines).to.eql([]);
+  });
+
+  it('is not, but a large database takes its time', () => {
+    write('data.db', 0, 5 * 2 ** 30);
+    write('log.db', 0, 2 ** 30);
+    unkept.started(false);
+    unkept.look(Date.now());
+    unkept.look(Date.now());
+    expect(lines).to.have.length(1);
+    expect(lines[0]).to.match(/^notes\/data.db has 5\.0 GiB: /);
+  });
+
+  it('is a transaction that is open for long, and has written much', () => {
+    for (const name of ['data.db', 'log.db']) write(name, 0);
+    write('data.db-wal', 0, 100 * 2 ** 20);
+    unkept.started(false);
+    unkept.committed();
+    unkept.look(Date.now());
+    write('data.db-wal', 5_000, 100 * 2 ** 20);
+    unkept.look(Date.now() + 5_000);
+    write('data.db-wal', 2 * MINUTE_MS, 100 * 2 ** 20);
+    unkept.committed();
+    unkept.look(Date.now() + 2 * MINUTE_MS);
+    expect(lines).to.eql([]);
+    write('data.db-wal', 2 * MINUTE_MS + 5_000, 100 * 2 ** 20);
+    unkept.look(Date.now() + 2 * MINUTE_MS + 5_000);
+    write('data.db-wal', 4 * MINUTE_MS, 100 * 2 ** 20);
+    unkept.look(Date.now() + 4 * MINUTE_MS);
+    expect(lines.join()).to.match(
+      /^notes.py has had a transaction open for 1\d\d s: 100 MiB wait in notes\/data.db-wal$/,
+    );
+  });
+});
