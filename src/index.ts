@@ -18,7 +18,7 @@ export { initialise, readIdentity, type Identity, type InitialiseOptions } from 
 export { JournalError, type JournalErrorCode } from './journal/journal-error.js';
 export { ListenError } from './net/common/listen-error.js';
 export type { ListenerLimits } from './net/clients/client-listener.js';
-export type { Log, LogDetails, LogLevel } from './net/common/logging.js';
+export type { Log, LogDetails, LogLevel } from './common/logging.js';
 export type { AppSummary } from './server/app/app-summary.js';
 export { Agent, createAgent, type AgentEvents } from './server/agent.js';
 export { createLogger, logThrough } from './server/common/log.js';

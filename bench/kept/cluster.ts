@@ -1,7 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { joinWords } from '../../src/net/app/shell-words.js';
+import { joinWords } from '../../src/process/shell-words.js';
 import { endWithBench } from '../children.js';
 import { appPid, type BenchCluster } from '../cluster.js';
 import type { Context } from '../context.js';

@@ -10,7 +10,8 @@ import {
   readIdentity,
   type InitialiseOptions,
 } from '../journal/identity.js';
-import { describeError, hasCode, JournalError } from '../journal/journal-error.js';
+import { JournalError } from '../journal/journal-error.js';
+import { describeError, hasCode } from '../common/errors.js';
 import { openJournal, type Journal } from '../journal/journal.js';
 import { identityPath } from '../journal/segment.js';
 import { disk, unreadable } from '../journal/storage.js';

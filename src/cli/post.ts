@@ -1,5 +1,5 @@
 /** `paxosd post` alone: what calls to a URL run. To load all the other commands would take longer than most calls do. */
-import { readService } from '../net/calls/service.js';
+import { readService } from '../server/calls/service.js';
 import { postTo } from './commands/post.js';
 import { end } from './terminal/end.js';
 import { printed } from './terminal/print.js';

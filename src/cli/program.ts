@@ -1,6 +1,6 @@
 import { Command } from 'commander';
 import { VERSION } from '../index.js';
-import { withoutSecrets } from '../keys/secrets.js';
+import { withoutSecrets } from '../common/secrets.js';
 import { standardError } from '../server/common/output.js';
 import { addBackup } from './commands/backup.js';
 import { addBench } from './commands/bench.js';

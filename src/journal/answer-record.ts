@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import type { Entry } from '../core/types/ids.js';
-import { describeError, hasCode } from './journal-error.js';
+import { describeError, hasCode } from '../common/errors.js';
 import type { Log } from './log.js';
 import { answersPath } from './segment.js';
 import { writeWhole, type Storage, type StorageFile } from './storage.js';

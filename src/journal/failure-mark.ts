@@ -1,4 +1,4 @@
-import { describeError } from './journal-error.js';
+import { describeError } from '../common/errors.js';
 import { removeIfThere, markPath } from './segment.js';
 import { readSmallFile, type Storage } from './storage.js';
 

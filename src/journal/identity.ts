@@ -21,7 +21,8 @@ import {
 import { isClusterName, VERSIONS_FORMAT } from '../core/types/configuration.js';
 import { indexOf, isId, readMembership, writeMembership, type Membership } from '../core/types/membership.js';
 import { FORMAT_VERSION, segmentHeader, type Members, type Stamp } from './format.js';
-import { describeError, hasCode, JournalError, RESTORE_ADVICE } from './journal-error.js';
+import { JournalError, RESTORE_ADVICE } from './journal-error.js';
+import { describeError, hasCode } from '../common/errors.js';
 import { createSegment, identityPath, journalPath, SEGMENT_BYTES } from './segment.js';
 import { disk, readSmallFile, unreadable, type Storage } from './storage.js';
 import { claimDirectory, claimPath, mayBeUnfinished, removeMember, removeUnfinished } from './unfinished.js';

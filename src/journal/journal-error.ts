@@ -41,12 +41,3 @@ export function corruption(file: string, offset: number, what: string): JournalE
   const message = `The journal is damaged: ${file}, offset ${offset}: ${what}. ${RESTORE_ADVICE}`;
   return new JournalError('corrupt', message, file, offset);
 }
-
-/** The system's own words and code for anything that was thrown. */
-export function describeError(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
-}
-
-export function hasCode(error: unknown, code: string): boolean {
-  return error instanceof Error && 'code' in error && error.code === code;
-}

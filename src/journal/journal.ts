@@ -21,7 +21,8 @@ import {
   type Members,
 } from './format.js';
 import { membersOf, raiseFormat, readIdentity, stampOf, type Identity } from './identity.js';
-import { describeError, JournalError } from './journal-error.js';
+import { JournalError } from './journal-error.js';
+import { describeError } from '../common/errors.js';
 import { Ledger } from './ledger.js';
 import type { Log } from './log.js';
 import { RecordWriter } from './record-writer.js';

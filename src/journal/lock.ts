@@ -1,6 +1,7 @@
 import { constants } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';
-import { hasCode, JournalError } from './journal-error.js';
+import { JournalError } from './journal-error.js';
+import { hasCode } from '../common/errors.js';
 import { tryLock } from './native-lock.js';
 import { lockPath } from './segment.js';
 import { requireRegularFile, unreadable } from './storage.js';

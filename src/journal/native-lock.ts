@@ -1,5 +1,6 @@
 import { createRequire } from 'node:module';
-import { describeError, hasCode, JournalError } from './journal-error.js';
+import { JournalError } from './journal-error.js';
+import { describeError, hasCode } from '../common/errors.js';
 
 /** Bytes of a file that are locked together. They needn't exist: the file may be shorter. */
 export interface ByteRange {

@@ -1,5 +1,6 @@
 import { isZero } from './format.js';
-import { hasCode, JournalError, RESTORE_ADVICE } from './journal-error.js';
+import { JournalError, RESTORE_ADVICE } from './journal-error.js';
+import { hasCode } from '../common/errors.js';
 import { unreadable, type Storage, type StorageFile } from './storage.js';
 
 /** Bytes read at a time, so that small groups share a read. */

@@ -1,7 +1,7 @@
 import { segmentHeader, type Stamp } from './format.js';
 import type { Log } from './log.js';
 import type { Recovered } from './recover.js';
-import { describeError } from './journal-error.js';
+import { describeError } from '../common/errors.js';
 import { createSegment, segmentPath, type FillPace } from './segment.js';
 import { writeWholeNow, type Storage, type StorageFile } from './storage.js';
 

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
-import { corruption, hasCode, JournalError, RESTORE_ADVICE } from './journal-error.js';
+import { corruption, JournalError, RESTORE_ADVICE } from './journal-error.js';
+import { hasCode } from '../common/errors.js';
 import { unreadable, writeWhole, type Storage, type StorageFile } from './storage.js';
 
 /** Where things are in a data directory, and how a segment's file comes to be (spec.md, "Durability"). */

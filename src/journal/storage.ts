@@ -15,7 +15,8 @@ import { lstat, mkdir, readdir, rename, unlink } from 'node:fs/promises';
 import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import writeFileAtomic from 'write-file-atomic';
-import { describeError, hasCode, JournalError } from './journal-error.js';
+import { JournalError } from './journal-error.js';
+import { describeError, hasCode } from '../common/errors.js';
 
 /**
  * The file operations that the journal needs, so that tests can fail each of them and keep apart what is durable.

@@ -1,5 +1,5 @@
-import type { Log } from '../net/common/logging.js';
-import { Durations } from '../server/common/durations.js';
+import type { Log } from '../common/logging.js';
+import { Durations } from '../common/durations.js';
 import type { HeldBack, KeeperReport } from '../server/members/kept-program.js';
 import { copyBytes } from './replica/replica.js';
 

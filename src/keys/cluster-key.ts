@@ -8,7 +8,7 @@ import {
 } from 'node:crypto';
 import type { KeyObject } from 'node:crypto';
 import { around, bits, integer, octets, oid, sequence } from './der.js';
-import { KEY_MARK } from './secrets.js';
+import { KEY_MARK } from '../common/secrets.js';
 
 /**
  * What a cluster's key is good for. Each part is made of the key's secret by itself, so that none tells anything about the

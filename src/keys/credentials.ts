@@ -6,7 +6,7 @@ import { COMMON_NAME } from './certificate.js';
 import { CERTIFICATES, clientFile, nameIn } from './client-file.js';
 import { readKeyText } from './key-file.js';
 import { KeyFileError, type Keyring } from './keyring.js';
-import { KEY_MARK, TOKEN_MARK } from './secrets.js';
+import { KEY_MARK, TOKEN_MARK } from '../common/secrets.js';
 
 /** The environment names a client file where a command doesn't. */
 export const CLIENT_VARIABLE = 'PAXOSD_CLIENT';

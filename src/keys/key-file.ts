@@ -11,7 +11,7 @@ import {
   withRevoked,
   type Keyring,
 } from './keyring.js';
-import { holdsSecret } from './secrets.js';
+import { holdsSecret } from '../common/secrets.js';
 
 /** Thousands of revoked names fit; a file that was named by mistake isn't read to its end. */
 const MAX_FILE_BYTES = 64 * 1024;

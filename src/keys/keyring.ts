@@ -1,5 +1,5 @@
 import { newKeyLine, readKeyLine, type ClusterKey } from './cluster-key.js';
-import { KEY_MARK } from './secrets.js';
+import { KEY_MARK } from '../common/secrets.js';
 
 /** A key file that can't be used; the message says what, where, and what to do, and never what is in the file. */
 export class KeyFileError extends Error {

@@ -2,7 +2,7 @@ import { createHmac, timingSafeEqual } from 'node:crypto';
 import type { ClusterKey } from './cluster-key.js';
 import { isName, type Keyring } from './keyring.js';
 import { ROLES, type Role } from './roles.js';
-import { TOKEN_MARK } from './secrets.js';
+import { TOKEN_MARK } from '../common/secrets.js';
 
 /** Whom a token is for. */
 export interface Holder {

@@ -1,7 +1,7 @@
 import { ownRound } from '../core/liveness/election.js';
 import type { Event } from '../core/types/event.js';
 import { entry as entryOf } from '../core/types/ids.js';
-import { Due } from './app/due.js';
+import { Due } from './time/due.js';
 import { callKey } from './calls/call-key.js';
 import { Calls } from './calls/calls.js';
 import { afterTimeout, drawHex } from './common/platform.js';

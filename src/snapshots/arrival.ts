@@ -1,5 +1,6 @@
 import type { Entry } from '../core/types/ids.js';
-import { describeError, JournalError } from '../journal/journal-error.js';
+import { JournalError } from '../journal/journal-error.js';
+import { describeError } from '../common/errors.js';
 import { removeIfThere } from '../journal/segment.js';
 import { unreadable, writeWhole, type Storage, type StorageFile } from '../journal/storage.js';
 import {

@@ -1,6 +1,7 @@
 import type { Entry } from '../core/types/ids.js';
 import type { Snapshot } from '../core/types/snapshot.js';
-import { hasCode, JournalError } from '../journal/journal-error.js';
+import { JournalError } from '../journal/journal-error.js';
+import { hasCode } from '../common/errors.js';
 import type { Log } from '../journal/log.js';
 import { removeIfThere } from '../journal/segment.js';
 import type { Storage } from '../journal/storage.js';

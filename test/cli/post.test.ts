@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect } from 'chai';
 import { authorityCertificate, nodeCertificate } from '../../src/keys/certificate.js';
-import { joinWords } from '../../src/net/app/shell-words.js';
+import { joinWords } from '../../src/process/shell-words.js';
 import { newKey } from '../keys/support.js';
 import { paxosd, PROJECT, runToEnd } from '../support/process.js';
 import { run, runWith, useWorkshop, type Outcome } from './support.js';

@@ -4,7 +4,7 @@ import { position } from '../../src/core/types/ids.js';
 import { MessageType, type PeerMessage } from '../../src/core/types/message.js';
 import type { Journal } from '../../src/journal/journal.js';
 import { MAX_EVENTS_AT_ONCE } from '../../src/driver/bounds.js';
-import { limitedLog } from '../../src/net/common/logging.js';
+import { limitedLog } from '../../src/common/logging.js';
 import { Clock } from '../../src/driver/clock.js';
 import { Driver } from '../../src/driver/driver.js';
 import { afterTimeout } from '../../src/server/common/platform.js';

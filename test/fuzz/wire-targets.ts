@@ -2,7 +2,7 @@ import { PassThrough } from 'node:stream';
 import { splitDatagram } from '../../src/wire/bytes/datagram.js';
 import { textsOf } from '../support/datagram.js';
 import { LineReader, type Framed } from '../support/framing.js';
-import { showOutput } from '../../src/net/app/app-output.js';
+import { showOutput } from '../../src/process/app-output.js';
 import { SeededRandom } from '../support/random.js';
 import { seedsFor } from './corpus.js';
 import { mutateBytes, smallerBytes } from './mutate.js';

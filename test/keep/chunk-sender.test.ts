@@ -1,7 +1,7 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect } from 'chai';
 import { fold, NO_EPOCH, readAnswer, writeHold } from '../../src/keep/common/log-entries.js';
-import { PARTS_ON_THE_WAY } from '../../src/keep/primary/chunk-window.js';
+import { PARTS_ON_THE_WAY } from '../../src/keep/common/log-entries.js';
 import { PartSender } from '../../src/keep/primary/chunk-sender.js';
 import { SeededRandom } from '../support/random.js';
 

@@ -5,7 +5,8 @@ import {
   partCount,
   type ChangedPage,
 } from '../../src/keep/sqlite/changeset.js';
-import { Outgoing, PARTS_ON_THE_WAY } from '../../src/keep/primary/chunk-window.js';
+import { Outgoing } from '../../src/keep/primary/chunk-window.js';
+import { PARTS_ON_THE_WAY } from '../../src/keep/common/log-entries.js';
 import { randomBytes } from 'node:crypto';
 
 const PAGE_BYTES = 65_536;

@@ -5,7 +5,7 @@ import { expect } from 'chai';
 import { Client } from '../../clients/typescript/index.js';
 import { createAgent, formatAddress, initialise, type Agent } from '../../src/index.js';
 import { LogClient } from '../../src/keep/primary/log-client.js';
-import { PARTS_ON_THE_WAY } from '../../src/keep/primary/chunk-window.js';
+import { PARTS_ON_THE_WAY } from '../../src/keep/common/log-entries.js';
 import { beginRotation, finishRotation, makeKeyFile } from '../../src/keys/key-file.js';
 import type { Keepers } from '../../src/server/members/keepers.js';
 import { itIfEvery } from '../faults/support/mode.js';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { newKeyLine, readKeyLine } from '../../src/keys/cluster-key.js';
 import { beginRotation, finishRotation, makeKeyFile, readKeyring, revoke } from '../../src/keys/key-file.js';
 import { parseKeyring } from '../../src/keys/keyring.js';
-import { withoutSecrets } from '../../src/keys/secrets.js';
+import { withoutSecrets } from '../../src/common/secrets.js';
 
 /** Made once, and to be read for ever: or a new release would shut out the nodes of an older one. */
 const KNOWN = 'pxk1.66687aad.AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA';

@@ -11,8 +11,8 @@ import {
   childEnvironment,
   listenerFlags,
   type CommandOptions,
-} from '../../src/net/app/app-command.js';
-import { splitWords } from '../../src/net/app/shell-words.js';
+} from '../../src/process/app-command.js';
+import { splitWords } from '../../src/process/shell-words.js';
 
 const run = promisify(execFile);
 

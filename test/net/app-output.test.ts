@@ -3,7 +3,7 @@ import { once } from 'node:events';
 
 import { expect } from 'chai';
 
-import { showOutput } from '../../src/net/app/app-output.js';
+import { showOutput } from '../../src/process/app-output.js';
 
 async function shown(...chunks: (string | Buffer)[]): Promise<string[]> {
   const stream = new PassThrough();

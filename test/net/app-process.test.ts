@@ -9,7 +9,7 @@ import { expect } from 'chai';
 import { clientId, entry, requestNumber } from '../../src/core/types/ids.js';
 import { MessageType } from '../../src/core/types/message.js';
 import { textOf } from '../../src/core/types/value.js';
-import { AppProcess, type AppProcessTiming } from '../../src/net/app/app-process.js';
+import { AppProcess, type AppProcessTiming } from '../../src/server/app/runner/app-process.js';
 import type { LoadFile } from '../../src/net/log/app-files.js';
 import type { AppTrouble } from '../../src/net/log/app-trouble.js';
 import { MemoryLog, signal } from './app-source.js';
@@ -387,7 +387,7 @@ describe('the life of an application (spec.md, "Applications")', () => {
           callbacks: { onAttached: nothing, onDetached: nothing, onTrouble: nothing, onClientClosed: nothing },
         }).start();
         process.stdin.once('end', () => process.exit(0)).resume();`;
-      const module = urlOf('dist/src/net/app/app-process.js').href;
+      const module = urlOf('dist/src/server/app/runner/app-process.js').href;
       const words = ['--input-type=module', '-e', script, module];
       const node = spawn(process.execPath, [...words, programs.command('parent', port)], {
         stdio: ['pipe', 'inherit', 'inherit'],

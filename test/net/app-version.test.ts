@@ -4,7 +4,7 @@ import { mkdir, mkdtemp, open, rm, symlink, truncate, utimes, writeFile } from '
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { KvStore } from '../../clients/typescript/index.js';
-import { AppVersions, OWN_VERSIONS, type AppVersion } from '../../src/net/app/app-version.js';
+import { AppVersions, OWN_VERSIONS, type AppVersion } from '../../src/server/app/runner/app-version.js';
 
 /** Texts by name; a number is the size of a file that holds nothing else. */
 type Files = Readonly<Record<string, string | number>>;

@@ -3,9 +3,9 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { MessageType } from '../../src/core/types/message.js';
-import type { AppListener } from '../../src/net/app/app-life.js';
-import { openOwnListener } from '../../src/net/app/own-listener.js';
-import { ownerIn, ownerOf, userNumber } from '../../src/net/app/owner.js';
+import type { AppListener } from '../../src/server/app/runner/app-life.js';
+import { openOwnListener } from '../../src/server/app/runner/own-listener.js';
+import { ownerIn, ownerOf, userNumber } from '../../src/process/owner.js';
 import { Inbox } from './support.js';
 import { altered, expectInTable, type Change } from '../support/altered.js';
 
@@ -96,8 +96,8 @@ describe('an application that runs as another user', () => {
   });
 });
 
-type Owning = typeof import('../../src/net/app/own-listener.js') &
-  typeof import('../../src/net/app/owner.js');
+type Owning = typeof import('../../src/server/app/runner/own-listener.js') &
+  typeof import('../../src/process/owner.js');
 
 const right: Owning = { openOwnListener, ownerIn, ownerOf, userNumber };
 

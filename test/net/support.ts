@@ -4,7 +4,7 @@ import { performance } from 'node:perf_hooks';
 
 import type { Address } from '../../src/core/types/address.js';
 import { errorText, type ErrorCode } from '../../src/core/types/errors.js';
-import type { Log } from '../../src/net/common/logging.js';
+import type { Log } from '../../src/common/logging.js';
 import { freePorts, LOOPBACK } from '../support/cluster-ports.js';
 
 export { LOOPBACK };

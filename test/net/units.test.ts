@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 
-import { Counters } from '../../src/net/common/counters.js';
+import { Counters } from '../../src/common/counters.js';
 import { listenError } from '../../src/net/common/listen-error.js';
-import { limitedLog, printable } from '../../src/net/common/logging.js';
+import { limitedLog, printable } from '../../src/common/logging.js';
 import { OutputBudget } from '../../src/net/clients/output-budget.js';
-import { TokenBucket } from '../../src/net/common/token-bucket.js';
+import { TokenBucket } from '../../src/common/token-bucket.js';
 import { ManualClock, recordingLog } from './support.js';
 
 describe('net: small parts', () => {

@@ -7,7 +7,7 @@ import { formatAddress, parseAddress, type Address } from '../../index.js';
 import type { Credentials } from '../../keys/credentials.js';
 import { advise, dial, reasonOf, tokenOf } from '../../net/common/dial.js';
 import { onceConnected } from '../../net/common/hosts.js';
-import { printable } from '../../net/common/logging.js';
+import { printable } from '../../common/logging.js';
 import { encodeMessage } from '../../wire/codec/encode.js';
 import { MessageReader } from '../../wire/stream/message-reader.js';
 

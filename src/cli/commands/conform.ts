@@ -9,7 +9,7 @@ import { endAll, isOnPath } from '../../conform/harness/subject.js';
 import type { Harness, Suite } from '../../conform/harness/suite.js';
 import type { Check } from '../../conform/common/check.js';
 import { citation } from '../../conform/common/clauses.js';
-import { splitWords } from '../../net/app/shell-words.js';
+import { splitWords } from '../../process/shell-words.js';
 import { wholeNumber } from '../arguments/values.js';
 import { Exit } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';

@@ -3,7 +3,7 @@ import type { Address } from '../../index.js';
 import { readCredentials } from '../../keys/credentials.js';
 import { standardError } from '../../server/common/output.js';
 import type { Rewritten } from '../../server/members/member-requests.js';
-import { printable } from '../../net/common/logging.js';
+import { printable } from '../../common/logging.js';
 import { addAs, timeoutFlag, type AsFlag } from '../arguments/as.js';
 import { targetOf } from '../arguments/values.js';
 import { Exit } from '../terminal/failure.js';

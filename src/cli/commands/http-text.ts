@@ -2,7 +2,7 @@ import { get } from 'node:http';
 import { formatAddress, type Address } from '../../index.js';
 import type { Credentials } from '../../keys/credentials.js';
 import { reasonOf } from '../../net/common/dial.js';
-import { printable } from '../../net/common/logging.js';
+import { printable } from '../../common/logging.js';
 
 /** What HTTP says to those who have to show who they are, and to those who may not. */
 const REFUSALS: ReadonlySet<number | undefined> = new Set([401, 403]);

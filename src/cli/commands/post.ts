@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
-import { describeError } from '../../journal/journal-error.js';
-import { readHeaders } from '../../net/calls/headers.js';
-import { post } from '../../net/calls/post.js';
-import { readUrl, type Service } from '../../net/calls/service.js';
+import { describeError } from '../../common/errors.js';
+import { readHeaders } from '../../server/calls/headers.js';
+import { post } from '../../server/calls/post.js';
+import { readUrl, type Service } from '../../server/calls/service.js';
 import { OptionError } from '../../server/common/options.js';
 import { standardError } from '../../server/common/output.js';
 import { CommandFailure, Exit } from '../terminal/failure.js';

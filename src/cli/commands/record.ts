@@ -3,7 +3,7 @@ import { Option, type Command } from 'commander';
 import { formatAddress, OptionError, type Address } from '../../index.js';
 import { replaceFile } from '../../journal/storage.js';
 import { readCredentials, type Credentials } from '../../keys/credentials.js';
-import { printable } from '../../net/common/logging.js';
+import { printable } from '../../common/logging.js';
 import type { Recording } from '../../recording/recording.js';
 import { readRecording, writeRecording } from '../../recording/text.js';
 import { newRedaction } from '../../recording/redact.js';

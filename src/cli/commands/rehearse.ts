@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
 import { rehearse, type Rehearsal } from '../../backup/rehearsal.js';
 import { readSurvivor } from '../../backup/survivor.js';
-import type { Log } from '../../net/common/logging.js';
-import { describe, short } from '../../server/app/standby.js';
+import type { Log } from '../../common/logging.js';
+import { describe, short } from '../../server/app/divergence/standby.js';
 import { standardError } from '../../server/common/output.js';
 import { timeoutFlag } from '../arguments/as.js';
 import { requireDirectory } from './rebuild.js';

@@ -1,4 +1,4 @@
-import { withoutSecrets } from '../../keys/secrets.js';
+import { withoutSecrets } from '../../common/secrets.js';
 
 /**
  * The exit codes of every command; README.md ("Exit codes") says what a supervisor makes of them. Those of `kvclient`

@@ -1,4 +1,4 @@
-import { describeError, hasCode } from '../../journal/journal-error.js';
+import { describeError, hasCode } from '../../common/errors.js';
 import { standardOutput } from '../../server/common/output.js';
 
 /** What a command has to say could not be written. */

@@ -1,7 +1,7 @@
 import type { AgentState } from '../../core/state/state.js';
 import type { Effect } from '../../core/types/effect.js';
 import type { Event } from '../../core/types/event.js';
-import { printable, type Log } from '../../net/common/logging.js';
+import { printable, type Log } from '../../common/logging.js';
 import { kindOf, type Digest } from '../../recording/digest.js';
 import { isEvent, type RecordedStep } from '../../recording/recording.js';
 import type { Replayed } from '../../recording/replay.js';

@@ -1,5 +1,5 @@
 import { closeSync, openSync, readSync } from 'node:fs';
-import { hasCode } from '../../journal/journal-error.js';
+import { hasCode } from '../../common/errors.js';
 
 const PIECE_BYTES = 1 << 20;
 

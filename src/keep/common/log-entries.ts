@@ -252,3 +252,6 @@ function parseObject(text: string): Partial<Epochs> {
 function notSaved(text: string): RangeError {
   return new RangeError(`this is no saved state of a kept program: ${JSON.stringify(text.slice(0, 80))}`);
 }
+
+/** So many parts of a large change are on their way to the log at a time. */
+export const PARTS_ON_THE_WAY = 8;

@@ -1,6 +1,6 @@
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
-import { describeError } from '../../journal/journal-error.js';
-import type { Log } from '../../net/common/logging.js';
+import { describeError } from '../../common/errors.js';
+import type { Log } from '../../common/logging.js';
 import type { FilePart } from '../common/log-entries.js';
 import { KeepError } from '../common/errors.js';
 import { Outgoing } from './chunk-window.js';

@@ -2,7 +2,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import type { Databases } from './capture.js';
 import { readAnswer, writePart } from '../common/log-entries.js';
 import type { HolderEffect } from './state-machine.js';
-import { PARTS_ON_THE_WAY } from './chunk-window.js';
+import { PARTS_ON_THE_WAY } from '../common/log-entries.js';
 
 type Send = Extract<HolderEffect, { type: 'send' }>;
 

@@ -1,7 +1,5 @@
+import { PARTS_ON_THE_WAY } from '../common/log-entries.js';
 import type { Change } from '../sqlite/captured-changeset.js';
-
-/** So many parts of a large change are on their way to the log at a time. */
-export const PARTS_ON_THE_WAY = 8;
 
 /**
  * The parts of one change on their way to the log, as text. A change may be as large as the database. So each part is made when it is asked for

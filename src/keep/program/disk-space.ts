@@ -1,7 +1,7 @@
 import { statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { describeError } from '../../journal/journal-error.js';
-import type { Log } from '../../net/common/logging.js';
+import { describeError } from '../../common/errors.js';
+import type { Log } from '../../common/logging.js';
 
 const MIB = 2 ** 20;
 

@@ -1,5 +1,5 @@
 import { readdirSync, readlinkSync } from 'node:fs';
-import { hasCode } from '../../journal/journal-error.js';
+import { hasCode } from '../../common/errors.js';
 import { linesOf } from '../common/lines.js';
 import { markedBy, statOf } from '../common/process-tags.js';
 

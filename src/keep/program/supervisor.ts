@@ -1,9 +1,9 @@
-import { AppChild, STOP_GRACE_MS } from '../../net/app/app-child.js';
-import { checkCommand, inheritedEnvironment, type CommandOptions } from '../../net/app/app-command.js';
-import { AppPipes } from '../../net/app/app-pipes.js';
-import { missingProgram } from '../../net/app/program-files.js';
-import { describeError } from '../../journal/journal-error.js';
-import type { Log } from '../../net/common/logging.js';
+import { AppChild, STOP_GRACE_MS } from '../../process/app-child.js';
+import { checkCommand, inheritedEnvironment, type CommandOptions } from '../../process/app-command.js';
+import { AppPipes } from '../../process/app-pipes.js';
+import { missingProgram } from '../../process/program-files.js';
+import { describeError } from '../../common/errors.js';
+import type { Log } from '../../common/logging.js';
 import { endMarked, markedBy, markedWith, markOf } from '../common/process-tags.js';
 
 /** Runs the program that is kept, in a process group of its own; what it prints goes to the log. */

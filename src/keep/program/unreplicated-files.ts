@@ -1,6 +1,6 @@
 import { readdirSync, statSync, type Stats } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
-import type { Log } from '../../net/common/logging.js';
+import type { Log } from '../../common/logging.js';
 
 /** Between two looks at what the program has written. */
 const LOOK_MS = 5_000;

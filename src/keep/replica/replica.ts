@@ -34,7 +34,7 @@ import { KeptParts } from './chunk-spool.js';
 import { linesOf } from '../common/lines.js';
 import { lifeOf, PositionFile } from './applied-position.js';
 import { takeTwin, Twin, twinOf } from './spare-copy.js';
-import { PARTS_ON_THE_WAY } from '../primary/chunk-window.js';
+import { PARTS_ON_THE_WAY } from '../common/log-entries.js';
 import { loadCopy, saveCopy, sizeOf, type CopyFiles } from './snapshot.js';
 
 /** The files of a kept copy, in a folder of its own. */

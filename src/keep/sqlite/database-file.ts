@@ -1,5 +1,5 @@
 import { closeSync, constants, fdatasyncSync, fstatSync, openSync, readSync, writeSync } from 'node:fs';
-import { describeError, hasCode } from '../../journal/journal-error.js';
+import { describeError, hasCode } from '../../common/errors.js';
 import { tryLockRange, unlockRange } from '../../journal/native-lock.js';
 import { KeepError } from '../common/errors.js';
 import { ALL_OF_DATABASE, BEFORE_SHARED, SHARED } from './locks.js';

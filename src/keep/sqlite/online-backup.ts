@@ -10,7 +10,7 @@ import {
   rmSync,
   statSync,
 } from 'node:fs';
-import { describeError, hasCode } from '../../journal/journal-error.js';
+import { describeError, hasCode } from '../../common/errors.js';
 import { tryClaim, tryLockRange, unlockRange } from '../../journal/native-lock.js';
 import { PATIENCE_MS, patiently } from './attach.js';
 import { findJournal, lockShared, openDatabase, openToUse, readMode, requireWhole } from './database-file.js';

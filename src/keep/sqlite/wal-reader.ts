@@ -1,5 +1,5 @@
 import { fstatSync, ftruncateSync, statSync } from 'node:fs';
-import { describeError } from '../../journal/journal-error.js';
+import { describeError } from '../../common/errors.js';
 import { attach, detach, PATIENCE_MS, patiently, type Attached } from './attach.js';
 import { Frames, WalFile } from './wal-frames.js';
 import { KeepError } from '../common/errors.js';

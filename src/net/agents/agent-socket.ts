@@ -17,8 +17,9 @@ import { DatagramJoiner, FRAME_BYTES, WIDE_BYTES } from '../../wire/bytes/datagr
 import { joined, MessageWriter, sizeOf, type Encoded } from '../../wire/bytes/message-writer.js';
 import type { StreamEnd } from './large-out.js';
 import { isNumeric, plainHost, type Here } from '../common/hosts.js';
-import { errorCode, listenError } from '../common/listen-error.js';
-import { limitedLog, type Log } from '../common/logging.js';
+import { listenError } from '../common/listen-error.js';
+import { errorCode } from '../../common/errors.js';
+import { limitedLog, type Log } from '../../common/logging.js';
 import { Neighbours, type Route } from './neighbours.js';
 import { Outsiders, type OnStranger } from './outsiders.js';
 import { newPeer, type Peer } from './peer.js';

@@ -1,4 +1,4 @@
-import { TokenBucket } from '../common/token-bucket.js';
+import { TokenBucket } from '../../common/token-bucket.js';
 
 /**
  * How long a peer may say nothing before it gets little: longer than a follower that lives is silent under any load, and

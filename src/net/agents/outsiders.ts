@@ -1,7 +1,7 @@
 import { formatAddress, isNameOfId, sameAddress, type Address } from '../../core/types/address.js';
 import { MessageType, type Greeting } from '../../core/types/message.js';
 import { decodeMessage } from '../../wire/codec/codec.js';
-import { TokenBucket } from '../common/token-bucket.js';
+import { TokenBucket } from '../../common/token-bucket.js';
 
 /** Datagrams of strangers that are read, and their size: one that should be a member introduces itself once in a second. */
 const STRANGER_RATE = { burst: 10, per_s: 10 };

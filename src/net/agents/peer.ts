@@ -10,7 +10,7 @@ import { PeerReader, type UnreadCode } from './peer-reader.js';
 import { Lane } from './send-queue.js';
 import { hostFor, isLoopback, type Here } from '../common/hosts.js';
 import type { Trust } from './trust.js';
-import { TokenBucket } from '../common/token-bucket.js';
+import { TokenBucket } from '../../common/token-bucket.js';
 
 /**
  * Nacks towards one peer. One tells it all; more are answers to a pipeline that was under way, or to a flood, and must

@@ -3,8 +3,8 @@ import { isIPv6 } from 'node:net';
 import { formatAddress, sameAddress, type Address } from '../../core/types/address.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import { isAnywhere, isLinkLocal, isNumeric } from '../common/hosts.js';
-import { errorCode } from '../common/listen-error.js';
-import type { Log } from '../common/logging.js';
+import { errorCode } from '../../common/errors.js';
+import type { Log } from '../../common/logging.js';
 import type { Route } from './neighbours.js';
 
 /** After this time without a word of a member its name is looked up again; then after twice as long, up to the last. */

@@ -13,7 +13,7 @@ import type { Keyring } from '../../keys/keyring.js';
 import { PeerSeals } from '../../keys/peer-seals.js';
 import type { Seal, SealRefusal } from '../../keys/seal.js';
 import { connectFrom } from '../common/hosts.js';
-import { limitedLog, type Log } from '../common/logging.js';
+import { limitedLog, type Log } from '../../common/logging.js';
 
 /** Between two tries to agree on a seal with a peer; and where peers may have no key yet. */
 const AGAIN_AFTER_MS = 1_000;

@@ -1,7 +1,7 @@
 import { createSocket, type Socket } from 'node:dgram';
 import { isIP, isIPv6 } from 'node:net';
 import type { Address } from '../../core/types/address.js';
-import type { Log } from '../common/logging.js';
+import type { Log } from '../../common/logging.js';
 
 /** Asked of the system for each direction: a burst of a few dozen full datagrams. It may give less. */
 const SOCKET_BUFFER_BYTES = 4 * 1024 * 1024;

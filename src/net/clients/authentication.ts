@@ -6,7 +6,7 @@ import { Access, OVER_TLS } from '../common/access.js';
 import { Entrance, type IncomingConnection } from '../common/entrance.js';
 import type { Guard } from '../common/guard.js';
 import { isLocal, plainHost } from '../common/hosts.js';
-import type { Log } from '../common/logging.js';
+import type { Log } from '../../common/logging.js';
 import type { PutOut } from '../common/strangers.js';
 import type { ClientConnection, ClientRefusal, ConnectionContext } from './client-connection.js';
 import type { Speakers } from './listener-options.js';

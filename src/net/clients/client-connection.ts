@@ -14,7 +14,7 @@ import type { ConnectionContext } from './connection-context.js';
 import type { InputSource } from './intake.js';
 import type { TextSource } from './large-texts.js';
 import { isLocal, remoteOf } from '../common/hosts.js';
-import { errorCode } from '../common/listen-error.js';
+import { errorCode } from '../../common/errors.js';
 import { SHOW_FIRST, type StrangerShare } from './stranger-room.js';
 import type { TurnListener } from './turn.js';
 

@@ -12,8 +12,9 @@ import { Intake } from './intake.js';
 import { LargeTexts } from './large-texts.js';
 import { LineRoom } from './line-room.js';
 import { plainHost } from '../common/hosts.js';
-import { errorCode, listenError } from '../common/listen-error.js';
-import { limitedLog, type Log } from '../common/logging.js';
+import { listenError } from '../common/listen-error.js';
+import { errorCode } from '../../common/errors.js';
+import { limitedLog, type Log } from '../../common/logging.js';
 import {
   CLIENT_TYPES,
   DEFAULT_LISTENER_LIMITS,

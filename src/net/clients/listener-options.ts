@@ -2,7 +2,7 @@ import type { Address } from '../../core/types/address.js';
 import { MessageType } from '../../core/types/message.js';
 import type { MessageWriter } from '../../wire/bytes/message-writer.js';
 import type { Guard } from '../common/guard.js';
-import type { Log } from '../common/logging.js';
+import type { Log } from '../../common/logging.js';
 import type { ClientConnection, ConnectionHandlers, ConnectionLimits } from './client-connection.js';
 
 /** Limits of a listener (spec.md, "Limits"). */

@@ -3,7 +3,7 @@ import { connect } from 'node:net';
 import type { Address } from '../../core/types/address.js';
 import type { PortAnswer } from '../../driver/ports.js';
 import { connectFrom } from './hosts.js';
-import { errorCode } from './listen-error.js';
+import { errorCode } from '../../common/errors.js';
 
 /** A machine in the same network accepts or refuses at once; one that does neither is down, cut off or overloaded. */
 const ANSWER_TIMEOUT_MS = 1_000;

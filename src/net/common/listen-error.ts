@@ -1,3 +1,4 @@
+import { errorCode } from '../../common/errors.js';
 import { formatAddress, type Address } from '../../core/types/address.js';
 
 /** A socket could not be bound. The message says what, where and what to do; `code` is the system's name for it. */
@@ -52,9 +53,4 @@ export function listenError(error: Error, carrier: 'UDP' | 'TCP', address: Addre
     `cannot listen on ${carrier} ${formatAddress(address)}: ${advice(code, address)}.`,
     error,
   );
-}
-
-/** The system's name for an error, such as `ECONNRESET`; its message if it has none. */
-export function errorCode(error: Error): string {
-  return 'code' in error && typeof error.code === 'string' ? error.code : error.message;
 }

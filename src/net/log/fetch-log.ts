@@ -15,8 +15,8 @@ import { MessageReader } from '../../wire/stream/message-reader.js';
 import { afterPolling } from '../common/after-polling.js';
 import { dial, tokenOf } from '../common/dial.js';
 import { connectTo, onceConnected, signatureOf, type Here } from '../common/hosts.js';
-import { errorCode } from '../common/listen-error.js';
-import { printable } from '../common/logging.js';
+import { errorCode } from '../../common/errors.js';
+import { printable } from '../../common/logging.js';
 import { ANY_SNAPSHOT, NEWEST_SNAPSHOT, SNAPSHOT_FILES } from './snapshot-stream.js';
 
 /** A peer in the same network answers within milliseconds; one that doesn't is down, and another is asked. */

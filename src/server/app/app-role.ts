@@ -8,8 +8,8 @@ import {
 import type { Event } from '../../core/types/event.js';
 import { entry as entryOf, type Entry } from '../../core/types/ids.js';
 import type { Value } from '../../core/types/value.js';
-import type { AppDoubts } from './app-doubts.js';
-import type { Standby } from './standby.js';
+import type { AppDoubts } from './divergence/app-doubts.js';
+import type { Standby } from './divergence/standby.js';
 
 export interface AppRoleOptions {
   /** The version of the application here; undefined: that can't be told. */

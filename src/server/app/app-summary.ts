@@ -1,7 +1,7 @@
 import type { Entry } from '../../core/types/ids.js';
-import type { AppStatus } from '../../net/app/app-process.js';
+import type { AppStatus } from './runner/app-process.js';
 import type { LogReaders } from '../../net/log/app-readers.js';
-import type { Comparisons } from './standby.js';
+import type { Comparisons } from './divergence/standby.js';
 
 /** The application here: none, one that connected by itself, or the process that `--app` runs. */
 export type AppSummary = AppWork & {

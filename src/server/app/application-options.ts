@@ -1,12 +1,12 @@
 import type { Entry } from '../../core/types/ids.js';
 import type { After } from '../../driver/ports.js';
 import type { ApplicationNote } from '../../journal/application-note.js';
-import type { AppProcess, AppProcessOptions } from '../../net/app/app-process.js';
+import type { AppProcess, AppProcessOptions } from './runner/app-process.js';
 import type { AppPlace } from '../common/options.js';
 import type { AppStates } from '../snapshots/app-states.js';
-import type { AppExchange } from './app-exchange.js';
-import type { AppProgramOptions } from './app-program.js';
-import type { Told } from './told.js';
+import type { AppExchange } from './runner/app-exchange.js';
+import type { AppProgramOptions } from './runner/app-program.js';
+import type { Told } from './divergence/told.js';
 
 /** Runs the program that `--app` names. */
 export type AppRunner = Pick<

@@ -3,9 +3,9 @@ import type { ApplicationNote } from '../../journal/application-note.js';
 import type { Identity } from '../../journal/identity.js';
 import { answersPath } from '../../journal/segment.js';
 import { disk } from '../../journal/storage.js';
-import type { Log } from '../../net/common/logging.js';
+import type { Log } from '../../common/logging.js';
 import type { AppStates } from '../snapshots/app-states.js';
-import { AppExchange } from './app-exchange.js';
+import { AppExchange } from './runner/app-exchange.js';
 import { Application } from './application.js';
 import { appPlace, parseAppVersion, timesFrom, type AgentOptions } from '../common/options.js';
 

@@ -2,9 +2,9 @@ import { fitsDatagram } from '../../core/types/value.js';
 import { BEGUN_BEFORE, type OpenCall } from '../../core/types/open-wish.js';
 import { decreeOfOwn, type CallOutcome } from '../../core/types/own-entry.js';
 import type { After } from '../../driver/ports.js';
-import { CallRun, type CallEnd, type CallProgram, type CallRunOptions } from '../../net/calls/call-run.js';
-import { Counters } from '../../net/common/counters.js';
-import { limitedLog, type Log } from '../../net/common/logging.js';
+import { CallRun, type CallEnd, type CallProgram, type CallRunOptions } from './call-run.js';
+import { Counters } from '../../common/counters.js';
+import { limitedLog, type Log } from '../../common/logging.js';
 import { Line, type Attempt, type Said } from './line.js';
 
 /** Calls at a time: each is a process at least. */

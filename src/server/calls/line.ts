@@ -1,6 +1,6 @@
 import { Heap } from '../../core/collections/heap.js';
 import type { OpenCall } from '../../core/types/open-wish.js';
-import type { CallProgram, CallRun } from '../../net/calls/call-run.js';
+import type { CallProgram, CallRun } from './call-run.js';
 import type { OwnEntry } from '../../core/types/own-entry.js';
 
 /** Calls of one name at a time: fewer than of all, so that a service that hangs doesn't hold up the others. */

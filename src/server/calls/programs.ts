@@ -1,9 +1,9 @@
 import { join } from 'node:path';
-import { checkCommand, inheritedEnvironment, splitCommand } from '../../net/app/app-command.js';
-import type { CallProgram } from '../../net/calls/call-run.js';
-import { readHeaders } from '../../net/calls/headers.js';
-import { isUrl, readService } from '../../net/calls/service.js';
-import { printable, type Log } from '../../net/common/logging.js';
+import { checkCommand, inheritedEnvironment, splitCommand } from '../../process/app-command.js';
+import type { CallProgram } from './call-run.js';
+import { readHeaders } from './headers.js';
+import { isUrl, readService } from './service.js';
+import { printable, type Log } from '../../common/logging.js';
 import { OptionError, type AgentOptions } from '../common/options.js';
 import { packageFolder } from '../common/version.js';
 

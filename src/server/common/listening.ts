@@ -6,7 +6,8 @@ import type { AgentIndex } from '../../core/types/ids.js';
 import type { Identity } from '../../journal/identity.js';
 import { numericAddress } from '../../net/agents/places.js';
 import { isAnywhere, isLoopback, isNumeric, type Here } from '../../net/common/hosts.js';
-import { errorCode, ListenError } from '../../net/common/listen-error.js';
+import { ListenError } from '../../net/common/listen-error.js';
+import { errorCode } from '../../common/errors.js';
 import type { AgentOptions } from './options.js';
 
 /** Where others expect a node. */

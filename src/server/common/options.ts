@@ -8,7 +8,7 @@ import type { ListenerLimits } from '../../net/clients/client-listener.js';
 import type { Identity } from '../../journal/identity.js';
 import { isLoopback } from '../../net/common/hosts.js';
 import type { Role } from '../../keys/roles.js';
-import type { Log } from '../../net/common/logging.js';
+import type { Log } from '../../common/logging.js';
 
 /** Which nodes run the application. */
 export const APP_PLACES = ['all', 'leader'] as const;

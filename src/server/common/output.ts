@@ -1,6 +1,6 @@
 import { constants, fstatSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
-import { describeError, hasCode } from '../../journal/journal-error.js';
+import { describeError, hasCode } from '../../common/errors.js';
 
 /** How many characters may wait until there is room again: some ten thousand lines. */
 const MAX_WAITING_LENGTH = 4 * 1024 * 1024;

@@ -1,4 +1,4 @@
-import type { Log } from '../../net/common/logging.js';
+import type { Log } from '../../common/logging.js';
 
 type Release = () => Promise<void> | void;
 

@@ -16,11 +16,11 @@ import { readKeyring } from '../../keys/key-file.js';
 import { watchKeyring, type KeyringWatch } from '../../keys/keyring-watch.js';
 import { disk } from '../../journal/storage.js';
 import { Trust } from '../../net/agents/trust.js';
-import { userNumber } from '../../net/app/owner.js';
+import { userNumber } from '../../process/owner.js';
 import type { Route } from '../../net/agents/neighbours.js';
 import type { Guard } from '../../net/common/guard.js';
 import { isAnywhere, isLoopback, type Here } from '../../net/common/hosts.js';
-import type { Log } from '../../net/common/logging.js';
+import type { Log } from '../../common/logging.js';
 import { OptionError, type AgentOptions } from './options.js';
 
 /** This file marks a data directory whose node had a key: without one the node would serve everybody. */

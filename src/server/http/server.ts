@@ -5,7 +5,7 @@ import { setImmediate, setTimeout } from 'node:timers/promises';
 import { formatAddress, type Address } from '../../core/types/address.js';
 import type { Guard } from '../../net/common/guard.js';
 import { isLocal } from '../../net/common/hosts.js';
-import type { Log } from '../../net/common/logging.js';
+import type { Log } from '../../common/logging.js';
 import { HttpAddressError } from '../common/options.js';
 import { HttpConnections } from './connections.js';
 import { TokenCheck } from './token-check.js';

@@ -3,8 +3,8 @@ import type { AgentIndex } from '../../core/types/ids.js';
 import { VERSIONS_FORMAT } from '../../core/types/configuration.js';
 import type { Greeting } from '../../core/types/message.js';
 import type { MemberNote, MemberNotes } from '../../journal/member-notes.js';
-import type { Log } from '../../net/common/logging.js';
-import { TokenBucket } from '../../net/common/token-bucket.js';
+import type { Log } from '../../common/logging.js';
+import { TokenBucket } from '../../common/token-bucket.js';
 import type { AboutApp } from './standing.js';
 import {
   accusationOf,

@@ -1,5 +1,5 @@
 import { formatAddress } from '../../core/types/address.js';
-import type { Durations } from '../common/durations.js';
+import type { Durations } from '../../common/durations.js';
 import type { KeepingMember } from './keepers.js';
 
 /** How a reason begins if the kept program is at fault. */

@@ -2,7 +2,7 @@ import type { AgentIndex } from '../../core/types/ids.js';
 import { newAddresses } from '../../core/types/membership.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { ClientListener } from '../../net/clients/client-listener.js';
-import type { Log } from '../../net/common/logging.js';
+import type { Log } from '../../common/logging.js';
 import { Changes } from './changes.js';
 import type { Driver } from '../../driver/driver.js';
 import { Handover } from './handover.js';

@@ -25,7 +25,7 @@ import type { Stranger } from '../../net/agents/outsiders.js';
 import { Places, type Lookup } from '../../net/agents/places.js';
 import type { Trust } from '../../net/agents/trust.js';
 import type { Here } from '../../net/common/hosts.js';
-import { limitedLog, type Log } from '../../net/common/logging.js';
+import { limitedLog, type Log } from '../../common/logging.js';
 import type { Clock } from '../../driver/clock.js';
 import { Inquiries, type MemberNews } from './inquiries.js';
 import { Greetings, type GreetingsOptions } from './greetings.js';

@@ -1,7 +1,7 @@
 import { formatAddress, type Address } from '../../core/types/address.js';
 import type { Greeting } from '../../core/types/message.js';
 import { quorumSize } from '../../core/types/quorum.js';
-import type { Log } from '../../net/common/logging.js';
+import type { Log } from '../../common/logging.js';
 import { areApart, differences, namesIn, otherCluster } from '../common/member-lists.js';
 
 /** How long an agent that was made with another list is remembered after its last greeting. */

@@ -1,4 +1,4 @@
-import { printable } from '../../net/common/logging.js';
+import { printable } from '../../common/logging.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { MemberList, MemberStatus } from './member-list.js';
 import { list as listed } from './plan.js';

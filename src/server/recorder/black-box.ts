@@ -1,7 +1,7 @@
 import { closeSync, fsyncSync, mkdirSync, openSync, readdirSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import type { AgentState } from '../../core/state/state.js';
-import type { Log } from '../../net/common/logging.js';
+import type { Log } from '../../common/logging.js';
 import { json, type Routes } from '../http/routes.js';
 import { Recorder } from './recorder.js';
 

@@ -1,5 +1,5 @@
 import type { Entry } from '../../core/types/ids.js';
-import type { Log } from '../../net/common/logging.js';
+import type { Log } from '../../common/logging.js';
 import type { LoadFile } from '../../net/log/app-files.js';
 import type { Loadable, Snapshots } from '../../snapshots/snapshots.js';
 

@@ -15,7 +15,7 @@ import { JournalError } from '../../journal/journal-error.js';
 import type { Journal } from '../../journal/journal.js';
 import type { Storage } from '../../journal/storage.js';
 import type { Here } from '../../net/common/hosts.js';
-import type { Log } from '../../net/common/logging.js';
+import type { Log } from '../../common/logging.js';
 import { NEWEST_SNAPSHOT, type OpenSnapshot } from '../../net/log/snapshot-stream.js';
 import { Snapshots } from '../../snapshots/snapshots.js';
 import { AppStates } from './app-states.js';

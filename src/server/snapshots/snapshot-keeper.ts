@@ -6,9 +6,9 @@ import { saveTable } from '../../core/collections/sessions.js';
 import type { Entry, Position } from '../../core/types/ids.js';
 import { mutants } from '../../core/types/mutants.js';
 import type { OpenWish } from '../../core/types/open-wish.js';
-import { describeError } from '../../journal/journal-error.js';
+import { describeError } from '../../common/errors.js';
 import type { Journal } from '../../journal/journal.js';
-import type { Log } from '../../net/common/logging.js';
+import type { Log } from '../../common/logging.js';
 import type { Snapshots } from '../../snapshots/snapshots.js';
 import { drawConfiguration } from '../members/plan.js';
 

@@ -1,7 +1,8 @@
 import type { AgentIndex, Entry } from '../../core/types/ids.js';
 import type { Snapshot } from '../../core/types/snapshot.js';
-import { describeError, JournalError } from '../../journal/journal-error.js';
-import type { Log } from '../../net/common/logging.js';
+import { JournalError } from '../../journal/journal-error.js';
+import { describeError } from '../../common/errors.js';
+import type { Log } from '../../common/logging.js';
 import type { SnapshotPart, SnapshotTaker } from '../../driver/ports.js';
 import type { Arrival } from '../../snapshots/arrival.js';
 import type { Snapshots } from '../../snapshots/snapshots.js';

@@ -12,7 +12,7 @@ import {
   type Greeting,
 } from '../../core/types/message.js';
 import { decreeOfOwn, type OwnEntry } from '../../core/types/own-entry.js';
-import type { Log } from '../../net/common/logging.js';
+import type { Log } from '../../common/logging.js';
 import type { TimeSource } from '../../net/log/log-time.js';
 import { ClusterClock, VALID_MS } from './cluster-clock.js';
 

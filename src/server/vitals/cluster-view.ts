@@ -1,5 +1,5 @@
 import type { Role } from '../../core/types/membership.js';
-import type { AlarmsStatus } from '../app/alarm-words.js';
+import type { AlarmsStatus } from '../time/alarm-words.js';
 import type { CallsSummary } from '../calls/calls.js';
 import type { KeptStatus, ProgramMoved } from '../members/kept-program.js';
 import type { Presence } from '../members/member-list.js';

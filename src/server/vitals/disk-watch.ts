@@ -1,4 +1,4 @@
-import type { Log } from '../../net/common/logging.js';
+import type { Log } from '../../common/logging.js';
 
 /** How often the disk is looked at within a leader timeout. */
 const LOOKS_PER_TIMEOUT = 4;

@@ -1,5 +1,5 @@
 import type { Metric as LibraryMetric, Registry } from 'prom-client';
-import { BOUNDS_S, type Durations } from '../common/durations.js';
+import { BOUNDS_S, type Durations } from '../../common/durations.js';
 import type { Metric } from './metrics.js';
 
 /** What a request can reasonably take; between these every third bound or so is told, as each costs a time series. */

@@ -3,7 +3,7 @@ import { whyNoTakeover } from '../app/app-summary.js';
 import type { KeeperReport } from '../members/kept-program.js';
 import type { AgentStatus } from './status.js';
 import type { DiskSpace } from './cluster-view.js';
-import type { Durations } from '../common/durations.js';
+import type { Durations } from '../../common/durations.js';
 import { REQUEST_KINDS, type Stopwatch } from './stopwatch.js';
 
 type Labels = Readonly<Record<string, string>>;

@@ -1,4 +1,4 @@
-import type { Durations } from '../common/durations.js';
+import type { Durations } from '../../common/durations.js';
 
 /** As many groups as entries can be in flight. If there are more, the rest gets the time of the latest group. */
 const MAX_GROUPS = 1024;

@@ -6,7 +6,7 @@ import { addressAt, indexOf } from '../../core/types/membership.js';
 import type { AgentState } from '../../core/state/state.js';
 import { whyNotServed, type KeptStatus } from '../members/kept-program.js';
 import type { JournalSize } from '../../journal/segment-writer.js';
-import type { AlarmsStatus } from '../app/alarm-words.js';
+import type { AlarmsStatus } from '../time/alarm-words.js';
 import type { AppSummary } from '../app/app-summary.js';
 import type { CallsStatus } from '../calls/calls.js';
 import type { SnapshotStatus } from '../snapshots/node-snapshots.js';

@@ -2,8 +2,8 @@ import type { ClientReply } from '../../core/types/effect.js';
 import type { ConnectionId } from '../../core/types/ids.js';
 import { MessageType, type ClientConnectRequest, type ClientRequest } from '../../core/types/message.js';
 import type { AgentState } from '../../core/state/state.js';
-import { Counters } from '../../net/common/counters.js';
-import { Durations } from '../common/durations.js';
+import { Counters } from '../../common/counters.js';
+import { Durations } from '../../common/durations.js';
 import { Passage } from './passage.js';
 
 /** The first requests of a second are timed one by one. Of the others one in so many is timed, and counts for as many. */

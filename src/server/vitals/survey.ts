@@ -3,7 +3,7 @@ import type { AgentIndex } from '../../core/types/ids.js';
 import type { AgentState } from '../../core/state/state.js';
 import { CAUGHT_UP_ENTRIES, type MemberList, type MemberStatus } from '../members/member-list.js';
 import type { Standing } from '../members/standing.js';
-import { alarmsText, NO_ALARMS } from '../app/alarm-words.js';
+import { alarmsText, NO_ALARMS } from '../time/alarm-words.js';
 import { versionLines } from '../members/version-lines.js';
 import type { ClusterView, KeptView, MemberView, SelfReport } from './cluster-view.js';
 import { callsText } from '../calls/words.js';

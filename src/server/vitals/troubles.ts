@@ -5,7 +5,7 @@ import {
   type MemberStatus,
 } from '../members/member-list.js';
 import { commandsVia, type CommandLine } from '../members/commands.js';
-import { alarmTroubles, NO_ALARMS } from '../app/alarm-words.js';
+import { alarmTroubles, NO_ALARMS } from '../time/alarm-words.js';
 import { AGREEMENT_MS } from '../time/cluster-clock.js';
 import { callTroubles } from '../calls/words.js';
 import { RUNS_NOWHERE } from '../members/kept-program.js';

@@ -1,4 +1,4 @@
-import { holdsSecret } from '../../keys/secrets.js';
+import { holdsSecret } from '../../common/secrets.js';
 import type { ErrorObject } from './validators.js';
 
 /**

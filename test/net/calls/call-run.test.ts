@@ -4,7 +4,7 @@ import {
   outcomeOfCode,
   type CallEnd,
   type CallRunOptions,
-} from '../../../src/net/calls/call-run.js';
+} from '../../../src/server/calls/call-run.js';
 import { gone, isAlive } from '../../support/process.js';
 
 /** Longer than a shell takes to begin on a busy machine. */

@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { readHeaders } from '../../../src/net/calls/headers.js';
+import { readHeaders } from '../../../src/server/calls/headers.js';
 
 describe('a file of headers', () => {
   let folder: string;

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { insideOf } from '../../../src/net/calls/inside.js';
+import { insideOf } from '../../../src/server/calls/inside.js';
 
 /** Only read as texts: nothing here looks an address up, or connects. */
 const KINDS: Readonly<Record<string, string>> = {

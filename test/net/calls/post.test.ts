@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect } from 'chai';
-import { addressesOf, outcomeOf, post, type Posting } from '../../../src/net/calls/post.js';
+import { addressesOf, outcomeOf, post, type Posting } from '../../../src/server/calls/post.js';
 
 type Answer = (response: ServerResponse, request: IncomingMessage) => void;
 

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { alarmsText } from '../../../src/server/app/alarm-words.js';
+import { alarmsText } from '../../../src/server/time/alarm-words.js';
 
 const NOW_MS = Date.UTC(2026, 11, 21, 12);
 

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { entry } from '../../../src/core/types/ids.js';
-import { AnswerCheck, differenceAt } from '../../../src/server/app/answer-check.js';
-import { digestOf } from '../../../src/server/app/digests.js';
+import { AnswerCheck, differenceAt } from '../../../src/server/app/divergence/answer-check.js';
+import { digestOf } from '../../../src/server/app/divergence/digests.js';
 import { MemoryRecord } from './memory-record.js';
 
 /** An application that clients were answered by, `told` of it where that is known, and another life of it for each row. */

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { entry } from '../../../src/core/types/ids.js';
-import { AnswerKeeper } from '../../../src/server/app/answer-keeper.js';
+import { AnswerKeeper } from '../../../src/server/app/divergence/answer-keeper.js';
 import { heartbeat } from '../../support/make.js';
 import { OneAgent } from '../../support/one-agent.js';
 import { MemoryRecord } from './memory-record.js';

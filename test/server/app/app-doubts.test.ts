@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { entry } from '../../../src/core/types/ids.js';
-import { AnswerCheck, differenceAt } from '../../../src/server/app/answer-check.js';
-import { AppDoubts } from '../../../src/server/app/app-doubts.js';
-import { digestOf } from '../../../src/server/app/digests.js';
+import { AnswerCheck, differenceAt } from '../../../src/server/app/divergence/answer-check.js';
+import { AppDoubts } from '../../../src/server/app/divergence/app-doubts.js';
+import { digestOf } from '../../../src/server/app/divergence/digests.js';
 import { MemoryRecord } from './memory-record.js';
 
 /** A node whose clients were told `told`, and what it does about its application. */

@@ -13,7 +13,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { entry } from '../../../src/core/types/ids.js';
-import { AppExchange } from '../../../src/server/app/app-exchange.js';
+import { AppExchange } from '../../../src/server/app/runner/app-exchange.js';
 import { isOnPath } from '../../support/process.js';
 
 /** Runs a line of a shell as a user who may do nothing, with the strictest umask. */

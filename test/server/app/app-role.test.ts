@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import type { DecidingVersion } from '../../../src/core/types/app-version.js';
 import { entry } from '../../../src/core/types/ids.js';
-import { AnswerCheck } from '../../../src/server/app/answer-check.js';
-import { AppDoubts } from '../../../src/server/app/app-doubts.js';
+import { AnswerCheck } from '../../../src/server/app/divergence/answer-check.js';
+import { AppDoubts } from '../../../src/server/app/divergence/app-doubts.js';
 import { AppRole } from '../../../src/server/app/app-role.js';
-import { Standby } from '../../../src/server/app/standby.js';
+import { Standby } from '../../../src/server/app/divergence/standby.js';
 import { MemoryRecord } from './memory-record.js';
 
 /** A node that runs version `old` of its application until a test says otherwise, and what it does about it. */

@@ -2,9 +2,9 @@ import { expect } from 'chai';
 import { newAgent } from '../../../src/core/agent.js';
 import type { AgentState } from '../../../src/core/state/state.js';
 import { agentIndex, entry, type Entry } from '../../../src/core/types/ids.js';
-import { AnswerCheck, type Difference } from '../../../src/server/app/answer-check.js';
-import { Comparison } from '../../../src/server/app/comparison.js';
-import { digestOf, digestsOf, MAX_DIGESTS } from '../../../src/server/app/digests.js';
+import { AnswerCheck, type Difference } from '../../../src/server/app/divergence/answer-check.js';
+import { Comparison } from '../../../src/server/app/divergence/comparison.js';
+import { digestOf, digestsOf, MAX_DIGESTS } from '../../../src/server/app/divergence/digests.js';
 import { config } from '../../support/make.js';
 import { MemoryRecord } from './memory-record.js';
 

@@ -3,8 +3,8 @@ import { crc32 } from 'node:zlib';
 import { AnswerCache } from '../../../src/core/collections/answer-cache.js';
 import { entry } from '../../../src/core/types/ids.js';
 import { RawValue } from '../../../src/core/types/value.js';
-import { digestAt, digestOf, readDigests, toldDigests } from '../../../src/server/app/digests.js';
-import { NOTHING_TOLD } from '../../../src/server/app/told.js';
+import { digestAt, digestOf, readDigests, toldDigests } from '../../../src/server/app/divergence/digests.js';
+import { NOTHING_TOLD } from '../../../src/server/app/divergence/told.js';
 import { heartbeat } from '../../support/make.js';
 import { OneAgent } from '../../support/one-agent.js';
 

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { entry, round, type Entry } from '../../../src/core/types/ids.js';
 import { ownEntryOf } from '../../../src/core/types/own-entry.js';
 import { Wishes } from '../../../src/net/log/wishes.js';
-import { Due } from '../../../src/server/app/due.js';
+import { Due } from '../../../src/server/time/due.js';
 import { Schedule } from '../../simulator/world/schedule.js';
 
 /** A leader whose application hears what is logged when the test says so. */

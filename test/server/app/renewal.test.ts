@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { entry } from '../../../src/core/types/ids.js';
-import { Renewal, wantedStates } from '../../../src/server/app/renewal.js';
+import { Renewal, wantedStates } from '../../../src/server/upgrade/renewal.js';
 import { agent } from '../../support/make.js';
 
 describe('server, an application that waits begins with the newest state', () => {

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { agentIndex, entry } from '../../../src/core/types/ids.js';
-import { Silence, silentFrom } from '../../../src/server/app/silence.js';
+import { Silence, silentFrom } from '../../../src/server/upgrade/silence.js';
 import { OneAgent } from '../../support/one-agent.js';
 
 const says = (from: number | undefined, is_answering = false): Parameters<typeof silentFrom>[0][number] => ({

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { entry } from '../../../src/core/types/ids.js';
 import { withMutant } from '../../../src/core/types/mutants.js';
-import { digestOf } from '../../../src/server/app/digests.js';
-import { Standby } from '../../../src/server/app/standby.js';
+import { digestOf } from '../../../src/server/app/divergence/digests.js';
+import { Standby } from '../../../src/server/app/divergence/standby.js';
 import { MemoryRecord } from './memory-record.js';
 
 /** Up to where an application has answered alike that waits from entry 0 on. Nobody knows what clients were told about entry 1. */

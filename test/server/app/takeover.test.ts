@@ -3,8 +3,8 @@ import type { Event } from '../../../src/core/types/event.js';
 import { entry, type Entry } from '../../../src/core/types/ids.js';
 import { MessageType } from '../../../src/core/types/message.js';
 import { mutants, type Mutant } from '../../../src/core/types/mutants.js';
-import { Takeover } from '../../../src/server/app/takeover.js';
-import type { StandbyReport, VoterVersion } from '../../../src/server/app/version-step.js';
+import { Takeover } from '../../../src/server/upgrade/takeover.js';
+import type { StandbyReport, VoterVersion } from '../../../src/server/upgrade/version-step.js';
 import { accepted, agent } from '../../support/make.js';
 import { OneAgent } from '../../support/one-agent.js';
 

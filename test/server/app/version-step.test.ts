@@ -5,7 +5,7 @@ import {
   type StandbyReport,
   type VersionStep,
   type VoterVersion,
-} from '../../../src/server/app/version-step.js';
+} from '../../../src/server/upgrade/version-step.js';
 
 const READY: StandbyReport = {
   state: entry(7),

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import { entry } from '../../../src/core/types/ids.js';
 import type { AgentIndex } from '../../../src/core/types/ids.js';
-import { Silence } from '../../../src/server/app/silence.js';
-import { Standby } from '../../../src/server/app/standby.js';
-import { Versions } from '../../../src/server/app/versions.js';
+import { Silence } from '../../../src/server/upgrade/silence.js';
+import { Standby } from '../../../src/server/app/divergence/standby.js';
+import { Versions } from '../../../src/server/upgrade/versions.js';
 import { NOTHING_TOLD, type Standing } from '../../../src/server/members/standing.js';
-import { digestOf } from '../../../src/server/app/digests.js';
+import { digestOf } from '../../../src/server/app/divergence/digests.js';
 import { OneAgent } from '../../support/one-agent.js';
 
 /** A leader that came back with `new`, as all others did; clients were answered by `old`. */

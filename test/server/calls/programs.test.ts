@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import type { CallProgram } from '../../../src/net/calls/call-run.js';
+import type { CallProgram } from '../../../src/server/calls/call-run.js';
 import { OptionError } from '../../../src/server/common/options.js';
 import { callPrograms } from '../../../src/server/calls/programs.js';
 

@@ -3,7 +3,7 @@ import { formatAddress } from '../../../src/core/types/address.js';
 import { entry } from '../../../src/core/types/ids.js';
 import { firstMembers } from '../../../src/core/types/membership.js';
 import { MessageType } from '../../../src/core/types/message.js';
-import { ClientWriter } from '../../../src/server/clients/client-port.js';
+import { ClientWriter } from '../../../src/server/client-port.js';
 import { joined } from '../../../src/wire/bytes/message-writer.js';
 import { addresses, request } from '../../support/make.js';
 

@@ -6,7 +6,7 @@ import { MessageType } from '../../../src/core/types/message.js';
 import type { JournalRecord } from '../../../src/core/types/record.js';
 import type { AgentState } from '../../../src/core/state/state.js';
 import type { AppSource } from '../../../src/net/log/app-stream.js';
-import { logSource } from '../../../src/server/clients/log-source.js';
+import { logSource } from '../../../src/server/log-source.js';
 import { decodeMessage } from '../../../src/wire/codec/codec.js';
 import { accepted, AGENTS, learnt, MEMBERS, newDisk, Opened, SELF } from '../../journal/support.js';
 import { config } from '../../support/make.js';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { ClientId } from '../../../src/core/types/ids.js';
-import { Durations } from '../../../src/server/common/durations.js';
+import { Durations } from '../../../src/common/durations.js';
 import type { KeepingMember } from '../../../src/server/members/keepers.js';
 import {
   keptStatus,

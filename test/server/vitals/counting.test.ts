@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { connectionId, entry } from '../../../src/core/types/ids.js';
 import { MessageType } from '../../../src/core/types/message.js';
-import { Durations } from '../../../src/server/common/durations.js';
+import { Durations } from '../../../src/common/durations.js';
 import { expose } from '../../../src/server/vitals/exposition.js';
 import { Passage } from '../../../src/server/vitals/passage.js';
 import { Stopwatch } from '../../../src/server/vitals/stopwatch.js';

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { newAgent } from '../../../src/core/agent.js';
 import { formatAddress } from '../../../src/core/types/address.js';
 import { agentIndex } from '../../../src/core/types/ids.js';
-import { NO_ALARMS } from '../../../src/server/app/alarm-words.js';
+import { NO_ALARMS } from '../../../src/server/time/alarm-words.js';
 import type { MemberList } from '../../../src/server/members/member-list.js';
 import type { Standing } from '../../../src/server/members/standing.js';
 import type { ClusterView, SelfReport } from '../../../src/server/vitals/cluster-view.js';

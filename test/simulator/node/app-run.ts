@@ -1,7 +1,11 @@
 import type { AppRead } from '../../../src/core/types/effect.js';
 import type { OpenWish } from '../../../src/core/types/open-wish.js';
 import type { Entry } from '../../../src/core/types/ids.js';
-import { FAILING_DEATHS, type AppProcessOptions, type AppStatus } from '../../../src/net/app/app-process.js';
+import {
+  FAILING_DEATHS,
+  type AppProcessOptions,
+  type AppStatus,
+} from '../../../src/server/app/runner/app-process.js';
 import type { Application } from '../../../src/server/app/application.js';
 import type { AppRunner } from '../../../src/server/app/application-options.js';
 import { isDeadly, type Rules } from '../checkers/program.js';

@@ -1,0 +1,139 @@
+import { randomBytes } from 'node:crypto';
+import { chmodSync, constants, mkdirSync, writeFileSync } from 'node:fs';
+import { chmod, copyFile, mkdir, mkdtemp, realpath, rename, rm, stat } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { userNumber } from '../../../process/owner.js';
+import type { LoadFile } from '../../../net/log/app-files.js';
+import type { AppStates } from '../../snapshots/app-states.js';
+
+/** As a node's own files are. */
+const FILE_MODE = 0o640;
+
+const ROOT = 0;
+
+type States = Pick<AppStates, 'choose' | 'failed'>;
+
+/**
+ * Exchanges the files of a state with an application that runs as another user. That user usually can't read the data
+ * directory, and the node can't read the files of that user. Each file has a folder of its own, which both may change, and
+ * whose name only the two know.
+ */
+export class AppExchange {
+  #folder: string | undefined;
+  #lent: string | undefined;
+
+  private constructor(
+    private readonly directory: string,
+    private readonly user: number,
+  ) {}
+
+  /** For the application of this user; undefined if it is the node's own, or may do everything. */
+  static async for(directory: string, app_user: string | undefined): Promise<AppExchange | undefined> {
+    const user = app_user === undefined ? undefined : await userNumber(app_user);
+    if (user === undefined || user === ROOT || user === process.getuid?.()) return undefined;
+    return new AppExchange(directory, user);
+  }
+
+  /** In the data directory if that user gets there, or else among temporary files. */
+  async #open(): Promise<void> {
+    if (this.#folder !== undefined) return;
+    const own = join(this.directory, 'exchange');
+    // A killed process has left it.
+    await rm(own, { recursive: true, force: true });
+    const isOpen = await mayEnter(await realpath(this.directory), this.user);
+    const folder = isOpen ? own : await mkdtemp(join(tmpdir(), 'paxosd-'));
+    if (isOpen) await mkdir(folder);
+    await chmod(folder, 0o711);
+    this.#folder = folder;
+  }
+
+  /** Gives the application an empty file in the place of `file`, and puts what it has written there as soon as `saves` ends well. */
+  async receive<Of>(file: string, saves: (offered: string) => Promise<Of>): Promise<Of> {
+    const offered = this.#offer();
+    try {
+      const saved = await saves(offered);
+      await this.#take(offered, file);
+      return saved;
+    } finally {
+      await drop(offered);
+    }
+  }
+
+  #offer(): string {
+    const file = this.#newPlace();
+    writeFileSync(file, '');
+    chmodSync(file, 0o666);
+    return file;
+  }
+
+  #newPlace(): string {
+    if (this.#folder === undefined) throw new Error('there is no folder for the files of the application');
+    const room = join(this.#folder, randomBytes(16).toString('hex'));
+    mkdirSync(room);
+    // Whatever the node's umask is.
+    chmodSync(room, 0o777);
+    return join(room, 'state');
+  }
+
+  async #take(offered: string, file: string): Promise<void> {
+    const { uid } = await stat(offered);
+    const isOwn = uid === process.getuid?.();
+    const isMoved =
+      isOwn &&
+      (await rename(offered, file).then(
+        () => true,
+        () => false,
+      ));
+    if (!isMoved) await copyFile(offered, file);
+    await chmod(file, FILE_MODE);
+  }
+
+  /** The same states, each as a copy that the application can read. */
+  lending(states: States): States {
+    let chosen: LoadFile | undefined;
+    return {
+      choose: async () => {
+        await this.#open();
+        await this.takeBack();
+        const state = await states.choose();
+        chosen = state;
+        return state && { ...state, file: await this.#lend(state.file) };
+      },
+      failed: (state) => states.failed(chosen ?? state),
+    };
+  }
+
+  async #lend(file: string): Promise<string> {
+    const copy = this.#newPlace();
+    this.#lent = copy;
+    await copyFile(file, copy, constants.COPYFILE_FICLONE);
+    await chmod(copy, 0o644);
+    return copy;
+  }
+
+  /** The application has read what it was lent, or won't. */
+  async takeBack(): Promise<void> {
+    const lent = this.#lent;
+    this.#lent = undefined;
+    if (lent !== undefined) await drop(lent);
+  }
+
+  async close(): Promise<void> {
+    const folder = this.#folder;
+    this.#folder = undefined;
+    if (folder !== undefined) await rm(folder, { recursive: true, force: true });
+  }
+}
+
+/** Removes a file with the folder that it has for itself. What can't be removed now goes with all others. */
+async function drop(file: string): Promise<void> {
+  await rm(dirname(file), { recursive: true, force: true }).catch(() => undefined);
+}
+
+/** Whether a user gets to a folder, by its own rights or everybody's. */
+async function mayEnter(folder: string, user: number): Promise<boolean> {
+  const { mode, uid } = await stat(folder);
+  if ((mode & (uid === user ? 0o100 : 0o001)) === 0) return false;
+  return folder === dirname(folder) || mayEnter(dirname(folder), user);
+}

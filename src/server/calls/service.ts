@@ -1,0 +1,41 @@
+import { parseArgs } from 'node:util';
+import { printable } from '../../common/logging.js';
+
+/** A service that is called over HTTP, as an operator names it. */
+export interface Service {
+  readonly url: URL;
+  /** The file with more headers. */
+  readonly headers?: string | undefined;
+  /** Whether its name may lead to this machine or its network. */
+  readonly inside: boolean;
+}
+
+/** Whether the first word of a call names a service rather than a program. */
+export function isUrl(word: string): boolean {
+  return /^[a-z][a-z0-9+.-]*:\/\//i.test(word);
+}
+
+/** Reads a service's URL. Throws an Error that says what is wrong. */
+export function readUrl(text: string): URL {
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  if (url === undefined || !['http:', 'https:'].includes(url.protocol))
+    throw new Error(`"${printable(text)}" is no URL such as https://pay.example/charges`);
+  if (url.username !== '' || url.password !== '')
+    throw new Error(
+      `a name or a password in a URL is seen by everybody on this machine; put "Authorization: …" into a file, and name it with --headers`,
+    );
+  return url;
+}
+
+/** Reads what follows `paxosd post`. Throws an Error that says what is wrong. */
+export function readService(words: readonly string[]): Service {
+  const { values, positionals } = parseArgs({
+    args: [...words],
+    allowPositionals: true,
+    options: { headers: { type: 'string' }, inside: { type: 'boolean' } },
+  });
+  const [url = '', ...more] = positionals;
+  if (more.length > 0)
+    throw new Error(`"${printable(more.join(' '))}" stands behind the URL; a call has one`);
+  return { url: readUrl(url), headers: values.headers, inside: values.inside === true };
+}

@@ -1,0 +1,208 @@
+import { isIP } from 'node:net';
+import type { Address } from '../core/types/address.js';
+import type { AgentState } from '../core/state/state.js';
+import { knownLeader } from '../core/liveness/election.js';
+import { NO_CLIENT } from '../core/types/ids.js';
+import { newAddresses, type Membership } from '../core/types/membership.js';
+import { MessageType, type Message } from '../core/types/message.js';
+import type { Predecessor } from '../journal/identity.js';
+import type { AgentSocket } from '../net/agents/agent-socket.js';
+import type { ClientConnection, ClientMessage } from '../net/clients/client-connection.js';
+import {
+  newClientListener,
+  type ClientListener,
+  type ListenerLimits,
+} from '../net/clients/client-listener.js';
+import type { Counters } from '../common/counters.js';
+import type { Log } from '../common/logging.js';
+import type { Application } from './app/application.js';
+import type { Told } from './app/divergence/told.js';
+import { answerFor, asksForAnswer, asksForDigests, digestsFor } from './app/divergence/digests.js';
+import type { Driver } from '../driver/driver.js';
+import type { Watches } from '../driver/watches.js';
+import { placeOf } from './common/listening.js';
+import { listOf } from './common/member-lists.js';
+import { obeysDone, type AgentOptions } from './common/options.js';
+import type { Keepers } from './members/keepers.js';
+import type { Members } from './members/members.js';
+import { isAboutMembers, MemberRequests, type EntryDecisions } from './members/member-requests.js';
+import type { Peers } from './members/peers.js';
+import { MessageWriter, type Encoded } from '../wire/bytes/message-writer.js';
+import type { Security } from './common/security.js';
+
+export interface ClientPortOptions {
+  readonly options: AgentOptions;
+  readonly state: AgentState;
+  readonly limits: ListenerLimits;
+  readonly application: Application;
+  /** What clients were told. */
+  readonly told: Told;
+  readonly driver: Driver;
+  readonly watches: Watches;
+  readonly members: Members;
+  readonly decisions: EntryDecisions;
+  readonly peers: Peers;
+  readonly keepers: Keepers;
+  readonly before?: readonly Predecessor[] | undefined;
+  readonly socket: AgentSocket;
+  readonly security: Security;
+  /** What the node calls itself in what it says. */
+  readonly self: Address;
+  readonly refused: Counters<string>;
+  /** How this node is, for other members. */
+  readonly report: () => object;
+  readonly onDone: (who: string) => void;
+  readonly log: Log;
+}
+
+/** The TCP port of a node, which has yet to `listen`: it hands each message to the part that handles it. */
+export function newClientPort(parts: ClientPortOptions): ClientListener {
+  const { state, limits, application, driver, watches, peers, socket, security, self, refused, log } = parts;
+  const requests = new ClientRequests(parts);
+  const isBusy = (connection: ClientConnection): boolean => {
+    const known = state.clients.connections.get(connection.id);
+    const waits = known !== undefined && (known.outstanding > 0 || known.waiting.length > 0);
+    return waits || watches.has(connection.id) || application.reads(connection);
+  };
+  return newClientListener({
+    address: security.here,
+    guard: security.guard,
+    self,
+    newWriter: (from) =>
+      new ClientWriter(from, {
+        leader: () => {
+          const leader = knownLeader(state);
+          return leader === undefined ? undefined : placeOf(state, security.here, leader);
+        },
+        members: () => state.learner.membership,
+        agents: state.config.agents,
+      }),
+    limits,
+    onMessage: (connection, message) => requests.handle(connection, message),
+    onGreeting: (connection, greeting) =>
+      connection.send({ type: MessageType.Empty, greeting: peers.answerTo(greeting) }),
+    onEnded: (connection) => requests.ended(connection),
+    onClosed: (connection) => {
+      application.closed(connection);
+      watches.closed(connection.id);
+      driver.clientClosed(connection);
+    },
+    onRefused: (code, connection, why = '') => {
+      refused.count(code);
+      if (connection !== undefined) application.refused(connection, code, why);
+    },
+    onEmpty: (connection) => application.empty(connection),
+    isBusy,
+    redeem: (connection, ticket) => socket.redeem(connection, ticket),
+    together: (handle) => driver.together(handle),
+    settle: () => driver.settle(),
+    intake: {
+      openRequests: () => driver.open_requests,
+      isHeldUp: () => driver.disk_is_behind,
+      isExempt: (connection) => application.reads(connection),
+    },
+    log,
+  });
+}
+
+/** Hands the messages of clients on: to the core, the application, or the node around both. */
+class ClientRequests {
+  readonly #options: ClientPortOptions;
+  readonly #members: MemberRequests;
+
+  constructor(options: ClientPortOptions) {
+    this.#options = options;
+    this.#members = new MemberRequests(options);
+  }
+
+  /** It sends nothing more, and still reads. */
+  ended(connection: ClientConnection): void {
+    const { driver, application, watches } = this.#options;
+    if (application.reads(connection)) application.ended(connection);
+    else if (!this.#members.ended(connection) && !watches.ended(connection.id))
+      driver.clientEnded(connection);
+  }
+
+  handle(connection: ClientConnection, message: ClientMessage): void {
+    const { state, driver, watches, application, told, options, onDone } = this.#options;
+    switch (message.type) {
+      case MessageType.ClientRequest:
+      case MessageType.ClientConnectRequest:
+        if (message.cluster !== undefined && message.cluster !== state.config.shown) {
+          const text =
+            'this node belongs to another cluster than the one that this client has met; a new client would go on here';
+          return connection.refuse('not-allowed', text, message.request);
+        }
+        if (asksForDigests(message)) {
+          connection.send(digestsFor(message, state, told));
+          return;
+        }
+        if (asksForAnswer(message)) {
+          connection.send(answerFor(message, state.clients.answers));
+          return;
+        }
+        if (isAboutMembers(message)) return this.#members.handle(connection, message);
+        if (watches.take(connection, message)) return;
+        driver.dispatchClient(connection, { type: 'client', connection: connection.id, message });
+        return;
+      case MessageType.ClientApp:
+        if (message.members !== undefined && message.members !== listOf(state.config)) {
+          const text = 'this node belongs to another cluster, which has a log of its own';
+          return connection.refuse('not-allowed', text, message.request);
+        }
+        return application.handle(connection, message);
+      case MessageType.AppResponse:
+        application.handle(connection, message);
+        return;
+      case MessageType.Done:
+        if (obeysDone(connection, options)) return onDone(connection.remote);
+        connection.refuse(
+          'not-allowed',
+          "Done is obeyed from the node's own machine only; start the node with --allow-remote-done to change that",
+        );
+    }
+  }
+}
+
+export interface ClientWriterOptions {
+  /** Where this node has found the leader, by number. */
+  readonly leader: () => Address | undefined;
+  readonly members: () => Membership;
+  /** The members that the cluster began with. */
+  readonly agents: readonly Address[];
+}
+
+/**
+ * Writes to clients. A client may be unable to look up the leader's name, though it has found this node by an address: so a
+ * redirect also says by which number this node has found the leader. And who reads without a session hears with the answer where the
+ * members are.
+ */
+export class ClientWriter extends MessageWriter {
+  readonly #options: ClientWriterOptions;
+  #membership: Membership | undefined;
+  /** Where those members are; undefined: where the cluster began. */
+  #places: string | undefined;
+
+  constructor(self: Address, options: ClientWriterOptions) {
+    super(self);
+    this.#options = options;
+  }
+
+  get #members(): string | undefined {
+    const membership = this.#options.members();
+    if (membership !== this.#membership) this.#places = newAddresses(membership, this.#options.agents);
+    this.#membership = membership;
+    return this.#places;
+  }
+
+  override write(message: Message): Encoded {
+    if (message.type === MessageType.ClientResponse && message.read && message.request.id === NO_CLIENT) {
+      const members = this.#members;
+      return super.write(members === undefined ? message : { ...message, members });
+    }
+    if (message.type !== MessageType.ClientRedirect || isIP(message.leaderaddress) !== 0)
+      return super.write(message);
+    const leaderhost = this.#options.leader()?.address;
+    return super.write(leaderhost === undefined ? message : { ...message, leaderhost });
+  }
+}

@@ -1,0 +1,112 @@
+import { hasExecuted } from '../../core/clients/answers.js';
+import { isPassedOver } from '../../core/safety/learner.js';
+import type { AgentState } from '../../core/state/state.js';
+import { VERSIONS_FORMAT } from '../../core/types/configuration.js';
+import type { Event } from '../../core/types/event.js';
+import type { AgentIndex, Entry } from '../../core/types/ids.js';
+import { indexOf } from '../../core/types/membership.js';
+import type { After } from '../../driver/ports.js';
+import type { Peers } from '../members/peers.js';
+import { drawConfiguration } from '../members/plan.js';
+import type { Application } from '../app/application.js';
+import type { Told } from '../app/divergence/told.js';
+
+/** By then a majority has it on its disks, or there is none. */
+const MAX_WAIT_MS = 3_000;
+
+/** Between two looks whether it is logged. */
+const LOOK_MS = 10;
+
+export interface SkipsOptions {
+  readonly state: AgentState;
+  readonly application: Pick<Application, 'summary' | 'hold'>;
+  readonly peers: Pick<Peers, 'standing' | 'whyNotAll'>;
+  /** What clients were told. */
+  readonly told: Told;
+  /** Whether the application of a member has ever answered that entry, or a later one; undefined: the member doesn't say. */
+  readonly hasGotPast: (member: AgentIndex, entry: Entry) => Promise<boolean | undefined>;
+  readonly driver: { dispatch(event: Event): void };
+  readonly drawHex: (bytes: number) => string;
+  readonly after: After;
+  readonly now_ms: () => number;
+}
+
+/** Has the log say that an entry is passed over, since it ends the application (spec.md, "An entry that is passed over"). */
+export class Skips {
+  readonly #options: SkipsOptions;
+  #isBusy = false;
+
+  constructor(options: SkipsOptions) {
+    this.#options = options;
+  }
+
+  /** Resolves to why nothing has changed if it is refused; undefined: another node leads by now, and is to be asked. */
+  async skip(entry: Entry): Promise<{ readonly entry: Entry } | string | undefined> {
+    const { state, application } = this.#options;
+    if (isPassedOver(state.learner, entry)) return { entry };
+    const refusal = this.#whyNot(entry);
+    if (refusal !== undefined) return refusal;
+    this.#isBusy = true;
+    // It may get past the entry just now, and a client would be told.
+    const release = application.hold();
+    try {
+      return (await this.#whyExecuted(entry)) ?? (await this.#log(entry));
+    } finally {
+      release();
+      this.#isBusy = false;
+    }
+  }
+
+  #whyNot(entry: Entry): string | undefined {
+    const { state, application, peers, told } = this.#options;
+    const { summary } = application;
+    const failing = 'failing_entry' in summary ? summary.failing_entry : null;
+    if (this.#isBusy) return 'an entry is being passed over now; try again';
+    if (failing === null)
+      return `only an entry is passed over at which the leader's application has died three times in a row, and it hasn't at entry ${entry}`;
+    if (failing !== entry) return `the application dies at entry ${failing}, and not at entry ${entry}`;
+    if (hasExecuted(state, entry) || told.get(entry) !== 0)
+      return `clients were told what came of entry ${entry}: start the program that has answered it, or mend this one`;
+    return peers.whyNotAll(VERSIONS_FORMAT);
+  }
+
+  /** Why some member's application may have executed the entry; undefined: none has. */
+  async #whyExecuted(entry: Entry): Promise<string | undefined> {
+    const { state, peers, hasGotPast } = this.#options;
+    const { members } = state.learner.membership;
+    const others = members.filter(({ id, role }) => role !== 'gone' && id !== state.config.self + 1);
+    const found = others.map(async (member) => {
+      const index = indexOf(member);
+      const { is_present, saved = 0 } = peers.standing(index);
+      const isPast = saved > entry || (is_present ? await hasGotPast(index, entry) : undefined);
+      if (isPast === undefined)
+        return `member ${member.id} may have executed entry ${entry}: start it, or remove it`;
+      return isPast
+        ? `the application of member ${member.id} has got past entry ${entry}: mend the others, or start them with the program that it runs`
+        : undefined;
+    });
+    return (await Promise.all(found)).find((why) => why !== undefined);
+  }
+
+  async #log(skip: Entry): Promise<{ readonly entry: Entry } | string | undefined> {
+    const { state, driver, drawHex, now_ms } = this.#options;
+    const { learner, proposer } = state;
+    const round = proposer.reign?.round;
+    const end_ms = now_ms() + MAX_WAIT_MS;
+    while (now_ms() < end_ms && proposer.reign !== undefined && proposer.reign.round === round) {
+      // It is proposed once, unless something else was logged first.
+      const configuration = { ...drawConfiguration(learner, drawHex), format: VERSIONS_FORMAT, skip };
+      driver.dispatch({ type: 'configure', configuration });
+      await this.#rest();
+      if (isPassedOver(learner, skip)) return { entry: skip };
+    }
+    if (proposer.reign?.round !== round) return undefined;
+    return 'nobody can say yet whether it was logged; try again';
+  }
+
+  #rest(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#options.after(LOOK_MS, resolve);
+    });
+  }
+}

@@ -1,0 +1,442 @@
+import { isDeciding } from '../../core/state/versions.js';
+import { decides, type DecidingVersion } from '../../core/types/app-version.js';
+import type { AgentState } from '../../core/state/state.js';
+import { entry as entryOf, type AgentIndex, type Entry } from '../../core/types/ids.js';
+import type { Event } from '../../core/types/event.js';
+import { quorumSize } from '../../core/types/quorum.js';
+import type { After } from '../../driver/ports.js';
+import { describeError } from '../../common/errors.js';
+import type { Log } from '../../common/logging.js';
+import type { AboutApp } from '../members/standing.js';
+import { STOPPING } from '../members/member-list.js';
+import { list } from '../members/plan.js';
+import type { Handover } from '../members/handover.js';
+import type { Peers } from '../members/peers.js';
+import type { NextVersion } from '../members/standing.js';
+import type { NodeSnapshots } from '../snapshots/node-snapshots.js';
+import type { Application } from '../app/application.js';
+import { Renewal, wantedStates, type SavedState, type Wanted } from './renewal.js';
+import { silentFrom, type Silence } from './silence.js';
+import { describe, type Otherwise } from '../app/divergence/standby.js';
+import { Takeover } from './takeover.js';
+import type { VersionStep, VoterVersion } from './version-step.js';
+
+/** A container that is told to stop is killed after ten seconds, and the application needs some of them to end. */
+const MAX_SAVE_MS = 5_000;
+
+/** So long another version may take to take over from one that is about to stop. */
+const MAX_TAKEOVER_MS = 4_000;
+
+/** So long a leader that is about to stop waits for answers that are due: if most others have stopped, they never come. */
+const MAX_REST_MS = 500;
+
+/** A state of this size is saved within some milliseconds. */
+const SMALL_STATE_BYTES = 4 * 1024 * 1024;
+
+/** A node that saves its last state may be called to lead, and has to save it once more. */
+const MAX_LAST_SAVES = 3;
+
+/** Until then others that stop, too, have said so. */
+const OTHERS_MS = 200;
+
+/** What is in the way of all requests for so long is no matter of a moment. */
+const IMPASSE_MS = 1_000;
+
+/**
+ * The same where a member may still come, or say what clients were told: on a busy machine all that takes seconds. Whoever gives answers
+ * up in that time takes them back for nothing.
+ */
+const MAX_NEWS_MS = 10_000;
+
+/** How often a node looks at its own application while another version decides, and while that one does. */
+const LOOK_MS = 100;
+const CALM_LOOK_MS = 500;
+
+/** What clients were told where the version differs is asked for so often, until it is known. */
+const EXPLAIN_MS = 1_000;
+
+/** The same while clients wait for that version. */
+const QUICK_LOOK_MS = 5;
+
+export interface VersionsOptions {
+  readonly state: AgentState;
+  readonly application: Pick<
+    Application,
+    | 'version'
+    | 'is_version_sure'
+    | 'waits'
+    | 'can_save'
+    | 'standby'
+    | 'summary'
+    | 'is_fresh'
+    | 'lacks_state'
+    | 'refresh'
+    | 'reload'
+  >;
+  readonly snapshots: Pick<NodeSnapshots, 'kept' | 'newest' | 'state_bytes' | 'copy' | 'saveNow'>;
+  readonly peers: Pick<Peers, 'standing' | 'tellAll' | 'whyNotAll'>;
+  readonly handover: Pick<Handover, 'is_under_way' | 'give'>;
+  readonly silence: Silence;
+  /** Finds out what an entry asks for, and what clients were told. */
+  readonly explain: (entry: Entry) => Promise<Pick<Otherwise, 'asked' | 'told'>>;
+  readonly driver: { dispatch(event: Event): void };
+  readonly drawHex: (bytes: number) => string;
+  readonly after: After;
+  readonly now_ms: () => number;
+  readonly log: Log;
+}
+
+/** Why nobody is answered, and how long that has to last before it is said: then it doesn't end by itself. */
+interface Impasse {
+  readonly why: string;
+  readonly after_ms: number;
+}
+
+/** All that a node does about the versions of its application (spec.md, "Versions of the application"). */
+export class Versions {
+  readonly #options: VersionsOptions;
+  readonly #takeover: Takeover;
+  readonly #renewal: Renewal;
+  #cancel: (() => void) | undefined;
+  /** Whether the application here could go on with the next entry when it was looked at last. */
+  #was_ready = false;
+  /** People aren't told more of a difference before that. */
+  #explains_from_ms = -Infinity;
+  /** Why nobody is answered, and since when. */
+  #impeded: { readonly why: string; readonly since_ms: number; is_told: boolean } | undefined;
+
+  constructor(options: VersionsOptions) {
+    const { state, application, snapshots, peers, handover, driver, drawHex, after, now_ms, log } = options;
+    this.#options = options;
+    this.#takeover = new Takeover({
+      ...{ state, driver, drawHex, after, now_ms, log },
+      voters: () => this.#voters,
+      isSure: () => application.is_version_sure,
+      isNewest: () => !this.#renewal.is_due,
+      saves: () => application.can_save,
+      save: (answers_from) => snapshots.saveNow(answers_from),
+      tellAll: () => peers.tellAll(),
+      handOver: (to) => {
+        if (!handover.is_under_way) handover.give(to);
+      },
+      allKnow: (format) => peers.whyNotAll(format) === undefined,
+    });
+    this.#renewal = new Renewal({
+      ...{ now_ms, log },
+      saved: () => this.#saved,
+      known: () => state.learner.committed,
+      kept: () => snapshots.kept,
+      wanted: () => this.#wanted,
+      copy: (least, from) => snapshots.copy(least, from),
+      reload: () => application.reload(),
+    });
+  }
+
+  start(): void {
+    const { state, application, after } = this.#options;
+    const isSoon = this.#takeover.is_under_way || this.#next !== undefined;
+    const isCalm = isDeciding(state) && !application.waits;
+    this.#cancel = after(isSoon ? QUICK_LOOK_MS : isCalm ? CALM_LOOK_MS : LOOK_MS, () => {
+      this.#look();
+      this.start();
+    });
+  }
+
+  /**
+   * The node is about to stop. If the others can't go on without it, they may all begin again with another version: the state that is
+   * saved now is what that one goes on from.
+   */
+  async beforeStop(): Promise<void> {
+    const { state, application, snapshots, log } = this.#options;
+    await this.#rest(MAX_TAKEOVER_MS, this.#takeover.beforeStop());
+    this.#takeover.stop();
+    if (!application.can_save || state.learner.configuration === undefined) return;
+    // The others may have been told to stop in the same moment. A small state is sooner saved than that is known.
+    const isSmall = snapshots.state_bytes <= SMALL_STATE_BYTES;
+    if (!isSmall) await this.#rest(OTHERS_MS);
+    if (!isSmall && !this.#isNeeded) return;
+    for (let saves = 0; saves < MAX_LAST_SAVES; saves++) {
+      // What clients are told after that, no other version may decide anew.
+      await this.#takeover.rest(MAX_REST_MS);
+      if (snapshots.newest >= state.learner.committed) return;
+      const saved = snapshots.saveNow().then(
+        () => undefined,
+        (error: unknown) => {
+          const text = `the application's last state was not saved: ${describeError(error)}`;
+          log('warn', 'state-not-saved', text);
+        },
+      );
+      await this.#rest(MAX_SAVE_MS, saved);
+      // Another node that stops may have called this one to lead meanwhile, and clients have got answers.
+      if (state.proposer.reign === undefined) return;
+    }
+  }
+
+  /** Whether the others are too few without this node, or all have another version than the one that decides. */
+  get #isNeeded(): boolean {
+    const { state, peers } = this.#options;
+    const { deciding, membership } = state.learner;
+    const { voters } = membership;
+    const staying = voters.filter((voter) => {
+      const { is_present, unfit } = peers.standing(voter);
+      return voter !== state.config.self && is_present && unfit !== STOPPING;
+    });
+    const isLast = !staying.some((voter) => decides(deciding, peers.standing(voter).version));
+    return voters.includes(state.config.self) && (isLast || staying.length < quorumSize(voters.length));
+  }
+
+  /** Waits for so long, or until something else is done. */
+  #rest(ms: number, done?: Promise<void>): Promise<void> {
+    return new Promise((resolve) => {
+      const cancel = this.#options.after(ms, resolve);
+      void done?.then(() => {
+        cancel();
+        resolve();
+      });
+    });
+  }
+
+  /** The first entry that the application here answers otherwise than clients were told, or perhaps does; undefined: there is none. */
+  get #differs_from(): Entry | undefined {
+    const { life, unknown } = this.#options.application.standby;
+    const first = life?.first?.entry;
+    return first === undefined ? unknown : entryOf(Math.min(first, unknown ?? first));
+  }
+
+  /**
+   * An operator wants the version that is here to decide, although it answers this entry otherwise than clients were told. Resolves to how many
+   * answers don't hold any more, or to why nothing has changed.
+   */
+  async rewrite(entry: Entry): Promise<{ readonly version: string; readonly different: number } | string> {
+    const { state, application } = this.#options;
+    const { version, standby } = application;
+    const { life } = standby;
+    const differs_from = this.#differs_from;
+    if (isDeciding(state)) return 'the version that has answered clients is here, and answers them';
+    if (life === undefined || version === undefined || differs_from === undefined)
+      return 'the application here has not answered all entries yet; try again when it has';
+    if (entry !== differs_from)
+      return `nothing has changed: what would be answered otherwise begins with entry ${differs_from}`;
+    const { different } = life;
+    return (await this.#takeover.rewrite(version, life.state, entry)) ?? { version, different };
+  }
+
+  /** What comes next; undefined where this node doesn't lead. */
+  get step(): VersionStep | undefined {
+    return this.#takeover.step;
+  }
+
+  /** Why nobody is answered while this node leads; undefined: they are, as far as versions go. */
+  get obstacle(): string | undefined {
+    const { state, application } = this.#options;
+    const { deciding } = state.learner;
+    if (deciding === undefined || isDeciding(state) || state.proposer.reign === undefined) return undefined;
+    const { version = '' } = application;
+    const found = this.#impasse(deciding);
+    if (found !== undefined && this.#lasted_ms(found) >= found.after_ms) return found.why;
+    return `version ${version} of the application takes over from ${deciding.version}`;
+  }
+
+  #lasted_ms({ why }: Impasse): number {
+    return why === this.#impeded?.why ? this.#options.now_ms() - this.#impeded.since_ms : 0;
+  }
+
+  #impasse(deciding: DecidingVersion): Impasse | undefined {
+    const { version = '', standby } = this.#options.application;
+    const { step } = this.#takeover;
+    const voters = this.#voters;
+    if (step?.kind === 'wait' && step.why !== undefined) {
+      const isSaid = voters.every((voter) => !voter.is_here || voter.version !== undefined);
+      return { why: step.why, after_ms: isSaid ? 0 : MAX_NEWS_MS };
+    }
+    const entry = this.#differs_from;
+    if (entry === undefined) return undefined;
+    const isOtherwise = standby.life?.first?.entry === entry;
+    const answers = isOtherwise
+      ? `${version} answers entry ${entry} otherwise than clients were told`
+      : `nobody who is here knows what clients were told about entry ${entry}`;
+    // Another member may have the old program, a later state, or told clients nothing, and only has to say so.
+    const silent = voters.flatMap(({ index, is_here }) => (is_here ? [] : index + 1));
+    const rewrite = `paxosd rewrite ${entry}`;
+    const advice =
+      silent.length === 0
+        ? `Start one member with the old program, or type: ${rewrite}`
+        : `Start member ${list(silent)} again, or one member with the old program (if neither can be done: ${rewrite})`;
+    const isKnown = isOtherwise && voters.every((voter) => voter.is_here && voter.version !== undefined);
+    return {
+      why: `no voter that is here has version ${deciding.version} of the application, and ${answers}. ${advice}`,
+      after_ms: isKnown && !this.#renewal.is_due ? IMPASSE_MS : MAX_NEWS_MS,
+    };
+  }
+
+  /** People who look at the log only are to see why nobody is answered, unless that is over in a moment. */
+  #report(): void {
+    const { state, log, now_ms } = this.#options;
+    const { deciding } = state.learner;
+    const found = this.obstacle === undefined || deciding === undefined ? undefined : this.#impasse(deciding);
+    if (found?.why !== this.#impeded?.why)
+      this.#impeded = found && { why: found.why, since_ms: now_ms(), is_told: false };
+    const impeded = this.#impeded;
+    if (found === undefined || impeded === undefined || impeded.is_told) return;
+    if (this.#lasted_ms(found) < Math.max(found.after_ms, IMPASSE_MS)) return;
+    impeded.is_told = true;
+    log('warn', 'obstacle', `can't answer: ${found.why}`);
+  }
+
+  stop(): void {
+    this.#cancel?.();
+    this.#takeover.stop();
+  }
+
+  #look(): void {
+    const { application, peers } = this.#options;
+    if (application.waits) {
+      application.standby.compare(this.#silentFrom);
+      void this.#explain();
+    }
+    const isReady = application.waits && this.#isReady;
+    // A leader may wait for that.
+    if (isReady && !this.#was_ready) peers.tellAll();
+    this.#was_ready = isReady;
+    this.#takeover.look();
+    this.#report();
+    this.#prepare();
+    this.#renewal.look();
+  }
+
+  /** There is a first difference: people want to see it. */
+  async #explain(): Promise<void> {
+    const { application, explain, now_ms } = this.#options;
+    const { first } = application.standby.life ?? {};
+    // No leader may be known yet, or it may have forgotten the answer.
+    if (first === undefined || first.told !== undefined || now_ms() < this.#explains_from_ms) return;
+    this.#explains_from_ms = now_ms() + EXPLAIN_MS;
+    application.standby.explain(first.entry, await explain(first.entry));
+  }
+
+  /** The version that is to take over soon, as the leader says. */
+  get #next(): NextVersion | undefined {
+    const { state, peers } = this.#options;
+    const { leader } = state.election;
+    return leader === undefined ? undefined : peers.standing(leader).next;
+  }
+
+  /** A fresh process of the version that is to take over waits for the state that it begins with. */
+  #prepare(): void {
+    const { application } = this.#options;
+    const next = this.#next;
+    const isMeant = next !== undefined && next.version === application.version;
+    const canLoad = application.waits && this.standing.standby?.loads === true;
+    if (isMeant && next.state === undefined && canLoad) application.refresh();
+    // Nothing came of it.
+    if (!isMeant && application.is_fresh) application.reload();
+  }
+
+  /** Whether the application here could go on with the next entry. */
+  get #isReady(): boolean {
+    const { standby } = this.standing;
+    return standby !== undefined && standby.agreed >= this.#options.state.learner.committed;
+  }
+
+  /** A member has said how it is. */
+  heard(from: AgentIndex): void {
+    const { state, peers, silence, application } = this.#options;
+    const { silent_from, committed, version, standby } = peers.standing(from);
+    const knows = silent_from !== undefined && committed !== undefined;
+    if (from === state.election.leader && knows) silence.hear(committed);
+    // Where all run the version that decides, nothing is to be done at once.
+    const isCalm = version === application.version && standby === undefined && !application.waits;
+    if (!isCalm || this.#takeover.is_under_way) this.#look();
+  }
+
+  /** To be called when the commit index has moved. */
+  committed(): void {
+    this.#takeover.committed();
+  }
+
+  /** The leader has answered all that it had taken up. */
+  finished(): void {
+    this.#takeover.finished();
+  }
+
+  /** What others are told of the application here. */
+  get standing(): AboutApp {
+    const { state, application, snapshots, silence } = this.#options;
+    const { version = '', standby, is_fresh } = application;
+    const { next } = this.#takeover;
+    const { from } = silence;
+    const { life } = standby;
+    const { summary } = application;
+    const done = 'saves' in summary ? summary.done : null;
+    const isThere = life !== undefined && 'saves' in summary && summary.busy !== 'loading' && done !== null;
+    const waiting = isThere && {
+      state: life.state,
+      agreed: standby.agreed(entryOf(done)),
+      ...{
+        is_alike: standby.is_alike,
+        loads: summary.saves,
+        is_fresh: false,
+        about: describe(standby.seen, state.learner.deciding?.version, version),
+      },
+    };
+    const fresh = { state: entryOf(0), agreed: entryOf(0), is_alike: true, loads: true, is_fresh, about: '' };
+    return {
+      version,
+      saved: snapshots.newest,
+      silent_from: from === undefined ? 0 : from + 1,
+      next_version: next?.version ?? '',
+      next_state: next?.state === undefined ? 0 : next.state + 1,
+      ...(is_fresh ? { standby: fresh } : waiting !== false && { standby: waiting }),
+    };
+  }
+
+  get #voters(): VoterVersion[] {
+    const { state, peers } = this.#options;
+    const { version, standby } = this.standing;
+    return state.learner.membership.voters.map((index) => {
+      if (index === state.config.self)
+        return {
+          index,
+          is_here: true,
+          is_unfit: false,
+          version: version === '' ? undefined : version,
+          standby,
+        };
+      const { is_present: is_here, unfit, version: theirs, standby: waiting } = peers.standing(index);
+      return { index, is_here, is_unfit: unfit !== undefined, version: theirs, standby: waiting };
+    });
+  }
+
+  /** From which entry on clients were told nothing; undefined: that isn't known. */
+  get #silentFrom(): Entry | undefined {
+    const { state, peers, silence } = this.#options;
+    const { membership, deciding } = state.learner;
+    return silentFrom(
+      membership.voters.map((voter) => {
+        if (voter === state.config.self) return { silent_from: silence.from, is_answering: false };
+        const { silent_from, version } = peers.standing(voter);
+        const is_answering = voter === state.election.leader && version === deciding?.version;
+        return { silent_from, is_answering };
+      }),
+    );
+  }
+
+  get #saved(): SavedState[] {
+    const { state, peers } = this.#options;
+    return state.learner.membership.voters.flatMap((member) => {
+      if (member === state.config.self) return [];
+      const { is_present, saved } = peers.standing(member);
+      return is_present && saved !== undefined ? [{ member, entry: saved }] : [];
+    });
+  }
+
+  get #wanted(): Wanted {
+    const { state, application, snapshots } = this.#options;
+    const { is_fresh, lacks_state, standby } = application;
+    const { deciding, skips } = state.learner;
+    return wantedStates({
+      ...{ is_fresh, lacks_state, skips, next: this.#next?.state, life: standby.life?.state },
+      ...{ deciding, decides: isDeciding(state), kept: snapshots.kept },
+    });
+  }
+}
