@@ -19,4 +19,4 @@
 package paxosd
 
 // Version is that of the release which brings this package.
-const Version = "0.3.0"
+const Version = "0.4.0"

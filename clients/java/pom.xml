@@ -6,7 +6,7 @@
 
   <groupId>paxosd</groupId>
   <artifactId>paxosd-client</artifactId>
-  <version>0.3.0</version>
+  <version>0.4.0</version>
   <name>paxosd client</name>
   <description>A client of a paxosd cluster, and a kit for applications that a cluster runs</description>
   <licenses>

@@ -9,7 +9,7 @@
 # A request ends with 0, or with what kvclient ends with: $PAXOSD_DEFINITE, $PAXOSD_UNKNOWN, $PAXOSD_UNREACHABLE or
 # $PAXOSD_EXECUTED. Everything is one thing after the other: the next request waits for the answer to this one.
 
-readonly PAXOSD_VERSION=0.3.0
+readonly PAXOSD_VERSION=0.4.0
 readonly PAXOSD_DEFINITE=3 PAXOSD_UNKNOWN=4 PAXOSD_UNREACHABLE=5 PAXOSD_EXECUTED=6
 
 # Options, in milliseconds: how long a request may take with all reconnecting, how long one node may take to answer the

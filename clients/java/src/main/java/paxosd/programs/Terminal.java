@@ -17,7 +17,7 @@ import java.util.List;
  * platform takes for usual.
  */
 final class Terminal {
-  private static final String VERSION = "0.3.0";
+  private static final String VERSION = "0.4.0";
 
   private Terminal() {}
 
