@@ -23,5 +23,5 @@ export type { AppSummary } from './server/app/app-summary.js';
 export { Agent, createAgent, type AgentEvents } from './server/agent.js';
 export { createLogger, logThrough } from './server/common/log.js';
 export { membersFrom, OptionError, parseAddress, type AgentOptions } from './server/common/options.js';
-export type { AgentStatus, PeerStatus } from './server/vitals/status.js';
+export type { AgentStatus, PeerStatus } from './server/monitoring/status.js';
 export { VERSION } from './server/common/version.js';

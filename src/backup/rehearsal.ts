@@ -13,7 +13,7 @@ import type { Log } from '../common/logging.js';
 import type { LoadFile } from '../net/log/app-files.js';
 import type { AppSource } from '../net/log/app-stream.js';
 import type { AppTrouble } from '../net/log/app-trouble.js';
-import { differenceAt } from '../server/app/divergence/answer-check.js';
+import { differenceAt } from '../server/app/divergence/response-check.js';
 import { AppProgram } from '../server/app/runner/app-program.js';
 import type { Comparisons } from '../server/app/divergence/standby.js';
 import { appPath, entryOfName, wholeSnapshot } from '../snapshots/files.js';

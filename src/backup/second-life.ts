@@ -3,7 +3,7 @@ import type { OpenWish } from '../core/types/open-wish.js';
 import { ownEntryOf } from '../core/types/own-entry.js';
 import type { StoredEntry } from '../core/types/record.js';
 import type { LoadFile } from '../net/log/app-files.js';
-import { differenceAt, type Difference } from '../server/app/divergence/answer-check.js';
+import { differenceAt, type Difference } from '../server/app/divergence/response-check.js';
 
 /** How a program goes on that has saved its state, and was begun anew with that. */
 export interface SecondLife {

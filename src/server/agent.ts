@@ -5,9 +5,9 @@ import type { Keepers } from './members/keepers.js';
 import type { RemovedError } from './members/commands.js';
 import { Node } from './node.js';
 import type { AgentOptions } from './common/options.js';
-import { Releases } from './common/release.js';
+import { Releases } from './common/cleanup-stack.js';
 import { recover, type Described } from './recovery.js';
-import type { AgentStatus } from './vitals/status.js';
+import type { AgentStatus } from './monitoring/status.js';
 
 /** What can be watched of an agent. */
 export interface AgentEvents {

@@ -16,7 +16,7 @@ import {
 import type { Counters } from '../common/counters.js';
 import type { Log } from '../common/logging.js';
 import type { Application } from './app/application.js';
-import type { Told } from './app/divergence/told.js';
+import type { Told } from './app/divergence/sent-responses.js';
 import { answerFor, asksForAnswer, asksForDigests, digestsFor } from './app/divergence/digests.js';
 import type { Driver } from '../driver/driver.js';
 import type { Watches } from '../driver/watches.js';

@@ -16,21 +16,21 @@ import type { Log } from '../common/logging.js';
 import type { Application } from './app/application.js';
 import { openApplication } from './app/open-application.js';
 import { callPrograms } from './calls/programs.js';
-import { Silence } from './upgrade/silence.js';
+import { Silence } from './upgrade/unanswered-index.js';
 import { Flushes } from './common/flushes.js';
 import { ownPlace, whereToListen } from './common/listening.js';
 import { shownName } from './common/member-lists.js';
 import { appPlace, OptionError, timesFrom, type AgentOptions } from './common/options.js';
 import { drawHex } from './common/platform.js';
-import type { Releases } from './common/release.js';
+import type { Releases } from './common/cleanup-stack.js';
 import { Security } from './common/security.js';
 import { removalOf } from './members/commands.js';
-import { BlackBox } from './recorder/black-box.js';
+import { BlackBox } from './recorder/flight-recorder.js';
 import { NodeSnapshots } from './snapshots/node-snapshots.js';
 import { copySnapshot } from './snapshots/snapshot-copy.js';
-import { DiskWatch } from './vitals/disk-watch.js';
-import { statusInRecovery } from './vitals/node-status.js';
-import type { AgentStatus } from './vitals/status.js';
+import { DiskWatch } from './monitoring/disk-watch.js';
+import { statusInRecovery } from './monitoring/node-status.js';
+import type { AgentStatus } from './monitoring/status.js';
 
 /** What can be told of a node at any time. */
 export interface Described {

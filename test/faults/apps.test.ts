@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { AgentStatus } from '../../src/server/vitals/status.js';
+import type { AgentStatus } from '../../src/server/monitoring/status.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { eventually, gone, PROJECT, type Program } from '../support/process.js';

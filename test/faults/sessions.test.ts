@@ -7,7 +7,7 @@ import {
   type Client,
   type KvRequest,
 } from '../../clients/typescript/index.js';
-import type { AgentStatus } from '../../src/server/vitals/status.js';
+import type { AgentStatus } from '../../src/server/monitoring/status.js';
 import type { Cluster } from '../support/cluster.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import { eventually } from '../support/process.js';

@@ -58,7 +58,7 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
     'app',
     'upgrade',
     'calls',
-    'vitals',
+    'monitoring',
     'http',
     'recorder',
   ],

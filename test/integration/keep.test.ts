@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { useClusters } from '../support/cluster-hooks.js';
 import type { AgentStatus } from '../../src/index.js';
-import type { ClusterView } from '../../src/server/vitals/cluster-view.js';
+import type { ClusterView } from '../../src/server/monitoring/cluster-view.js';
 import { codeSpans, readText, section, tableRows } from '../docs/markdown.js';
 import { freePorts } from '../support/cluster-ports.js';
 import type { Cluster, TestNode } from '../support/cluster.js';

@@ -188,7 +188,7 @@ const ELSEWHERE: Readonly<Partial<Record<Mutant, string>>> = {
   snapshot_names_no_version: 'test/core/versions.test.ts',
   members_forget_version: 'test/core/versions.test.ts',
   waiting_saves: 'test/server/app/application.test.ts',
-  state_on_one_disk: 'test/server/app/takeover.test.ts',
+  state_on_one_disk: 'test/server/upgrade/cutover.test.ts',
 };
 
 /** What the table says of it: what it breaks, or where that is seen. */

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Client, type ClientOptions } from '../../clients/typescript/index.js';
 import { initialise } from '../../src/index.js';
-import type { AgentStatus } from '../../src/server/vitals/status.js';
+import type { AgentStatus } from '../../src/server/monitoring/status.js';
 import { freePorts, LOOPBACK } from './cluster-ports.js';
 import { eventually, paxosd, PATIENCE_MS, Program, PROJECT, runToEnd, type End } from './process.js';
 import { plainFlags, showingToken } from './keyed.js';

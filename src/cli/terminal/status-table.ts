@@ -1,7 +1,7 @@
 import type { AgentStatus, AppSummary, PeerStatus } from '../../index.js';
-import { callsText } from '../../server/calls/words.js';
+import { callsText } from '../../server/calls/format.js';
 import { printable } from '../../common/logging.js';
-import { alarmsText, NO_ALARMS } from '../../server/time/alarm-words.js';
+import { alarmsText, NO_ALARMS } from '../../server/time/format.js';
 import { agoText } from './ago.js';
 import { amountText, sizeText, taskOf } from './task.js';
 

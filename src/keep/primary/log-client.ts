@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Client } from 'paxosd/client';
-import { OwnClient, type Session } from '../../server/common/own-client.js';
-import { openSession } from '../../server/http/requests/messenger.js';
+import { OwnClient, type Session } from '../../server/common/in-process-client.js';
+import { openSession } from '../../server/http/requests/request-forwarder.js';
 import type { Keepers } from '../../server/members/keepers.js';
 
 /** Between two tries to get a session. */

@@ -1,4 +1,4 @@
-import type { ClusterView } from '../../server/vitals/cluster-view.js';
+import type { ClusterView } from '../../server/monitoring/cluster-view.js';
 
 /** Longer than a node takes to ask all others. */
 const TIMEOUT_MS = 5_000;

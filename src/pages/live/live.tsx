@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import { useCallback, useEffect, useState } from 'preact/hooks';
-import type { ClusterView } from '../../server/vitals/cluster-view.js';
+import type { ClusterView } from '../../server/monitoring/cluster-view.js';
 import { askForCluster, type Answer } from './asking.js';
 import { Command } from './command.js';
 import { Members } from './members.js';

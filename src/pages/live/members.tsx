@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import type { ClusterView, MemberView } from '../../server/vitals/cluster-view.js';
+import type { ClusterView, MemberView } from '../../server/monitoring/cluster-view.js';
 import { ago, number, size, span } from './words.js';
 
 function lookOf({ leads, presence, report }: MemberView): string {

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import type { KeptView } from '../../server/vitals/cluster-view.js';
+import type { KeptView } from '../../server/monitoring/cluster-view.js';
 import { duration, number, size, span } from './words.js';
 
 /** The program that the cluster keeps: where it runs, and how. */

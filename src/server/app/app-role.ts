@@ -8,7 +8,7 @@ import {
 import type { Event } from '../../core/types/event.js';
 import { entry as entryOf, type Entry } from '../../core/types/ids.js';
 import type { Value } from '../../core/types/value.js';
-import type { AppDoubts } from './divergence/app-doubts.js';
+import type { AppDoubts } from './divergence/divergence-handler.js';
 import type { Standby } from './divergence/standby.js';
 
 export interface AppRoleOptions {

@@ -3,10 +3,10 @@ import type { After } from '../../driver/ports.js';
 import type { ApplicationNote } from '../../journal/application-note.js';
 import type { AppProcess, AppProcessOptions } from './runner/app-process.js';
 import type { AppPlace } from '../common/options.js';
-import type { AppStates } from '../snapshots/app-states.js';
+import type { AppStates } from '../snapshots/snapshot-selector.js';
 import type { AppExchange } from './runner/app-exchange.js';
 import type { AppProgramOptions } from './runner/app-program.js';
-import type { Told } from './divergence/told.js';
+import type { Told } from './divergence/sent-responses.js';
 
 /** Runs the program that `--app` names. */
 export type AppRunner = Pick<

@@ -12,9 +12,9 @@ import type { AppSource } from '../../net/log/app-stream.js';
 import type { TimeSource } from '../../net/log/log-time.js';
 import type { Wishes } from '../../net/log/wishes.js';
 import type { ClientConnection, ClientRefusal } from '../../net/clients/client-connection.js';
-import { AnswerCheck, type Difference } from './divergence/answer-check.js';
-import { NOTHING_TOLD } from './divergence/told.js';
-import { AppDoubts } from './divergence/app-doubts.js';
+import { AnswerCheck, type Difference } from './divergence/response-check.js';
+import { NOTHING_TOLD } from './divergence/sent-responses.js';
+import { AppDoubts } from './divergence/divergence-handler.js';
 import { AppFailures } from './app-failures.js';
 import { AppProgram } from './runner/app-program.js';
 import type { ApplicationOptions, AppRunner } from './application-options.js';
@@ -22,9 +22,9 @@ import { AppRole } from './app-role.js';
 import { answerEvent, clientCallbacks, newPace, readerCallbacks, type Dispatcher } from './dispatcher.js';
 import { Standby } from './divergence/standby.js';
 import { summaryOfConnection, summaryOfProcess, type AppSummary } from './app-summary.js';
-import { Feed } from './feed.js';
+import { Feed } from './apply-batcher.js';
 import { Latch } from '../common/latch.js';
-import { openOwnListener } from './runner/own-listener.js';
+import { openOwnListener } from './runner/owner-checked-listener.js';
 
 /** What the log says of the application. */
 type AboutApplication = Pick<LearnerState, 'deciding' | 'skips'>;

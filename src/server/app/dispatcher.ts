@@ -2,7 +2,7 @@ import type { Event } from '../../core/types/event.js';
 import type { Entry } from '../../core/types/ids.js';
 import type { Value } from '../../core/types/value.js';
 import { MessageType } from '../../core/types/message.js';
-import type { AppClientCallbacks } from './runner/app-life.js';
+import type { AppClientCallbacks } from './runner/app-run.js';
 import type { ClientConnection, ClientMessage } from '../../net/clients/client-connection.js';
 import { READ_AHEAD_BYTES, SHORT_READ_AHEAD_ENTRIES } from '../../net/log/log-stream.js';
 import { Pace } from '../../net/log/pace.js';

@@ -4,7 +4,7 @@ import type { Identity } from '../../journal/identity.js';
 import { answersPath } from '../../journal/segment.js';
 import { disk } from '../../journal/storage.js';
 import type { Log } from '../../common/logging.js';
-import type { AppStates } from '../snapshots/app-states.js';
+import type { AppStates } from '../snapshots/snapshot-selector.js';
 import { AppExchange } from './runner/app-exchange.js';
 import { Application } from './application.js';
 import { appPlace, parseAppVersion, timesFrom, type AgentOptions } from '../common/options.js';

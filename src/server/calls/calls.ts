@@ -5,7 +5,7 @@ import type { After } from '../../driver/ports.js';
 import { CallRun, type CallEnd, type CallProgram, type CallRunOptions } from './call-run.js';
 import { Counters } from '../../common/counters.js';
 import { limitedLog, type Log } from '../../common/logging.js';
-import { Line, type Attempt, type Said } from './line.js';
+import { Line, type Attempt, type Said } from './call-queue.js';
 
 /** Calls at a time: each is a process at least. */
 const MAX_BUSY = 16;

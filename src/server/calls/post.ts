@@ -6,7 +6,7 @@ import type { LookupFunction } from 'node:net';
 import { reasonOf } from '../../net/common/dial.js';
 import { printable } from '../../common/logging.js';
 import type { Headers } from './headers.js';
-import { insideOf } from './inside.js';
+import { insideOf } from './internal-address.js';
 import type { Service } from './service.js';
 
 /** Longer answers are left out: no value of a log is longer. */

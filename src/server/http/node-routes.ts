@@ -1,8 +1,8 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { packageFolder } from '../common/version.js';
-import { forStrangers } from '../vitals/readiness.js';
-import type { AgentStatus } from '../vitals/status.js';
+import { forStrangers } from '../monitoring/readiness.js';
+import type { AgentStatus } from '../monitoring/status.js';
 import { json, type Answer, type Route, type Routes } from './routes.js';
 
 /**

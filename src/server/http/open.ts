@@ -8,12 +8,12 @@ import { limitedLog, type Log } from '../../common/logging.js';
 import { clientServers } from '../common/listening.js';
 import { HttpAddressError, OptionError, type AgentOptions } from '../common/options.js';
 import type { Security } from '../common/security.js';
-import type { AgentStatus } from '../vitals/status.js';
-import type { Vitals } from '../vitals/vitals.js';
+import type { AgentStatus } from '../monitoring/status.js';
+import type { Vitals } from '../monitoring/monitor.js';
 import { PAGE_ROUTES, stateRoutes, viewRoutes } from './node-routes.js';
-import { ClientPass, type Right } from './requests/client-pass.js';
+import { ClientPass, type Right } from './requests/node-credentials.js';
 import { RequestHandler } from './requests/handler.js';
-import { ClusterMessenger } from './requests/messenger.js';
+import { ClusterMessenger } from './requests/request-forwarder.js';
 import type { Routes } from './routes.js';
 import { serveHttp, type HttpServer } from './server.js';
 

@@ -9,7 +9,7 @@ import type { AgentState } from '../../core/state/state.js';
 import { isAnywhere, isLoopback } from '../../net/common/hosts.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { CommandLine } from './commands.js';
-import { Until } from '../common/until.js';
+import { Until } from '../common/condition-waiter.js';
 import { CAUGHT_UP_ENTRIES } from './member-list.js';
 import type { Peers } from './peers.js';
 import {

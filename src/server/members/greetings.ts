@@ -5,7 +5,7 @@ import type { Greeting } from '../../core/types/message.js';
 import type { MemberNote, MemberNotes } from '../../journal/member-notes.js';
 import type { Log } from '../../common/logging.js';
 import { TokenBucket } from '../../common/token-bucket.js';
-import type { AboutApp } from './standing.js';
+import type { AboutApp } from './peer-state.js';
 import {
   accusationOf,
   journalsOf,
@@ -16,7 +16,7 @@ import {
   type Knowledge,
 } from './greeting-rules.js';
 import { areApart, listOf } from '../common/member-lists.js';
-import { STRANGERS_MS, Strangers, type Neighbour } from './strangers.js';
+import { STRANGERS_MS, Strangers, type Neighbour } from './foreign-nodes.js';
 import type { After } from '../../driver/ports.js';
 
 /** Between two greetings, while a peer may not have noted this life yet. */

@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { indexOf, type Role } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
 import type { AgentState } from '../../core/state/state.js';
-import { OwnClient, type OwnDriver, type Session } from '../common/own-client.js';
+import { OwnClient, type OwnDriver, type Session } from '../common/in-process-client.js';
 import {
   holderAmong,
   keptStatus,

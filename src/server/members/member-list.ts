@@ -6,8 +6,8 @@ import type { AgentIndex } from '../../core/types/ids.js';
 import { indexOf, type Role } from '../../core/types/membership.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { AgentState } from '../../core/state/state.js';
-import type { Neighbour } from './strangers.js';
-import type { Standing } from './standing.js';
+import type { Neighbour } from './foreign-nodes.js';
+import type { Standing } from './peer-state.js';
 import { VERSION } from '../common/version.js';
 
 /** A leader has so many entries in flight. A member that lacks fewer counts as caught up. */

@@ -7,7 +7,7 @@ import { Changes } from './changes.js';
 import type { Driver } from '../../driver/driver.js';
 import { Handover } from './handover.js';
 import { memberList, type Around, type MemberList } from './member-list.js';
-import { Moves } from './moves.js';
+import { Moves } from './pending-address-changes.js';
 import type { Peers } from './peers.js';
 import { list, votersOf } from './plan.js';
 import { afterTimeout, drawHex } from '../common/platform.js';

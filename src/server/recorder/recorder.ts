@@ -6,8 +6,8 @@ import { addressOf } from '../../recording/tape.js';
 import { RecordingWriter } from '../../recording/text.js';
 import { VERSION } from '../common/version.js';
 import { copyState } from './copy-state.js';
-import { NoteReader } from './note-reader.js';
-import { NoteWriter } from './note-writer.js';
+import { NoteReader } from './event-reader.js';
+import { NoteWriter } from './event-writer.js';
 
 /** Parts of the memory. The oldest is given up as a whole, and a replay begins where the next one does. */
 const PARTS = 4;

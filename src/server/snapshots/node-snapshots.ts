@@ -18,12 +18,12 @@ import type { Here } from '../../net/common/hosts.js';
 import type { Log } from '../../common/logging.js';
 import { NEWEST_SNAPSHOT, type OpenSnapshot } from '../../net/log/snapshot-stream.js';
 import { Snapshots } from '../../snapshots/snapshots.js';
-import { AppStates } from './app-states.js';
+import { AppStates } from './snapshot-selector.js';
 import type { Driver } from '../../driver/driver.js';
 import { DurableWaits } from '../common/flushes.js';
 import { listOf } from '../common/member-lists.js';
 import type { CopyOptions } from './snapshot-copy.js';
-import { SnapshotKeeper, type SavingApp } from './snapshot-keeper.js';
+import { SnapshotKeeper, type SavingApp } from './snapshot-scheduler.js';
 import { SnapshotTransfer, type TransferStatus } from './snapshot-transfer.js';
 import { placeOf } from '../common/listening.js';
 

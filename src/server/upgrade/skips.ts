@@ -9,7 +9,7 @@ import type { After } from '../../driver/ports.js';
 import type { Peers } from '../members/peers.js';
 import { drawConfiguration } from '../members/plan.js';
 import type { Application } from '../app/application.js';
-import type { Told } from '../app/divergence/told.js';
+import type { Told } from '../app/divergence/sent-responses.js';
 
 /** By then a majority has it on its disks, or there is none. */
 const MAX_WAIT_MS = 3_000;

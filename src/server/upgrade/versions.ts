@@ -7,18 +7,18 @@ import { quorumSize } from '../../core/types/quorum.js';
 import type { After } from '../../driver/ports.js';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
-import type { AboutApp } from '../members/standing.js';
+import type { AboutApp } from '../members/peer-state.js';
 import { STOPPING } from '../members/member-list.js';
 import { list } from '../members/plan.js';
 import type { Handover } from '../members/handover.js';
 import type { Peers } from '../members/peers.js';
-import type { NextVersion } from '../members/standing.js';
+import type { NextVersion } from '../members/peer-state.js';
 import type { NodeSnapshots } from '../snapshots/node-snapshots.js';
 import type { Application } from '../app/application.js';
-import { Renewal, wantedStates, type SavedState, type Wanted } from './renewal.js';
-import { silentFrom, type Silence } from './silence.js';
+import { Renewal, wantedStates, type SavedState, type Wanted } from './standby-reloader.js';
+import { silentFrom, type Silence } from './unanswered-index.js';
 import { describe, type Otherwise } from '../app/divergence/standby.js';
-import { Takeover } from './takeover.js';
+import { Takeover } from './cutover.js';
 import type { VersionStep, VoterVersion } from './version-step.js';
 
 /** A container that is told to stop is killed after ten seconds, and the application needs some of them to end. */

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import type { DecidingVersion } from '../../../src/core/types/app-version.js';
 import { entry } from '../../../src/core/types/ids.js';
-import { AnswerCheck } from '../../../src/server/app/divergence/answer-check.js';
-import { AppDoubts } from '../../../src/server/app/divergence/app-doubts.js';
+import { AnswerCheck } from '../../../src/server/app/divergence/response-check.js';
+import { AppDoubts } from '../../../src/server/app/divergence/divergence-handler.js';
 import { AppRole } from '../../../src/server/app/app-role.js';
 import { Standby } from '../../../src/server/app/divergence/standby.js';
 import { MemoryRecord } from './memory-record.js';

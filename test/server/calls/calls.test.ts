@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { BEGUN_BEFORE, type OpenCall } from '../../../src/core/types/open-wish.js';
 import type { CallEnd, CallProgram, CallRunOptions } from '../../../src/server/calls/call-run.js';
 import { Calls } from '../../../src/server/calls/calls.js';
-import type { Said } from '../../../src/server/calls/line.js';
+import type { Said } from '../../../src/server/calls/call-queue.js';
 
 interface Run extends CallRunOptions {
   isWanted: boolean;

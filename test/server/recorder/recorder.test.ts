@@ -9,7 +9,7 @@ import { withMutant } from '../../../src/core/types/mutants.js';
 import { Replay } from '../../../src/recording/replay.js';
 import { readRecording, writeRecording } from '../../../src/recording/text.js';
 import { newRedaction } from '../../../src/recording/redact.js';
-import { BlackBox } from '../../../src/server/recorder/black-box.js';
+import { BlackBox } from '../../../src/server/recorder/flight-recorder.js';
 import { Recorder } from '../../../src/server/recorder/recorder.js';
 import { replayAll, textOf } from '../../recording/support.js';
 import { BusyLeader, GROUP } from './busy-leader.js';

@@ -5,7 +5,7 @@ import type { Ports } from '../../../src/driver/ports.js';
 import { Changes } from '../../../src/server/members/changes.js';
 import { Handover } from '../../../src/server/members/handover.js';
 import type { Peers } from '../../../src/server/members/peers.js';
-import { toldBy, type AboutApp, type Standing, type Told } from '../../../src/server/members/standing.js';
+import { toldBy, type AboutApp, type Standing, type Told } from '../../../src/server/members/peer-state.js';
 import type { Card } from '../world/network.js';
 import { REFUSED } from './releases.js';
 import type { Core, Process } from './process.js';

@@ -5,7 +5,7 @@ import type { OpenWish } from '../../../src/core/types/open-wish.js';
 import type { Entry } from '../../../src/core/types/ids.js';
 import { JournalError } from '../../../src/journal/journal-error.js';
 import type { NodeSnapshots } from '../../../src/server/snapshots/node-snapshots.js';
-import type { SavingApp } from '../../../src/server/snapshots/snapshot-keeper.js';
+import type { SavingApp } from '../../../src/server/snapshots/snapshot-scheduler.js';
 import { AppProcess, type AppHost } from './app-process.js';
 import type { Core, Process } from './process.js';
 import type { Records } from './records.js';

@@ -1,6 +1,6 @@
 import { entry as entryOf } from '../../../src/core/types/ids.js';
 import type { Ports } from '../../../src/driver/ports.js';
-import { Due } from '../../../src/server/time/due.js';
+import { Due } from '../../../src/server/time/alarm-scheduler.js';
 import { Timekeeper } from '../../../src/server/time/timekeeper.js';
 import type { NodeApp } from './node-app.js';
 import type { Core, Process } from './process.js';

@@ -8,7 +8,7 @@ import type { FetchOptions } from '../../../src/net/log/fetch-log.js';
 import { NEWEST_SNAPSHOT, SnapshotStream, type OpenSnapshot } from '../../../src/net/log/snapshot-stream.js';
 import { NodeSnapshots } from '../../../src/server/snapshots/node-snapshots.js';
 import { copySnapshot } from '../../../src/server/snapshots/snapshot-copy.js';
-import type { SavingApp } from '../../../src/server/snapshots/snapshot-keeper.js';
+import type { SavingApp } from '../../../src/server/snapshots/snapshot-scheduler.js';
 import { encodeMessage } from '../../../src/wire/codec/codec.js';
 import { mustHold } from '../report/failure.js';
 import { DIRECTORY } from '../world/disk.js';

@@ -3,8 +3,8 @@ import { entry as entryOf, type AgentIndex, type Entry } from '../../../core/typ
 import type { AnswerRecord } from '../../../journal/answer-record.js';
 import type { askDigests } from '../../../net/agents/ask-digests.js';
 import type { Here } from '../../../net/common/hosts.js';
-import type { AnswerKeeper } from './answer-keeper.js';
-import { differenceAt, type AnswerCheck, type Difference } from './answer-check.js';
+import type { AnswerKeeper } from './response-recorder.js';
+import { differenceAt, type AnswerCheck, type Difference } from './response-check.js';
 import { digestsOf, MAX_DIGESTS, readDigests } from './digests.js';
 import { placeOf } from '../../common/listening.js';
 

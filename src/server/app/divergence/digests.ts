@@ -5,7 +5,7 @@ import type { AgentState } from '../../../core/state/state.js';
 import type { Answers } from '../../../core/state/answers-state.js';
 import { entry as entryOf, type Entry } from '../../../core/types/ids.js';
 import { textOf, type Value } from '../../../core/types/value.js';
-import { NOTHING_TOLD, type Told } from './told.js';
+import { NOTHING_TOLD, type Told } from './sent-responses.js';
 import {
   MessageType,
   type ClientRequest,

@@ -3,8 +3,8 @@ import { entry as entryOf, type Entry } from '../../../core/types/ids.js';
 import type { Value } from '../../../core/types/value.js';
 import { mutants } from '../../../core/types/mutants.js';
 import { printable } from '../../../common/logging.js';
-import { differenceAt, type Difference } from './answer-check.js';
-import { type Told } from './told.js';
+import { differenceAt, type Difference } from './response-check.js';
+import { type Told } from './sent-responses.js';
 
 /** So many answers wait to be compared. If there are more, the oldest ones are never compared. */
 const MAX_WAITING = 100_000;

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { userNumber } from '../../../process/owner.js';
 import type { LoadFile } from '../../../net/log/app-files.js';
-import type { AppStates } from '../../snapshots/app-states.js';
+import type { AppStates } from '../../snapshots/snapshot-selector.js';
 
 /** As a node's own files are. */
 const FILE_MODE = 0o640;

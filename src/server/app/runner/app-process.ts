@@ -11,7 +11,7 @@ import {
   type AppLifeOptions,
   type AppTiming,
   type OpenAppListener,
-} from './app-life.js';
+} from './app-run.js';
 import type { LoadFile } from '../../../net/log/app-files.js';
 import { APP_HANG_MS } from '../../../net/log/registered-app.js';
 import type { AppTrouble } from '../../../net/log/app-trouble.js';

@@ -3,9 +3,9 @@ import type { Answer as Reply, News, RequestError } from 'paxosd/client';
 import type { Role } from '../../../keys/roles.js';
 import { allowed, type Answer, type RequestRoutes } from '../routes.js';
 import { Bodies } from './body.js';
-import type { Right } from './client-pass.js';
+import type { Right } from './node-credentials.js';
 import { eventStream, lastEntry, wantsEvents, type Told } from './events.js';
-import type { Key, Messenger } from './messenger.js';
+import type { Key, Messenger } from './request-forwarder.js';
 import { refused, statusOf, wantsText, write, type Answered, type Outcome, type Refused } from './outcome.js';
 import { whyNotFromPage, whyNotUnderName } from '../cross-site.js';
 

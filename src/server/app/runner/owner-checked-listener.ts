@@ -1,0 +1,82 @@
+import type { ConnectionId } from '../../../core/types/ids.js';
+import type { ClientConnection, ConnectionHandlers } from '../../../net/clients/client-connection.js';
+import type { Log } from '../../../common/logging.js';
+import { openAppListener, type AppListener, type OpenAppListener } from './app-run.js';
+import { ownerOf, userNumber } from '../../../process/owner.js';
+
+/** Whoever may do everything on this machine, anyway. */
+const ROOT = 0;
+
+/**
+ * A private listener that hears processes of the node's own user only, root's, and those of `app_user`: any other on
+ * this machine could be faster than the application, and answer in its place. The node handles no message of a
+ * connection before it knows whose process has opened it.
+ */
+export function openOwnListener(app_user?: string, find: typeof ownerOf = ownerOf): OpenAppListener {
+  return async (handlers, log) => {
+    const own = app_user === undefined ? undefined : await userNumber(app_user);
+    const users = [ROOT, process.getuid?.(), own];
+    const whyNot = async (port: number): Promise<string | undefined> => {
+      const owner = await find(port, Number(listener.address.port));
+      if (owner === undefined) return 'it was gone again at once';
+      return users.includes(owner) ? undefined : `it was a process of user ${owner}`;
+    };
+    const entrance = new OwnEntrance(handlers, log, whyNot);
+    const listener: AppListener = await openAppListener(entrance.handlers, log);
+    return listener;
+  };
+}
+
+class OwnEntrance {
+  readonly handlers: ConnectionHandlers;
+  /** Messages of connections whose process is being looked up; undefined: the connection may speak. */
+  readonly #waiting = new Map<ConnectionId, (() => void)[] | undefined>();
+
+  constructor(
+    inner: ConnectionHandlers,
+    private readonly log: Log,
+    /** Why the process that has connected from this port isn't heard; undefined: it is. */
+    private readonly whyNot: (port: number) => Promise<string | undefined>,
+  ) {
+    this.handlers = {
+      ...inner,
+      onMessage: (connection, message) => this.#hold(connection, () => inner.onMessage(connection, message)),
+      onEnded: (connection) => this.#hold(connection, () => inner.onEnded(connection)),
+      onEmpty: (connection) => this.#hold(connection, () => inner.onEmpty?.(connection)),
+      onClosed: (connection) => {
+        this.#waiting.delete(connection.id);
+        inner.onClosed(connection);
+      },
+    };
+  }
+
+  #hold(connection: ClientConnection, handle: () => void): void {
+    const { id } = connection;
+    if (!this.#waiting.has(id)) {
+      this.#waiting.set(id, []);
+      void this.#check(connection);
+    }
+    const waiting = this.#waiting.get(id);
+    if (waiting === undefined) handle();
+    else waiting.push(handle);
+  }
+
+  async #check(connection: ClientConnection): Promise<void> {
+    const port = Number(/:(\d+)$/.exec(connection.remote)?.[1]);
+    const refusal = await this.whyNot(port).catch((error: unknown) => {
+      // Better an application that others could have replaced than none.
+      this.log('warn', 'foreign-app', `can't tell whose process the application is: ${String(error)}`);
+      return undefined;
+    });
+    const waiting = this.#waiting.get(connection.id);
+    if (waiting === undefined) return;
+    if (refusal !== undefined) {
+      this.log('warn', 'foreign-app', `turned away who connected as the application: ${refusal}`);
+      connection.refuse('not-allowed', 'this port is for the application that the node has started');
+      connection.close();
+      return;
+    }
+    this.#waiting.set(connection.id, undefined);
+    for (const handle of waiting) handle();
+  }
+}

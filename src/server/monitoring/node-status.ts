@@ -1,0 +1,113 @@
+import type { AgentState } from '../../core/state/state.js';
+import type { Journal } from '../../journal/journal.js';
+import type { ClientListener } from '../../net/clients/client-listener.js';
+import type { Watches } from '../../driver/watches.js';
+import type { Counters } from '../../common/counters.js';
+import { whyNoSubstitute } from '../app/app-summary.js';
+import { NO_ALARMS } from '../time/format.js';
+import type { Application } from '../app/application.js';
+import type { Comparison } from '../app/divergence/comparison.js';
+import type { Due } from '../time/alarm-scheduler.js';
+import type { Versions } from '../upgrade/versions.js';
+import type { Calls } from '../calls/calls.js';
+import type { NodeSnapshots } from '../snapshots/node-snapshots.js';
+import type { MemberList } from '../members/member-list.js';
+import type { Keepers } from '../members/keepers.js';
+import type { Peers } from '../members/peers.js';
+import { versionLines } from '../members/version-lines.js';
+import type { Circumstances } from './readiness.js';
+import type { Security } from '../common/security.js';
+import { statusOf, type AgentStatus } from './status.js';
+import { VERSION } from '../common/version.js';
+
+/** The parts of a node that have something to tell. */
+export interface NodeSources {
+  readonly journal: Journal;
+  readonly peers: Peers;
+  readonly snapshots: NodeSnapshots;
+  readonly application: Application;
+  readonly comparison: Comparison;
+  readonly versions: Pick<Versions, 'obstacle'>;
+  /** What the node knows of the members. */
+  readonly list: () => MemberList;
+  readonly listener: ClientListener;
+  readonly watches: Pick<Watches, 'size'>;
+  readonly keepers: Pick<Keepers, 'status'>;
+  readonly due: Pick<Due, 'status'>;
+  readonly calls: Pick<Calls, 'status'>;
+  readonly security: Security;
+  readonly refused: Counters<string>;
+  readonly started_ms: number;
+}
+
+/** Collects the facts that decide whether a request would be answered, beside the protocol's state. */
+export function circumstancesOf({
+  application,
+  comparison,
+  versions,
+  listener,
+  peers,
+}: NodeSources): Circumstances {
+  const { summary: app, is_everywhere: follows } = application;
+  return {
+    app,
+    other_version: versions.obstacle,
+    no_substitute: whyNoSubstitute(app, { follows, is_compared: comparison.is_over }),
+    isFull: listener.isFull,
+    obstacleOf: (peer) => peers.obstacleOf(peer),
+  };
+}
+
+/** A node as `/status` shows it. */
+export function nodeStatus(state: AgentState, sources: NodeSources): AgentStatus {
+  const { journal, peers, snapshots, listener, watches, keepers, due, calls } = sources;
+  const { security, refused, started_ms } = sources;
+  const { trust, is_open } = security;
+  const { keys = {}, plain = [], anonymous = [] } = listener.speakers ?? {};
+  return statusOf(state, {
+    lastHeard: (peer) => peers.lastHeard(peer),
+    refusal: (peer) => peers.refusal(peer) ?? trust?.refusalOf(peer),
+    journal: { ...journal.size(), unflushed: journal.appended - journal.durable },
+    snapshots: snapshots.status,
+    ...circumstancesOf(sources),
+    versions: versionLines(sources.list()),
+    kept: keepers.status,
+    alarms: due.status,
+    calls: calls.status,
+    connections: listener.connections,
+    watches: watches.size,
+    security: {
+      key: trust?.keyring.keys[0].name ?? null,
+      ...{ is_open, keys, plain, anonymous },
+      isSealed: (peer) => trust?.keyOf(peer) !== undefined,
+    },
+    refused: refused.all(),
+    uptime_ms: Math.round(performance.now() - started_ms),
+    version: VERSION,
+  });
+}
+
+/** The same of a node that still reads its journal: it has heard nobody yet, and nobody has asked it anything. */
+export function statusInRecovery(state: AgentState, started_ms: number): AgentStatus {
+  return statusOf(state, {
+    lastHeard: () => undefined,
+    refusal: () => undefined,
+    journal: { segments: 0, begun: 0, bytes: 0, unflushed: 0 },
+    snapshots: { kept: [], coming: null },
+    app: { state: 'none' },
+    other_version: undefined,
+    no_substitute: undefined,
+    isFull: false,
+    obstacleOf: () => '',
+    versions: [],
+    kept: undefined,
+    alarms: NO_ALARMS,
+    calls: undefined,
+    connections: 0,
+    watches: 0,
+    security: { key: null, is_open: false, keys: {}, plain: [], anonymous: [], isSealed: () => false },
+    refused: {},
+    uptime_ms: Math.round(performance.now() - started_ms),
+    version: VERSION,
+  });
+}

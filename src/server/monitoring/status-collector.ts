@@ -1,0 +1,171 @@
+import type { Address } from '../../core/types/address.js';
+import type { AgentIndex } from '../../core/types/ids.js';
+import type { AgentState } from '../../core/state/state.js';
+import { CAUGHT_UP_ENTRIES, type MemberList, type MemberStatus } from '../members/member-list.js';
+import type { Standing } from '../members/peer-state.js';
+import { alarmsText, NO_ALARMS } from '../time/format.js';
+import { versionLines } from '../members/version-lines.js';
+import type { ClusterView, KeptView, MemberView, SelfReport } from './cluster-view.js';
+import { callsText } from '../calls/format.js';
+import { eventsOf } from './format-events.js';
+import { readReport } from './read-report.js';
+import { Timeline } from './timeline.js';
+import { troublesOf } from './problems.js';
+
+/** Requests within this time get the same answer: a hundred pages cost what one does. */
+const FRESH_MS = 800;
+
+/** After this time the report of a member is outdated, except for the events in it. */
+const STALE_MS = 5_000;
+
+/** Members that are there answer within milliseconds. Those that take longer are shown as they were last. */
+const PATIENCE_MS = 400;
+
+export interface SurveyOptions {
+  readonly state: AgentState;
+  /** What this node knows of the members without asking them. */
+  readonly list: () => MemberList;
+  readonly standing: (peer: AgentIndex) => Standing;
+  /** Where the other members are found, by number. */
+  readonly routes: () => readonly { readonly index: AgentIndex; readonly address: Address }[];
+  readonly self: () => SelfReport;
+  /** Whether the cluster has a key. */
+  readonly has_key: boolean;
+  /** Asks a member how it is; calls back once, with `undefined` if it doesn't say. */
+  readonly ask: (peer: Address, onAnswer: (report: string | undefined) => void) => () => void;
+  readonly now_ms: () => number;
+}
+
+interface Answer {
+  readonly report: SelfReport;
+  readonly at_ms: number;
+}
+
+/** Puts together what all members say of themselves, when somebody wants to see the cluster, and only then. */
+export class Survey {
+  readonly #options: SurveyOptions;
+  readonly #timeline = new Timeline();
+  /** What each member said last, by its id. */
+  readonly #answers = new Map<number, Answer>();
+  /** Those that were asked and haven't answered yet, and what ends each question. */
+  readonly #asked = new Map<AgentIndex, () => void>();
+  #has_stopped = false;
+  #last: { readonly at_ms: number; readonly text: Promise<string> } | undefined;
+
+  constructor(options: SurveyOptions) {
+    this.#options = options;
+  }
+
+  /** The cluster as JSON, made once for all who ask at about the same time. */
+  look(): Promise<string> {
+    const now_ms = this.#options.now_ms();
+    if (this.#last === undefined || now_ms - this.#last.at_ms > FRESH_MS)
+      this.#last = { at_ms: now_ms, text: this.#gather().then((view) => JSON.stringify(view)) };
+    return this.#last.text;
+  }
+
+  stop(): void {
+    this.#has_stopped = true;
+    for (const end of this.#asked.values()) end();
+    this.#asked.clear();
+  }
+
+  async #gather(): Promise<ClusterView> {
+    const { self, routes, now_ms } = this.#options;
+    if (!this.#has_stopped) await this.#askAll(routes());
+    this.#take(self());
+    return this.#view(now_ms());
+  }
+
+  /** Resolves when all have answered, or the patience is over. */
+  #askAll(routes: readonly { readonly index: AgentIndex; readonly address: Address }[]): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = setTimeout(resolve, PATIENCE_MS);
+      const done = (): void => {
+        if (this.#asked.size > 0) return;
+        clearTimeout(timer);
+        resolve();
+      };
+      for (const { index, address } of routes) {
+        if (this.#asked.has(index)) continue;
+        const end = this.#options.ask(address, (text) => {
+          this.#asked.delete(index);
+          const report = text === undefined ? undefined : readReport(text);
+          if (report?.member === index + 1) this.#take(report);
+          done();
+        });
+        this.#asked.set(index, end);
+      }
+      done();
+    });
+  }
+
+  #take(report: SelfReport): void {
+    const at_ms = this.#options.now_ms();
+    this.#answers.set(report.member, { report, at_ms });
+    this.#timeline.add(report.member, report.seconds, at_ms);
+  }
+
+  #view(now_ms: number): ClusterView {
+    const { state, list, standing } = this.#options;
+    const known = list();
+    const { self, leader, answering, may_fail } = known;
+    const { voters } = state.learner.membership;
+    const isPresent = (id: number): boolean => id === self || standing((id - 1) as AgentIndex).is_present;
+    const reports = new Map(
+      [...this.#answers]
+        .filter(([id, { at_ms }]) => isPresent(id) && now_ms - at_ms < STALE_MS)
+        .map(([id, { report }]) => [id, report] as const),
+    );
+    const events = [...this.#answers.values()].map(({ report, at_ms }) => ({
+      member: report.member,
+      events: report.events.map((event) => ({ ...event, ago_ms: event.ago_ms + now_ms - at_ms })),
+    }));
+    return {
+      asked: self,
+      leader,
+      voters: voters.length,
+      answering,
+      may_fail,
+      members: known.members.map((member) => ({
+        ...memberView(member, reports.get(member.id)),
+        leads: member.id === leader,
+      })),
+      kept: keptView(reports, known),
+      plots: this.#timeline.plots(now_ms),
+      events: eventsOf(events),
+      versions: versionLines(known),
+      alarms: alarmsText(reports.get(leader ?? 0)?.alarms ?? NO_ALARMS, Date.now()),
+      calls: callsText(reports.get(leader ?? 0)?.calls ?? []),
+      troubles: troublesOf({
+        list: known,
+        reports,
+        refusalOf: (id) => (id === self ? undefined : standing((id - 1) as AgentIndex).refusal),
+        leader_timeout_ms: state.config.leader_timeout_ms,
+        has_key: this.#options.has_key,
+      }),
+    };
+  }
+}
+
+function memberView(
+  { id, address, role, presence, state, behind, last_heard_ms_ago, release }: MemberStatus,
+  report: SelfReport | undefined,
+): Omit<MemberView, 'leads'> {
+  const keeps_up = behind !== null && behind < CAUGHT_UP_ENTRIES;
+  const place = { id, address, role, presence, state, behind, keeps_up, last_heard_ms_ago, release };
+  if (report === undefined) return { ...place, report: null };
+  const { ready, connections, journal_bytes, disk, flush_ms, uptime_ms } = report;
+  return { ...place, report: { ready, connections, journal_bytes, disk, flush_ms, uptime_ms } };
+}
+
+/** The node at which the program runs knows most of it; the one that is asked knows where clients come in here. */
+function keptView(reports: ReadonlyMap<number, SelfReport>, { self, members }: MemberList): KeptView | null {
+  const asked = reports.get(self)?.kept;
+  if (asked === undefined || asked === null) return null;
+  const holder = members.find(({ id, address }) => reports.get(id)?.kept?.runs_on === address);
+  const { runs_on, ...own } = asked;
+  const member = holder?.id ?? members.find(({ address }) => address === runs_on)?.id ?? null;
+  const { since_ms, held_back, starts, epoch, unkept } = reports.get(member ?? self)?.kept ?? own;
+  return { ...own, since_ms, held_back, starts, epoch, unkept, member };
+}

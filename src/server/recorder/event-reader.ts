@@ -1,0 +1,169 @@
+import { TIMER_NAMES, type Event } from '../../core/types/event.js';
+import type { Decree, Request } from '../../core/types/decree.js';
+import {
+  agentIndex,
+  clientId,
+  connectionId,
+  entry,
+  position,
+  readTicket,
+  round,
+} from '../../core/types/ids.js';
+import { requestNumber } from '../../core/types/ids.js';
+import { PROBE_ENTRY } from '../../core/types/limits.js';
+import {
+  MessageType,
+  type AcceptRequest,
+  type AppResponse,
+  type ClientRequest,
+  type Message,
+  type PeerMessage,
+} from '../../core/types/message.js';
+import { confirmationOf, prepareOf } from '../../core/types/probe.js';
+import { RawValue, type Value } from '../../core/types/value.js';
+import type { Digest } from '../../recording/digest.js';
+import type { Packed } from '../../recording/pack.js';
+import { unpack, withRawValue } from '../../recording/unpack.js';
+import { decodeMessage } from '../../wire/codec/codec.js';
+import { NoteKind, ValueKind } from './event-writer.js';
+
+/** Reads what a `NoteWriter` has written. */
+export class NoteReader {
+  at = 0;
+
+  constructor(private readonly bytes: Buffer) {}
+
+  event(): Event {
+    if (this.bytes[this.at] !== NoteKind.Several) return only(this.#next());
+    this.at++;
+    const events: Event[] = [];
+    for (const count = this.number(); events.length < count;) events.push(...this.#next());
+    return { type: 'several', events };
+  }
+
+  /** What was noted as one. */
+  #next(): Event[] {
+    const kind = this.#byte();
+    switch (kind) {
+      case NoteKind.Durable:
+        return [{ type: 'durable', position: position(this.number()) }];
+      case NoteKind.Timer:
+        return [{ type: 'timer', timer: TIMER_NAMES[this.number()] ?? 'leader' }];
+      case NoteKind.Messages: {
+        const from = agentIndex(this.number());
+        return this.#messages().map((message) => ({
+          type: 'message',
+          from,
+          message: message as PeerMessage,
+        }));
+      }
+      case NoteKind.Requests: {
+        const connection = connectionId(this.number());
+        return this.#messages().map((message) => ({
+          type: 'client',
+          connection,
+          message: message as ClientRequest,
+        }));
+      }
+      case NoteKind.Answers: {
+        const first = this.number();
+        return this.#messages().map((message, i) => {
+          return { type: 'app-response', entry: entry(first + i), value: (message as AppResponse).value };
+        });
+      }
+      case NoteKind.Request:
+        return [{ type: 'client', connection: connectionId(this.number()), message: this.#request() }];
+      case NoteKind.Answer:
+        return [{ type: 'app-response', entry: entry(this.number()), value: this.#value() }];
+      case NoteKind.ReadAnswered:
+        return [{ type: 'read-answered', ticket: readTicket(this.number()), value: this.#value() }];
+      case NoteKind.Fetched: {
+        const [peer, first] = [agentIndex(this.number()), entry(this.number())];
+        return [{ type: 'fetched', peer, entry: first, decrees: this.#list(() => this.#decree()) }];
+      }
+      case NoteKind.Probe: {
+        const [from, type] = [agentIndex(this.number()), this.#byte()];
+        const probed = { entry: entry(PROBE_ENTRY + this.number()), round: round(this.number()) };
+        const message = type === MessageType.Prepare ? prepareOf(probed) : confirmationOf(probed);
+        return [{ type: 'message', from, message }];
+      }
+      case NoteKind.Json:
+        return [unpack(JSON.parse(this.#value() as string) as Packed) as Event];
+      default:
+        throw new RangeError(`no event is noted as ${kind}`);
+    }
+  }
+
+  /** Messages as they came, with raw values. */
+  #messages(): Message[] {
+    const length = this.number();
+    const lines = this.bytes.toString('utf8', this.at, this.at + length);
+    this.at += length;
+    return lines.split('\n').map((line) => {
+      const read = decodeMessage(line);
+      if (!read.ok) throw new RangeError(`a message was noted that can't be read: ${read.text}`);
+      return withRawValue(read.message as AcceptRequest);
+    });
+  }
+
+  digests(): Digest[] {
+    return this.#list(() => {
+      this.at += 4;
+      return this.bytes.readUInt32BE(this.at - 4);
+    });
+  }
+
+  number(): number {
+    let n = 0;
+    for (let weight = 1; ; weight *= 128) {
+      const byte = this.#byte();
+      n += (byte & 127) * weight;
+      if (byte < 128) return n;
+    }
+  }
+
+  #byte(): number {
+    return this.bytes[this.at++] ?? 0;
+  }
+
+  #list<Item>(read: () => Item): Item[] {
+    return Array.from({ length: this.number() }, read);
+  }
+
+  #requestOf(): Request {
+    return { id: clientId(this.number()), no: requestNumber(this.number()), noset: false };
+  }
+
+  #request(): ClientRequest {
+    const request = this.#requestOf();
+    const isRead = this.#byte() === 1;
+    const value = this.#value() ?? '';
+    return {
+      type: MessageType.ClientRequest,
+      ...{ request, entry: entry(0), value },
+      ...(isRead && { read: true }),
+    };
+  }
+
+  #decree(): Decree {
+    const { id, no } = this.#requestOf();
+    const request = { id, no, noset: this.#byte() === 1 };
+    return { ...request, value: this.#value() ?? '' };
+  }
+
+  #value(): Value | undefined {
+    const kind = this.#byte();
+    if (kind === ValueKind.None) return undefined;
+    const length = this.number();
+    const from = this.at;
+    this.at += length;
+    if (this.at > this.bytes.length) throw new RangeError(`a value at ${from} has no end`);
+    if (kind === ValueKind.Text) return this.bytes.toString('utf16le', from, this.at);
+    return new RawValue(this.bytes.subarray(from, this.at));
+  }
+}
+
+function only([event]: readonly Event[]): Event {
+  if (event === undefined) throw new RangeError('an event was noted that is none');
+  return event;
+}

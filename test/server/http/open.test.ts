@@ -1,0 +1,25 @@
+import { expect } from 'chai';
+import { openHttp, type HttpParts } from '../../../src/server/http/open.js';
+import type { AgentOptions } from '../../../src/server/common/options.js';
+
+/** What a node says that is given these options; what else it is made of isn't looked at before. */
+async function refusal(options: Partial<AgentOptions>): Promise<string> {
+  const parts = { options, security: {}, routes: {}, vitals: {} } as unknown as HttpParts;
+  return openHttp(parts).then(() => 'taken', String);
+}
+
+describe('server, options of HTTP', () => {
+  it('are refused where they lead nowhere', async () => {
+    const http = { address: 'db-1.example', port: '8001' };
+    const lookup = (): Promise<readonly string[]> => Promise.resolve(['fe80::1']);
+    expect(await refusal({})).to.equal('taken');
+    expect(await refusal({ http_requests: true })).to.include('--http-requests: say where, too');
+    expect(await refusal({ http_names: ['kv.example'] })).to.include('--http-name: say where, too');
+    expect(await refusal({ http, http_names: ['kv.example:443'] })).to.include(
+      '--http-name: "kv.example:443" is no name of a host',
+    );
+    expect(await refusal({ http, lookup })).to.include(
+      '--http: this machine knows no address of db-1.example',
+    );
+  });
+});

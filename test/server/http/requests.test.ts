@@ -1,0 +1,486 @@
+import { readFileSync } from 'node:fs';
+import { request as requestPlain, type IncomingHttpHeaders } from 'node:http';
+import { Ajv2020 } from 'ajv/dist/2020.js';
+import { expect } from 'chai';
+import {
+  DefiniteError,
+  ExecutedError,
+  UnknownOutcomeError,
+  type Answer,
+} from '../../../clients/typescript/index.js';
+import { Bodies, MAX_BODY_BYTES } from '../../../src/server/http/requests/body.js';
+import { RequestHandler } from '../../../src/server/http/requests/handler.js';
+import type { Key, Messenger } from '../../../src/server/http/requests/request-forwarder.js';
+import { newAgent } from '../../../src/core/agent.js';
+import { DEFAULT_TIMES } from '../../../src/core/state/state.js';
+import { agentIndex } from '../../../src/core/types/ids.js';
+import { BlackBox, RECORD_BYTES } from '../../../src/server/recorder/flight-recorder.js';
+import type { Recorder } from '../../../src/server/recorder/recorder.js';
+import { PAGE_ROUTES, stateRoutes, viewRoutes } from '../../../src/server/http/node-routes.js';
+import { serveHttp, type HttpServer } from '../../../src/server/http/server.js';
+import type { AgentStatus } from '../../../src/server/monitoring/status.js';
+import { fromAfar, testGuard, tokenFor, type TestGuard } from '../../net/guarded-port.js';
+import { freePorts, LOOPBACK } from '../../support/cluster-ports.js';
+
+interface Described {
+  readonly content: Readonly<Record<string, { schema: object; example?: unknown; examples?: object }>>;
+  readonly headers?: Readonly<Record<string, unknown>>;
+}
+type Operation = { readonly responses: Readonly<Record<string, Described | { $ref: string }>> };
+
+const text = readFileSync('docs/openapi.json', 'utf8');
+const openapi = JSON.parse(text) as {
+  paths: Record<string, Record<string, Operation>>;
+  components: { responses: Record<string, Described>; schemas: Record<string, { examples?: unknown[] }> };
+};
+const ajv = new Ajv2020({ strict: false });
+ajv.addSchema(openapi, 'openapi');
+
+/** What the key-value application says of a key that nobody has set. */
+const NO_KEY = '{"ok":false,"error":"not found"}';
+
+const METHODS = ['get', 'put', 'post'];
+
+/** Each method of each path with each status that it may answer with. */
+const described = Object.entries(openapi.paths).flatMap(([path, methods]) =>
+  METHODS.filter((method) => methods[method] !== undefined).flatMap((method) =>
+    Object.keys(methods[method]?.responses ?? {}).map((status) => `${method} ${path} ${status}`),
+  ),
+);
+const seen = new Set<string>();
+
+function describedAs(method: string, path: string, status: number): Described | undefined {
+  const found = openapi.paths[path]?.[method]?.responses[status];
+  if (found === undefined || !('$ref' in found)) return found;
+  return openapi.components.responses[found.$ref.split('/').at(-1) ?? ''];
+}
+
+/** The same schema, with its references into the whole. */
+function fits(schema: object, value: unknown): string {
+  const whole = JSON.parse(JSON.stringify(schema).replaceAll('"#/', '"openapi#/')) as object;
+  const check = ajv.compile(whole);
+  return check(value) ? '' : ajv.errorsText(check.errors);
+}
+
+interface Got {
+  readonly status: number;
+  readonly headers: IncomingHttpHeaders;
+  readonly body: string;
+  readonly json: Readonly<Record<string, unknown>>;
+}
+
+interface Sent {
+  readonly body?: string | Buffer;
+  readonly headers?: Readonly<Record<string, string>>;
+}
+
+describe('server: requests over HTTP', () => {
+  let server: HttpServer | undefined;
+  let port = 0;
+  let guard: TestGuard | undefined;
+  let recorder: Recorder | undefined;
+  let asked: unknown[] = [];
+  /** What the cluster says next. */
+  let reply: (value: string) => Answer = (value) => ({ value: `<${value}>`, entry: 5, id: 9, no: 1 });
+  const status = { ready: true, reason: null, leader: 'x', entries: {} } as unknown as AgentStatus;
+
+  const answer = (what: unknown, value: string): Promise<Answer> => {
+    if (what !== undefined) asked.push(what);
+    return new Promise((resolve) => resolve(reply(value)));
+  };
+  const messenger: Messenger = {
+    request: (value) => answer(value, value),
+    requestOnce: ({ id, no }: Key, value) => answer([id, no, value], value),
+    read: (value, right) => answer({ [right]: value }, value),
+    async *watch(value, right, signal, since) {
+      asked.push([{ [right]: value }, since]);
+      if (since > 100) throw new DefiniteError('not-known-chosen', 'why', { id: 0, no: 0, value });
+      for (const entry of [since + 1, since + 2]) yield { value: reply(`${value}${entry}`).value, entry };
+      await new Promise((resolve) => signal.addEventListener('abort', resolve));
+      asked.push('gone');
+    },
+    newSession: () => answer(undefined, '').then(({ id }) => id),
+    close: () => undefined,
+  };
+
+  interface Setting {
+    readonly guard?: TestGuard;
+    readonly closed?: true;
+    readonly bodies?: Bodies;
+    readonly fault?: true;
+    readonly record_bytes?: number;
+  }
+
+  async function serving(setting: Setting = {}): Promise<void> {
+    await server?.close();
+    [port = 0] = await freePorts(1);
+    guard = setting.guard;
+    const fail = (): never => {
+      throw new Error('a fault');
+    };
+    const tell = (): AgentStatus => (setting.fault === true ? fail() : status);
+    const views = {
+      cluster: () => Promise.resolve().then(() => JSON.stringify(tell())),
+      metrics: () =>
+        Promise.resolve().then(
+          () => (tell(), { type: 'text/plain; version=0.0.4', body: 'paxosd_ready 1\n' }),
+        ),
+    };
+    const { record_bytes = RECORD_BYTES } = setting;
+    const box = new BlackBox({ data_dir: '', record_bytes, log: () => undefined });
+    const agents = [{ address: LOOPBACK, port: '7001' }];
+    const state = newAgent({ ...DEFAULT_TIMES, self: agentIndex(0), agents, has_app: false });
+    recorder = box.attach(state, () => 0);
+    recorder?.step({ type: 'start' });
+    const routes = {
+      ...PAGE_ROUTES,
+      ...stateRoutes(tell, guard !== undefined),
+      ...viewRoutes(views),
+      ...box.routes,
+    };
+    const requests = new RequestHandler({
+      messenger: setting.closed === true ? undefined : messenger,
+      names: () => (setting.fault === true ? fail() : ['db-1.example']),
+      ...(setting.bodies && { bodies: setting.bodies }),
+    });
+    server = await serveHttp({ address: LOOPBACK, port: String(port) }, routes, { guard, requests });
+  }
+
+  /** Asks, and holds the answer against the description. `whole`: all of the body is sent. */
+  async function ask(method: string, path: string, { body, headers = {} }: Sent = {}): Promise<Got> {
+    const got = await new Promise<Got>((resolve, reject) => {
+      const request = requestPlain({ host: LOOPBACK, port, path, method, agent: false, headers });
+      request.on('error', reject);
+      request.on('response', (response) => {
+        let all = '';
+        response.on('data', (chunk: Buffer) => (all += chunk.toString()));
+        response.on('end', () => {
+          const isJson = response.headers['content-type'] === 'application/json';
+          const json = isJson ? (JSON.parse(all) as Got['json']) : {};
+          resolve({ status: response.statusCode ?? 0, headers: response.headers, body: all, json });
+          request.destroy();
+        });
+      });
+      if (headers['content-length'] === undefined || body !== undefined) request.end(body);
+      else request.flushHeaders();
+    });
+    const template = path.replace(/^\/kv\/.+/, '/kv/{key}').replace(/^\/reads\/.+/, '/reads/{value}');
+    const known = describedAs(method.toLowerCase(), template, got.status);
+    const what = `${method} ${path} ${got.status} ${got.body.slice(0, 200)}`;
+    if (got.status !== 405 && got.status !== 404)
+      expect(known, `${what} is described`).to.not.equal(undefined);
+    if (known === undefined) return got;
+    seen.add(`${method.toLowerCase()} ${template} ${got.status}`);
+    const [type = ''] = (got.headers['content-type'] ?? '').split(';');
+    expect(known.content, what).to.have.property(type);
+    if (type === 'application/json')
+      expect(fits(known.content[type]?.schema ?? {}, got.json), what).to.equal('');
+    const own = Object.keys(got.headers).filter((name) => /^(paxosd-|idempotency|retry|www)/.test(name));
+    expect(Object.keys(known.headers ?? {}), what).to.include.members(own);
+    return got;
+  }
+
+  const initial = reply;
+  beforeEach(async () => {
+    asked = [];
+    reply = initial;
+    await serving();
+  });
+  after(() => server?.close());
+
+  const key = { 'idempotency-key': '9:1' };
+  const WRITES = [
+    ['POST', '/requests'],
+    ['PUT', '/kv/a'],
+  ] as const;
+  const READS = [
+    ['POST', '/reads'],
+    ['GET', '/reads/a'],
+    ['GET', '/kv/a'],
+  ] as const;
+  const ALL = [...WRITES, ...READS, ['POST', '/sessions']] as const;
+  const bodyFor = (method: string): Sent => (method === 'GET' ? {} : { body: 'v' });
+
+  it('logs a value as it stands, and answers as JSON or as text', async () => {
+    const value = ' a=b&c%20\n"ü" 😀\u0000';
+    const json = await ask('POST', '/requests', { body: value });
+    expect([json.status, json.json]).to.eql([200, { value: `<${value}>`, entry: 5 }]);
+    const text = await ask('POST', '/requests', { body: value, headers: { accept: 'text/plain', ...key } });
+    expect(text.body).to.equal(`<${value}>`);
+    expect(text.headers).to.include({ 'paxosd-entry': '5', 'idempotency-key': '9:1' });
+    expect(asked).to.eql([value, [9, 1, value]]);
+  });
+
+  it('reads, opens sessions, and knows the key-value application', async () => {
+    expect((await ask('POST', '/reads', { body: 'v' })).json).to.eql({ value: '<v>', entry: 5 });
+    expect((await ask('GET', '/reads/a%20b/c')).json).to.eql({ value: '<a b/c>', entry: 5 });
+    expect((await ask('POST', '/sessions')).json).to.eql({ value: '9', idempotency_key: '9:1' });
+    expect((await ask('GET', '/kv/a')).json).to.include({ code: 'other-application', certainty: 'definite' });
+    expect((await ask('PUT', '/kv/a', { body: 'v' })).json).to.include({ certainty: 'executed' });
+    reply = () => ({ ...initial(''), value: '{"ok":true,"value":"v"}' });
+    asked = [];
+    expect((await ask('PUT', '/kv/a%2Fb/%C3%BC', { body: 'v"' })).json).to.include({ value: 'v' });
+    expect((await ask('GET', '/kv/a/b?x')).json).to.eql({ value: 'v', entry: 5 });
+    expect(asked).to.eql([
+      '{"op":"put","key":"a/b/ü","value":"v\\""}',
+      { write: '{"op":"get","key":"a/b"}' },
+    ]);
+    reply = () => ({ ...initial(''), value: NO_KEY });
+    const missing = await ask('GET', '/kv/a');
+    expect([missing.status, missing.json['code']]).to.eql([404, 'no-such-key']);
+  });
+
+  /** What comes of a stream, until it has said that. */
+  async function hear(path: string, until: string, headers: Record<string, string> = {}): Promise<string> {
+    const leaving = new AbortController();
+    const accept = 'text/event-stream';
+    const url = `http://${LOOPBACK}:${port}${path}`;
+    const answer = await fetch(url, { headers: { accept, ...headers }, signal: leaving.signal });
+    expect([answer.status, answer.headers.get('content-type')]).to.eql([200, accept]);
+    let said = '';
+    for await (const part of answer.body!) {
+      said += Buffer.from(part).toString();
+      if (said.includes(until)) break;
+    }
+    leaving.abort();
+    return said;
+  }
+
+  it('tells each new answer as an event, and who comes back what he has missed', async () => {
+    expect(await hear('/reads/a%20b', '"entry":2')).to.equal(
+      'id: 1\ndata: {"value":"<a b1>","entry":1}\n\nid: 2\ndata: {"value":"<a b2>","entry":2}\n\n',
+    );
+    const again = await hear('/reads/a', '"entry":9', { 'last-event-id': '7' });
+    expect(again, 'the headers come at once').to.match(/^:\n\nid: 8\n/);
+    expect(await hear('/reads/r', '"entry":1}', { 'last-event-id': '101' }), 'restored').to.include(
+      'id: 1\n',
+    );
+    reply = (value) => ({
+      ...initial(''),
+      value: value.endsWith('1') ? NO_KEY : '{"ok":true,"value":"v\\n"}',
+    });
+    expect(await hear('/kv/a', '"entry":2'))
+      .to.include('{"value":null,"entry":1}')
+      .and.include('{"value":"v\\n"');
+    expect(asked.filter((one) => one !== 'gone')).to.eql([
+      [{ write: 'a b' }, 0],
+      [{ write: 'a' }, 7],
+      [{ write: 'r' }, 101],
+      [{ write: 'r' }, 0],
+      [{ write: '{"op":"get","key":"a"}' }, 0],
+    ]);
+  });
+
+  it('answers a watched read with a status where there is nothing to tell', async () => {
+    const headers = { accept: 'text/event-stream' };
+    expect((await ask('GET', '/kv/a', { headers })).status).to.equal(501);
+    expect((await ask('GET', '/reads/a', { headers: { ...headers, 'last-event-id': 'x' } })).status).to.equal(
+      400,
+    );
+    reply = (value) => {
+      throw new DefiniteError('no-leader', 'why', { id: 0, no: 0, value });
+    };
+    expect((await ask('GET', '/reads/a', { headers })).status).to.equal(503);
+    const foreign = { ...headers, origin: 'http://evil.example' };
+    expect((await ask('GET', '/reads/a', { headers: foreign })).status).to.equal(403);
+  });
+
+  it('lets programs ask again by themselves only where that is safe', async () => {
+    const failing = (
+      make: typeof DefiniteError | typeof UnknownOutcomeError | typeof ExecutedError,
+      code: string,
+    ) => {
+      reply = (value) => {
+        throw new make(code, 'why', { id: 9, no: 1, value });
+      };
+    };
+    const statuses = async (headers: Sent['headers'] = {}): Promise<number[]> => {
+      const all: number[] = [];
+      for (const [method, path] of WRITES) all.push((await ask(method, path, { body: 'v', headers })).status);
+      return all;
+    };
+    failing(UnknownOutcomeError, 'timeout');
+    expect(await statuses()).to.eql([409, 409]);
+    expect(await statuses(key)).to.eql([504, 504]);
+    const { json } = await ask('POST', '/requests', { body: 'v' });
+    expect(json).to.eql({
+      error: 'timeout: why',
+      code: 'timeout',
+      certainty: 'unknown',
+      idempotency_key: '9:1',
+    });
+    failing(DefiniteError, 'no-leader');
+    for (const [method, path] of ALL) {
+      const refusal = await ask(method, path, bodyFor(method));
+      expect([refusal.status, refusal.headers['retry-after']], path).to.eql([503, '1']);
+    }
+    failing(ExecutedError, 'answer-too-large');
+    for (const [method, path] of [...WRITES, ...READS])
+      expect((await ask(method, path, bodyFor(method))).status).to.equal(410);
+    failing(UnknownOutcomeError, 'session-expired');
+    expect(await statuses(key)).to.eql([409, 409]);
+  });
+
+  it('refuses what can be no value, and says what to do', async () => {
+    const cases: [number, Sent][] = [
+      [400, { body: Buffer.from([0xff]) }],
+      [415, { body: 'v', headers: { 'content-type': 'multipart/form-data; boundary=x' } }],
+      [415, { body: 'v', headers: { 'content-type': 'text/plain; charset=latin1' } }],
+      [415, { body: 'v', headers: { 'content-encoding': 'gzip' } }],
+      [413, { body: 'x'.repeat(MAX_BODY_BYTES + 1), headers: { 'transfer-encoding': 'chunked' } }],
+      [413, { headers: { 'content-length': String(MAX_BODY_BYTES + 1), expect: '100-continue' } }],
+    ];
+    for (const [method, path] of [...WRITES, ['POST', '/reads'] as const])
+      for (const [expected, sent] of cases)
+        expect((await ask(method, path, sent)).status, JSON.stringify(sent).slice(0, 99)).to.equal(expected);
+    for (const given of ['mine', '9', '0:1', '9:0', '9:99999999999999999', '9:1:2'])
+      for (const [method, path] of WRITES) {
+        const sent = { body: 'v', headers: { 'idempotency-key': given } };
+        expect((await ask(method, path, sent)).json['error'], given).to.match(/SESSION:NUMBER/);
+      }
+    for (const method of ['GET', 'PUT'])
+      expect((await ask(method, '/kv/%', bodyFor(method))).status).to.equal(400);
+    expect((await ask('GET', '/reads/%')).status).to.equal(400);
+    expect(asked).to.eql([]);
+    await serving({ bodies: new Bodies(20) });
+    for (const [method, path] of [...WRITES, ['POST', '/reads'] as const])
+      expect((await ask(method, path, { headers: { 'content-length': '5' } })).status).to.equal(408);
+  });
+
+  it('takes a value of the largest size, and asks for it where that is waited for', async () => {
+    const body = 'x'.repeat(MAX_BODY_BYTES);
+    const headers = { expect: '100-continue', 'content-length': String(body.length) };
+    expect((await ask('POST', '/requests', { body, headers })).json['value']).to.equal(`<${body}>`);
+  });
+
+  it('names the methods of a path to who comes with another', async () => {
+    for (const [method, path, allow] of [
+      ['GET', '/requests', 'POST'],
+      ['DELETE', '/kv/a', 'GET, HEAD, PUT'],
+      ['OPTIONS', '/sessions', 'POST'],
+    ] as const) {
+      const refusal = await ask(method, path);
+      expect([refusal.status, refusal.headers.allow, refusal.json['code']]).to.eql([
+        405,
+        allow,
+        'wrong-method',
+      ]);
+    }
+    for (const path of ['/kv', '/kv/', '/requests/1', '/constructor'])
+      expect((await ask('GET', path)).status, path).to.equal(404);
+  });
+
+  it('serves no page of others, under whatever name it comes', async () => {
+    const own = `${LOOPBACK}:${port}`;
+    const strangers: Sent['headers'][] = [
+      { origin: 'http://evil.example' },
+      { origin: 'null' },
+      { origin: `http://${LOOPBACK}:1` },
+      { 'sec-fetch-site': 'cross-site' },
+      { 'sec-fetch-site': 'same-site', origin: `http://${own}` },
+      { host: `evil.example:${port}`, origin: `http://evil.example:${port}` },
+      { host: `evil.example:${port}` },
+    ];
+    for (const headers of strangers)
+      for (const [method, path] of ALL)
+        expect((await ask(method, path, { ...bodyFor(method), headers: headers ?? {} })).status).to.equal(
+          403,
+        );
+    expect(asked).to.eql([]);
+    const friends: Sent['headers'][] = [
+      { origin: `http://${own}`, 'sec-fetch-site': 'same-origin' },
+      { 'sec-fetch-site': 'none' },
+      ...['localhost', `a.localhost:${port}`, '[::1]:80', 'DB-1.example:8001', 'node-2'].map((host) => ({
+        host,
+      })),
+    ];
+    for (const headers of friends)
+      expect((await ask('POST', '/requests', { body: 'v', headers: headers ?? {} })).status).to.equal(200);
+  });
+
+  it('only shows the node where that wasn’t started to take requests', async () => {
+    await serving({ closed: true });
+    for (const [method, path] of ALL) {
+      const refusal = await ask(method, path, bodyFor(method));
+      expect([refusal.status, refusal.json['error']]).to.eql([
+        403,
+        'not-allowed: this node only shows itself here; to take requests it has to be started with --http-requests',
+      ]);
+    }
+  });
+
+  it('wants a token with the role for it, where the node has a key', async () => {
+    const keyed = testGuard();
+    await serving({ guard: keyed });
+    const as = (role: 'read' | 'write'): Sent['headers'] => ({
+      authorization: `Bearer ${tokenFor(keyed, role)}`,
+      host: 'any.example',
+    });
+    const codes = async (
+      headers: Sent['headers'] = {},
+      ways: readonly (readonly [string, string])[] = ALL,
+    ) => {
+      const all = new Set<number>();
+      for (const [method, path] of ways)
+        all.add((await ask(method, path, { ...bodyFor(method), headers })).status);
+      return [...all];
+    };
+    expect(await codes()).to.eql([401]);
+    expect(await codes(as('read'), [...WRITES, ['POST', '/sessions']])).to.eql([401]);
+    expect(await codes(as('read'), [['POST', '/reads']])).to.eql([200]);
+    expect(asked).to.eql([{ read: 'v' }]);
+    expect(
+      await codes(as('write'), [
+        ['POST', '/requests'],
+        ['POST', '/sessions'],
+      ]),
+    ).to.eql([200]);
+    expect(await codes({ ...as('write'), origin: 'http://evil.example' })).to.eql([403]);
+    const states = ['/status', '/cluster', '/metrics', '/recording'].map((path) => ['GET', path] as const);
+    expect(await codes({}, states)).to.eql([401]);
+    const callBack = fromAfar();
+    try {
+      expect(await codes(as('write'), [...ALL, ...states])).to.eql([403]);
+    } finally {
+      callBack();
+    }
+  });
+
+  it('is described in docs/openapi.json, with each status and nothing else', async () => {
+    const states = ['/', '/openapi.json', '/healthz', '/readyz', '/status', '/cluster', '/metrics'];
+    for (const path of states) expect((await ask('GET', path)).status, path).to.equal(200);
+    expect((await ask('GET', '/openapi.json')).body).to.equal(text);
+    expect((await ask('GET', '/recording')).status).to.equal(200);
+    for (const part of recorder!.text('held')) {
+      expect((await ask('GET', '/recording')).status, part).to.equal(503);
+      break;
+    }
+    Object.assign(status, { ready: false });
+    expect((await ask('GET', '/readyz')).status).to.equal(503);
+    await serving({ record_bytes: 0 });
+    expect((await ask('GET', '/recording')).status).to.equal(404);
+    await serving({ fault: true });
+    for (const path of ['/readyz', '/status', '/cluster', '/metrics'])
+      expect((await ask('GET', path)).status, path).to.equal(500);
+    for (const [method, path] of ALL) expect((await ask(method, path, bodyFor(method))).status).to.equal(500);
+    expect([...seen].sort()).to.eql([...described].sort());
+  });
+
+  it('has examples in docs/openapi.json that are valid', () => {
+    const paths = Object.values(openapi.paths).flatMap((methods) =>
+      METHODS.flatMap((method) => Object.values(methods[method]?.responses ?? {})),
+    );
+    const all = [...Object.values(openapi.components.responses), ...paths.filter((one) => !('$ref' in one))];
+    let examples = 0;
+    for (const { content } of all as Described[])
+      for (const { schema, example, examples: more = {} } of Object.values(content))
+        for (const one of [example, ...Object.values(more).map(({ value }: { value: unknown }) => value)]) {
+          if (one === undefined) continue;
+          examples++;
+          expect(fits(schema, one), JSON.stringify(one)).to.equal('');
+        }
+    for (const [name, { examples: more = [] }] of Object.entries(openapi.components.schemas))
+      for (const one of more) expect(fits({ $ref: `#/components/schemas/${name}` }, one)).to.equal('');
+    expect(examples).to.be.above(10);
+  });
+});

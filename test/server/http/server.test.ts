@@ -1,0 +1,121 @@
+import { EventEmitter, once } from 'node:events';
+import { get } from 'node:http';
+import { expect } from 'chai';
+import { json, type Answer, type Route } from '../../../src/server/http/routes.js';
+import { serveHttp, type HttpServer } from '../../../src/server/http/server.js';
+import { stateRoutes } from '../../../src/server/http/node-routes.js';
+import type { AgentStatus } from '../../../src/server/monitoring/status.js';
+import { freePorts, LOOPBACK } from '../../support/cluster-ports.js';
+
+describe('server: status over HTTP', () => {
+  let server: HttpServer | undefined;
+  afterEach(() => server?.close());
+
+  async function serving(status: () => AgentStatus): Promise<string> {
+    const [port = 0] = await freePorts(1);
+    server = await serveHttp({ address: LOOPBACK, port: String(port) }, stateRoutes(status, false));
+    return `http://${LOOPBACK}:${port}`;
+  }
+
+  it('answers a path with anything behind a question mark, and HEAD as GET', async () => {
+    const place = await serving(() => expect.fail('not asked'));
+    const answer = await fetch(`${place}/healthz?from=here`);
+    expect([answer.status, await answer.json()]).to.eql([200, { alive: true }]);
+    const head = await fetch(`${place}/healthz`, { method: 'HEAD' });
+    expect([head.status, await head.text()]).to.eql([200, '']);
+  });
+
+  it('leaves the program around it alone', async () => {
+    const names = ['Request', 'Response', 'Headers', 'fetch'] as const;
+    const before = names.map((name) => globalThis[name]);
+    const place = await serving(() => expect.fail('not asked'));
+    expect(await fetch(`${place}/healthz`)).to.be.instanceOf(Response);
+    expect(names.map((name) => globalThis[name])).to.have.ordered.members(before);
+  });
+
+  it('says what there is to whoever asks for anything else', async () => {
+    const place = await serving(() => expect.fail('not asked'));
+    for (const path of ['/', '/healthz/']) {
+      const answer = await fetch(`${place}${path}`);
+      expect(answer.status, path).to.equal(404);
+      expect(await answer.json()).to.eql({
+        error: `no ${path} here; there are /healthz, /readyz and /status`,
+      });
+    }
+    const answer = await fetch(`${place}/status`, { method: 'POST' });
+    expect([answer.status, answer.headers.get('allow')]).to.eql([405, 'GET, HEAD']);
+    expect(await answer.json()).to.eql({ error: 'POST does nothing at /status; there is GET, HEAD' });
+  });
+
+  it('answers whoever still waits when it closes', async () => {
+    const [port = 0] = await freePorts(1);
+    const [came, closed] = [new EventEmitter(), new EventEmitter()];
+    const answer = async (): Promise<Answer> => {
+      came.emit('request');
+      await once(closed, 'close');
+      return json(503, { error: 'stopping' });
+    };
+    const requests = { paths: [], serves: () => true, answer, close: () => closed.emit('close') };
+    server = await serveHttp({ address: LOOPBACK, port: String(port) }, {}, { requests });
+    const waiting = fetch(`http://${LOOPBACK}:${port}/slow`);
+    await once(came, 'request');
+    await server.close();
+    expect((await waiting).status).to.equal(503);
+  });
+
+  it('has nobody keep what changes', async () => {
+    const place = await serving(() => expect.fail('not asked'));
+    for (const path of ['/healthz', '/status', '/none'])
+      expect((await fetch(`${place}${path}`)).headers.get('cache-control'), path).to.equal('no-store');
+  });
+
+  it('keeps what is for operators from pages and from names of others, where nobody can show who he is', async () => {
+    const [port = 0] = await freePorts(1);
+    const secret = { methods: ['GET'], open_to: 'operate' as const, answer: () => json(200, { secret: 1 }) };
+    const names = ['KV.example.com'];
+    server = await serveHttp({ address: LOOPBACK, port: String(port) }, { '/secret': secret }, { names });
+    const codeFor = (headers: Record<string, string>): Promise<number | undefined> =>
+      new Promise((resolve, reject) => {
+        const asked = get({ host: LOOPBACK, port, path: '/secret', headers }, (answer) => {
+          answer.resume();
+          resolve(answer.statusCode);
+        });
+        asked.on('error', reject);
+      });
+    expect(await codeFor({})).to.equal(200);
+    expect(await codeFor({ host: `localhost:${port}` })).to.equal(200);
+    expect(await codeFor({ host: 'kv.example.com.' })).to.equal(200);
+    expect(await codeFor({ host: `node.example.com:${port}` })).to.equal(403);
+    expect(await codeFor({ origin: 'https://example.com' })).to.equal(403);
+  });
+
+  it('gives up who asks for much and takes nothing of it', async () => {
+    const [port = 0] = await freePorts(1);
+    let end = (): void => undefined;
+    const ended = new Promise<void>((resolve) => (end = resolve));
+    function* much(): Generator<string, void> {
+      try {
+        for (;;) yield 'x'.repeat(65_536);
+      } finally {
+        end();
+      }
+    }
+    const answer = { code: 200, type: 'text/plain', patience_ms: 50 };
+    const route: Route = { methods: ['GET'], open_to: 'read', answer: () => ({ ...answer, body: much() }) };
+    server = await serveHttp({ address: LOOPBACK, port: String(port) }, { '/much': route });
+    // Who listens for an answer and never reads it holds it up.
+    const asked = get({ host: LOOPBACK, port, path: '/much' }, () => undefined);
+    asked.on('error', () => undefined);
+    await ended;
+    asked.destroy();
+  });
+
+  it('outlives a state that can’t be told', async () => {
+    const place = await serving(() => {
+      throw new Error('no');
+    });
+    const answer = await fetch(`${place}/status`);
+    expect([answer.status, await answer.json()]).to.eql([500, { error: "the state can't be told: no" }]);
+    expect((await fetch(`${place}/healthz`)).status).to.equal(200);
+  });
+});

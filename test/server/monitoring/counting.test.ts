@@ -1,0 +1,115 @@
+import { expect } from 'chai';
+import { connectionId, entry } from '../../../src/core/types/ids.js';
+import { MessageType } from '../../../src/core/types/message.js';
+import { Durations } from '../../../src/common/durations.js';
+import { expose } from '../../../src/server/monitoring/exposition.js';
+import { Passage } from '../../../src/server/monitoring/stage-timer.js';
+import { Stopwatch } from '../../../src/server/monitoring/stopwatch.js';
+import { request } from '../../support/make.js';
+
+const noted = (...durations_ms: number[]): Durations => {
+  const durations = new Durations();
+  for (const duration_ms of durations_ms) durations.note(duration_ms);
+  return durations;
+};
+
+describe('vitals: durations', () => {
+  it('have quantiles that are true to a quarter, and none if there are none', () => {
+    expect(noted().quantile_ms(0.5)).to.equal(null);
+    const hundred = noted(...Array.from({ length: 100 }, (_, i) => i + 1));
+    expect(hundred.quantile_ms(0.5)).to.be.within(40, 63);
+    expect(hundred.quantile_ms(0.99)).to.be.within(80, 125);
+    expect(noted(1e9).quantile_ms(0.5)).to.be.above(10_000);
+  });
+});
+
+describe('vitals: a passage', () => {
+  it('times each entry by when its group came and when it went', () => {
+    const passage = new Passage();
+    const durations = new Durations();
+    passage.restart(10);
+    passage.enter(13, 100);
+    passage.enter(15, 110);
+    passage.leave(11, 120, durations);
+    expect([durations.count, durations.sum_ms]).to.eql([1, 20]);
+    passage.leave(15, 130, durations);
+    expect([durations.count, durations.sum_ms]).to.eql([5, 20 + 2 * 30 + 2 * 20]);
+    passage.leave(15, 500, durations);
+    expect(durations.count).to.equal(5);
+  });
+
+  it('loses no entry when more groups are on the way than it has places for', () => {
+    const passage = new Passage();
+    const durations = new Durations();
+    for (let end = 1; end <= 5_000; end++) passage.enter(end, end);
+    passage.leave(5_000, 5_000, durations);
+    expect(durations.count).to.equal(5_000);
+    expect(durations.sum_ms).to.be.at.least((5_000 * 4_999) / 2);
+  });
+});
+
+describe('vitals: the stopwatch', () => {
+  it('counts each request, and times one of 64 for all when there are many', () => {
+    let now_ms = 0;
+    const watch = new Stopwatch(() => now_ms);
+    const connection = connectionId(1);
+    const ask = (no: number): void =>
+      watch.asked(connection, {
+        type: MessageType.ClientRequest,
+        request: request(1, no),
+        entry: entry(0),
+        value: '',
+      });
+    const answer = (no: number): void =>
+      watch.replied(connection, {
+        type: MessageType.ClientResponse,
+        request: request(1, no),
+        entry: entry(0),
+        value: '',
+      });
+    const REQUESTS = 500 + 64 * 100;
+    for (let no = 1; no <= REQUESTS; no++) {
+      now_ms = 0;
+      ask(no);
+      now_ms = 7;
+      answer(no);
+    }
+    expect([watch.requests.write, watch.answers]).to.eql([REQUESTS, REQUESTS]);
+    expect(watch.whole.count).to.equal(REQUESTS);
+    expect(watch.whole.sum_ms).to.equal(7 * REQUESTS);
+  });
+
+  it('times no request that ended with an error, and counts that by its code', () => {
+    const watch = new Stopwatch(() => 0);
+    const connection = connectionId(1);
+    const asked = request(1, 1);
+    watch.asked(connection, { type: MessageType.ClientRequest, request: asked, entry: entry(0), value: '' });
+    watch.replied(connection, {
+      type: MessageType.Error,
+      request: asked,
+      entry: entry(0),
+      error: 'timeout: late',
+    });
+    expect([watch.answers, watch.whole.count, watch.errors.all()]).to.eql([0, 0, { timeout: 1 }]);
+  });
+});
+
+describe('vitals: metrics', () => {
+  it('keep the text of others within its label', async () => {
+    const address = 'a"} 1\nforged 2\\';
+    const { body } = await expose([
+      { type: 'gauge', name: 'paxosd_member_up', help: 'x', values: [{ value: 1, labels: { address } }] },
+    ]);
+    expect(body).to.contain('paxosd_member_up{address="a\\"} 1\\nforged 2\\\\"} 1\n');
+    expect(body).to.not.match(/^forged/m);
+  });
+
+  it('have histograms whose buckets add up', async () => {
+    const durations = noted(0.05, 0.3, 3, 300, 1e6);
+    const { body } = await expose([{ type: 'histogram', name: 'paxosd_x_seconds', help: 'x', durations }]);
+    const buckets = [...body.matchAll(/^paxosd_x_seconds_bucket\{le="(.+)"\} (\d+)$/gm)];
+    const of = Object.fromEntries(buckets.map(([, le = '', count]) => [le, Number(count)]));
+    expect(of).to.include({ '0.0001': 1, '0.0005': 2, '0.005': 3, '0.5': 4, '10': 4, '+Inf': 5 });
+    expect(body).to.match(/^paxosd_x_seconds_count 5$/m);
+  });
+});

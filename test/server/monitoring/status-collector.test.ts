@@ -1,0 +1,318 @@
+import { expect } from 'chai';
+import { newAgent } from '../../../src/core/agent.js';
+import { formatAddress } from '../../../src/core/types/address.js';
+import { agentIndex } from '../../../src/core/types/ids.js';
+import { NO_ALARMS } from '../../../src/server/time/format.js';
+import type { MemberList } from '../../../src/server/members/member-list.js';
+import type { Standing } from '../../../src/server/members/peer-state.js';
+import type { ClusterView, SelfReport } from '../../../src/server/monitoring/cluster-view.js';
+import { readReport } from '../../../src/server/monitoring/read-report.js';
+import { Survey } from '../../../src/server/monitoring/status-collector.js';
+import { addresses, config } from '../../support/make.js';
+
+const places = addresses(3);
+
+function reportOf(member: number, changes: Partial<SelfReport> = {}): SelfReport {
+  return {
+    member,
+    ready: true,
+    reason: null,
+    committed: 9,
+    uptime_ms: 1_000,
+    connections: 0,
+    journal_bytes: 1,
+    disk: null,
+    flush_ms: 1,
+    differs_at: null,
+    is_open: false,
+    kept: null,
+    alarms: NO_ALARMS,
+    calls: [],
+    seconds: { answers: [0], median_ms: [null], p99_ms: [null], chosen: [0] },
+    events: [],
+    ...changes,
+  };
+}
+
+const PRESENT: Standing = {
+  refusal: undefined,
+  is_present: true,
+  heard_ms_ago: 1,
+  behind: 0,
+  release: '0.1.0',
+  unfit: undefined,
+  version: undefined,
+};
+
+/** Member 1 looks at a cluster whose other members answer with these texts; `undefined`: they don't say. */
+function surveying(
+  answers: Record<number, string | undefined>,
+  list: Partial<MemberList> = {},
+  has_key = false,
+  own: Partial<SelfReport> = {},
+): {
+  look: () => Promise<ClusterView>;
+  asked: string[];
+  pass: (ms: number) => void;
+} {
+  let now_ms = 1_000_000;
+  const asked: string[] = [];
+  const members = places.map((address, i) => ({
+    id: i + 1,
+    address: formatAddress(address),
+    role: 'voter' as const,
+    presence: 'here' as const,
+    state: i === 1 ? 'leads' : 'follows',
+    behind: 0,
+    last_heard_ms_ago: 1,
+    release: '0.1.0',
+  }));
+  const survey = new Survey({
+    state: newAgent(config(0)),
+    list: () => ({
+      ...{ self: 1, leader: 2, members, answering: 3, may_fail: 1, change: null, waits_for: null },
+      ...list,
+    }),
+    standing: () => PRESENT,
+    routes: () => [1, 2].map((index) => ({ index: agentIndex(index), address: places[index]! })),
+    self: () => reportOf(1, own),
+    has_key,
+    ask: (peer, onAnswer) => {
+      asked.push(formatAddress(peer));
+      const member = places.indexOf(peer) + 1;
+      queueMicrotask(() => onAnswer(answers[member]));
+      return () => undefined;
+    },
+    now_ms: () => now_ms,
+  });
+  return {
+    look: async () => JSON.parse(await survey.look()) as ClusterView,
+    asked,
+    pass: (ms) => (now_ms += ms),
+  };
+}
+
+describe('vitals: a survey of the cluster', () => {
+  it('asks the others once for all who look at about the same time, and nobody when nobody looks', async () => {
+    const { look, asked, pass } = surveying({});
+    expect(asked).to.eql([]);
+    await Promise.all(Array.from({ length: 100 }, look));
+    await look();
+    expect(asked).to.have.length(2);
+    pass(1_000);
+    await look();
+    expect(asked).to.have.length(4);
+  });
+
+  it('puts together what members say, in words', async () => {
+    const event = { kind: 'took-over', from: 3, after_ms: 410, ago_ms: 2_000 } as const;
+    const seconds = { answers: [5, 7], median_ms: [1, 2], p99_ms: [3, 4], chosen: [5, 7] };
+    const { look } = surveying({ 2: JSON.stringify(reportOf(2, { seconds, events: [event] })) });
+    const { members, plots, events, troubles } = await look();
+    expect(members.map(({ report }) => report !== null)).to.eql([true, true, false]);
+    expect(plots.answers.slice(-2)).to.eql([5, 7]);
+    expect(plots.p99_ms.slice(-2)).to.eql([3, 4]);
+    expect(events.map(({ text }) => text)).to.eql(['node 2 took over from node 3 after 410 ms']);
+    expect(troubles).to.eql([]);
+  });
+
+  it('says when the next alarm rings, and what is wrong with alarms', async () => {
+    const next_ms = Date.now() + 60_000;
+    const [, time = ''] = new Date(next_ms).toISOString().slice(0, -5).split('T');
+    const alarms = { open: 2, next_ms, late_ms: 0, is_heard: true };
+    const say = async (changes: Partial<SelfReport['alarms']>): Promise<ClusterView> =>
+      surveying({ 2: JSON.stringify(reportOf(2, { alarms: { ...alarms, ...changes } })) }).look();
+    expect(await say({})).to.deep.include({ alarms: `2 alarms, next at ${time} UTC`, troubles: [] });
+    const far = await say({ open: 1, next_ms: Date.UTC(2100, 0, 2, 3) });
+    expect(far.alarms).to.equal('1 alarm, next at 2100-01-02 03:00:00 UTC');
+    const [late] = (await say({ late_ms: 7_500 })).troubles;
+    expect(late?.text).to.equal('The application should have heard an alarm 7 seconds ago.');
+    const [unheard] = (await say({ is_heard: false })).troubles;
+    expect(unheard?.text).to.equal('2 alarms wait for another version of the application.');
+    const { look } = surveying({ 2: JSON.stringify({ ...reportOf(2), alarms: undefined }) });
+    expect((await look()).alarms, 'of an older release').to.equal('');
+  });
+
+  it('remembers what a member said that is gone now', async () => {
+    const seconds = { answers: [50], median_ms: [1], p99_ms: [3], chosen: [50] };
+    const answers: Record<number, string | undefined> = {
+      2: JSON.stringify(reportOf(2, { seconds, events: [{ kind: 'started', ago_ms: 0 }] })),
+    };
+    const { look, pass } = surveying(answers);
+    await look();
+    answers[2] = undefined;
+    pass(10_000);
+    const { plots, events, members } = await look();
+    expect(plots.answers.at(-11)).to.equal(50);
+    expect(events).to.deep.include({ kind: 'started', ago_ms: 10_000, text: 'node 2 started' });
+    expect(members[1]?.report).to.equal(null);
+  });
+
+  it('takes from others what it can read, and nothing of somebody else', async () => {
+    expect(readReport('{')).to.equal(undefined);
+    expect(readReport('[]')).to.equal(undefined);
+    const odd = {
+      member: 2,
+      ready: 1,
+      events: [{ kind: 'later' }, { kind: 'silent', ago_ms: 1 }, 7],
+      seconds: 5,
+    };
+    expect(readReport(JSON.stringify(odd))).to.deep.include({ ready: false, events: [], disk: null });
+    const { look } = surveying({ 2: JSON.stringify(reportOf(3)) });
+    expect((await look()).members[1]?.report).to.equal(null);
+  });
+
+  it('shows where a kept program runs as the node says that runs it, and what is in the way if it runs nowhere', async () => {
+    const kept = {
+      ...{ program: 'notes.py', file: 'data.db', bytes: 1, epoch: 2, starts: 0, unkept: [], ports: ['8090'] },
+      ...{ runs_on: formatAddress(places[1]!), since_ms: null, held_back: null, problem: null },
+    };
+    const there = {
+      ...kept,
+      starts: 1,
+      unkept: ['a'],
+      since_ms: 5_000,
+      held_back: { p50_ms: 1, p99_ms: 2 },
+      ports: ['8091'],
+    };
+    const events = [{ kind: 'program-runs', from: 3, after_ms: 640, ago_ms: 0 } as const];
+    const well = surveying({ 2: JSON.stringify(reportOf(2, { kept: there, events })) }, {}, false, { kept });
+    const view = await well.look();
+    expect(view.kept).to.deep.include({
+      member: 2,
+      since_ms: 5_000,
+      starts: 1,
+      unkept: ['a'],
+      ports: ['8090'],
+    });
+    expect(view.kept?.held_back).to.eql(there.held_back);
+    expect(view.troubles).to.eql([]);
+    expect(view.events[0]?.text).to.equal(
+      'the program went on at node 2, 640 ms after node 3 had fallen silent',
+    );
+
+    const nowhere = (problem: string): Partial<SelfReport> => {
+      const reason = `the program runs nowhere: ${problem}`;
+      return { ready: false, reason, kept: { ...kept, runs_on: null, problem } };
+    };
+    const answers = {
+      2: JSON.stringify(reportOf(2, nowhere('a'))),
+      3: JSON.stringify(reportOf(3, nowhere('b'))),
+    };
+    const stuck = await surveying(answers, {}, false, nowhere('a')).look();
+    expect(stuck.kept?.member).to.equal(null);
+    expect(stuck.troubles).to.eql([
+      {
+        text: 'The program runs nowhere at the moment, so its clients wait.',
+        advice: 'What the nodes say: nodes 1 and 2: a; node 3: b.',
+      },
+    ]);
+    expect((await surveying({}).look()).kept).to.equal(null);
+  });
+
+  it('says what is wrong, and what to type', async () => {
+    const slow = { flush_ms: 300, differs_at: 7, disk: { free_bytes: 2 ** 20, size_bytes: 2 ** 30 } };
+    const wrong = surveying({ 2: JSON.stringify(reportOf(2, slow)) });
+    expect((await wrong.look()).troubles.map(({ text }) => text)).to.eql([
+      'The application of node 2 answered entry 7 otherwise than clients were told.',
+      'The disk of node 2 is nearly full: 1 MiB are left.',
+      'The disk of node 2 took 300 ms for a write within the last minute.',
+    ]);
+    const others = {
+      2: JSON.stringify(reportOf(2, slow)),
+      3: JSON.stringify(reportOf(3, { ...slow, flush_ms: 500 })),
+    };
+    const alike = (await surveying(others).look()).troubles.slice(-2);
+    expect(alike.map(({ text, command }) => [text, command])).to.eql([
+      ['The disks of nodes 2 and 3 are nearly full: 1 MiB are left on the fullest.', undefined],
+      [
+        'The disks of nodes 2 and 3 took up to 500 ms for a write within the last minute.',
+        'paxosd start --leader-timeout-ms 2500 …',
+      ],
+    ]);
+    const members = (['here', 'silent', 'unheard'] as const).map((presence, i) => ({
+      ...{
+        id: i + 2,
+        address: `10.0.0.${i + 2}:7001`,
+        presence,
+        state: presence,
+        behind: null,
+        last_heard_ms_ago: null,
+        release: null,
+      },
+      role: i < 2 ? ('voter' as const) : ('joining' as const),
+    }));
+    const lacking = surveying({ 2: JSON.stringify(reportOf(2, { flush_ms: 300 })) }, { members, leader: 1 });
+    expect((await lacking.look()).troubles.map(({ text }) => text)).to.eql([
+      'Node 3 at 10.0.0.3:7001 has fallen silent.',
+      'The disk of node 2 took 300 ms for a write within the last minute.',
+    ]);
+    const halted = surveying({}, { leader: null, answering: 1, may_fail: -1 });
+    const [first] = (await halted.look()).troubles;
+    expect(first?.text).to.equal('No majority answers, so no request does: 1 more node has to.');
+    expect(first?.command).to.match(/^paxosd recover/);
+  });
+
+  it('shows a version that waits, and takes it for no trouble; but one that keeps all from being answered', async () => {
+    const members = places.map((address, i) => ({
+      ...{ id: i + 1, address: formatAddress(address), role: 'voter' as const, presence: 'here' as const },
+      ...{ state: 'follows', behind: 0, last_heard_ms_ago: 1, release: '0.3.0' },
+      ...(i === 2 ? { version: 'new', standby: 'has answered 8 of 8 requests alike' } : { version: 'old' }),
+    }));
+    const { versions, troubles } = await surveying({}, { members, deciding: 'old' }).look();
+    expect(versions).to.eql([
+      'Version old of the application answers.',
+      'Version new has answered 8 of 8 requests alike',
+      'It takes over when 1 more member has it. To drop it, start member 3 with version old.',
+    ]);
+    expect(troubles).to.eql([]);
+    const reason =
+      'new answers entry 7 otherwise. Start one member with the old program, or type: paxosd rewrite 7';
+    const hindered = surveying({ 2: JSON.stringify(reportOf(2, { ready: false, reason })) }, { members });
+    const [first] = (await hindered.look()).troubles;
+    expect(first?.text).to.match(/^Node 2 can’t answer: .* Start one member with the old program\.$/);
+    expect(first?.command).to.equal(`paxosd rewrite 7 --ask ${formatAddress(places[1]!)}`);
+  });
+
+  it('tells of clocks that are off by more than those that agree', async () => {
+    const clocks = [300, 86_400_000, -5_400_000];
+    const members = places.map((address, i) => ({
+      ...{ id: i + 1, address: formatAddress(address), role: 'voter' as const, presence: 'here' as const },
+      ...{ state: 'follows', behind: 0, last_heard_ms_ago: 1, release: '0.3.0' },
+      clock_ahead_ms: clocks[i]!,
+    }));
+    const { troubles } = await surveying({}, { members }).look();
+    expect(troubles.map(({ text }) => text)).to.eql([
+      'The clock of node 2 is 1 day ahead.',
+      'The clock of node 3 is 2 hours behind.',
+    ]);
+  });
+
+  it('shows the calls that the leader makes, and what is wrong with them', async () => {
+    const call = { name: 'pay', open: 2, is_named: true, tries: 9, next_in_ms: 3000, reason: '503 x' };
+    const calls = [{ ...call, failing_ms: 90_000 }];
+    const view = await surveying({ 2: JSON.stringify(reportOf(2, { calls })) }).look();
+    expect(view.calls).to.equal('2 calls: 2 × pay, tried 9 times, again in 3 s (503 x)');
+    expect(view.troubles.map(({ text }) => text)).to.eql([
+      'Calls of pay have come to nothing for a minute: 503 x.',
+    ]);
+    const odd = { ...reportOf(2), calls: [{ open: 1 }, 7, { name: 'mail' }] };
+    expect(readReport(JSON.stringify(odd))?.calls.map(({ name }) => name)).to.eql(['mail']);
+  });
+
+  it('tells of nodes of another cluster, and says to one with a key who asks', async () => {
+    const neighbours = ['10.0.0.9:7001', '10.0.0.8:7001'].map((address) => ({
+      address,
+      belongs_to: 'another cluster',
+    }));
+    const [change, waits_for] = ['member 4 is joining', 'it copies the log'];
+    const { troubles } = await surveying({}, { neighbours, change, waits_for }, true).look();
+    expect(troubles[0]?.text).to.equal(
+      '10.0.0.8:7001 and 10.0.0.9:7001 take node 1 for a member of another cluster.',
+    );
+    expect(troubles.map(({ command }) => command)).to.eql([
+      `paxosd remove ${formatAddress(places[0]!)} --ask 10.0.0.8:7001 --as FILE`,
+      `paxosd members --wait ${formatAddress(places[1]!)} --as FILE`,
+    ]);
+  });
+});

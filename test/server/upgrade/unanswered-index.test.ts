@@ -1,0 +1,85 @@
+import { expect } from 'chai';
+import { agentIndex, entry } from '../../../src/core/types/ids.js';
+import { Silence, silentFrom } from '../../../src/server/upgrade/unanswered-index.js';
+import { OneAgent } from '../../support/one-agent.js';
+
+const says = (from: number | undefined, is_answering = false): Parameters<typeof silentFrom>[0][number] => ({
+  silent_from: from === undefined ? undefined : entry(from),
+  is_answering,
+});
+
+describe('silentFrom', () => {
+  it('goes by the voter that has told most', () => {
+    expect(silentFrom([says(3), says(7), says(5)])).to.equal(7);
+  });
+
+  it('isn’t known if a voter can’t tell', () => {
+    expect(silentFrom([says(3), says(undefined)])).to.equal(undefined);
+  });
+
+  it('isn’t known while a leader answers clients: it has said so before its latest answers', () => {
+    expect(silentFrom([says(3), says(7, true)])).to.equal(undefined);
+  });
+});
+
+describe('what a node has told clients', () => {
+  /** It leads, and these entries are chosen. */
+  const leader = (
+    noted: number | undefined,
+    ...values: readonly string[]
+  ): { one: OneAgent; silence: Silence } => {
+    const one = new OneAgent(0, 3, { has_app: true });
+    const silence = new Silence(one.state, noted === undefined ? undefined : entry(noted));
+    one.lead();
+    silence.lead();
+    for (const [i, value] of values.entries()) one.log(value, i + 1);
+    return { one, silence };
+  };
+
+  it('is nothing new while it leads, and its application waits or dies', () => {
+    const { one, silence } = leader(0, 'a', 'b');
+    expect(one.state.learner.committed).to.equal(2);
+    expect(silence.from).to.equal(0);
+  });
+
+  it('is as much as its application has answered, also when it leads no longer', () => {
+    const { one, silence } = leader(0, 'a', 'b', 'c');
+    one.step({ type: 'app-attached', first: entry(0) });
+    one.step({ type: 'app-response', entry: entry(0), value: 'x' });
+    expect(silence.from).to.equal(1);
+    one.step({ type: 'app-response', entry: entry(1), value: 'x' });
+    silence.follow();
+    one.state.proposer.reign = undefined;
+    expect(silence.from).to.equal(2);
+  });
+
+  it('is no less while its next round begins, as the voters have changed', () => {
+    const { one, silence } = leader(0, 'a');
+    one.step({ type: 'app-attached', first: entry(0) });
+    one.step({ type: 'app-response', entry: entry(0), value: 'x' });
+    silence.handled();
+    one.passOver();
+    expect([one.state.proposer.reign, silence.from]).to.deep.equal([undefined, 1]);
+  });
+
+  it('is all that was chosen when a voter is removed, as nobody asks that one any more', () => {
+    const { one, silence } = leader(0, 'a', 'b');
+    const { learner } = one.state;
+    const follower = new Silence({ ...one.state, proposer: new OneAgent().state.proposer }, entry(0));
+    const change = (voters: readonly number[]): unknown[] => {
+      learner.membership = { ...learner.membership, voters: voters.map(agentIndex) };
+      for (const each of [silence, follower]) each.handled();
+      return [silence.from, follower.from];
+    };
+    expect(change([0, 1, 2, 3])).to.deep.equal([0, 0]);
+    expect(change([0, 1, 3])).to.deep.equal([2, 2]);
+  });
+
+  it('is all that a leader knows chosen, if the node has noted nothing before it died', () => {
+    const silence = new Silence(new OneAgent(1).state, undefined);
+    expect(silence.from).to.equal(undefined);
+    silence.hear(entry(7));
+    silence.hear(entry(9));
+    expect(silence.from).to.equal(7);
+  });
+});
