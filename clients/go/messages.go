@@ -90,7 +90,7 @@ type message struct {
 }
 
 // lifeQuestion asks a node for a sign of life: any node says at once that it doesn't know this entry, whatever else it
-// waits for (spec.md, "Answers").
+// waits for (spec.md, "Responses").
 func lifeQuestion() message {
 	return message{Type: typeClientRequest, Request: &asked{Noset: true, Entry: beyondAllEntries}}
 }
@@ -135,7 +135,7 @@ func readLine(line []byte) ([]*message, error) {
 	}
 }
 
-// ValueCost is the length of a value's JSON text under the worst escaping in use (spec.md, "The largest value"): two
+// ValueCost is the length of a value's JSON text under the worst escaping in use (spec.md, "Maximum value size"): two
 // for quotes, backslashes and slashes; six for control characters, <, >, & and each UTF-16 unit beyond ASCII; one for
 // the rest.
 func ValueCost(value string) int {

@@ -79,7 +79,7 @@ const BEYOND_ALL_ENTRIES = Number.MAX_SAFE_INTEGER;
 
 /**
  * Asks a node for a sign of life: any node says at once that it doesn't know this entry, whatever else it waits for
- * (spec.md, "Answers").
+ * (spec.md, "Responses").
  */
 export const LIFE_QUESTION = {
   type: MessageType.ClientRequest,

@@ -19,7 +19,7 @@ import { isDeciding } from './state/versions.js';
 import { outranks } from './types/round.js';
 
 /**
- * Handing over (spec.md, "Handing over"): a leader that is to stop finishes what it has proposed, and calls another
+ * Handing over (spec.md, "Leadership transfer"): a leader that is to stop finishes what it has proposed, and calls another
  * agent to stand at once. The election itself decides the result: this only says when to stand, and which candidate not
  * to refuse.
  */

@@ -14,7 +14,7 @@ import * as proposer from './safety/proposer.js';
 import type { Outbox } from './state/outbox.js';
 import type { AgentState } from './state/state.js';
 
-/** How tries and reigns begin and end, with all that hangs on them (spec.md, "Candidates and reigns" and "Liveness"). */
+/** How tries and reigns begin and end, with all that hangs on them (spec.md, "Elections and leadership" and "Liveness"). */
 
 /** A Heartbeat or AcceptRequest at a round not below the promise: its sender leads, and says what is chosen. */
 export function onLeaderAlive(
@@ -50,8 +50,8 @@ function goOnAsking(agent: AgentState, out: Outbox, text: string): void {
 
 /**
  * The voters have changed: their leader stands again, above itself and among those of today, and leads on meanwhile.
- * First it says what is chosen, since an agent promises nothing among voters that it hasn't read of (spec.md, "Moving
- * on").
+ * First it says what is chosen, since an agent promises nothing among voters that it hasn't read of (spec.md, "Completing
+ * a change").
  */
 export function renew(agent: AgentState, out: Outbox): void {
   if (!election.isOutdated(agent) || agent.proposer.candidate !== undefined) return;

@@ -12,7 +12,7 @@ export interface Installing {
 }
 
 /**
- * Puts a durable snapshot in the place of what lies before it (spec.md, "Taking a snapshot over"). The journal begins there
+ * Puts a durable snapshot in the place of what lies before it (spec.md, "Installing a snapshot"). The journal begins there
  * before the core goes on there: otherwise it could say that entries are chosen which it never held.
  */
 export async function installSnapshot(

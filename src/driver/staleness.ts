@@ -12,7 +12,7 @@ interface Asked {
 }
 
 /**
- * The age of the log at a node that doesn't lead (spec.md, "Reads at any node"). The leader's answer to a question is counted
+ * The age of the log at a node that doesn't lead (spec.md, "Follower reads"). The leader's answer to a question is counted
  * from the moment when the question was sent, so a late answer never makes the log look younger than it is. No other read looks
  * at a clock.
  */

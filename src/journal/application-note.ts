@@ -13,7 +13,7 @@ interface Noted {
 
 const MAX_BYTES = 1024;
 
-/** What one life of a node tells the next of its application (spec.md, "Versions of the application"). */
+/** What one life of a node tells the next of its application (spec.md, "Application versions"). */
 export class ApplicationNote {
   /** What is known to be on the disk; undefined while that isn't sure, as after an error. */
   private written: string | undefined;

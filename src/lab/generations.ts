@@ -8,7 +8,7 @@ export interface AboutApplication extends Partial<VersionChange> {
   readonly skip?: Entry;
 }
 
-/** Who votes after each change, worked out from the chosen log apart from the core (spec.md, "Members that come and go"). */
+/** Who votes after each change, worked out from the chosen log apart from the core (spec.md, "Membership changes"). */
 export class Generations {
   readonly #all: AgentIndex[][];
   /** The entries that have made them, but for the first one. */

@@ -32,7 +32,7 @@ interface AskedRead {
 
 /**
  * Sees everything from outside, over all agents and all their lives, and complains as soon as something unsafe has
- * happened (spec.md, "Proof"). It shares no counting with the core.
+ * happened (docs/explanation/safety-proof.md). It shares no counting with the core.
  */
 export class SafetyWatch {
   /** The decree that a majority has accepted durably in one round, per entry. */

@@ -27,7 +27,12 @@ const MISTAKES: readonly (Mistake & readonly [Mutant, ...unknown[]])[] = [
     'Promise',
     'it says 0; the last entry that it has accepted is 2',
   ],
-  ['commit_at_acceptor', 'unchosen', 'Notices', 'it shows it to a client that queries its entry'],
+  [
+    'commit_at_acceptor',
+    'unchosen',
+    'Commit notifications',
+    'it shows it to a client that queries its entry',
+  ],
   [
     'round_reused_after_restart',
     'round-spent',
@@ -37,12 +42,17 @@ const MISTAKES: readonly (Mistake & readonly [Mutant, ...unknown[]])[] = [
   [
     'stale_promise_counted',
     'promise-of-round',
-    'The try',
+    'Campaign',
     'it leads, and was promised other rounds than its own',
   ],
-  ['most_votes_for_highest_round', 'highest-round', 'The beginning of a reign', 'and it proposes "other"'],
-  ['duplicates_counted', 'majority', 'Counting', 'of five agents only itself and one more have accepted'],
-  ['other_value_answered', 'number-reused', 'Exactly once', 'it draws no Error'],
+  ['most_votes_for_highest_round', 'highest-round', 'Start of a term', 'and it proposes "other"'],
+  [
+    'duplicates_counted',
+    'majority',
+    'Counting votes',
+    'of five agents only itself and one more have accepted',
+  ],
+  ['other_value_answered', 'number-reused', 'Exactly-once execution', 'it draws no Error'],
 ];
 
 /** What an agent that writes nothing down is told. */
@@ -52,7 +62,7 @@ const FORGOTTEN = (
     ['promise-survives', 'it had promised round 3000 before the crash'],
     ['acceptance-survives', 'it had accepted "first" before the crash, and reports round -1'],
   ] as const
-).map(([check, why]): Mistake => ['forgets', check, 'What must be durable before what', why]);
+).map(([check, why]): Mistake => ['forgets', check, 'Write ordering', why]);
 
 /** The node in one file, which starts in half the time; many are started here. */
 const BUNDLE = 'node-bundle.mjs';

@@ -13,19 +13,19 @@ import {
 } from './support.js';
 
 const MISTAKES: readonly Mistake[] = [
-  ['turns-round', 'ahead', 'The exchange', 'it answers entry 1 before entry 0'],
-  ['passes-over', 'applies-noset', 'The exchange', 'when what came before was given with `noset`'],
-  ['asks-nothing', 'start', 'The exchange', 'it has connected, and sends no ClientApp'],
+  ['turns-round', 'ahead', 'Application protocol', 'it answers entry 1 before entry 0'],
+  ['passes-over', 'applies-noset', 'Application protocol', 'when what came before was given with `noset`'],
+  ['asks-nothing', 'start', 'Application protocol', 'it has connected, and sends no ClientApp'],
   ['no-entry', 'answers', 'Objects', 'entry is 0 but request.entry is 1'],
-  ['answers-all', 'noset', 'The exchange', 'for which no answer is due'],
+  ['answers-all', 'noset', 'Application protocol', 'for which no answer is due'],
   ['dies', 'any-value', 'Objects', 'it gives no answer for entry 4'],
   ['chunk-is-message', 'pieces', 'Streams', 'it ends the connection, and owes the answer for entry 3'],
-  ['clock', 'deterministic', 'What it is', 'in its next life'],
-  ['gives-up', 'at-a-follower', 'How it comes to its node', 'answer for entry 0'],
-  ['read-changes', 'reads', 'The exchange', 'after it was asked reads'],
-  ['own-clock', 'deterministic', 'What it is', 'in its next life'],
+  ['clock', 'deterministic', 'Determinism', 'in its next life'],
+  ['gives-up', 'at-a-follower', 'Connecting an application', 'answer for entry 0'],
+  ['read-changes', 'reads', 'Application protocol', 'after it was asked reads'],
+  ['own-clock', 'deterministic', 'Determinism', 'in its next life'],
   ['hears-silently', 'own-values', 'Alarms', 'it gives no answer for entry 4'],
-  ['saves-nothing', 'saves', 'The exchange', 'when it goes on from its saved state'],
+  ['saves-nothing', 'saves', 'Application protocol', 'when it goes on from its saved state'],
 ];
 
 /** One builds on the other, also for the application that only counts them. */

@@ -15,14 +15,14 @@ import {
 } from './support.js';
 
 const MISTAKES: readonly Mistake[] = [
-  ['asks-anew', 'once', 'Exactly once', 'it has a value executed twice'],
+  ['asks-anew', 'once', 'Exactly-once execution', 'it has a value executed twice'],
   ['counts-on', 'resumed-numbers', 'Sessions', 'the next new request has number 2'],
   ['chunk-is-message', 'pieces', 'Streams', '"ends with 3"'],
   ['no-hello', 'hello', 'Connecting', 'it sends a ClientRequest before any ClientConnectRequest'],
   ['same-number', 'numbers', 'Sessions', 'it uses number 1 of session 65537 for a second value'],
   ['32-bit', 'large-numbers', 'Objects', 'request.id must be an integer'],
   ['trims', 'any-text', 'Objects', 'it says "answer to \u00e9'],
-  ['first-answer', 'order', 'Answers', 'it says "answer to three"'],
+  ['first-answer', 'order', 'Responses', 'it says "answer to three"'],
   ['ignores-redirect', 'redirect', 'Connecting', 'it says nothing of "redirected"'],
   ['follows-for-ever', 'circle', 'Connecting', 'it says nothing of "round and round"'],
   ['error-is-answer', 'error-overloaded', 'Errors', 'it says ""'],

@@ -46,7 +46,7 @@ describe('the command paxosd conform', () => {
     expect(finding).to.include({
       name: 'reads',
       level: 'extension',
-      clause: 'The exchange',
+      clause: 'Application protocol',
       outcome: 'broken',
     });
     expect(finding?.['transcript']).to.be.an('array').that.is.not.empty;

@@ -15,7 +15,7 @@ const texts = fc
   .oneof(fc.string({ maxLength: 200 }), fc.string({ maxLength: 200, unit: 'binary' }))
   .filter((text) => text !== '');
 
-describe('core, the answers given (spec.md, "Answers")', () => {
+describe('core, the answers given (spec.md, "Responses")', () => {
   it('are what was said, whether it came as a text or as bytes', () => {
     const answers = fc.oneof(texts, texts.map(raw), fc.constant(undefined));
     fc.assert(

@@ -29,7 +29,7 @@ function answers(one: OneAgent, e: number, value: string | undefined): OneAgent 
   return one.step({ type: 'app-response', entry: entry(e), value });
 }
 
-describe('core, answers (spec.md, "Answers")', () => {
+describe('core, answers (spec.md, "Responses")', () => {
   it('are the application’s, once the entry is chosen', () => {
     const one = withApp().log('put a 1', 1);
     expect(one.told()).to.be.empty;

@@ -44,7 +44,7 @@ const EACH: PeerMessage[] = [
   heartbeat(0, 0),
 ];
 
-describe('core, durability (spec.md, "What must be durable before what")', () => {
+describe('core, durability (spec.md, "Write ordering")', () => {
   it('is decided for each message between agents', () => {
     const decided = EACH.map((message) => [MESSAGE_NAMES[message.type], mustBeDurable(message)]);
     expect(decided).to.deep.equal([
@@ -91,7 +91,7 @@ describe('core, message types (spec.md, "Messages")', () => {
   });
 });
 
-describe('core, invariants (spec.md, "Proof")', () => {
+describe('core, invariants (docs/explanation/safety-proof.md)', () => {
   function expectBroken(invariant: string, act: () => void): void {
     expect(act, invariant).to.throw(InvariantError, invariant);
   }

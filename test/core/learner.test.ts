@@ -19,7 +19,7 @@ import { OneAgent } from '../support/one-agent.js';
 const x = decree('x');
 const y = decree('y', 65538);
 
-describe('core, learner (spec.md, "Notices")', () => {
+describe('core, learner (spec.md, "Commit notifications")', () => {
   it('takes nothing that is merely accepted for chosen (trace 7)', () => {
     const one = new OneAgent(1).message(0, acceptRequest(0, 0, x));
     expect(isKnownChosen(one.state, entry(0))).to.equal(false);
@@ -94,7 +94,7 @@ describe('core, learner (spec.md, "Notices")', () => {
     );
   });
 
-  describe('folding (spec.md, "Folding")', () => {
+  describe('folding (spec.md, "Applying entries")', () => {
     it('moves over what is chosen without a hole, and tells what became of each entry', () => {
       const { learner } = newAgent(config(0));
       for (const [e, what] of [x, NO_OP, x, y].entries()) learnChosen(learner, entry(e), what);

@@ -40,7 +40,7 @@ function prepares(effects: readonly Effect[]): Prepare[] {
   );
 }
 
-describe('a candidate before a long tail (spec.md, "Candidates and reigns")', () => {
+describe('a candidate before a long tail (spec.md, "Elections and leadership")', () => {
   it('asks for more as soon as it has read what one Prepare draws, without waiting for a timer', () => {
     const agent = candidate();
     const asked: Prepare[] = [];

@@ -51,7 +51,7 @@ function loaded(one: OneAgent, what: ReturnType<typeof decree>): OneAgent {
   });
 }
 
-describe('core, numbers of a session (spec.md, "Exactly once")', () => {
+describe('core, numbers of a session (spec.md, "Exactly-once execution")', () => {
   describe('the next unused one, told to who goes on with a session', () => {
     it('is 1 in a session that has used none', () => {
       const one = new OneAgent(0).lead().client(1, hello());

@@ -33,7 +33,7 @@ function proposals(one: OneAgent, to = 1): [number, Value][] {
     .map((message) => [message.entry, message.request.noset ? 'no-op' : message.value]);
 }
 
-describe('core, proposer (spec.md, "Candidates and reigns")', () => {
+describe('core, proposer (spec.md, "Elections and leadership")', () => {
   describe('a try', () => {
     it('spends its round durably before any Prepare leaves (trace 5)', () => {
       const one = new OneAgent(0);

@@ -21,7 +21,7 @@ function runBag(seed: number, agents: number, deliveries: number, odds: Odds): B
 /** `SEED=…` runs another one. */
 const FIRST_SEED = Number(process.env['SEED'] ?? 20260731);
 
-describe('core, random bag of messages (spec.md, "Proof")', function () {
+describe('core, random bag of messages (docs/explanation/safety-proof.md)', function () {
   this.timeout(60_000);
 
   const runs: Bag[] = [];

@@ -231,7 +231,7 @@ describe('core, reads (spec.md, "Reads")', () => {
     expect(one.client(1, read(1)).told()).to.deep.equal(['1: session-expired']);
   });
 
-  describe('at an agent that does not lead (spec.md, "Reads at any node")', () => {
+  describe('at an agent that does not lead (spec.md, "Follower reads")', () => {
     const free = (no: number, value = 'x'): ClientRequest => ({ ...read(no, value), age_ms: 0 });
 
     /** Agent 1, which follows agent 0 and has an application that answers reads. */

@@ -17,7 +17,7 @@ const fold = (table: SessionTable, id: number, no: number, e: number) =>
   foldRequest(table, clientId(id), requestNumber(no), entry(e));
 const look = (table: SessionTable, id: number, no: number) => recall(table, clientId(id), requestNumber(no));
 
-describe('core, sessions (spec.md, "Exactly once")', () => {
+describe('core, sessions (spec.md, "Exactly-once execution")', () => {
   it('remember where a request was executed', () => {
     const table = newSessionTable();
     expect(look(table, 1, 1)).to.deep.equal({ kind: 'new' });

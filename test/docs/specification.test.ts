@@ -28,8 +28,11 @@ describe('spec.md and the code', () => {
     const constants = new Map<string, unknown>(
       Object.entries({ ...limits, CLIENT_IDS_PER_ROUND, MAX_OPEN_REQUESTS }),
     );
-    const sections = ['### Constants of the format', '### Bounds on memory and effort'];
-    const rows = sections.flatMap((heading) => tableRows(section(spec, heading)));
+    const tables = [
+      section(spec, '### Format constants'),
+      readText('docs/reference/implementation-limits.md'),
+    ];
+    const rows = tables.flatMap((text) => tableRows(text));
     expect(rows).to.not.be.empty;
     for (const [cell = '', value = ''] of rows) {
       const name = codeSpans(cell)[0] ?? cell;

@@ -6,7 +6,7 @@ import { Staleness } from '../../src/driver/staleness.js';
 
 const LEADER = { address: '127.0.0.1', port: '7001' };
 
-describe('driver, how old a node’s log may be (spec.md, "Reads at any node")', () => {
+describe('driver, how old a node’s log may be (spec.md, "Follower reads")', () => {
   let now_ms = 0;
   let reads: ReadsState;
   let staleness: Staleness;

@@ -45,7 +45,7 @@ describe('house, citations', () => {
     expect([...cited]).to.include.members([
       'Rounds',
       'Acceptors',
-      'Candidates and reigns',
+      'Elections and leadership',
       'Durability',
       'Clients',
     ]);

@@ -194,7 +194,7 @@ class Simulation {
   /**
    * Whether lists of agents differ. Then a node claims rounds of others, and somebody may have promised to one the very
    * round that another leads at: it hears no leader until there is a higher one. Nothing better is said of such clusters
-   * (spec.md, "Proof") but that all stay safe; here also that somebody leads, and clients are answered.
+   * (docs/explanation/safety-proof.md) but that all stay safe; here also that somebody leads, and clients are answered.
    */
   get #isStrange(): boolean {
     return this.#nodes.some(({ agents }) => agents.length !== this.plan.nodes);

@@ -62,7 +62,7 @@ function expectSame(): void {
   expect(verdicts(restored)).to.deep.equal(verdicts(table));
 }
 
-describe('snapshots, sessions (spec.md, "Exactly once")', () => {
+describe('snapshots, sessions (spec.md, "Exactly-once execution")', () => {
   it('decide every request as the log before them would', expectSame);
 
   for (const mutant of ['floors_not_saved', 'sessions_saved_by_id'] as const) {

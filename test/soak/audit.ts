@@ -90,7 +90,7 @@ export class Audit {
     executed.set(`${id}:${no}`, { entry, asked: value, answer: this.#store.apply(value) });
   }
 
-  /** Folds a request into the table; whether it is executed here (spec.md, "Exactly once"). */
+  /** Folds a request into the table; whether it is executed here (spec.md, "Exactly-once execution"). */
   #isNew(id: number, no: number): boolean {
     const known = this.#sessions.get(id);
     if (known === undefined && id <= this.#floor) return false;

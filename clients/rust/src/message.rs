@@ -220,12 +220,12 @@ impl Line {
 }
 
 /// Asks a node for a sign of life: any node says at once that it doesn't know this entry, whatever else it waits for
-/// (spec.md, "Answers").
+/// (spec.md, "Responses").
 pub(crate) fn life_question() -> Line {
     Line::new(kind::CLIENT_REQUEST).request(|line| line.truth("noset", true).number("entry", BEYOND_ALL_ENTRIES))
 }
 
-/// The length of a value's JSON text under the worst escaping in use (spec.md, "The largest value"): two for quotes,
+/// The length of a value's JSON text under the worst escaping in use (spec.md, "Maximum value size"): two for quotes,
 /// backslashes and slashes; six for control characters, `<`, `>`, `&` and each unit of UTF-16 beyond ASCII; one for the
 /// rest.
 pub fn value_cost(value: &str) -> usize {

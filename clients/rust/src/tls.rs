@@ -1,4 +1,4 @@
-//! TLS with the nodes of a cluster that has a key (spec.md, "Who may speak").
+//! TLS with the nodes of a cluster that has a key (spec.md, "Authentication and authorization").
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::TcpStream;

@@ -192,7 +192,7 @@ const ACCEPTANCES: readonly AgentCheck[] = [
   {
     name: 'large-value',
     level: 'must',
-    clause: 'The largest value',
+    clause: 'Maximum value size',
     rule: 'A value of 60,000 bytes fits a datagram, and is accepted.',
     needs: 'accept',
     play: among(async ({ harness, one: leader, entry, middle }) => {
@@ -295,7 +295,7 @@ const CRASHES: readonly AgentCheck[] = [
   {
     name: 'promise-survives',
     level: 'must',
-    clause: 'What must be durable before what',
+    clause: 'Write ordering',
     rule: 'A promise is in the log before the Promise leaves, and holds after a crash.',
     needs: 'promise-kept',
     play: among(async ({ harness, one: peer, other: rival, entry, middle, high, highest }) => {
@@ -325,7 +325,7 @@ const CRASHES: readonly AgentCheck[] = [
   {
     name: 'acceptance-survives',
     level: 'must',
-    clause: 'What must be durable before what',
+    clause: 'Write ordering',
     rule: 'An acceptance is in the log before the Accepted leaves, and is reported after a crash.',
     needs: 'report',
     play: among(async ({ harness, one: old, other: next, entry, low, middle }) => {
@@ -347,7 +347,7 @@ const FLUSHES: readonly AgentCheck[] = [
   {
     name: 'flushed',
     level: 'must',
-    clause: 'What must be durable before what',
+    clause: 'Write ordering',
     rule: 'The log is flushed to the disk before a Promise or an Accepted leaves (told by strace).',
     needs: 'accept',
     play: async (harness) => {

@@ -8,8 +8,8 @@ import { inRole, type AgentCheck } from './role.js';
 import type { AgentHarness } from './harness.js';
 import { Voter } from './voter.js';
 
-const TRY = 'The try';
-const BEGINNING = 'The beginning of a reign';
+const TRY = 'Campaign';
+const BEGINNING = 'Start of a term';
 
 /** How long an agent that is no leader is watched for signs that it takes itself for one. */
 const WATCH_MS = 700;

@@ -192,7 +192,10 @@ export class AgentHarness {
     const app = new Application(connection);
     const given = await app.given('before');
     if (given === undefined)
-      throw new Broken('a connection that sends ClientApp is not given what was logged', 'The exchange');
+      throw new Broken(
+        'a connection that sends ClientApp is not given what was logged',
+        'Application protocol',
+      );
     app.answer(given, 'before');
     return app;
   }
@@ -229,7 +232,7 @@ export class AgentHarness {
     this.#proposed.set(place, before);
     if (before === decree) return;
     const why = `it proposes a second decree at ${place}: ${decree} after ${before}`;
-    throw new Broken(why, 'The beginning of a reign');
+    throw new Broken(why, 'Start of a term');
   }
 
   async close(isSpoilt: boolean): Promise<void> {

@@ -70,7 +70,7 @@ const ANSWERS: readonly AgentCheck[] = [
   {
     name: 'asked-again',
     level: 'must',
-    clause: 'Exactly once',
+    clause: 'Exactly-once execution',
     rule: 'A request that is sent again with its number is executed once, and gets the first answer.',
     needs: 'answers',
     play: led(async (client, harness) => {
@@ -90,7 +90,7 @@ const ANSWERS: readonly AgentCheck[] = [
   {
     name: 'application',
     level: 'must',
-    clause: 'The exchange',
+    clause: 'Application protocol',
     rule: 'The first connection that sends ClientApp is given what is logged, and its answers go to the clients.',
     needs: 'answers',
     play: led(async (client, harness) => {
@@ -106,7 +106,7 @@ const ANSWERS: readonly AgentCheck[] = [
   {
     name: 'number-reused',
     level: 'extension',
-    clause: 'Exactly once',
+    clause: 'Exactly-once execution',
     rule: 'Another value under a number that was used draws the Error number-reused.',
     needs: 'answers',
     play: led(async (client) => {
@@ -118,7 +118,7 @@ const ANSWERS: readonly AgentCheck[] = [
   {
     name: 'value-too-large',
     level: 'extension',
-    clause: 'The largest value',
+    clause: 'Maximum value size',
     rule: 'A value that costs more than 1,048,576 draws the Error value-too-large, and nothing else suffers.',
     needs: 'answers',
     play: led(async (client) => {
@@ -219,7 +219,7 @@ const COUNTING: readonly AgentCheck[] = [
   {
     name: 'majority',
     level: 'must',
-    clause: 'Counting',
+    clause: 'Counting votes',
     rule: 'A request is answered when a majority has accepted: distinct agents, however often each one says it.',
     needs: 'answers',
     play: (harness) =>
@@ -235,7 +235,7 @@ const COUNTING: readonly AgentCheck[] = [
   {
     name: 'vote-for-decree',
     level: 'must',
-    clause: 'Counting',
+    clause: 'Counting votes',
     rule: 'An Accepted with another decree, or of another round, counts for nothing.',
     needs: 'answers',
     play: (harness) =>
@@ -276,7 +276,7 @@ const ENDS: readonly AgentCheck[] = [
   {
     name: 'deposed',
     level: 'must',
-    clause: 'The end of a reign',
+    clause: 'End of a term',
     rule: 'A leader that hears of a higher round ends its reign, and sends clients to the new leader.',
     needs: 'answers',
     play: playDeposed,

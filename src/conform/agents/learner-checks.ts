@@ -29,7 +29,7 @@ export const LEARNER_CHECKS: readonly AgentCheck[] = [
   {
     name: 'unchosen',
     level: 'must',
-    clause: 'Notices',
+    clause: 'Commit notifications',
     rule: 'What is merely accepted reaches no client, application or other reader of the log (counterexample 7).',
     needs: 'accept',
     play: among(async ({ harness, one, entry, middle }) => {
@@ -47,7 +47,7 @@ export const LEARNER_CHECKS: readonly AgentCheck[] = [
   {
     name: 'notice',
     level: 'extension',
-    clause: 'Notices',
+    clause: 'Commit notifications',
     rule: "A leader's `committed` tells that what it proposed below is chosen, as far as it was accepted in its round.",
     needs: 'unchosen',
     play: among(async ({ harness, one, middle }) => {

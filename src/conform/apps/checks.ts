@@ -6,7 +6,7 @@ import type { AppHarness } from './harness.js';
 
 type AppCheck = Check<AppHarness>;
 
-/** So many entries a node sends ahead of their answers (spec.md, "The exchange"). */
+/** So many entries a node sends ahead of their answers (spec.md, "Application protocol"). */
 const MAX_AHEAD = 256;
 
 /** The first session numbers, and so on: nothing is said about what they are at. */
@@ -34,7 +34,7 @@ const BASICS: readonly AppCheck[] = [
   {
     name: 'start',
     level: 'must',
-    clause: 'How it comes to its node',
+    clause: 'Connecting an application',
     rule: 'It connects to the node that its arguments and its environment name, and asks for the log with ClientApp.',
     play: async (harness) => {
       await harness.start();
@@ -43,7 +43,7 @@ const BASICS: readonly AppCheck[] = [
   {
     name: 'answers',
     level: 'must',
-    clause: 'The exchange',
+    clause: 'Application protocol',
     rule: 'Each LogResponse without `noset` is answered by one AppResponse with its `entry`, in the order of the log.',
     needs: 'start',
     play: async (harness) => {
@@ -55,7 +55,7 @@ const BASICS: readonly AppCheck[] = [
   {
     name: 'ahead',
     level: 'must',
-    clause: 'The exchange',
+    clause: 'Application protocol',
     rule: `Up to ${MAX_AHEAD} entries are sent ahead of their answers.`,
     needs: 'answers',
     play: async (harness) => {
@@ -69,7 +69,7 @@ const BASICS: readonly AppCheck[] = [
   {
     name: 'noset',
     level: 'must',
-    clause: 'The exchange',
+    clause: 'Application protocol',
     rule: 'A LogResponse with `noset` is applied, and not answered.',
     needs: 'answers',
     play: async (harness) => {
@@ -147,7 +147,7 @@ const STATES: readonly AppCheck[] = [
   {
     name: 'deterministic',
     level: 'must',
-    clause: 'What it is',
+    clause: 'Determinism',
     rule: 'Its answers depend on the values and their order alone: no clock, no chance, nothing of its machine.',
     needs: 'answers',
     play: async (harness) => {
@@ -164,7 +164,7 @@ const STATES: readonly AppCheck[] = [
   {
     name: 'applies-noset',
     level: 'must',
-    clause: 'The exchange',
+    clause: 'Application protocol',
     rule: 'What it is given with `noset` changes its state as everything else does.',
     needs: 'deterministic',
     play: async (harness) => {
@@ -182,7 +182,7 @@ const PLACES: readonly AppCheck[] = [
   {
     name: 'at-a-follower',
     level: 'extension',
-    clause: 'How it comes to its node',
+    clause: 'Connecting an application',
     rule: 'At a node that does not lead, its hello draws a ClientRedirect, and the log comes all the same.',
     needs: 'answers',
     play: async (harness) => {
@@ -192,7 +192,7 @@ const PLACES: readonly AppCheck[] = [
   {
     name: 'without-a-leader',
     level: 'extension',
-    clause: 'How it comes to its node',
+    clause: 'Connecting an application',
     rule: 'While nobody leads its hello is not answered, and the log comes all the same.',
     needs: 'answers',
     play: async (harness) => {
@@ -206,7 +206,7 @@ const ABILITIES: readonly AppCheck[] = [
   {
     name: 'reads',
     level: 'extension',
-    clause: 'The exchange',
+    clause: 'Application protocol',
     rule: 'One that says `reads` answers a LogResponse with `read` from its state, and changes nothing by it.',
     needs: 'deterministic',
     play: async (harness) => {
@@ -230,7 +230,7 @@ const ABILITIES: readonly AppCheck[] = [
   {
     name: 'saves',
     level: 'extension',
-    clause: 'The exchange',
+    clause: 'Application protocol',
     rule: 'One that says `saves` writes its state to the file that it is told, and goes on from there in another life.',
     needs: 'deterministic',
     play: async (harness) => {

@@ -72,7 +72,7 @@ export class Life {
   take(talk: Talk): void {
     if (this.#talk?.isOpen === true) {
       talk.drop();
-      throw new Broken('it connects a second time beside the first', 'How it comes to its node');
+      throw new Broken('it connects a second time beside the first', 'Connecting an application');
     }
     this.#talk = talk;
     this.#onConnected();
@@ -85,11 +85,11 @@ export class Life {
     if (this.wishes !== undefined) return this;
     if (this.#talk === undefined) {
       const found = this.#subject.exit ?? `goes on for ${START_MS + this.#patience_ms} ms`;
-      throw new Broken(`it ${found}, and has never connected`, 'How it comes to its node');
+      throw new Broken(`it ${found}, and has never connected`, 'Connecting an application');
     }
     const why = `it has connected, and sends no ClientApp for ${this.#patience_ms} ms`;
     // The base text knows leaders only, which answer its hello: who waits for that is not to blame elsewhere.
-    throw this.#welcome === 'welcome' ? new Broken(why, 'The exchange') : new Broken(why);
+    throw this.#welcome === 'welcome' ? new Broken(why, 'Application protocol') : new Broken(why);
   }
 
   hear(message: Message): void {
@@ -120,7 +120,7 @@ export class Life {
     const same = (due: Due): boolean => due.kind === kind && due.entry === entry;
     const index = this.#due.findIndex(kind === 'read' ? (due) => same(due) && due.no === request.no : same);
     const [due] = index < 0 ? [] : this.#due.splice(index, 1);
-    const broken = (why: string): Broken => new Broken(why, 'The exchange');
+    const broken = (why: string): Broken => new Broken(why, 'Application protocol');
     if (due === undefined) throw broken(`it answers entry ${entry} (${kind}), for which no answer is due`);
     const earlier = this.#due.slice(0, index).find((before) => before.kind === 'entry');
     if (kind === 'entry' && earlier !== undefined)

@@ -92,7 +92,7 @@ const BASICS: readonly ClientCheck[] = [
   {
     name: 'order',
     level: 'must',
-    clause: 'Answers',
+    clause: 'Responses',
     rule: 'Answers are told apart by `request`, in whatever order they come.',
     needs: 'hello',
     play: playOrder,
@@ -241,7 +241,7 @@ const DOUBTS: readonly ClientCheck[] = [
   {
     name: 'once',
     level: 'must',
-    clause: 'Exactly once',
+    clause: 'Exactly-once execution',
     rule: 'What may have happened is never asked for anew: the client asks again with the same id and number, or gives up.',
     needs: 'hello',
     play: async (harness) => {

@@ -284,7 +284,7 @@ export class StandIn {
     if (earlier !== name)
       throw new Broken(
         `it has a value executed twice, as ${earlier} and as ${name}: what may have happened is asked again with its own id and number, or given up`,
-        'Exactly once',
+        'Exactly-once execution',
       );
     this.#executed.set(executed.value, name);
     session.executed.set(no, executed);

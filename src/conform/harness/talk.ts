@@ -5,7 +5,7 @@ import { Broken } from '../common/check.js';
 import type { Transcript } from '../common/transcript.js';
 import { read, textOf, type Said } from '../common/wire.js';
 
-/** What nodes read at least (spec.md, "Bounds on memory and effort"). */
+/** What nodes read at least (spec.md, "Flow control"). */
 const MAX_TEXT_BYTES = 1_280 * 1_024;
 
 export interface TalkEvents {

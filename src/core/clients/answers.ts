@@ -90,7 +90,7 @@ function load(out: Outbox, entry: Entry, connection: ConnectionId, message: Clie
 
 /**
  * A request whose number was executed at `entry`. A client that asks for the same as then gets the first answer;
- * anything else has had no effect, and never will (spec.md, "Exactly once").
+ * anything else has had no effect, and never will (spec.md, "Exactly-once execution").
  */
 export function answerAgain(
   agent: Answering,

@@ -425,7 +425,7 @@ function whyUnproposed({ proposer: { reign }, learner }: Serving): [ErrorCode, s
 
 /**
  * The lead was handed over: what was not proposed goes on waiting, for the next leader to show itself, and is sent there.
- * That is definite for each of them (spec.md, "Handing over").
+ * That is definite for each of them (spec.md, "Leadership transfer").
  */
 export function keepUnproposed(agent: Serving, out: Outbox): void {
   const { queue, reads, answers, said } = agent.clients;

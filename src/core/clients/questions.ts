@@ -10,7 +10,7 @@ import type { AgentState } from '../state/state.js';
 import { redirect } from './connections.js';
 
 /**
- * Reads at an agent that doesn't lead (spec.md, "Reads at any node"): it asks its leader how much of the log their answers
+ * Reads at an agent that doesn't lead (spec.md, "Follower reads"): it asks its leader how much of the log their answers
  * must know of, and its own application gives them when it has got that far. All reads that come while a question is out
  * share the next one, as they share probes at a leader.
  */

@@ -5,7 +5,7 @@ import type { KeptAnswer } from '../types/snapshot.js';
 import type { RawValue, Value } from '../types/value.js';
 
 /**
- * The application's latest answers, for clients that ask again, up to RETAINED_ANSWER_LENGTH (spec.md, "Answers"). There
+ * The application's latest answers, for clients that ask again, up to RETAINED_ANSWER_LENGTH (spec.md, "Responses"). There
  * may be a hundred thousand, of which hardly one is looked at again: what came as bytes stays bytes, which the platform
  * needn't look through again and again to find out that they are still wanted.
  */

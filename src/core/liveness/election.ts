@@ -44,7 +44,7 @@ export function liveLeader(agent: Electing): AgentIndex | undefined {
   return agent.proposer.reign === undefined ? agent.election.leader : agent.config.self;
 }
 
-/** The round in which this agent leads, or has led until its next one, which is about to begin (spec.md, "Moving on"). */
+/** The round in which this agent leads, or has led until its next one, which is about to begin (spec.md, "Completing a change"). */
 export function ownRound({
   proposer,
   election,

@@ -42,7 +42,7 @@ export function onPrepare(agent: Accepting, out: Outbox, from: AgentIndex, m: Pr
 
 /**
  * An acceptor that has promised in a configuration promises in none before it: only this tells its voters apart from
- * older ones, also where rounds have gone up meanwhile (spec.md, "Members that come and go").
+ * older ones, also where rounds have gone up meanwhile (spec.md, "Membership changes").
  */
 export function isFenced({ fence }: AcceptorState, { generation = 0 }: Pick<Prepare, 'generation'>): boolean {
   return generation < fence && !mutants.unfenced;

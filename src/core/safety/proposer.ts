@@ -53,7 +53,7 @@ function newReport(asked: Entry): Report {
   return { values: new Map(), length: 0, committed: entryOf(0), missing: asked, asked, drawn: 0 };
 }
 
-/** The proposer's half of safety (spec.md, "Candidates and reigns"). It sees neither time nor other leaders. */
+/** The proposer's half of safety (spec.md, "Elections and leadership"). It sees neither time nor other leaders. */
 type Proposing = Pick<
   AgentState,
   'config' | 'acceptor' | 'learner' | 'proposer' | 'journal' | 'loaded' | 'seen'
@@ -416,7 +416,7 @@ export function onDurable(agent: Proposing): void {
 
 /**
  * An entry was learnt from elsewhere. False if this reign proposed something else there: then it is over, before any
- * further notice leaves (spec.md, "Candidates and reigns").
+ * further notice leaves (spec.md, "Elections and leadership").
  */
 export function agreesWithReign(agent: Pick<AgentState, 'proposer'>, entry: Entry, decree: Decree): boolean {
   const { reign } = agent.proposer;

@@ -1,6 +1,6 @@
 import type { AgentIndex, Round } from '../types/ids.js';
 
-/** A leader's way out of its reign (spec.md, "Handing over"). It is never changed, but replaced. */
+/** A leader's way out of its reign (spec.md, "Leadership transfer"). It is never changed, but replaced. */
 export interface Handover {
   /** Undefined: it is yet to be named. The agent leads on, and takes up nothing new. */
   readonly to: AgentIndex | undefined;

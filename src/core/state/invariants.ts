@@ -53,7 +53,7 @@ function isSuccessor({ own_promise, electorate }: Candidate, reign: Reign): bool
   return own_promise === undefined && electorate.generation > reign.electorate.generation;
 }
 
-/** Checks of one state alone (spec.md, "Proof"). */
+/** Checks of one state alone (docs/explanation/safety-proof.md). */
 export function checkState(agent: AgentState): void {
   const { acceptor, proposer, learner, journal, config } = agent;
   assertInvariant(journal.durable <= journal.appended, 'nothing is durable before it is appended');

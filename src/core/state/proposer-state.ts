@@ -5,7 +5,7 @@ import type { Electorate } from '../types/membership.js';
 import type { RoundValue } from '../types/message.js';
 import type { Voters } from '../types/quorum.js';
 
-/** What an agent that leads, or wants to, knows of its round (spec.md, "Candidates and reigns"). */
+/** What an agent that leads, or wants to, knows of its round (spec.md, "Elections and leadership"). */
 export interface ProposerState {
   /** The last round this agent spent, over all its lives; −1 at first. */
   used: Round;

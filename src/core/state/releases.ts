@@ -3,7 +3,7 @@ import { mutants } from '../types/mutants.js';
 import { fitsDatagram } from '../types/value.js';
 import type { AgentState } from './state.js';
 
-/** Members of two releases side by side (spec.md, "Members of an older release"). */
+/** Members of two releases side by side (spec.md, "Downgraded members"). */
 type Known = Pick<AgentState, 'learner' | 'older'>;
 
 /** Whether a member, as it runs now, knows neither snapshots nor large values, nor votes that leave their value out. */

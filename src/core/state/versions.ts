@@ -3,7 +3,7 @@ import { mutants } from '../types/mutants.js';
 import type { AgentState } from './state.js';
 
 /**
- * Whether this node runs the version of the application that decides by now (spec.md, "Versions of the application"). No other
+ * Whether this node runs the version of the application that decides by now (spec.md, "Application versions"). No other
  * one takes up requests, or answers any. A version that can't be told is taken for that one.
  */
 export function isDeciding({ learner, clients }: Pick<AgentState, 'learner' | 'clients'>): boolean {

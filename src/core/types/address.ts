@@ -74,7 +74,7 @@ const ID_PORT = '1';
 
 /**
  * What names an agent in messages and records between agents, for ever: the IPv4 address that it had when the cluster began;
- * for one that had none, or was added, its id in the form of such an address (spec.md, "Names").
+ * for one that had none, or was added, its id in the form of such an address (spec.md, "Member identifiers").
  */
 export function nameOf(agents: readonly Address[], agent: AgentIndex): Address {
   const known = agents[agent];

@@ -1,7 +1,7 @@
 import type { Entry } from './ids.js';
 import { mutants } from './mutants.js';
 
-/** What an entry of the log says about the application (spec.md, "Versions of the application"). */
+/** What an entry of the log says about the application (spec.md, "Application versions"). */
 export interface VersionChange {
   /** The version that decides from now on what becomes of an entry. */
   readonly version: string;
@@ -35,7 +35,7 @@ export function mayBegin({ from, at }: DecidingVersion, state: Entry): boolean {
   return from === undefined || state === from || state > at || mutants.older_state_answers;
 }
 
-/** An entry that ends the application, and was passed over for that (spec.md, "An entry that is passed over"). */
+/** An entry that ends the application, and was passed over for that (spec.md, "Skipping an entry"). */
 export interface Skip {
   readonly entry: Entry;
   /** The entry that says so. */

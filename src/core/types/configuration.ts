@@ -7,7 +7,7 @@ import { fitsDatagram, textOf } from './value.js';
 
 /**
  * What a cluster agrees on about itself, once all its members know how: an entry of the log that belongs to no session
- * (spec.md, "The configuration entry"). Members that don't know of it pass it over.
+ * (spec.md, "Configuration entries"). Members that don't know of it pass it over.
  */
 export interface Configuration {
   /** The cluster's name: a cluster with another log has another name. */

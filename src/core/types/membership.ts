@@ -9,7 +9,7 @@ import { mutants } from './mutants.js';
 export const ROLES = ['voter', 'joining', 'learner', 'gone'] as const;
 export type Role = (typeof ROLES)[number];
 
-/** A member as the log knows it (spec.md, "Members that come and go"). */
+/** A member as the log knows it (spec.md, "Membership changes"). */
 export interface Member {
   /** Its name for ever: 1, 2, 3, … in the order in which members came. An agent's index is one less. */
   readonly id: number;

@@ -71,7 +71,7 @@ const ASKED: RequestField = { ...BOUND, required: true };
 /** A reported acceptance. Round −1: nothing was accepted, and the rest means nothing. */
 const ROUND_VALUE = { round: rounds<Round>(-1), value: TEXT, request: ALONE };
 
-/** How an application is that waits to take over from another version (spec.md, "Versions of the application"). */
+/** How an application is that waits to take over from another version (spec.md, "Application versions"). */
 const STANDBY = {
   /** It has begun with the state to which the entries below this one led. */
   state: ENTRY,
@@ -130,7 +130,7 @@ const GREETING = {
   /** Entries that the sender knows chosen without a hole; and how many of them were about the members. */
   committed: ENTRY,
   changes: counter(),
-  /** Its release. An agent that says one knows what a successor is (spec.md, "Handing over"). */
+  /** Its release. An agent that says one knows what a successor is (spec.md, "Leadership transfer"). */
   release: TEXT,
   /** Why it had better not be called to lead now; empty: it may be. */
   unfit: TEXT,
@@ -156,7 +156,7 @@ const GREETING = {
   answered: optional(ENTRY),
 };
 
-/** Extension: how often the voters had changed that the sender goes by; absent: never (spec.md, "Members that come and go"). */
+/** Extension: how often the voters had changed that the sender goes by; absent: never (spec.md, "Membership changes"). */
 const GENERATION = optional(counter());
 
 /** Extension: in which file the application is to write its state, or has done so; or from which to read it. */
@@ -175,7 +175,7 @@ const DIGESTS = optional(counter());
 /** Extension: in a query, what the application has answered to the entry is wanted, and not what the entry holds; in its answer, the same again. */
 const ANSWER = optional(FLAG);
 
-/** Extension: in a query, what is wanted of or about the members (spec.md, "Members"); in its answer, the same again. */
+/** Extension: in a query, what is wanted of or about the members (spec.md, "Cluster administration"); in its answer, the same again. */
 const MEMBERS = optional(TEXT);
 
 /** Extension: the application wants to hear `value` again at this time; without a time it gives that up (spec.md, "Time"). */
@@ -260,7 +260,7 @@ export const MESSAGES = {
      * Its Heartbeat with the same number says so by `committed`.
      */
     question: optional(counter()),
-    /** Extension: the member that is to lead in the sender's place, counted from 1; absent: none (spec.md, "Handing over"). */
+    /** Extension: the member that is to lead in the sender's place, counted from 1; absent: none (spec.md, "Leadership transfer"). */
     successor: optional(counter()),
     generation: GENERATION,
   },

@@ -8,7 +8,7 @@ import { askAgent } from './ask-agent.js';
 import { askAnswer } from './ask-answer.js';
 
 /**
- * Asks an agent for digests of its application's answers to `digests` entries from `entry` on (spec.md, "Digests"). Calls back
+ * Asks an agent for digests of its application's answers to `digests` entries from `entry` on (spec.md, "Response digests"). Calls back
  * once, unless it was ended by the function that it gives back; with `undefined` if the agent says none.
  */
 export function askDigests(

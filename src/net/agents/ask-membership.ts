@@ -8,7 +8,7 @@ import { tokenOf } from '../common/dial.js';
 import type { Here } from '../common/hosts.js';
 import { askAgent } from './ask-agent.js';
 
-/** The word for it in a query (spec.md, "Members"). */
+/** The word for it in a query (spec.md, "Cluster administration"). */
 const LOG = 'log';
 
 /** What 31 members are takes some kilobytes. */

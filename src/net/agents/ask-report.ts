@@ -6,7 +6,7 @@ import { textOf } from '../../core/types/value.js';
 import type { Here } from '../common/hosts.js';
 import { askAgent } from './ask-agent.js';
 
-/** The word for it in a query (spec.md, "Members"). */
+/** The word for it in a query (spec.md, "Cluster administration"). */
 export const REPORT = 'report';
 
 /** A report has a figure for each of some hundred seconds. */

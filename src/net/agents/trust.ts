@@ -56,7 +56,7 @@ interface Peer {
 export type Covered = Buffer | readonly Buffer[];
 
 /**
- * How agents of a cluster with a key know each other (spec.md, "Agents"): datagrams between them are sealed, and connections begin
+ * How agents of a cluster with a key know each other (spec.md, "Agent authentication"): datagrams between them are sealed, and connections begin
  * with a proof.
  */
 export class Trust {

@@ -4,7 +4,7 @@ import type { Keyring } from '../../keys/keyring.js';
 import type { Role } from '../../keys/roles.js';
 
 /**
- * What a port has to know to let in only whom a cluster's key lets in (spec.md, "Who may speak"). All of it is looked up when
+ * What a port has to know to let in only whom a cluster's key lets in (spec.md, "Authentication and authorization"). All of it is looked up when
  * it is needed, so that it may change while the node runs.
  */
 export interface Guard {
@@ -32,7 +32,7 @@ export interface Guard {
   readonly every?: (look: () => void) => () => void;
 }
 
-/** What an agent calls a port for (spec.md, "Agents"). */
+/** What an agent calls a port for (spec.md, "Agent authentication"). */
 export const PURPOSES = { seal: 'seal', talk: 'talk' } as const;
 
 export function timeOf({ now_ms = Date.now }: Pick<Guard, 'now_ms'>): number {

@@ -38,7 +38,7 @@ interface Life {
 }
 
 /**
- * Whether the application here answers clients, or waits to take over from another version (spec.md, "Versions of the application").
+ * Whether the application here answers clients, or waits to take over from another version (spec.md, "Application versions").
  * The core hears only of one that answers.
  */
 export class AppRole {

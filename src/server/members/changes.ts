@@ -56,7 +56,7 @@ export type Changed =
   /** Another member leads now, and is to be asked. */
   | { readonly ok: false; readonly is_elsewhere: true };
 
-/** Members that come and go, as a leader sees to them (spec.md, "Members that come and go"). The core logs what is decided here. */
+/** Members that come and go, as a leader sees to them (spec.md, "Membership changes"). The core logs what is decided here. */
 export class Changes {
   readonly #options: ChangesOptions;
   readonly #until: Until;

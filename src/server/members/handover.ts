@@ -32,7 +32,7 @@ interface Attempt {
   end(leader: AgentIndex | undefined): void;
 }
 
-/** Has another node lead: before this one stops, or on demand (spec.md, "Handing over"). The core carries it out. */
+/** Has another node lead: before this one stops, or on demand (spec.md, "Leadership transfer"). The core carries it out. */
 export class Handover {
   readonly #options: HandoverOptions;
   #attempt: Attempt | undefined;

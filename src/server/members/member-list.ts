@@ -19,7 +19,7 @@ export const STOPPING = 'it is stopping';
 /** How a member is there for others. Refused: what it says doesn't count. */
 export type Presence = 'here' | 'silent' | 'unheard' | 'refused';
 
-/** What a node knows of the members of its cluster, itself included (spec.md, "Members"). */
+/** What a node knows of the members of its cluster, itself included (spec.md, "Cluster administration"). */
 export interface MemberList {
   /** The member that says so. */
   readonly self: number;

@@ -78,7 +78,7 @@ export function isAboutMembers(message: Message): message is AboutMembers {
   return message.type === MessageType.ClientRequest && message.request.noset && message.members !== undefined;
 }
 
-/** Answers `list`, `log` and `report` from what this node knows; all else is for the leader (spec.md, "Members"). */
+/** Answers `list`, `log` and `report` from what this node knows; all else is for the leader (spec.md, "Cluster administration"). */
 export class MemberRequests {
   readonly #options: MemberRequestsOptions;
   /** Connections that wait for a change, and whether each has closed its sending side. */

@@ -94,7 +94,7 @@ export class Inquiries {
   }
 }
 
-/** Undefined for what is no answer to `log`, or is about another cluster than that of this list (spec.md, "Members"). */
+/** Undefined for what is no answer to `log`, or is about another cluster than that of this list (spec.md, "Cluster administration"). */
 export function readNews(text: string, list: string): MemberNews | undefined {
   try {
     const said = JSON.parse(text) as Readonly<Record<string, unknown>> | null;

@@ -28,7 +28,7 @@ export type Step =
   | { readonly kind: 'wait'; readonly why: string };
 
 /**
- * The change that the log says is to come, one voter at a time (spec.md, "Members that come and go"); undefined: there is none.
+ * The change that the log says is to come, one voter at a time (spec.md, "Membership changes"); undefined: there is none.
  * Each leader goes on with it, so that no death of a leader leaves it half done.
  */
 export function nextStep(membership: Membership, self: number, conditions: Conditions): Step | undefined {

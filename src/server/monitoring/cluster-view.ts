@@ -77,7 +77,7 @@ export interface Trouble {
   readonly command?: string;
 }
 
-/** What a node says of itself to another one that shows the cluster (spec.md, "Members"). */
+/** What a node says of itself to another one that shows the cluster (spec.md, "Cluster administration"). */
 export interface SelfReport {
   readonly member: number;
   readonly ready: boolean;

@@ -19,7 +19,7 @@ function isRefusal(error: unknown): boolean {
   return error instanceof JournalError && error.code === 'unreadable';
 }
 
-/** Receives a snapshot, over as many streams as it takes, and puts it in its place (spec.md, "Taking a snapshot over"). */
+/** Receives a snapshot, over as many streams as it takes, and puts it in its place (spec.md, "Installing a snapshot"). */
 export class SnapshotTransfer {
   #arrival: Arrival | undefined;
   /** From which entry on each peer was last asked for the log. */

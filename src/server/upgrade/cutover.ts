@@ -73,7 +73,7 @@ export interface TakeoverOptions {
 }
 
 /**
- * Has another version of the application take over between two requests (spec.md, "Versions of the application"): a leader stops
+ * Has another version of the application take over between two requests (spec.md, "Application versions"): a leader stops
  * taking up requests, has the old version save its state, waits until a majority has begun with that state, and logs who decides from
  * there on. Nothing has happened until that entry is chosen: the old version goes on whenever a step fails.
  */

@@ -31,7 +31,7 @@ export interface SkipsOptions {
   readonly now_ms: () => number;
 }
 
-/** Has the log say that an entry is passed over, since it ends the application (spec.md, "An entry that is passed over"). */
+/** Has the log say that an entry is passed over, since it ends the application (spec.md, "Skipping an entry"). */
 export class Skips {
   readonly #options: SkipsOptions;
   #isBusy = false;

@@ -60,7 +60,7 @@ export interface RenewalOptions {
 
 /**
  * Has an application that waits to take over begin with each state that the deciding version saves, so that it could go on there; and
- * gets the state that an application of the deciding version lacks (spec.md, "Versions of the application").
+ * gets the state that an application of the deciding version lacks (spec.md, "Application versions").
  */
 export class Renewal {
   #is_copying = false;

@@ -21,7 +21,7 @@ export function silentFrom(words: readonly Word[]): Entry | undefined {
 
 /**
  * From which entry on this node has told clients nothing: another version may decide what lies there, whatever it answers (spec.md,
- * "Versions of the application").
+ * "Application versions").
  */
 export class Silence {
   #from: Entry | undefined;

@@ -51,7 +51,7 @@ function canFollow({ state, loads, is_alike }: StandbyReport): boolean {
   return loads || (state === 0 && is_alike);
 }
 
-/** Decides it from what the voters say of themselves (spec.md, "Versions of the application"). */
+/** Decides it from what the voters say of themselves (spec.md, "Application versions"). */
 export function nextVersionStep(
   deciding: DecidingVersion | undefined,
   self: AgentIndex,

@@ -92,7 +92,7 @@ interface Impasse {
   readonly after_ms: number;
 }
 
-/** All that a node does about the versions of its application (spec.md, "Versions of the application"). */
+/** All that a node does about the versions of its application (spec.md, "Application versions"). */
 export class Versions {
   readonly #options: VersionsOptions;
   readonly #takeover: Takeover;

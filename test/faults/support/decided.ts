@@ -4,7 +4,7 @@ import type { Cluster, LogEntry, TestNode } from '../../support/cluster.js';
 import { executedIn, type Acknowledged } from './load.js';
 import { seenNext } from './versioned-kvapp.js';
 
-/** What an entry that names a version says about it (spec.md, "Versions of the application"). */
+/** What an entry that names a version says about it (spec.md, "Application versions"). */
 interface Named {
   readonly version: string;
   readonly from?: number;

@@ -38,7 +38,7 @@ async function partsOfOther(state = 'state'): Promise<SnapshotPart[]> {
   return parts;
 }
 
-describe('taking a snapshot over (spec.md, "Taking a snapshot over")', () => {
+describe('taking a snapshot over (spec.md, "Installing a snapshot")', () => {
   const notLater = (): Promise<void> => Promise.reject(new Error('it lies ahead'));
   const filesOn = (storage: MemoryStorage): string[] =>
     storage.paths().filter((path) => path.startsWith(snapshotsPath(DIRECTORY)));

@@ -10,7 +10,7 @@ import { mustHold } from '../report/failure.js';
  * nothing, and may say so in a Nack. `safe`: whatever the core does about it, all invariants hold.
  *
  * None of them says what only a liar could: that it accepted, reports or knows chosen what isn't so, or proposes in a
- * round that isn't its own and is free. The protocol doesn't claim to survive that (spec.md, "Proof").
+ * round that isn't its own and is free. The protocol doesn't claim to survive that (docs/explanation/safety-proof.md).
  */
 export type Outcome = 'refused' | 'ignored' | 'answered' | 'safe';
 

@@ -1,4 +1,4 @@
-/** How much of the protocol is explored: within these bounds, every interleaving (spec.md, "Proof"). */
+/** How much of the protocol is explored: within these bounds, every interleaving (docs/explanation/safety-proof.md). */
 export interface Bounds {
   readonly agents: number;
   /** New values are proposed at entries below this. */

@@ -24,7 +24,7 @@ export interface Verdict {
 }
 
 /**
- * Holds all agents' facts and claims against each other (spec.md, "Proof"). It counts majorities apart from the core.
+ * Holds all agents' facts and claims against each other (docs/explanation/safety-proof.md). It counts majorities apart from the core.
  * The same facts and claims are checked once.
  */
 export class Checks {

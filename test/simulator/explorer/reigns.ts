@@ -11,7 +11,7 @@ export function votersAt(reigns: readonly Led[], round: number): readonly AgentI
 }
 
 /**
- * What must hold of all reigns where voters come and go (spec.md, "Members that come and go"): one leader a round (I1), rounds that
+ * What must hold of all reigns where voters come and go (spec.md, "Membership changes"): one leader a round (I1), rounds that
  * rise with generations (M), and for each generation the voters that the chosen log names, one of whom comes or goes at a time (N).
  */
 export function whyNotInOrder(

@@ -53,7 +53,7 @@ export interface ComparisonOptions {
 
 /**
  * Learns from the leader what clients are answered, and notices that the application here answers otherwise, and from which entry
- * on (spec.md, "Digests").
+ * on (spec.md, "Response digests").
  */
 export class Comparison {
   readonly #options: ComparisonOptions;

@@ -22,7 +22,7 @@ export interface AppDoubtsOptions {
 
 /**
  * Deals with an application that answers otherwise than clients were told. It gets no reads. If it is another program than
- * before, none of its answers are passed on (spec.md, "Digests").
+ * before, none of its answers are passed on (spec.md, "Response digests").
  */
 export class AppDoubts {
   readonly #options: AppDoubtsOptions;

@@ -51,8 +51,8 @@ interface Life {
 }
 
 /**
- * Holds the answers of an application whose version doesn't decide against what clients were told (spec.md, "Versions of the
- * application"). Nobody is told any of them.
+ * Holds the answers of an application whose version doesn't decide against what clients were told (spec.md, "Application
+ * versions"). Nobody is told any of them.
  */
 export class Standby {
   #life: Life | undefined;

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { refused, type Refused } from './outcome.js';
 
-/** No value is longer: each of its bytes costs one at least (spec.md, "The largest value"). */
+/** No value is longer: each of its bytes costs one at least (spec.md, "Maximum value size"). */
 export const MAX_BODY_BYTES = 1024 * 1024;
 
 /** What all bodies that are being read may hold together. */

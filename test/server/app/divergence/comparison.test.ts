@@ -65,7 +65,7 @@ class World {
   }
 }
 
-describe('comparing applications (spec.md, "Digests")', () => {
+describe('comparing applications (spec.md, "Response digests")', () => {
   const sameAnswer = (at: number): string => `answer ${at}`;
   /** Right up to an entry, and then off by one. */
   const wrongFrom =

@@ -13,7 +13,7 @@ import { NOTHING_TOLD } from '../../../../src/server/app/divergence/sent-respons
 import { heartbeat } from '../../../support/make.js';
 import { OneAgent } from '../../../support/one-agent.js';
 
-describe('server, digests of answers (spec.md, "Digests")', () => {
+describe('server, digests of answers (spec.md, "Response digests")', () => {
   it('are the same however an answer came, and however it was escaped', () => {
     const long = 'läng'.repeat(30);
     const object = '"{\\"ok\\":true,\\"value\\":\\"a\\\\\\\\b\\/\\"}"';
