@@ -240,7 +240,7 @@ function headText(
   };
   return [
     '# Results of the bench',
-    `Made ${new Date().toISOString().slice(0, 16)}Z by \`${command}\`: ${rounds}. What is measured, and how: docs/performance.md. ` +
+    `Made ${new Date().toISOString().slice(0, 16)}Z by \`${command}\`: ${rounds}. What is measured, and how: docs/explanation/performance.md. ` +
       'Only figures of one run can be compared with each other.',
     ...unavailable,
     tableText(machineTable(folder)),

@@ -1,4 +1,4 @@
-# Three nodes with the key-value application. docs/operating.md says how to make the image and the secret.
+# Three nodes with the key-value application. docs/how-to/deploy.md says how to make the image and the secret.
 apiVersion: v1
 kind: Service
 metadata:

@@ -51,7 +51,7 @@ groups:
           summary: The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} of its room left.
           description: >-
             A node whose disk is full stops. Make room, or give it a larger disk. If it is the log that grows, have the application
-            save its state: docs/applications.md says how.
+            save its state: docs/how-to/write-an-application.md says how.
 
       - alert: PaxosdApplicationDiffers
         expr: paxosd_application_differs == 1

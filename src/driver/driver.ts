@@ -66,7 +66,7 @@ export interface DriverOptions {
 }
 
 /**
- * The only executor of effects (docs/architecture.md). It handles one event after the other, each to its end. New events that a
+ * The only executor of effects (docs/explanation/architecture.md). It handles one event after the other, each to its end. New events that a
  * handler causes wait their turn.
  */
 export class Driver {

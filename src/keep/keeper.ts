@@ -73,7 +73,7 @@ export interface KeeperOptions {
 }
 
 /**
- * Keeps a program with its database on one node of the cluster at a time (docs/keep.md). What is to be done, `holder.ts` decides; this carries
+ * Keeps a program with its database on one node of the cluster at a time (docs/explanation/sqlite-replication.md). What is to be done, `holder.ts` decides; this carries
  * it out, and tells what comes of it.
  */
 export class Keeper {

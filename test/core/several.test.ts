@@ -16,7 +16,7 @@ const from = (who: number, message: (Event & { type: 'message' })['message']): E
 const sent = (effects: readonly Effect[]): unknown[] =>
   effects.flatMap((effect) => (effect.type === 'send' ? [{ to: effect.to, message: effect.message }] : []));
 
-describe('core, what came at once (docs/internals.md)', () => {
+describe('core, what came at once (docs/explanation/internals.md)', () => {
   it('is accepted and learnt as if it had come one after the other, and answered at once', () => {
     const requests = [0, 1, 2, 3, 4].map((e) =>
       from(1, acceptRequest(e, 1, decree(`v${e}`, 65537, e + 1), e)),

@@ -17,12 +17,12 @@ function faultOf(file: string, target: string): string | undefined {
 const NAMING_FILES = [
   'README.md',
   'CONTRIBUTING.md',
-  'docs/architecture.md',
-  'docs/dependencies.md',
-  'docs/faults.md',
-  'docs/internals.md',
-  'docs/performance.md',
-  'docs/proof.md',
+  'docs/explanation/architecture.md',
+  'docs/reference/dependencies.md',
+  'docs/reference/faults.md',
+  'docs/explanation/internals.md',
+  'docs/explanation/performance.md',
+  'docs/explanation/testing.md',
 ];
 
 function filesBelow(folder: string): string[] {
@@ -36,7 +36,7 @@ describe('the documents', () => {
       'CHANGELOG.md',
       'CONTRIBUTING.md',
       'spec.md',
-      'docs/architecture.md',
+      'docs/explanation/architecture.md',
       'clients/README.md',
     ]);
   });
@@ -59,10 +59,10 @@ describe('the documents', () => {
     });
   }
 
-  it('docs/dependencies.md accounts for every dependency', () => {
+  it('docs/reference/dependencies.md accounts for every dependency', () => {
     const manifest = JSON.parse(readFileSync('package.json', 'utf8')) as Record<string, object>;
     const { dependencies = {}, devDependencies = {} } = manifest;
-    const rows = tableRows(readText('docs/dependencies.md'));
+    const rows = tableRows(readText('docs/reference/dependencies.md'));
     const named = rows.flatMap(([packages = '']) => codeSpans(packages));
     const all = [...Object.keys(dependencies), ...Object.keys(devDependencies)];
     const untyped = all.filter((name) => !name.startsWith('@types/'));

@@ -44,7 +44,7 @@ for value in ["add a b", "add c", "take", "take", "take", "", "add"]: print(answ
   });
 
   it('repeats the figures of the table beside other systems', () => {
-    const table = tableRows(section(readText('docs/performance.md'), '### Beside other systems'));
+    const table = tableRows(section(readText('docs/explanation/performance.md'), '### Beside other systems'));
     const figures = (load: string, clients: string): string[] => {
       const [, , answers = '', , , ratio = ''] = table.find(([a, b]) => a === load && b === clients) ?? [];
       const rounded = Number(Number(answers.replace(',', '')).toPrecision(2)).toLocaleString('en');

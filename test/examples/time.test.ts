@@ -12,7 +12,7 @@ import { itWith } from '../support/it-with.js';
 import { eventually, PROJECT } from '../support/process.js';
 import { useLives, type AppLife } from './app-life.js';
 
-const PAGE = readText('docs/applications.md');
+const PAGE = readText('docs/how-to/write-an-application.md');
 
 /** A program of the page, as it stands there. */
 function programWith(fence: string, part: string): string {
@@ -21,7 +21,7 @@ function programWith(fence: string, part: string): string {
 
 const MINUTE_MS = 60_000;
 
-describe('examples: programs that go by the time of the log (docs/applications.md)', function () {
+describe('examples: programs that go by the time of the log (docs/how-to/write-an-application.md)', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const folder = mkdtempSync(join(tmpdir(), 'paxosd-time-'));
   after(() => rmSync(folder, { recursive: true }));

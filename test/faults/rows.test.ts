@@ -4,7 +4,7 @@ import { basename, dirname } from 'node:path';
 import { codeSpans, readText, section, tableRows } from '../docs/markdown.js';
 import { PROJECT, runToEnd } from '../support/process.js';
 
-/** The faults that are to be brought about for real, as docs/faults.md numbers them: from, to. */
+/** The faults that are to be brought about for real, as docs/reference/faults.md numbers them: from, to. */
 const REAL: readonly (readonly [from: number, to: number])[] = [
   [1, 14],
   [17, 18],
@@ -59,9 +59,9 @@ async function filesByRow(): Promise<Map<number, Set<string>>> {
   return found;
 }
 
-/** The rows of docs/faults.md, each with the files that it names, such as `faults/disks`. */
+/** The rows of docs/reference/faults.md, each with the files that it names, such as `faults/disks`. */
 function documentedFiles(): [row: number, files: string[]][] {
-  const rows = tableRows(section(readText('docs/faults.md'), '## Faults'));
+  const rows = tableRows(section(readText('docs/reference/faults.md'), '## Faults'));
   return rows.map(([row = '', , files = '']) => [Number(row), codeSpans(files)]);
 }
 
@@ -74,7 +74,7 @@ describe('faults: the rows', function () {
     expect(rowsIn('nothing of row 5')).to.eql([]);
   });
 
-  it('that are to be real are named by tests, and docs/faults.md names their files', async () => {
+  it('that are to be real are named by tests, and docs/reference/faults.md names their files', async () => {
     const found = await filesByRow();
     const wanted = REAL.flatMap(([from, to]) => range(from, to));
     expect(
@@ -90,7 +90,7 @@ describe('faults: the rows', function () {
     );
   });
 
-  it('have files that exist in docs/faults.md, simulated ones too', () => {
+  it('have files that exist in docs/reference/faults.md, simulated ones too', () => {
     const files = documentedFiles().flatMap(([, named]) => named);
     const missing = files.filter(
       (file) => !['.test.ts', '.txt'].some((ending) => existsSync(`${PROJECT}test/${file}${ending}`)),

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { filesBelow, importsOf, read, roomOf, type Import } from './source-files.js';
 
 /**
- * Which rooms a room may look into: arrows point down only (docs/architecture.md). Nobody looks into `cli`, and `top`
+ * Which rooms a room may look into: arrows point down only (docs/explanation/architecture.md). Nobody looks into `cli`, and `top`
  * is the package's entrance, which the commands go through like everybody.
  */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
@@ -140,7 +140,7 @@ function valueEdges(files: readonly string[]): Map<string, string[]> {
   );
 }
 
-describe('house, imports (docs/architecture.md)', () => {
+describe('house, imports (docs/explanation/architecture.md)', () => {
   const sources = filesBelow('src', '.ts', '.tsx');
 
   it('are read as they are written', () => {
@@ -192,12 +192,16 @@ describe('house, imports (docs/architecture.md)', () => {
   });
 
   it('stand in the table of rooms as they are', () => {
-    const rows = [...read('docs/architecture.md').matchAll(/^\| `src\/(\w+)` *\|[^|]*\| ([^|;]*?) *[|;]/gm)];
+    const rows = [
+      ...read('docs/explanation/architecture.md').matchAll(/^\| `src\/(\w+)` *\|[^|]*\| ([^|;]*?) *[|;]/gm),
+    ];
     const rooms = rows.map(([, room = '', may = '']) => [room, may.split(', ')] as const);
     const said = { core: ['nothing but itself'], conform: ["the core's types", 'wire'] };
     const all = { ...MAY_IMPORT, ...said, cli: ['server and whatever is above it'] };
     expect({ top: MAY_IMPORT['top'], ...Object.fromEntries(rooms) }).to.deep.equal(all);
-    const inner = [...read('docs/architecture.md').matchAll(/^\| `(src\/\w+)` \| `([^|]+)` \|$/gm)];
+    const inner = [
+      ...read('docs/explanation/architecture.md').matchAll(/^\| `(src\/\w+)` \| `([^|]+)` \|$/gm),
+    ];
     expect(
       Object.fromEntries(inner.map(([, room, names = '']) => [room, names.split('`, `')])),
     ).to.deep.equal(INNER_ROOMS);

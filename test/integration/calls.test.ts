@@ -23,7 +23,7 @@ async function shows(leader: TestNode): Promise<void> {
     name,
     type,
   ]);
-  const table = tableRows(section(readText('docs/operating.md'), '## Metrics of calls'));
+  const table = tableRows(section(readText('docs/how-to/deploy.md'), '## Metrics of calls'));
   expect(table.map(([name = '', type]) => [codeSpans(name)[0], type])).to.have.deep.members(own);
 }
 

@@ -92,10 +92,10 @@ describe('integration: requests over HTTP', function () {
   });
 
   const withCurl = isOnPath('curl') && testToken() === undefined ? it : it.skip;
-  withCurl('answers as docs/http.md shows it (with curl, and no key)', async () => {
+  withCurl('answers as docs/reference/http.md shows it (with curl, and no key)', async () => {
     const flags = ['--http-requests', '--http-name', 'kv.example.com'];
     const { nodes } = await cluster({ nodes: 1, app: 'kvapp', flags });
-    const text = codeBlocks(readText('docs/http.md'), 'console').join('');
+    const text = codeBlocks(readText('docs/reference/http.md'), 'console').join('');
     const commands = text.match(/^\$ .*$/gm)!.map((line) => line.slice(2));
     const here = `127.0.0.1:${nodes[0]!.http_port}`;
     const script = commands.join('\necho\n').replaceAll(/127\.0\.0\.1:800\d/g, here);

@@ -8,7 +8,7 @@ import { ENOUGH_SEEDS, run, unseen, type Options } from './model/run.js';
 /** Of these a mistake has to show in one. */
 const CANDIDATES = 400;
 
-/** What breaks first with each mistake (docs/keep.md has the rules). */
+/** What breaks first with each mistake (docs/explanation/sqlite-replication.md has the rules). */
 const BREAKS: Readonly<Record<Mutant, string>> = {
   epoch_begins_twice: 'R1',
   earlier_epoch_counts: 'R2',
@@ -84,10 +84,10 @@ describe('keep, model', function () {
     expect(unnoticed).to.deep.equal([]);
   });
 
-  it('is tried with every mistake, and docs/proof.md names what breaks', () => {
+  it('is tried with every mistake, and docs/explanation/testing.md names what breaks', () => {
     expect(Object.keys(BREAKS)).to.have.members(MUTANTS);
     expect(Object.values(mutants)).to.not.include(true);
-    const rows = readFileSync(urlOf('docs/proof.md'), 'utf8').split('\n');
+    const rows = readFileSync(urlOf('docs/explanation/testing.md'), 'utf8').split('\n');
     for (const [mutant, rule] of Object.entries(BREAKS)) {
       const row = rows.find((line) => line.startsWith(`| \`${mutant}\``));
       expect(row ?? '', mutant).to.match(new RegExp(`\\| ${rule} \\|$`));

@@ -33,7 +33,7 @@ async function logged(node: ChildProcess, code: string): Promise<void> {
 
 /**
  * Unpacks the package where npm would, with its commands and beside the packages that it depends on, and no others. npm itself
- * installs it in test/docs/first-hour.test.ts, which takes it some ten seconds.
+ * installs it in test/docs/tutorials.test.ts, which takes it some ten seconds.
  */
 async function layOut(tarball: string, modules: string): Promise<void> {
   const place = join(modules, 'paxosd');
@@ -82,7 +82,7 @@ describe('the package', () => {
       'CHANGELOG.md',
       'spec.md',
       'schema/envelope.json',
-      'docs/architecture.md',
+      'docs/explanation/architecture.md',
       'clients/README.md',
       'clients/python/paxosd_client.py',
       'clients/python/_paxosd/client.py',
@@ -192,8 +192,8 @@ describe('the package', () => {
     const project = join(folder, 'examples');
     await mkdir(project);
     // Those of the first hour are JavaScript, and say that they are TypeScript as well.
-    const hour = codeBlocks(readText('docs/first-hour/typescript.md'), 'js');
-    const texts = ['README.md', 'docs/library.md'].map(readText);
+    const hour = codeBlocks(readText('docs/tutorials/typescript.md'), 'js');
+    const texts = ['README.md', 'docs/how-to/embedding.md'].map(readText);
     const examples = [...texts.flatMap((text) => codeBlocks(text, 'ts')), ...hour];
     expect(examples).to.have.length(4);
     await Promise.all(examples.map((text, i) => writeFile(join(project, `example-${i}.ts`), text)));

@@ -45,7 +45,7 @@ Examples:
   paxosd conform agent -- ./agent --me {self} --others {peers} --data {dir}
   paxosd conform client --list
 
-docs/conform.md says how a program is started and told what to do.
+docs/how-to/conformance.md says how a program is started and told what to do.
 Exit codes: 0 every rule that must be kept is, 1 one isn't, 2 wrong usage.`;
 
 /** `paxosd conform`: examines programs that others have written from spec.md. */

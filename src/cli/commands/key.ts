@@ -18,7 +18,7 @@ Examples:
   paxosd key revoke cluster.key billing      a client that is not to be served any more
   paxosd key show cluster.key                which keys are in it, by name
 
-Nodes are started with --key FILE, clients with --as FILE; docs/security.md has the rest.
+Nodes are started with --key FILE, clients with --as FILE; docs/how-to/security.md has the rest.
 Exit codes: 0 done, 1 failed, 2 wrong usage.`;
 
 const KEY_FILE = 'the file with the key of a cluster';

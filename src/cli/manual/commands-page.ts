@@ -4,11 +4,11 @@ import type { Epilogues } from './page.js';
 const INTRODUCTION = `# Commands
 
 All commands with their flags, as \`--help\` has them, too; after a global install \`man paxosd\` shows the same. \`HOST\` is an IPv4 address, a
-name, or an IPv6 address in brackets. Exit codes, and where the log goes, are in [operating.md](operating.md#what-a-node-says).
+name, or an IPv6 address in brackets. Exit codes, and where the log goes, are in [operating.md](../how-to/deploy.md#what-a-node-says).
 
 This page is made from the commands: \`REWRITE=1 npx mocha --no-config dist/test/cli/manual.test.js\` writes it again.`;
 
-/** The page docs/commands.md. `others`: what further programs of the package say of themselves. */
+/** The page docs/reference/commands.md. `others`: what further programs of the package say of themselves. */
 export function commandsPage(
   program: Outline,
   epilogueOf: Epilogues,

@@ -23,7 +23,7 @@ export function manualPage(program: Outline, epilogueOf: Epilogues, version: str
     '.SH EXAMPLES',
     ...asItIs(epilogueOf([])).slice(1),
     '.SH SEE ALSO',
-    text('README.md, docs/operating.md and docs/security.md, in the folder of the package'),
+    text('README.md, docs/how-to/deploy.md and docs/how-to/security.md, in the folder of the package'),
   ];
   return `${lines.join('\n')}\n`;
 }

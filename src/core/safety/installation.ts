@@ -31,7 +31,7 @@ export function snapshotOf(
 
 /**
  * Takes over what others have chosen, folded and compacted (spec.md, "Snapshots"). A snapshot tells that entries are
- * chosen, but not with which decrees: so no leader does this, since its notices say more (docs/proof.md). Promises and
+ * chosen, but not with which decrees: so no leader does this, since its notices say more (docs/explanation/testing.md). Promises and
  * acceptances stay as they are.
  */
 export function install(agent: Pick<AgentState, 'learner' | 'acceptor'>, snapshot: Snapshot): void {

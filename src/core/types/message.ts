@@ -87,7 +87,7 @@ const STANDBY = {
   about: TEXT,
 };
 
-/** How a member stands to the program that the cluster keeps (docs/keep.md). */
+/** How a member stands to the program that the cluster keeps (docs/explanation/sqlite-replication.md). */
 const KEEPS = {
   /** The session in which it logs what the program changes; 0: it has none yet. */
   session: counter<ClientId>(),

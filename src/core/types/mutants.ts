@@ -1,5 +1,5 @@
 /**
- * Deliberate mistakes, one switch each, to prove that the simulator and the explorer would see them (docs/proof.md).
+ * Deliberate mistakes, one switch each, to prove that the simulator and the explorer would see them (docs/explanation/testing.md).
  * Only tests and the laboratory turn them, by `withMutants`; when off, a switch costs the look at a field of a constant object.
  */
 export const mutants = {

@@ -2,7 +2,7 @@ import { MAX_LARGE_VALUE_COST } from '../../core/types/limits.js';
 import { mutants } from './mutants.js';
 
 /**
- * What the log of a kept program says, and what it is folded into (docs/keep.md). An epoch is the time in which one node runs the
+ * What the log of a kept program says, and what it is folded into (docs/explanation/sqlite-replication.md). An epoch is the time in which one node runs the
  * program. It begins with an entry `hold`, and in it the changes of that node count. Every node folds the log in the same way, so this
  * is a part of the format: another answer to the same entry would be another program.
  *

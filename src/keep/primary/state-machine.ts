@@ -14,7 +14,7 @@ import {
 } from './trips.js';
 
 /**
- * Decides on each node whether the kept program runs there, and when it is heard (docs/keep.md, by whose numbers R3 to R7 the rules
+ * Decides on each node whether the kept program runs there, and when it is heard (docs/explanation/sqlite-replication.md, by whose numbers R3 to R7 the rules
  * are named here). `step` takes the state of a node's holder and an event, changes the state, and returns effects, which are carried
  * out in their order. It reads no clock and waits for nothing.
  *

@@ -3,7 +3,7 @@ import type { HolderEffect, HolderState, Tenure } from './state-machine.js';
 import { mutants } from '../common/mutants.js';
 
 /**
- * When the kept program is heard (docs/keep.md, R4). What it says waits for one way to the log and back: somebody looks for commits,
+ * When the kept program is heard (docs/explanation/sqlite-replication.md, R4). What it says waits for one way to the log and back: somebody looks for commits,
  * and sends them to the log, or asks it whether the epoch lasts. There is never more than one under way. What the program says or
  * commits meanwhile shares the next.
  */

@@ -63,7 +63,7 @@ export function copyBytes(folder: string): number {
 }
 
 /**
- * The copy of a kept program's database: what a node's application does with the log of such a program (docs/keep.md). All that it needs
+ * The copy of a kept program's database: what a node's application does with the log of such a program (docs/explanation/sqlite-replication.md). All that it needs
  * is in the log, or in a saved state; so the files of an earlier life are thrown away, unless `position.ts` says that they are whole.
  */
 export class KeptCopy {

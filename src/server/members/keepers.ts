@@ -57,7 +57,7 @@ export interface ProgramKeeper {
 /** Between two looks whether another member has started the program. */
 const LOOK_MS = 20;
 
-/** What the members tell one another of the program that the cluster keeps (docs/keep.md). */
+/** What the members tell one another of the program that the cluster keeps (docs/explanation/sqlite-replication.md). */
 export class Keepers {
   readonly #options: KeepersOptions;
   #last = '';

@@ -1,7 +1,7 @@
-/** An invariant of docs/keep.md that doesn't hold. The run ends with it. */
+/** An invariant of docs/explanation/sqlite-replication.md that doesn't hold. The run ends with it. */
 export class Violation extends Error {
   constructor(
-    /** As docs/keep.md numbers it. */
+    /** As docs/explanation/sqlite-replication.md numbers it. */
     readonly rule: string,
     text: string,
   ) {

@@ -22,7 +22,7 @@ interface Page {
 
 const PAGES: readonly Page[] = [
   { name: 'typescript', tool: 'npm', npm: 12 },
-  { name: 'any-program', tool: 'python3', npm: 11 },
+  { name: 'sqlite', tool: 'python3', npm: 11 },
   { name: 'shell', tool: 'bash', npm: 11 },
   { name: 'python', tool: 'python3', npm: 10 },
   { name: 'go', tool: 'go', env: GO.env, npm: 12 },
@@ -77,13 +77,13 @@ describe('the first hour', function () {
   for (const { name, tool, env = {}, npm } of some(1, PAGES)) {
     const isThere = isOnPath(tool);
     (isThere ? it : it.skip)(
-      `docs/first-hour/${name}.md, with npm ${npm}${isThere ? '' : ` (${tool} is missing)`}`,
+      `docs/tutorials/${name}.md, with npm ${npm}${isThere ? '' : ` (${tool} is missing)`}`,
       async () => {
         // What Rust has compiled for other tests serves here as well.
         const target = env['CARGO_TARGET_DIR'];
         if (target !== undefined) await symlink(target, join(folder, 'target'));
         const PATH = `${await npmOf(npm, around)}:${process.env['PATH'] ?? ''}`;
-        await read(readText(`docs/first-hour/${name}.md`), { ...env, PATH });
+        await read(readText(`docs/tutorials/${name}.md`), { ...env, PATH });
       },
     );
   }
