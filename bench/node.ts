@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Address, AgentStatus } from '../src/index.js';
 import type { Credentials } from '../src/keys/credentials.js';
-import { askStatus } from '../src/cli/commands/http-status.js';
+import { fetchStatus } from '../src/cli/commands/http-status.js';
 import { sharedNow_ms } from '../src/cli/load/load.js';
 import { endWithBench } from './children.js';
 import { PAXOSD } from './paths.js';
@@ -120,7 +120,7 @@ export class BenchNode {
 
   /** What it says of itself; undefined while it doesn't answer. */
   async status(): Promise<AgentStatus | undefined> {
-    const answer = await askStatus(this.#options.http, STATUS_TIMEOUT_MS, this.#options.credentials);
+    const answer = await fetchStatus(this.#options.http, STATUS_TIMEOUT_MS, this.#options.credentials);
     return answer.ok ? answer.status : undefined;
   }
 

@@ -12,7 +12,7 @@ import { AppProcess, type AppProcessCallbacks } from '../server/app/runner/app-p
 import type { Log } from '../common/logging.js';
 import type { LoadFile } from '../net/log/app-files.js';
 import type { AppSource } from '../net/log/app-stream.js';
-import type { AppTrouble } from '../net/log/app-trouble.js';
+import type { AppProblem } from '../net/log/app-problem.js';
 import { differenceAt } from '../server/app/divergence/response-check.js';
 import { AppProgram } from '../server/app/runner/app-program.js';
 import type { Comparisons } from '../server/app/divergence/standby.js';
@@ -267,7 +267,7 @@ async function untilOver(
 }
 
 /** `end`: how the program has ended last. */
-function whyNot({ kind, text, entry }: AppTrouble, end: string): string {
+function whyNot({ kind, text, entry }: AppProblem, end: string): string {
   if (kind !== 'exited') return text;
   return `the program ${end}${entry === undefined ? '' : ` while entry ${entry.toLocaleString('en')} was unanswered`}`;
 }

@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /** The command `paxosd`. Where it can't run, it says so before it loads anything that would fail in its own words. */
 import { Exit } from './terminal/failure.js';
-import { complaintAboutPlatform } from './platform.js';
+import { checkPlatform } from './platform.js';
 
 /** What shells add to the number of the signal that has ended a command. */
 const SIGNALLED = 128;
@@ -15,7 +15,7 @@ if (process.pid === 1) {
   }
 }
 
-const complaint = complaintAboutPlatform();
+const complaint = checkPlatform();
 if (complaint === undefined) {
   const { main } = await import('#main');
   await main();

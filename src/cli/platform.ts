@@ -8,7 +8,7 @@ const OLDEST = [
  * Why this program can't run here, if so, in one line. Imports nothing: on a platform that lacks something, loading
  * what needs it ends in a stack trace.
  */
-export function complaintAboutPlatform(version = process.versions.node): string | undefined {
+export function checkPlatform(version = process.versions.node): string | undefined {
   const [major = 0, minor = 0] = version.split('.').map(Number);
   const [old, recent] = OLDEST;
   const is_old_enough = major === old.major && minor >= old.minor;

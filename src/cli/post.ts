@@ -1,12 +1,12 @@
 /** `paxosd post` alone: what calls to a URL run. To load all the other commands would take longer than most calls do. */
 import { readService } from '../server/calls/service.js';
 import { postTo } from './commands/post.js';
-import { end } from './terminal/end.js';
+import { exitProcess } from './terminal/exit.js';
 import { printed } from './terminal/print.js';
 
 try {
   process.exitCode = await postTo(readService(process.argv.slice(2)));
   await printed();
 } catch (error) {
-  end(error);
+  exitProcess(error);
 }

@@ -15,7 +15,7 @@ import { addJournal } from './commands/journal.js';
 import { addKey } from './commands/key.js';
 import { addLab } from './commands/lab.js';
 import { addPost } from './commands/post.js';
-import { missLast } from './missing.js';
+import { deferRequiredOptions } from './required-options.js';
 import { print } from './terminal/print.js';
 import { addMemberChanges } from './commands/change-members.js';
 import { addMembers } from './commands/members.js';
@@ -77,6 +77,6 @@ export function createProgram(): Command {
   addConform(program);
   addLab(program);
   addCompletion(program);
-  for (const command of program.commands) [command, ...command.commands].forEach(missLast);
+  for (const command of program.commands) [command, ...command.commands].forEach(deferRequiredOptions);
   return program;
 }

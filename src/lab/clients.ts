@@ -7,7 +7,7 @@ import { textOf } from '../core/types/value.js';
 const AGAIN: readonly ErrorCode[] = ['leadership-lost', 'no-leader', 'overloaded', 'timeout'];
 
 /** A request without an answer that settles it. */
-export interface Asked {
+export interface PendingRequest {
   readonly no: number;
   readonly value: string;
   /** Whether it was asked on the connection of now. */
@@ -28,7 +28,7 @@ export interface LabClient {
   /** The highest number that it has used. */
   no: number;
   /** Oldest first. */
-  asked: Asked[];
+  asked: PendingRequest[];
   /** Where the port is that it was told to go to. */
   elsewhere: string | undefined;
   /** What it was answered, by the entries of its requests. */

@@ -1,15 +1,15 @@
 /** The words of a command line, as `client ann request no=1 value="two words"`. */
-export type Words = readonly string[];
+export type Tokens = readonly string[];
 
 const WORDS = /(?:"(?:[^"\\]|\\.)*"|\S)+/g;
 
 /** Blanks part words, but for those between quotes. */
-export function wordsOf(line: string): string[] {
+export function tokenize(line: string): string[] {
   return line.match(WORDS) ?? [];
 }
 
 /** What stands as `key=value` among them. */
-export function settings(words: Words): Record<string, string> {
+export function settings(words: Tokens): Record<string, string> {
   return Object.fromEntries(
     words
       .filter((word) => word.includes('='))

@@ -8,7 +8,7 @@ import type { JournalRecord } from '../core/types/record.js';
 import type { AgentConfig, AgentState } from '../core/state/state.js';
 import type { Snapshot } from '../core/types/snapshot.js';
 import { Facts } from '../core/types/facts.js';
-import type { SafetyWatch } from './safety-watch.js';
+import type { SafetyChecker } from './safety-checker.js';
 
 /** A message that has left its sender. */
 export interface Sent {
@@ -40,7 +40,7 @@ export class CoreNode {
   #held: SendEffect[] = [];
   constructor(
     readonly config: AgentConfig,
-    private readonly watch: SafetyWatch,
+    private readonly watch: SafetyChecker,
     private readonly onLeft: (sent: Sent) => void,
   ) {
     this.state = newAgent(config);

@@ -4,7 +4,7 @@ import type { AgentIndex, Entry } from '../core/types/ids.js';
 import { textOf } from '../core/types/value.js';
 
 /** What an entry says of the application: who decides from there on, or which entry is passed over. */
-export interface AboutApplication extends Partial<VersionChange> {
+export interface ApplicationEntry extends Partial<VersionChange> {
   readonly skip?: Entry;
 }
 
@@ -17,7 +17,7 @@ export class Generations {
   #next = 0;
   #no = 1;
   /** What entries that count say of the application. */
-  readonly #said = new Map<number, AboutApplication>();
+  readonly #said = new Map<number, ApplicationEntry>();
 
   constructor(agents: AgentIndex[]) {
     this.#all = [agents];
@@ -33,7 +33,7 @@ export class Generations {
   }
 
   /** What this entry says of the application, if anything. */
-  applicationAt(entry: number): AboutApplication | undefined {
+  applicationAt(entry: number): ApplicationEntry | undefined {
     return this.#said.get(entry);
   }
 
@@ -53,7 +53,7 @@ export class Generations {
       if (id !== 0 || noset || no !== this.#no) continue;
       const { members, app } = JSON.parse(textOf(value)) as {
         members?: { id: number; role: string }[];
-        app?: AboutApplication;
+        app?: ApplicationEntry;
       };
       const voters = members
         ?.filter(({ role }) => role === 'voter')

@@ -1,4 +1,4 @@
-import { shortened } from './picture.js';
+import { shortened } from './node-view.js';
 
 /** A text that is no longer is told from others at a glance. */
 const MAX_GLANCE_LENGTH = 20;

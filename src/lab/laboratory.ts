@@ -1,15 +1,15 @@
 import { entry as entryOf } from '../core/types/ids.js';
-import { wordsOf } from './command.js';
+import { tokenize } from './command.js';
 import { InvariantError } from '../core/state/invariants.js';
 import { ScenarioError, UnsafeError } from './errors.js';
-import { pictureOf, type AgentPicture } from './picture.js';
+import { nodeViewOf, type NodeView } from './node-view.js';
 import { AGENTS } from './names.js';
-import type { Letter } from './network.js';
+import type { Packet } from './network.js';
 import { showDecree } from './scenario-text.js';
 import { Scenario, type Passed } from './scenario.js';
-import { explain, tell, tellDeed, type Verdict } from './speech.js';
-import { readStory, writeStory, type Step, type Story } from './story.js';
-import { Timetable } from './timetable.js';
+import { explain, describeEffects, describeAction, type Verdict } from './describe.js';
+import { parseScenarioFile, formatScenarioFile, type Step, type ScenarioFile } from './scenario-file.js';
+import { EventQueue } from './event-queue.js';
 import type { View } from './view.js';
 
 /** What a scenario may be at most: pages open texts and links of strangers. */
@@ -30,26 +30,26 @@ const TELLING: ReadonlySet<string> = new Set(['state', 'chosen', 'network', 'tim
  */
 export class Laboratory implements View {
   readonly names = AGENTS;
-  #story: Story;
+  #story: ScenarioFile;
   #at = 0;
   #scenario = new Scenario();
-  #timetable = new Timetable();
+  #timetable = new EventQueue();
   #shown: string[][] = [];
   /** What was to be seen before the last command, and how much was broken. */
-  #before: { agents: readonly AgentPicture[]; broken: number } = { agents: [], broken: 0 };
+  #before: { agents: readonly NodeView[]; broken: number } = { agents: [], broken: 0 };
   /** The story that was left, and where. */
-  #left: { story: Story; at: number } | undefined;
+  #left: { story: ScenarioFile; at: number } | undefined;
 
   constructor(text: string) {
     if (text.length > MAX_TEXT_LENGTH)
       throw new ScenarioError(`it is longer than ${MAX_TEXT_LENGTH} characters`);
-    this.#story = withoutTelling(readStory(text));
-    const verbs = this.#story.steps.map(({ command }) => wordsOf(command)[0]);
+    this.#story = withoutDescriptions(parseScenarioFile(text));
+    const verbs = this.#story.steps.map(({ command }) => tokenize(command)[0]);
     if (verbs.find((verb) => verb !== 'mistake') !== 'cluster')
       throw new ScenarioError('a scenario begins with "> cluster 3", or another number');
   }
 
-  get story(): Story {
+  get story(): ScenarioFile {
     return this.#story;
   }
 
@@ -62,12 +62,12 @@ export class Laboratory implements View {
     return this.#scenario;
   }
 
-  get agents(): readonly AgentPicture[] {
-    return this.#scenario.nodes.map((node) => pictureOf(node));
+  get agents(): readonly NodeView[] {
+    return this.#scenario.nodes.map((node) => nodeViewOf(node));
   }
 
   /** The agents before the last command. */
-  get before(): readonly AgentPicture[] {
+  get before(): readonly NodeView[] {
     return this.#before.agents;
   }
 
@@ -84,9 +84,9 @@ export class Laboratory implements View {
 
   /** What the last command has brought about, in sentences. */
   get news(): readonly string[] {
-    const lines = tell(this.#scenario.passed, this.#before.agents, this.agents);
-    const verb = wordsOf(this.#story.steps[this.#at - 1]?.command ?? '')[0] ?? '';
-    return lines.length === 0 ? tellDeed(verb) : lines;
+    const lines = describeEffects(this.#scenario.passed, this.#before.agents, this.agents);
+    const verb = tokenize(this.#story.steps[this.#at - 1]?.command ?? '')[0] ?? '';
+    return lines.length === 0 ? describeAction(verb) : lines;
   }
 
   /** Whether this command is what the reader is asked for now. */
@@ -102,7 +102,7 @@ export class Laboratory implements View {
     return this.#timetable.now_ms;
   }
 
-  get letters(): readonly Letter[] {
+  get letters(): readonly Packet[] {
     return this.#scenario.network.transit;
   }
 
@@ -126,7 +126,7 @@ export class Laboratory implements View {
 
   /** The whole way, also what of it hasn't been done yet. */
   get text(): string {
-    return writeStory(this.#story);
+    return formatScenarioFile(this.#story);
   }
 
   /** Whether nothing comes by itself any more but a leader's signs of life. */
@@ -231,7 +231,7 @@ export class Laboratory implements View {
   #beginAnew(): void {
     this.#at = 0;
     this.#scenario = new Scenario();
-    this.#timetable = new Timetable();
+    this.#timetable = new EventQueue();
     this.#shown = [];
     this.#before = { agents: [], broken: 0 };
   }
@@ -250,7 +250,7 @@ export class Laboratory implements View {
   write(): string {
     const steps = this.#story.steps.slice(0, this.#at);
     const end = this.#at === this.#story.steps.length ? this.#story.end : '';
-    return writeStory({ steps, end }, (_step, i) => this.#shown[i] ?? []);
+    return formatScenarioFile({ steps, end }, (_step, i) => this.#shown[i] ?? []);
   }
 
   /** `is_seen`: whether anybody looks at what it changes. */
@@ -284,7 +284,7 @@ export class Laboratory implements View {
 
   /** A command with the messages that it is about, so that the same deed is known by whatever words. */
   #meaning(command: string): string {
-    const [verb = '', ...words] = wordsOf(command);
+    const [verb = '', ...words] = tokenize(command);
     // Whoever is to have a client send something may choose what.
     if (verb === 'client') return [verb, ...words.filter((word) => !word.startsWith('value='))].join(' ');
     if (!ON_LETTERS.has(verb) || words[0] === 'all') return [verb, ...words].join(' ');
@@ -299,12 +299,12 @@ export class Laboratory implements View {
 }
 
 /** Without the commands that only tell; their prose stays. */
-function withoutTelling({ steps, end }: Story): Story {
+function withoutDescriptions({ steps, end }: ScenarioFile): ScenarioFile {
   const doing: Step[] = [];
   let prose: string[] = [];
   for (const step of steps) {
     if (step.prose !== '') prose.push(step.prose);
-    if (TELLING.has(wordsOf(step.command)[0] ?? '')) continue;
+    if (TELLING.has(tokenize(step.command)[0] ?? '')) continue;
     doing.push({ ...step, prose: prose.join('\n') });
     prose = [];
   }

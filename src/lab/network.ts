@@ -1,11 +1,11 @@
 import { MESSAGE_NAMES } from '../core/types/message.js';
-import { settings, type Words } from './command.js';
+import { settings, type Tokens } from './command.js';
 import type { Sent } from './core-node.js';
 import { ScenarioError } from './errors.js';
 import { nameOf } from './scenario-text.js';
 
 /** A message on its way, with a number of its own: that of its sending. */
-export interface Letter extends Sent {
+export interface Packet extends Sent {
   readonly no: number;
 }
 
@@ -14,17 +14,17 @@ const TELLING = ['entry', 'round', 'committed', 'question'] as const;
 
 /** Messages that have left their senders. Nothing arrives, and nothing gets lost, unless a command says so. */
 export class Network {
-  #transit: Letter[] = [];
+  #transit: Packet[] = [];
   #sent = 0;
   /** Taken out of the network for later, by their names. */
-  readonly #aside = new Map<string, Letter>();
+  readonly #aside = new Map<string, Packet>();
   readonly #cut = new Set<string>();
 
-  get transit(): readonly Letter[] {
+  get transit(): readonly Packet[] {
     return this.#transit;
   }
 
-  get aside(): ReadonlyMap<string, Letter> {
+  get aside(): ReadonlyMap<string, Packet> {
     return this.#aside;
   }
 
@@ -44,7 +44,7 @@ export class Network {
     return [`${from}->${to}`, String(from), String(to)].some((link) => this.#cut.has(link));
   }
 
-  cut(links: Words): void {
+  cut(links: Tokens): void {
     for (const link of links) this.#cut.add(link);
     this.#transit = this.#transit.filter((letter) => !this.#isCut(letter));
   }
@@ -54,7 +54,7 @@ export class Network {
   }
 
   /** Those in transit that fit `0->1 Type key=value…`; `*` stands for any agent, `nth=2` for the second of them. */
-  matching(words: Words): Letter[] {
+  matching(words: Tokens): Packet[] {
     const { nth, ...wanted } = settings(words);
     const [from, to] = (words[0] ?? '').split('->');
     if (from === undefined || to === undefined) throw new ScenarioError(`"${words[0] ?? ''}" isn't FROM->TO`);
@@ -72,7 +72,7 @@ export class Network {
   }
 
   /** The shortest words that fit this message and no other. */
-  wordsFor(letter: Letter): string {
+  wordsFor(letter: Packet): string {
     let words = [`${letter.from}->${letter.to}`, nameOf(letter.message)];
     let rivals = this.matching(words);
     for (const key of TELLING) {
@@ -85,21 +85,21 @@ export class Network {
     return [...words, ...(rivals.length > 1 ? [`nth=${nth + 1}`] : [])].join(' ');
   }
 
-  remove(letter: Letter): void {
+  remove(letter: Packet): void {
     this.#transit = this.#transit.filter((other) => other !== letter);
   }
 
-  drop(words: Words): void {
+  drop(words: Tokens): void {
     const lost = words[0] === 'all' ? this.#transit : this.matching(words);
     this.#transit = this.#transit.filter((letter) => !lost.includes(letter));
   }
 
-  duplicate(words: Words): void {
+  duplicate(words: Tokens): void {
     for (const letter of this.matching(words)) this.#transit.push({ ...letter, no: ++this.#sent });
   }
 
   /** `hold 0->1 Type as NAME` takes the message out of the network, `copy` leaves it there too. */
-  keep(words: Words, takes: boolean): void {
+  keep(words: Tokens, takes: boolean): void {
     const name = words[words.indexOf('as') + 1];
     const [letter] = this.matching(words.slice(0, words.indexOf('as')));
     if (name === undefined || letter === undefined) throw new ScenarioError('say "… as NAME"');

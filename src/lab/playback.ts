@@ -12,10 +12,10 @@ import { isEvent, type Recording } from '../recording/recording.js';
 import { Replay, type Replayed } from '../recording/replay.js';
 import { unpack } from '../recording/unpack.js';
 import { memberNames, type Names } from './names.js';
-import type { Letter } from './network.js';
-import { pictureOf, unrecorded, type AgentPicture } from './picture.js';
+import type { Packet } from './network.js';
+import { nodeViewOf, unrecorded, type NodeView } from './node-view.js';
 import type { Passed } from './scenario.js';
-import { tell, type Verdict } from './speech.js';
+import { describeEffects, type Verdict } from './describe.js';
 import type { View } from './view.js';
 
 /** States are kept after so many steps, for who goes back; fewer times than that, as those of a long log are large. */
@@ -32,26 +32,26 @@ const LOST_AFTER_MS = 500;
 const PASSING_MS = 50;
 
 /** What an agent has written, and isn't durable yet. */
-interface Writing {
+interface PendingWrite {
   readonly position: number;
   readonly record: JournalRecord;
 }
 
-interface OnItsWay extends Letter {
+interface InFlight extends Packet {
   readonly sent_ms: number;
 }
 
 /** All that is kept besides the recording itself. */
-interface Kept {
+interface Checkpoint {
   readonly states: readonly Packed[];
-  readonly writing: ReadonlyMap<number, readonly Writing[]>;
-  readonly letters: readonly OnItsWay[];
+  readonly writing: ReadonlyMap<number, readonly PendingWrite[]>;
+  readonly letters: readonly InFlight[];
 }
 
 /** Runs a recording of real or simulated nodes again, to be gone through in both directions. */
 export class Playback implements View {
   readonly cuts: ReadonlySet<string> = new Set();
-  before: readonly AgentPicture[] = [];
+  before: readonly NodeView[] = [];
   passed: readonly Passed[] = [];
   now_ms = 0;
   #replay: Replay;
@@ -59,9 +59,9 @@ export class Playback implements View {
   #skipped = 0;
   #last: Replayed | undefined;
   readonly #kept_every: number;
-  readonly #kept = new Map<number, Kept>();
-  #writing = new Map<number, readonly Writing[]>();
-  #letters: OnItsWay[] = [];
+  readonly #kept = new Map<number, Checkpoint>();
+  #writing = new Map<number, readonly PendingWrite[]>();
+  #letters: InFlight[] = [];
   #sent = 0;
   readonly #breaks = new Set<number>();
 
@@ -85,19 +85,19 @@ export class Playback implements View {
     return this.recording.steps.length;
   }
 
-  get letters(): readonly Letter[] {
+  get letters(): readonly Packet[] {
     return this.#letters;
   }
 
   /** Every member, in the order of their numbers; of those that weren't recorded nothing is known. */
-  get agents(): readonly AgentPicture[] {
+  get agents(): readonly NodeView[] {
     const { states } = this.#replay;
     const members = this.#places().keys();
     return Array.from({ length: Math.max(...members) + 1 }, (_unused, self) => {
       const state = states.find(({ config }) => Number(config.self) === self);
       if (state === undefined) return unrecorded(self);
       const unwritten = (this.#writing.get(self) ?? []).map(({ record }) => record);
-      return pictureOf({ self: state.config.self, state, up: true, paused: false, unwritten }, this.names);
+      return nodeViewOf({ self: state.config.self, state, up: true, paused: false, unwritten }, this.names);
     });
   }
 
@@ -105,7 +105,7 @@ export class Playback implements View {
     const step = this.#last?.step;
     if (step === undefined) return [];
     const who = `Node ${this.names.of(this.#selfOf(step.node))}`;
-    const lines = tell(this.passed, this.before, this.agents, this.names);
+    const lines = describeEffects(this.passed, this.before, this.agents, this.names);
     if (!isEvent(step)) return [`${who}: ${step.cause}.`, ...lines];
     if (step.event.type === 'timer') return [`${who}: its ${step.event.timer} timer runs out.`, ...lines];
     return lines.length > 0 ? lines : [`${who}: ${step.event.type}.`];
@@ -242,7 +242,7 @@ export class Playback implements View {
   #restore(at: number): void {
     const kept = this.#kept.get(at);
     const { nodes, steps } = this.recording;
-    const begin = ({ states }: Kept, i: number): AgentState => unpack(states[i] ?? null) as AgentState;
+    const begin = ({ states }: Checkpoint, i: number): AgentState => unpack(states[i] ?? null) as AgentState;
     this.#replay = new Replay({
       ...this.recording,
       nodes: nodes.map((node, i) => (kept === undefined ? node : { ...node, begin: () => begin(kept, i) })),

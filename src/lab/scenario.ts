@@ -4,14 +4,14 @@ import { entry, position, readTicket } from '../core/types/ids.js';
 import type { ClientConnectRequest, ClientRequest } from '../core/types/message.js';
 import { MUTANTS, withMutants, type Mutant } from '../core/types/mutants.js';
 import { InvariantError } from '../core/state/invariants.js';
-import { settings, wordsOf, type Words } from './command.js';
+import { settings, tokenize, type Tokens } from './command.js';
 import { CoreNode, type Sent } from './core-node.js';
 import { ScenarioError, UnsafeError } from './errors.js';
 import { forged } from './forged.js';
 import * as make from './make.js';
 import { beginWith, listFrom } from './members.js';
-import { Network, type Letter } from './network.js';
-import { SafetyWatch } from './safety-watch.js';
+import { Network, type Packet } from './network.js';
+import { SafetyChecker } from './safety-checker.js';
 import { showDecree, showEffect, showMessage, showState } from './scenario-text.js';
 import { Transfers, type ScenarioPart } from './transfers.js';
 import { Clients } from './clients.js';
@@ -37,7 +37,7 @@ export type Passed =
  * (test/scenarios/README.md lists them). Each command returns the lines of its transcript.
  */
 export class Scenario {
-  #watch = new SafetyWatch(0);
+  #watch = new SafetyChecker(0);
   #nodes: CoreNode[] = [];
   #network = new Network();
   #clients = new Clients();
@@ -72,7 +72,7 @@ export class Scenario {
   }
 
   /** What really is chosen. */
-  get chosen(): SafetyWatch['chosen'] {
+  get chosen(): SafetyChecker['chosen'] {
     return this.#watch.chosen;
   }
 
@@ -93,8 +93,8 @@ export class Scenario {
   run(line: string): string[] {
     this.#out = [];
     this.#passed = [];
-    const [verb = '', ...words] = wordsOf(line);
-    const commands: Record<string, (words: Words) => void> = {
+    const [verb = '', ...words] = tokenize(line);
+    const commands: Record<string, (words: Tokens) => void> = {
       cluster: (w) => this.#cluster(w),
       start: (w) => this.#forNodes(w[0], (node) => this.#event(node, { type: 'start' })),
       timer: (w) => this.#timer(w),
@@ -138,7 +138,7 @@ export class Scenario {
 
   #forTransfers(): ScenarioPart {
     const nodes = (): readonly CoreNode[] => this.#nodes;
-    const chosen = (): SafetyWatch['chosen'] => this.#watch.chosen;
+    const chosen = (): SafetyChecker['chosen'] => this.#watch.chosen;
     return {
       get nodes() {
         return nodes();
@@ -167,14 +167,14 @@ export class Scenario {
     for (const node of word === 'all' ? this.#nodes : [this.#node(word)]) act(node);
   }
 
-  #cluster(words: Words): void {
+  #cluster(words: Tokens): void {
     const agents = Number(words[0]);
     if (!Number.isInteger(agents) || agents < 1 || agents > MAX_AGENTS)
       throw new ScenarioError(`a cluster has 1 to ${MAX_AGENTS} agents, not "${words[0] ?? ''}"`);
     const has_app = words.includes('app');
     const voters = settings(words)['voters']?.split(',').map(Number);
     const joined = voters && beginWith(make.addresses(agents), voters);
-    this.#watch = new SafetyWatch(agents, joined?.voters);
+    this.#watch = new SafetyChecker(agents, joined?.voters);
     this.#watch.onUnsafe = (error) => this.#break(error);
     this.#network = new Network();
     this.#clients = new Clients();
@@ -190,7 +190,7 @@ export class Scenario {
   }
 
   /** A deliberate mistake of the core, from now on. Then what is unsafe is told, and no reason to stop. */
-  #mistake([name, off]: Words): void {
+  #mistake([name, off]: Tokens): void {
     const mistake = MUTANTS.find((one) => one === name);
     if (mistake === undefined) throw new ScenarioError(`there is no mistake "${name ?? ''}"`);
     if (off === 'off') this.#mistakes.delete(mistake);
@@ -309,7 +309,7 @@ export class Scenario {
     this.#clients.hears(agent, connection, message);
   }
 
-  #timer(words: Words): void {
+  #timer(words: Tokens): void {
     const node = this.#node(words[0]);
     const timer = words[1] as TimerName;
     if (!TIMER_NAMES.includes(timer)) throw new ScenarioError(`there is no timer "${timer}"`);
@@ -337,9 +337,9 @@ export class Scenario {
 
   /* --- the network --- */
 
-  #deliver(words: Words): void {
+  #deliver(words: Tokens): void {
     if (words[0] === 'all') {
-      const next = (): Letter | undefined => this.#network.transit.find(({ to }) => this.#isAwake(to));
+      const next = (): Packet | undefined => this.#network.transit.find(({ to }) => this.#isAwake(to));
       for (let letter = next(); letter !== undefined; letter = next()) this.#receive(letter);
       return;
     }
@@ -356,7 +356,7 @@ export class Scenario {
     return this.#nodes[agent]?.paused !== true;
   }
 
-  #receive(letter: Letter): void {
+  #receive(letter: Packet): void {
     this.#network.remove(letter);
     this.#hand(letter);
   }
@@ -379,7 +379,7 @@ export class Scenario {
   }
 
   /** A message that no correct agent would send, or that nobody has sent: `send 2->0 Type key=value…`. */
-  #forge(words: Words): void {
+  #forge(words: Tokens): void {
     const [from, to] = (words[0] ?? '').split('->').map(Number);
     const message = forged(words[1] ?? '', settings(words), from ?? 0, this.#nodes.length);
     if (message === undefined) throw new ScenarioError(`"${words[1] ?? ''}" is no message between agents`);
@@ -388,7 +388,7 @@ export class Scenario {
 
   /* --- disks and crashes --- */
 
-  #disk(words: Words): void {
+  #disk(words: Tokens): void {
     const node = this.#node(words[0]);
     if (words[1] === 'silent') return this.#beSilent(node);
     if (words[1] === 'slow') this.#slow.add(node.self);
@@ -406,7 +406,7 @@ export class Scenario {
     journal.appended = appended;
   }
 
-  #durable(words: Words): void {
+  #durable(words: Tokens): void {
     const node = this.#node(words[0]);
     this.#show(node, () => node.flush(words[1] === undefined ? undefined : Number(words[1])));
   }
@@ -427,7 +427,7 @@ export class Scenario {
   }
 
   /** `client ann 0 connect` opens a connection to agent 0 under the name ann; later commands may leave the 0 out. */
-  #client(words: Words): void {
+  #client(words: Tokens): void {
     const [name = '', second = ''] = words;
     const at = /^\d+$/.test(second) ? Number(second) : this.#clients.get(name)?.at;
     if (at === undefined) throw new ScenarioError(`client ${name} has no connection: name an agent`);
@@ -453,7 +453,7 @@ export class Scenario {
     } else throw new ScenarioError('a client may connect, request, read, query, end or close');
   }
 
-  #app(words: Words): void {
+  #app(words: Tokens): void {
     const node = this.#node(words[0]);
     const { entry: e = '0', read, value } = settings(words);
     switch (words[1]) {

@@ -2,7 +2,7 @@ import type { Decree } from '../core/types/decree.js';
 import type { Effect } from '../core/types/effect.js';
 import type { Event } from '../core/types/event.js';
 import { entry, type Entry } from '../core/types/ids.js';
-import type { Words } from './command.js';
+import type { Tokens } from './command.js';
 import type { CoreNode } from './core-node.js';
 import { ScenarioError } from './errors.js';
 import { showDecree } from './scenario-text.js';
@@ -54,7 +54,7 @@ export class Transfers {
   }
 
   /** `snapshot 1 from 2 5`: agent 1 has got what agent 2 has for the entries below 5, and its journal begins there. */
-  adopt(words: Words): void {
+  adopt(words: Tokens): void {
     const [node, peer] = [this.scenario.node(words[0]), this.scenario.node(words[2])];
     const wanted = Number(words[3]);
     const all = [peer, ...this.scenario.nodes].flatMap(({ snapshots }) => snapshots);
@@ -65,7 +65,7 @@ export class Transfers {
   }
 
   /** What the stream that an agent has opened brings: `stream 1` everything, `stream 1 2` two entries, `stream 1 ends`. */
-  stream(words: Words): void {
+  stream(words: Tokens): void {
     const node = this.scenario.node(words[0]);
     if (words[1] === 'from') {
       return this.#streamFrom(node, this.scenario.node(words[2]), entry(Number(words[3] ?? 0)));

@@ -1,8 +1,8 @@
-import type { Letter } from './network.js';
+import type { Packet } from './network.js';
 import type { Names } from './names.js';
-import type { AgentPicture } from './picture.js';
+import type { NodeView } from './node-view.js';
 import type { Passed } from './scenario.js';
-import type { Verdict } from './speech.js';
+import type { Verdict } from './describe.js';
 
 /** A cluster at some moment of its way, to be looked at. */
 export interface View {
@@ -11,10 +11,10 @@ export interface View {
   readonly length: number;
   readonly now_ms: number;
   readonly names: Names;
-  readonly agents: readonly AgentPicture[];
+  readonly agents: readonly NodeView[];
   /** The agents before the last step. */
-  readonly before: readonly AgentPicture[];
-  readonly letters: readonly Letter[];
+  readonly before: readonly NodeView[];
+  readonly letters: readonly Packet[];
   /** Agents and links that are cut. */
   readonly cuts: ReadonlySet<string>;
   readonly passed: readonly Passed[];

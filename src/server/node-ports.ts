@@ -4,8 +4,8 @@ import type { AgentState } from '../core/state/state.js';
 import type { Clock } from '../driver/clock.js';
 import type { Ports } from '../driver/ports.js';
 import type { AgentSocket } from '../net/agents/agent-socket.js';
-import { askPort } from '../net/common/ask-port.js';
-import type { Here } from '../net/common/hosts.js';
+import { probePort } from '../net/common/probe-port.js';
+import type { LocalEndpoint } from '../net/common/hosts.js';
 import { fetchLog } from '../net/log/fetch-log.js';
 import { afterTimeout } from './common/platform.js';
 import { placeOf } from './common/listening.js';
@@ -17,7 +17,7 @@ const NOWHERE: Address = { address: '127.0.0.1', port: '1' };
 export interface NodePortsOptions {
   readonly state: AgentState;
   /** Where this node listens, by number. */
-  readonly here: Here;
+  readonly here: LocalEndpoint;
   readonly clock: Clock;
   readonly socket: Pick<AgentSocket, 'flush' | 'drain'>;
   readonly peers: Pick<Ports, 'send'>;
@@ -35,7 +35,7 @@ export function nodePorts({ state, here, clock, socket, peers }: NodePortsOption
     send: (to, message, alone) => peers.send(to, message, alone),
     flush: () => socket.flush(),
     drain: (done) => void socket.drain().then(done),
-    askPort: (agent, onAnswer) => askPort(here, place(agent), onAnswer),
+    askPort: (agent, onAnswer) => probePort(here, place(agent), onAnswer),
     fetchLog: (peer, taker) =>
       fetchLog({
         ...taker,

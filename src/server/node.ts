@@ -10,8 +10,7 @@ import { LargeWay } from '../driver/large-way.js';
 import { Watches } from '../driver/watches.js';
 import { keepListening } from '../journal/identity.js';
 import { disk } from '../journal/storage.js';
-import { askAnswer } from '../net/agents/ask-answer.js';
-import { askDigests, hasAnswered } from '../net/agents/ask-digests.js';
+import { hasAnswered, queryDigests, queryResponse } from '../net/agents/queries.js';
 import { newAgentSocket, type AgentSocket } from '../net/agents/agent-socket.js';
 import type { ClientListener } from '../net/clients/client-listener.js';
 import { Counters } from '../common/counters.js';
@@ -393,7 +392,7 @@ export class Node implements Described {
     const { state, application, record, snapshots, security } = this.#recovered;
     return new Comparison({
       ...{ state, here: security.here, app: application, check: application.answers, record },
-      ask: askDigests,
+      ask: queryDigests,
       keeper: this.#keeper,
       newestState: () => snapshots.newest,
     });
@@ -406,7 +405,7 @@ export class Node implements Described {
     const explain = async (entry: Entry): Promise<{ asked: string; told: string | undefined }> => {
       const { leader } = state.election;
       const peer = leader === undefined ? undefined : placeOf(state, security.here, leader);
-      const told = peer && (await askAnswer(security.here, peer, entry));
+      const told = peer && (await queryResponse(security.here, peer, entry));
       return { asked: textOf((await journal.read(entry)).decree.value), told };
     };
     return new Versions({

@@ -10,7 +10,7 @@ import { decreeOf, type Decree } from '../../src/core/types/decree.js';
 import { Facts } from '../../src/core/types/facts.js';
 import { agentIndex, clientId, entry, requestNumber, round } from '../../src/core/types/ids.js';
 import { decreeOfOwn } from '../../src/core/types/own-entry.js';
-import { Wishes } from '../../src/net/log/wishes.js';
+import { PendingActions } from '../../src/net/log/pending-actions.js';
 import { appPath, nameOf, snapshotsPath } from '../../src/snapshots/files.js';
 import { addresses, config } from '../support/make.js';
 import { urlOf } from '../support/project.js';
@@ -124,7 +124,7 @@ describe('a rehearsal', function () {
 
   it('tells programs the time of the log, and has them hear what they have wished', async () => {
     const clock = await program('clock', timed('at'));
-    const wished = new Wishes();
+    const wished = new PendingActions();
     wished.answered(entry(1), { later: [{ value: 'a', at_ms: 5_000 }] });
     const [of = ''] = wished.open.keys();
     const log = [decreeOfOwn({ time_ms: 1_000 }), 'a', decreeOfOwn({ time_ms: 5_000, of }), 'b'];

@@ -47,7 +47,7 @@ async function growthPerObject_bytes(first: string): Promise<number> {
   const script = `
     import { getHeapSpaceStatistics } from 'node:v8';
     import { setImmediate } from 'node:timers/promises';
-    const { fitHeap } = await import(${HEAP});
+    const { configureHeap } = await import(${HEAP});
     ${first};
     const kept = [];
     // Only where there is much room for young objects does the platform make some of them old.
@@ -104,7 +104,7 @@ describe('the heap of a node', () => {
   });
 
   it('holds no object that is soon forgotten until all of it is collected', async () => {
-    expect(await growthPerObject_bytes('fitHeap()')).to.be.below(10);
+    expect(await growthPerObject_bytes('configureHeap()')).to.be.below(10);
     // Otherwise it does. Where it doesn't, nothing would be tested.
     expect(await growthPerObject_bytes('')).to.be.above(20);
   });

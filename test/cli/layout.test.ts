@@ -1,8 +1,8 @@
 import { mkdir, readdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { planNodes, prepareFolders } from '../../src/cli/cluster/cluster-layout.js';
-import { describeEnd, startByHand, whatNext } from '../../src/cli/cluster/cluster-words.js';
+import { planNodes, prepareDirectories } from '../../src/cli/cluster/cluster-layout.js';
+import { describeExit, manualStartCommand, nextSteps } from '../../src/cli/cluster/cluster-format.js';
 import { commandLine, ownCommand } from '../../src/cli/terminal/shell.js';
 import { formatAddress, initialise, JournalError, OptionError, readIdentity } from '../../src/index.js';
 import { runToEnd } from '../support/process.js';
@@ -51,26 +51,26 @@ describe('folders of a cluster', () => {
 
   it('are made once, and found again', async () => {
     const plans = plansOf(3, 7001);
-    expect(await prepareFolders(folder(), plans)).to.equal('initialised');
+    expect(await prepareDirectories(folder(), plans)).to.equal('initialised');
     const before = await readIdentity(path('node-7002'));
     expect(before.self.port).to.equal('7002');
     expect(before.agents.map(({ port }) => port)).to.deep.equal(['7001', '7002', '7003']);
-    expect(await prepareFolders(folder(), plans)).to.equal('found');
+    expect(await prepareDirectories(folder(), plans)).to.equal('found');
     expect(await readIdentity(path('node-7002'))).to.deep.equal(before);
   });
 
   it('are made below a folder that does not exist yet', async () => {
     const dataDir = path('deep', 'down');
     const plans = planNodes({ nodes: 1, basePort: 7001, dataDir });
-    expect(await prepareFolders(dataDir, plans)).to.equal('initialised');
+    expect(await prepareDirectories(dataDir, plans)).to.equal('initialised');
     expect(await readdir(dataDir)).to.deep.equal(['node-7001']);
   });
 
   it('are refused if one is lost, and nothing is made in its place', async () => {
     const plans = plansOf(3, 7001);
-    await prepareFolders(folder(), plans);
+    await prepareDirectories(folder(), plans);
     await rm(path('node-7002'), { recursive: true });
-    const error = await failureOf(prepareFolders(folder(), plans));
+    const error = await failureOf(prepareDirectories(folder(), plans));
     expect(error).to.be.instanceOf(OptionError);
     expect(error.message)
       .to.include(`but not ${path('node-7002')}`)
@@ -83,43 +83,43 @@ describe('folders of a cluster', () => {
     const elsewhere = path('elsewhere');
     await symlink(path('nowhere'), elsewhere);
     const [first, second] = plans;
-    await failureOf(prepareFolders(folder(), [first!, { ...second!, directory: elsewhere }]));
+    await failureOf(prepareDirectories(folder(), [first!, { ...second!, directory: elsewhere }]));
     expect(await readdir(folder())).to.deep.equal(['elsewhere']);
   });
 
   it('are refused for another number of nodes, with the flags that fit', async () => {
-    await prepareFolders(folder(), plansOf(3, 7001));
-    const fewer = await failureOf(prepareFolders(folder(), plansOf(1, 7001)));
+    await prepareDirectories(folder(), plansOf(3, 7001));
+    const fewer = await failureOf(prepareDirectories(folder(), plansOf(1, 7001)));
     expect(fewer).to.be.instanceOf(OptionError);
     expect(fewer.message).to.include('cluster of 3').and.include('--nodes 3 --base-port 7001');
-    const more = await failureOf(prepareFolders(folder(), plansOf(5, 7001)));
+    const more = await failureOf(prepareDirectories(folder(), plansOf(5, 7001)));
     expect(more.message).to.include(`but not ${path('node-7004')}, ${path('node-7005')}`);
   });
 
   it('are refused for other ports', async () => {
-    await prepareFolders(folder(), plansOf(3, 7001));
-    const error = await failureOf(prepareFolders(folder(), plansOf(3, 7101)));
+    await prepareDirectories(folder(), plansOf(3, 7001));
+    const error = await failureOf(prepareDirectories(folder(), plansOf(3, 7101)));
     expect(error).to.be.instanceOf(OptionError);
     expect(error.message).to.include('node-7001, node-7002, node-7003').and.include('another --data-dir');
   });
 
   it('are refused if they were swapped', async () => {
     const plans = plansOf(2, 7001);
-    await prepareFolders(folder(), plans);
+    await prepareDirectories(folder(), plans);
     await rename(path('node-7001'), path('aside'));
     await rename(path('node-7002'), path('node-7001'));
     await rename(path('aside'), path('node-7002'));
-    const error = await failureOf(prepareFolders(folder(), plans));
+    const error = await failureOf(prepareDirectories(folder(), plans));
     expect(error).to.be.instanceOf(OptionError);
     expect(error.message).to.include(`${path('node-7001')} is the data directory of node 127.0.0.1:7002`);
   });
 
   it('are refused for the first that does not fit, though another takes less time to refuse', async () => {
     const plans = plansOf(2, 7001);
-    await prepareFolders(folder(), plans);
+    await prepareDirectories(folder(), plans);
     await writeFile(path('node-7001', 'identity.json'), 'x'.repeat(1 << 20));
     await rm(path('node-7002', 'identity.json'));
-    const error = await failureOf(prepareFolders(folder(), plans));
+    const error = await failureOf(prepareDirectories(folder(), plans));
     expect(error.message).to.include(path('node-7001')).and.not.include(path('node-7002'));
   });
 
@@ -127,13 +127,13 @@ describe('folders of a cluster', () => {
     const self = { address: '127.0.0.1', port: '7001' };
     const agents = [self, { address: '127.0.0.2', port: '7001' }];
     await initialise(path('node-7001'), { self, agents });
-    const error = await failureOf(prepareFolders(folder(), plansOf(1, 7001)));
+    const error = await failureOf(prepareDirectories(folder(), plansOf(1, 7001)));
     expect(error.message).to.include('cluster of 2').and.include('one by one with "paxosd start"');
   });
 
   it('are refused without an identity', async () => {
     await mkdir(path('node-7001'));
-    const error = await failureOf(prepareFolders(folder(), plansOf(1, 7001)));
+    const error = await failureOf(prepareDirectories(folder(), plansOf(1, 7001)));
     expect(error).to.be.instanceOf(JournalError);
     expect(error.message).to.include('identity.json is missing');
   });
@@ -181,36 +181,36 @@ describe('words of the cluster command', () => {
 
   it('say how a node ended', () => {
     const end = { code: null, signal: null, had_started: true, lived_ms: 1, pid: 1 };
-    expect(describeEnd({ ...end, signal: 'SIGKILL' })).to.equal('was killed by SIGKILL');
-    expect(describeEnd({ ...end, code: 0 })).to.equal('has stopped');
-    expect(describeEnd({ ...end, code: 1 })).to.include('has failed (exit code 1)');
-    expect(describeEnd({ ...end, code: 2, had_started: false })).to.include('could not start (exit code 2)');
-    expect(describeEnd({ ...end, error: new Error('no memory') })).to.equal('could not be run: no memory');
+    expect(describeExit({ ...end, signal: 'SIGKILL' })).to.equal('was killed by SIGKILL');
+    expect(describeExit({ ...end, code: 0 })).to.equal('has stopped');
+    expect(describeExit({ ...end, code: 1 })).to.include('has failed (exit code 1)');
+    expect(describeExit({ ...end, code: 2, had_started: false })).to.include('could not start (exit code 2)');
+    expect(describeExit({ ...end, error: new Error('no memory') })).to.equal('could not be run: no memory');
   });
 
   it('give the command that starts a node by hand', () => {
-    expect(startByHand(['--app', 'python3 kvapp.py'])).to.match(/ start --app 'python3 kvapp\.py'$/);
+    expect(manualStartCommand(['--app', 'python3 kvapp.py'])).to.match(/ start --app 'python3 kvapp\.py'$/);
   });
 
   it('say what to type with real numbers: kvclient for a key-value application, nc for others', () => {
     const plans = planNodes({ nodes: 3, basePort: 7001, dataDir: 'data' });
     const leader = { address: '127.0.0.1:7002', pid: 42 };
     for (const app of ['kvapp', './kvapp', 'python3 clients/python/kvapp.py', '/opt/kvapp --x']) {
-      const text = whatNext(plans, leader, { app }).join('\n');
+      const text = nextSteps(plans, leader, { app }).join('\n');
       expect(text, app).to.include('kvclient 7001 put greeting hello world').and.include('kvclient 7003 get');
       expect(text).to.include('status 8001 8002 8003').and.include('kill -9 42');
     }
     for (const app of [undefined, 'cat', 'mykvapp']) {
-      const text = whatNext(plans, leader, { app }).join('\n');
+      const text = nextSteps(plans, leader, { app }).join('\n');
       expect(text, app).to.include('| nc 127.0.0.1 7002').and.not.include('kvclient');
     }
-    expect(whatNext(plans.slice(0, 1), leader).join('\n')).not.to.include('kill');
+    expect(nextSteps(plans.slice(0, 1), leader).join('\n')).not.to.include('kill');
   });
 
   it('say where a kept program is, and nothing of values for the log', () => {
     const plans = planNodes({ nodes: 3, basePort: 7001, dataDir: 'data' });
     const fronts = ['127.0.0.1:8090', '127.0.0.1:8091', '127.0.0.1:8092'];
-    const text = whatNext(plans, { address: '127.0.0.1:7002', pid: 42 }, { fronts }).join('\n');
+    const text = nextSteps(plans, { address: '127.0.0.1:7002', pid: 42 }, { fronts }).join('\n');
     expect(text).to.include('127.0.0.1:8090, 127.0.0.1:8091 and 127.0.0.1:8092').and.include('kill -9 42');
     expect(text).to.include('http://127.0.0.1:8090/').and.not.include('| nc');
   });

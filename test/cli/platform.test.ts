@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { appendFile, copyFile, mkdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { expect } from 'chai';
-import { complaintAboutPlatform } from '../../src/cli/platform.js';
+import { checkPlatform } from '../../src/cli/platform.js';
 import { PROJECT, runToEnd } from '../support/process.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { run, runWith, useWorkshop } from './support.js';
@@ -12,9 +12,9 @@ describe('platforms', function () {
 
   it('are taken if everything is there that is needed, and refused in one line otherwise', async () => {
     for (const version of ['20.19.0', '20.20.2', '22.12.0', '23.0.0', '24.1.0', '26.0.0'])
-      expect(complaintAboutPlatform(version), version).to.equal(undefined);
+      expect(checkPlatform(version), version).to.equal(undefined);
     for (const version of ['18.20.8', '20.18.3', '21.7.3', '22.0.0', '22.11.0'])
-      expect(complaintAboutPlatform(version), version).to.match(
+      expect(checkPlatform(version), version).to.match(
         /^needs Node 20\.19 or a later 20, or 22\.12 .* this is [\d.]+$/,
       );
     const { engines } = JSON.parse(await readFile(`${PROJECT}package.json`, 'utf8')) as { engines: object };

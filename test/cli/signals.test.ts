@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
-import { onStopSignals, outliveOtherSignals } from '../../src/cli/terminal/signals.js';
+import { onStopSignals, ignoreOtherSignals } from '../../src/cli/terminal/signals.js';
 import { isOnPath, paxosd, Program, PROJECT } from '../support/process.js';
 
 const run = promisify(execFile);
@@ -15,7 +15,7 @@ const run = promisify(execFile);
 function program(file: string, first: string): string {
   return `
     import writeFileAtomic from 'write-file-atomic';
-    import { surviveFileSizeLimit } from './dist/src/cli/terminal/signals.js';
+    import { ignoreFileSizeSignal } from './dist/src/cli/terminal/signals.js';
     ${first}
     await writeFileAtomic(${JSON.stringify(file)}, 'small');
     process.kill(process.pid, 'SIGXFSZ');
@@ -41,7 +41,7 @@ describe('cli: signals', function () {
   }
 
   it('survive the signal of a file size limit, also after a file was replaced', async () => {
-    expect((await end('surviveFileSizeLimit();')).stdout).to.equal('lives\n');
+    expect((await end('ignoreFileSizeSignal();')).stdout).to.equal('lives\n');
   });
 
   it('would not, if nobody listened to it', async () => {
@@ -91,7 +91,7 @@ describe('cli: signals', function () {
       };
       const nothing = () => undefined;
       onStopSignals((signal) => seen.push(`stops at ${signal}`), nothing, source, undefined, has_terminal);
-      outliveOtherSignals((text) => seen.push(text.slice(0, 15)), source, has_terminal);
+      ignoreOtherSignals((text) => seen.push(text.slice(0, 15)), source, has_terminal);
       return seen;
     };
     expect(heard(true)).to.eql(['stops at SIGHUP']);

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer as createHttpServer, type RequestListener } from 'node:http';
 import { createServer, type AddressInfo, type Server } from 'node:net';
 import { expect } from 'chai';
-import { askStatus, type StatusAnswer } from '../../src/cli/commands/http-status.js';
+import { fetchStatus, type StatusResponse } from '../../src/cli/commands/http-status.js';
 import { statusText } from '../../src/cli/terminal/status-table.js';
 import type { AgentStatus } from '../../src/index.js';
 
@@ -173,11 +173,11 @@ describe('asking for status', () => {
     servers = [];
   });
 
-  async function ask(listening: Server, timeout_ms = 5_000): Promise<StatusAnswer> {
+  async function ask(listening: Server, timeout_ms = 5_000): Promise<StatusResponse> {
     servers.push(listening.listen(0, '127.0.0.1'));
     await once(listening, 'listening');
     const { port } = listening.address() as AddressInfo;
-    return askStatus({ address: '127.0.0.1', port: String(port) }, timeout_ms);
+    return fetchStatus({ address: '127.0.0.1', port: String(port) }, timeout_ms);
   }
 
   const answering =
@@ -189,7 +189,7 @@ describe('asking for status', () => {
       socket.on('error', () => undefined).resume();
       socket.end(text);
     });
-  const errorOf = (answer: StatusAnswer): string => (answer.ok ? 'none' : answer.error);
+  const errorOf = (answer: StatusResponse): string => (answer.ok ? 'none' : answer.error);
 
   it('gives what a node says', async () => {
     const answer = await ask(createHttpServer(answering(JSON.stringify(STATUS))));
@@ -222,7 +222,7 @@ describe('asking for status', () => {
     const { port } = silent.address() as AddressInfo;
     silent.close();
     await once(silent, 'close');
-    const gone = await askStatus({ address: '127.0.0.1', port: String(port) }, 1_000);
+    const gone = await fetchStatus({ address: '127.0.0.1', port: String(port) }, 1_000);
     expect(errorOf(gone)).to.include("can't be reached").and.include('ECONNREFUSED');
   });
 });

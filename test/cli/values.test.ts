@@ -16,7 +16,7 @@ import {
   targetOf,
   wholeNumber,
 } from '../../src/cli/arguments/values.js';
-import { usualNodes } from '../../src/cli/commands/ask-members.js';
+import { defaultNodes } from '../../src/cli/commands/members-request.js';
 import { asTyped } from '../../src/cli/terminal/shell.js';
 import { DEFAULT_TIMES } from '../../src/core/state/state.js';
 import { SEGMENT_BYTES } from '../../src/journal/segment.js';
@@ -45,7 +45,7 @@ describe('values of the command line', () => {
 
   it('looks for a node of this machine, at the usual port of each of its addresses', () => {
     const one = { netmask: '', mac: '', cidr: null, internal: false };
-    const found = usualNodes({
+    const found = defaultNodes({
       lo: [{ ...one, address: '127.0.0.1', family: 'IPv4', internal: true }],
       eth0: [
         { ...one, address: 'fe80::1', family: 'IPv6', scopeid: 2 },

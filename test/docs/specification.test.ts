@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { ERROR_CODES } from '../../src/core/types/errors.js';
 import * as limits from '../../src/core/types/limits.js';
 import { CLIENT_IDS_PER_ROUND } from '../../src/core/types/message.js';
-import { MAX_OPEN_REQUESTS } from '../../src/net/clients/intake.js';
+import { MAX_OPEN_REQUESTS } from '../../src/net/clients/admission-control.js';
 import { codeSpans, readText, section, tableRows } from './markdown.js';
 
 const spec = readText('spec.md');

@@ -4,7 +4,7 @@ import type { LookupFunction } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Client } from '../../clients/typescript/client.js';
-import { askMembers } from '../../src/cli/commands/ask-members.js';
+import { requestMembers } from '../../src/cli/commands/members-request.js';
 import { readCredentials } from '../../src/keys/credentials.js';
 import { createAgent, initialise, parseAddress, type Address, type Agent } from '../../src/index.js';
 import { freePorts } from '../support/cluster-ports.js';
@@ -123,7 +123,7 @@ describe('integration: members that go by names', function () {
     const agents = await Promise.all(NAMES.map((name) => machines.start(name)));
     await complete(agents);
     const credentials = await readCredentials(undefined);
-    const ask = (wish: string): Promise<unknown> => askMembers(homes[0], wish, 10_000, credentials);
+    const ask = (wish: string): Promise<unknown> => requestMembers(homes[0], wish, 10_000, credentials);
     expect(await ask(`move 2 127.0.0.4:${machines.port}`)).to.deep.include({
       ok: false,
       error: `change-refused: 127.0.0.4:${machines.port} is the address of member 3`,

@@ -7,7 +7,7 @@ import { MessageType, type ClientApp, type LogResponse, type Message } from '../
 import { BEGUN_BEFORE, type OpenWish } from '../../src/core/types/open-wish.js';
 import type { LoadFile } from '../../src/net/log/app-files.js';
 import { LogReaders, type ReaderConnection } from '../../src/net/log/app-readers.js';
-import { digestOfWishes, type Wishing } from '../../src/net/log/wishes.js';
+import { digestOfActions, type RequestedActions } from '../../src/net/log/pending-actions.js';
 import { textOf } from '../../src/core/types/value.js';
 import { MemoryLog } from './app-source.js';
 
@@ -78,7 +78,7 @@ class Program implements ReaderConnection {
   }
 
   /** Answers what is due next. */
-  answer(wishes: Wishing = {}, value = ''): LogResponse {
+  answer(wishes: RequestedActions = {}, value = ''): LogResponse {
     const sent = this.due.shift();
     if (sent === undefined) throw new Error('nothing is due');
     const { request, save, load } = sent;
@@ -134,7 +134,7 @@ describe('net, an application that is told the time and hears later (spec.md, "A
     program.answer({}, 'rung');
     expect(entriesOf(await program.sent())).to.deep.equal([5]);
     expect(program.open).to.deep.equal([]);
-    const digest = digestOfWishes({ later: [{ value: 'a', at_ms: 9 }] });
+    const digest = digestOfActions({ later: [{ value: 'a', at_ms: 9 }] });
     expect(program.told).to.deep.equal([`0 ok ${digest}`, '1  0', '3 rung 0']);
   });
 
@@ -150,7 +150,7 @@ describe('net, an application that is told the time and hears later (spec.md, "A
     expect(program.open.map(({ value }) => value)).to.deep.equal(['a', '18']);
     expect(program.told, 'whoever answered the first one could wish nothing').to.deep.equal([
       '0  0',
-      `2  ${digestOfWishes(later)}`,
+      `2  ${digestOfActions(later)}`,
     ]);
   });
 

@@ -11,9 +11,9 @@ import { MAX_LARGE_VALUE_COST } from '../../src/core/types/limits.js';
 import { MessageType, type AppResponse, type ClientApp, type Message } from '../../src/core/types/message.js';
 import { textOf } from '../../src/core/types/value.js';
 import { LogReaders, type ReaderConnection } from '../../src/net/log/app-readers.js';
-import type { AppTrouble } from '../../src/net/log/app-trouble.js';
+import type { AppProblem } from '../../src/net/log/app-problem.js';
 import { openClientListener, type ClientConnection } from '../../src/net/clients/client-listener.js';
-import { Pace } from '../../src/net/log/pace.js';
+import { CatchUpThrottle } from '../../src/net/log/catch-up-throttle.js';
 import { MemoryLog, responsesOf, signal } from './app-source.js';
 
 class Connection implements ReaderConnection {
@@ -78,21 +78,21 @@ interface Fixture {
   log: MemoryLog;
   readers: LogReaders;
   heard: string[];
-  troubles: AppTrouble[];
+  troubles: AppProblem[];
 }
 
 interface FixtureOptions {
   mayRegister?: () => boolean;
   hang_ms?: number;
-  newPace?: () => Pace;
-  onTrouble?: (trouble: AppTrouble) => void;
+  newPace?: () => CatchUpThrottle;
+  onTrouble?: (trouble: AppProblem) => void;
   until?: () => Promise<void> | undefined;
 }
 
 function fixture(options: FixtureOptions = {}): Fixture {
   const log = new MemoryLog().add('a', 'b', 'c');
   const heard: string[] = [];
-  const troubles: AppTrouble[] = [];
+  const troubles: AppProblem[] = [];
   const readers = new LogReaders({
     source: log,
     mayRegister: options.mayRegister ?? (() => true),
@@ -193,9 +193,9 @@ describe('who reads the log on a port (spec.md, "Applications")', () => {
 
   it('gives each that only reads a pace of its own, and the application none', () => {
     let paces = 0;
-    const newPace = (): Pace => {
+    const newPace = (): CatchUpThrottle => {
       paces++;
-      return new Pace({ entries: 1, bytes: 1 }, { isBusy: () => true, now_ms: () => 0 });
+      return new CatchUpThrottle({ entries: 1, bytes: 1 }, { isBusy: () => true, now_ms: () => 0 });
     };
     const { readers } = fixture({ newPace });
     const seen = [false, false, true].map((noset, i) => {
@@ -331,7 +331,7 @@ describe('who reads the log on a port (spec.md, "Applications")', () => {
   });
 
   it('reports an application that hangs once, and again after it moved on', async () => {
-    const [first, second] = [signal<AppTrouble>(), signal<AppTrouble>()];
+    const [first, second] = [signal<AppProblem>(), signal<AppProblem>()];
     const { log, readers, troubles } = fixture({
       hang_ms: 15,
       onTrouble: (trouble) => (trouble.entry === 0 ? first : second).resolve(trouble),

@@ -8,12 +8,12 @@ import { callAgent, type ProvenAgent } from '../../src/keys/handshake.js';
 import type { Keyring } from '../../src/keys/keyring.js';
 import type { Role } from '../../src/keys/roles.js';
 import { makeToken } from '../../src/keys/token.js';
-import type { Guard } from '../../src/net/common/guard.js';
+import type { AuthConfig } from '../../src/net/common/auth-config.js';
 import { newKeyring } from '../keys/support.js';
 import { Inbox, within } from './support.js';
 
 /** A guard that a test can change, and what it was told. */
-export interface TestGuard extends Guard {
+export interface TestGuard extends AuthConfig {
   keyring: Keyring;
   names: string[];
   plain: 'local' | 'all';
@@ -51,7 +51,7 @@ export function testGuard(changes: Partial<TestGuard> = {}): TestGuard {
   return guard;
 }
 
-export function tokenFor(guard: Guard, role: Role, name = 'billing', ends_s = 0): string {
+export function tokenFor(guard: AuthConfig, role: Role, name = 'billing', ends_s = 0): string {
   return makeToken(guard.keyring, { name, role, ends_s });
 }
 
@@ -88,8 +88,8 @@ export function speaker<Kind extends Socket>(socket: Kind): Speaker<Kind> {
 /** The ways to a port. */
 export interface Callers {
   readonly plain: (to: Address) => Promise<Speaker>;
-  readonly tls: (to: Address, guard: Guard, options?: ConnectionOptions) => Promise<Speaker<TLSSocket>>;
-  readonly agent: (to: Address, guard: Guard, purpose?: string) => Promise<Speaker>;
+  readonly tls: (to: Address, guard: AuthConfig, options?: ConnectionOptions) => Promise<Speaker<TLSSocket>>;
+  readonly agent: (to: Address, guard: AuthConfig, purpose?: string) => Promise<Speaker>;
   readonly tcp: (to: Address) => Promise<Socket>;
 }
 

@@ -1,12 +1,12 @@
 import { expect } from 'chai';
-import { Handshakes } from '../../src/net/common/handshakes.js';
-import { StrangerRoom, StrangerShare } from '../../src/net/clients/stranger-room.js';
+import { HandshakeLimiter } from '../../src/net/common/handshake-limiter.js';
+import { PreAuthBudget, PreAuthShare } from '../../src/net/clients/pre-auth-budget.js';
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 describe('those who begin a handshake', () => {
   it('wait for their turn, and those go first who come from a good place', async () => {
-    const handshakes = new Handshakes();
+    const handshakes = new HandshakeLimiter();
     const begun: string[] = [];
     const add = (host: string, isThere = true): void =>
       handshakes.add(host, () => {
@@ -26,7 +26,7 @@ describe('those who begin a handshake', () => {
   });
 
   it('remember a thousand good places, and forget the one that was good longest ago', async () => {
-    const handshakes = new Handshakes();
+    const handshakes = new HandshakeLimiter();
     for (let i = 0; i < 1_024; i++) handshakes.trust(`${i}`);
     handshakes.trust('0');
     handshakes.trust('new');
@@ -41,8 +41,8 @@ describe('what strangers may say', () => {
   const MIB = 1024 * 1024;
 
   it('is a little by itself, and a long text while there is room for all', () => {
-    const room = new StrangerRoom();
-    const shares = Array.from({ length: 17 }, () => new StrangerShare(room));
+    const room = new PreAuthBudget();
+    const shares = Array.from({ length: 17 }, () => new PreAuthShare(room));
     expect(shares.map((share) => share.holds(MIB))).to.eql([...Array<true>(16).fill(true), false]);
     const [first, last] = [shares[0]!, shares[16]!];
     expect(last.holds(4_096)).to.equal(true);
@@ -54,10 +54,10 @@ describe('what strangers may say', () => {
   });
 
   it('ends behind one long text, or some short ones', () => {
-    const room = new StrangerRoom();
-    const long = new StrangerShare(room);
+    const room = new PreAuthBudget();
+    const long = new PreAuthShare(room);
     expect([long.hears(MIB), long.hears(1)]).to.eql([true, false]);
-    const short = new StrangerShare(room);
+    const short = new PreAuthShare(room);
     const heard = Array.from({ length: 20 }, () => short.hears(10));
     expect(heard.indexOf(false)).to.equal(16);
   });

@@ -3,7 +3,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { agentIndex, type AgentIndex } from '../../src/core/types/ids.js';
 import { answerAgent } from '../../src/keys/handshake.js';
 import type { Keyring } from '../../src/keys/keyring.js';
-import { Trust, type Covered } from '../../src/net/agents/trust.js';
+import { PeerAuth, type Covered } from '../../src/net/agents/peer-auth.js';
 import { onFirstByte } from '../../src/net/common/first-byte.js';
 import { LOOPBACK } from '../support/cluster-ports.js';
 import { eventually } from '../support/process.js';
@@ -12,7 +12,7 @@ export interface MemberOptions {
   readonly keyring: Keyring;
   readonly plain?: boolean;
   /** The class by which it trusts: the right one, or one with a mistake. */
-  readonly kind?: typeof Trust;
+  readonly kind?: typeof PeerAuth;
 }
 
 /** One of two members: its trust in the other one, and the port where that calls. The clock is set by hand. */
@@ -23,14 +23,14 @@ export class Member {
   /** How often it wanted to connect. */
   tries = 0;
   readonly other: AgentIndex;
-  readonly trust: Trust;
+  readonly trust: PeerAuth;
   readonly #server: Server;
   readonly #open = new Set<Socket>();
 
   constructor(
     readonly self: AgentIndex,
     readonly ports: readonly number[],
-    { keyring, plain = false, kind = Trust }: MemberOptions,
+    { keyring, plain = false, kind = PeerAuth }: MemberOptions,
   ) {
     this.other = agentIndex(1 - self);
     const here = { address: LOOPBACK, port: String(ports[self]) };

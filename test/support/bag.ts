@@ -8,7 +8,7 @@ import { CoreNode, type Sent } from '../../src/lab/core-node.js';
 import { ask, config, connection, hello } from './make.js';
 import { SeededRandom } from './random.js';
 import { anyChange } from './members.js';
-import { SafetyWatch } from '../../src/lab/safety-watch.js';
+import { SafetyChecker } from '../../src/lab/safety-checker.js';
 
 /** How often things happen, per event. What is left over are deliveries. */
 export interface Odds {
@@ -120,7 +120,7 @@ function listOf(lists: Map<MessageType, Sent[]>, type: MessageType): Sent[] {
  * times, in any order; what is not durable is lost in crashes; any timer may fire at any moment.
  */
 export class Bag {
-  readonly watch: SafetyWatch;
+  readonly watch: SafetyChecker;
   readonly nodes: CoreNode[];
   readonly bag: TypedBag;
   readonly counts = {
@@ -157,7 +157,7 @@ export class Bag {
     private readonly odds: Odds,
   ) {
     this.#agents = agents;
-    this.watch = new SafetyWatch(agents);
+    this.watch = new SafetyChecker(agents);
     this.bag = new TypedBag(random, MAX_FRESH_PER_AGENT * agents);
     this.nodes = Array.from(
       { length: agents },

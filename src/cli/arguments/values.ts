@@ -1,6 +1,6 @@
 import { InvalidArgumentError } from 'commander';
 import { MAX_AGENTS } from '../../core/types/limits.js';
-import { isAnywhere, isLoopback } from '../../net/common/hosts.js';
+import { isWildcard, isLoopback } from '../../net/common/hosts.js';
 import { membersFrom, OptionError, parseAddress, type Address } from '../../index.js';
 
 /** Reads a whole number within bounds; both belong to it. */
@@ -43,7 +43,7 @@ export function memberOf(what: string): (text: string) => number | Address {
 
 /** Throws an OptionError if no node can be reached at this address. */
 export function requireReachable(node: Address, flag: string): void {
-  if (!node.address.startsWith('0.') && !isAnywhere(node)) return;
+  if (!node.address.startsWith('0.') && !isWildcard(node)) return;
   const advice =
     flag === '--listen'
       ? 'say with --address where they do'

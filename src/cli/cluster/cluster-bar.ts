@@ -1,4 +1,4 @@
-import type { Bottom } from '../terminal/progress.js';
+import type { StatusLine } from '../terminal/progress.js';
 import { progressLine, type Progress } from '../terminal/progress-text.js';
 
 /** What takes the nodes of a cluster their time, on the one line that there is for it: that of the first who has begun. */
@@ -7,7 +7,7 @@ export class ClusterBar {
   readonly #nodes = new Map<string, Progress>();
 
   constructor(
-    private readonly bottom: Bottom,
+    private readonly bottom: StatusLine,
     private readonly columns: () => number,
   ) {}
 

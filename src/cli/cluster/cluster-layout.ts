@@ -60,7 +60,7 @@ function requireRange(flag: string, first: number, count: number): void {
  * Initialises the nodes' folders if there is none yet, and otherwise makes sure that they are those of this cluster.
  * Rejects with an OptionError or a JournalError about the first that is not, before anything was changed.
  */
-export async function prepareFolders(
+export async function prepareDirectories(
   dataDir: string,
   plans: readonly NodePlan[],
 ): Promise<'initialised' | 'found'> {

@@ -7,7 +7,7 @@ import { SCRIPT } from '../terminal/shell.js';
 import { asReport, type NodeReport } from './supervised.js';
 
 /** How a node's process came to its end. */
-export interface NodeEnd {
+export interface NodeExit {
   /** The exit code; null if a signal ended it, or if it could not even be made. */
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
@@ -28,7 +28,7 @@ export interface ClusterNodeOptions {
   /** A line of the node's log. */
   readonly onLine: (line: string) => void;
   /** The process is gone and all its lines were handed on; called once for each life. */
-  readonly onEnded: (end: NodeEnd) => void;
+  readonly onEnded: (end: NodeExit) => void;
 }
 
 /** A node as a child process, over one life or several. */

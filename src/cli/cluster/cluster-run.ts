@@ -1,8 +1,15 @@
 import { formatAddress } from '../../index.js';
 import type { NodePlan } from './cluster-layout.js';
-import { ClusterNode, type NodeEnd } from './cluster-node.js';
-import { describeEnd, leaderLine, nodeLine, startByHand, whatNext, type Spoken } from './cluster-words.js';
-import { Exit, isLasting } from '../terminal/failure.js';
+import { ClusterNode, type NodeExit } from './cluster-node.js';
+import {
+  describeExit,
+  leaderLine,
+  nodeLine,
+  manualStartCommand,
+  nextSteps,
+  type ClusterEndpoints,
+} from './cluster-format.js';
+import { Exit, isPermanent } from '../terminal/failure.js';
 import type { Progress } from '../terminal/progress-text.js';
 import type { NodeReport } from './supervised.js';
 
@@ -22,7 +29,7 @@ export interface ClusterOptions {
   readonly argsOf: (plan: NodePlan) => string[];
   /** What follows it beyond that, of no use by hand. */
   readonly extra_args: readonly string[];
-  readonly spoken: Spoken;
+  readonly spoken: ClusterEndpoints;
   readonly restart: boolean;
   /** Lines of the nodes' logs, each with the node's port in front. */
   readonly onLogLine: (line: string) => void;
@@ -123,14 +130,14 @@ export class Cluster {
     if (this.#has_explained || this.#is_stopping || address === undefined || !are_ready) return;
     this.#has_explained = true;
     const { say, plans, spoken } = this.#options;
-    for (const line of whatNext(plans, { address, pid: this.#nodeAt(address)?.pid }, spoken)) say(line);
+    for (const line of nextSteps(plans, { address, pid: this.#nodeAt(address)?.pid }, spoken)) say(line);
   }
 
   #nodeAt(address: string): ClusterNode | undefined {
     return this.#members.find(({ node }) => node.address === address)?.node;
   }
 
-  #onEnded(member: Member, end: NodeEnd): void {
+  #onEnded(member: Member, end: NodeExit): void {
     const { node } = member;
     this.#options.onProgress(node.plan, undefined);
     if (this.#leader === node.address) this.#leader = undefined;
@@ -140,18 +147,18 @@ export class Cluster {
     this.#endIfAllEnded();
   }
 
-  #onStopped(node: ClusterNode, end: NodeEnd): void {
+  #onStopped(node: ClusterNode, end: NodeExit): void {
     // The signal may come so early that nobody catches it yet.
     if (end.code === 0 || end.signal === 'SIGTERM') return;
     this.#exit = Exit.Failed;
-    this.#options.say(`${describeNode(node, end)} ${describeEnd(end)}.`);
+    this.#options.say(`${describeNode(node, end)} ${describeExit(end)}.`);
   }
 
   /** Says what became of a node, and does what follows from it. */
-  #report(member: Member, end: NodeEnd): void {
+  #report(member: Member, end: NodeExit): void {
     const { say, restart } = this.#options;
     const { node, args } = member;
-    say(`${describeNode(node, end)} ${describeEnd(end)}.`);
+    say(`${describeNode(node, end)} ${describeExit(end)}.`);
     if (end.code !== 0) this.#exit = Exit.Failed;
     const refused = !end.had_started && end.signal === null && end.code !== 0;
     // One that was removed is no reason to do without the others.
@@ -161,12 +168,12 @@ export class Cluster {
       );
       return this.stop(Exit.Failed);
     }
-    if (restart && end.code !== 0 && !isLasting(end.code)) return this.#restartLater(member, end);
+    if (restart && end.code !== 0 && !isPermanent(end.code)) return this.#restartLater(member, end);
     if (end.code !== Exit.Refused)
-      say(`To start it again, type in another terminal:\n  ${startByHand(args)}`);
+      say(`To start it again, type in another terminal:\n  ${manualStartCommand(args)}`);
   }
 
-  #restartLater(member: Member, { lived_ms, had_started }: NodeEnd): void {
+  #restartLater(member: Member, { lived_ms, had_started }: NodeExit): void {
     if (had_started && lived_ms >= STEADY_MS) member.restart_ms = RESTART_MIN_MS;
     const wait_ms = member.restart_ms;
     member.restart_ms = Math.min(wait_ms * 2, RESTART_MAX_MS);
@@ -184,6 +191,6 @@ export class Cluster {
   }
 }
 
-function describeNode({ address }: ClusterNode, { pid }: NodeEnd): string {
+function describeNode({ address }: ClusterNode, { pid }: NodeExit): string {
   return `node ${address}${pid === undefined ? '' : ` (pid ${pid})`}`;
 }

@@ -12,7 +12,7 @@ import { targetOf, wholeNumber } from '../arguments/values.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 import { commandLine, ownCommand } from '../terminal/shell.js';
-import { askMembers, USUAL_NODE } from './ask-members.js';
+import { requestMembers, DEFAULT_NODE } from './members-request.js';
 
 const EXAMPLES = `
 Examples:
@@ -89,7 +89,7 @@ async function sourceAt(
   { ask, timeoutMs: timeout_ms, acceptLoss }: BackupFlags,
   credentials: Credentials | undefined,
 ): Promise<Source> {
-  const node = ask?.at(-1) ?? USUAL_NODE;
+  const node = ask?.at(-1) ?? DEFAULT_NODE;
   const { own, newest, why } = await leadersLog(node, timeout_ms, credentials);
   if (newest === undefined && acceptLoss !== own.committed) throw new CommandFailure(outlook(own, why));
   const membership = readMembership(own.membership);
@@ -150,7 +150,7 @@ async function leads(
   timeout_ms: number,
   credentials: Credentials | undefined,
 ): Promise<boolean> {
-  const answer = await askMembers(node, 'list', timeout_ms, credentials);
+  const answer = await requestMembers(node, 'list', timeout_ms, credentials);
   if (!answer.ok) throw new CommandFailure(answer.error);
   const { leader, self, may_fail } = JSON.parse(answer.value) as MemberList;
   return leader === self && may_fail >= 0;
@@ -171,7 +171,7 @@ async function logOf(
   timeout_ms: number,
   credentials: Credentials | undefined,
 ): Promise<LogDescription> {
-  const answer = await askMembers(node, 'log', timeout_ms, credentials);
+  const answer = await requestMembers(node, 'log', timeout_ms, credentials);
   if (!answer.ok) throw new CommandFailure(answer.error);
   return JSON.parse(answer.value) as LogDescription;
 }

@@ -8,7 +8,7 @@ import { addressOf, memberOf, targetOf } from '../arguments/values.js';
 import { Exit } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 import { asTyped, commandLine, ownCommand } from '../terminal/shell.js';
-import { askMembers } from './ask-members.js';
+import { requestMembers } from './members-request.js';
 
 const ANY_NODE = 'client address of any node: it knows the leader (default: 7001)';
 
@@ -139,7 +139,7 @@ async function change(
   describe: (member: number, changed: Changed) => string,
 ): Promise<void> {
   const credentials = await readCredentials(as);
-  const answer = await askMembers(ask?.at(-1), wish, timeoutMs, credentials);
+  const answer = await requestMembers(ask?.at(-1), wish, timeoutMs, credentials);
   if (answer.ok) {
     const { member, is_here = false } = JSON.parse(answer.value) as { member: number; is_here?: true };
     const secured = credentials === undefined ? [] : ['--key', 'cluster.key'];
@@ -157,7 +157,7 @@ async function change(
 
 /** Where others find the node that was asked here, perhaps over the loopback. */
 async function knownPlaceOf(node: Address, credentials: Credentials | undefined): Promise<Address> {
-  const answer = await askMembers(node, 'list', DEFAULT_TIMEOUT_MS, credentials);
+  const answer = await requestMembers(node, 'list', DEFAULT_TIMEOUT_MS, credentials);
   if (!answer.ok) return node;
   const { self, members } = JSON.parse(answer.value) as MemberList;
   const own = members.find(({ id }) => id === self);

@@ -6,7 +6,12 @@ import { formatAddress, OptionError } from '../../index.js';
 import { needsKey } from '../../server/common/security.js';
 import { levelFrom } from '../../server/common/log.js';
 import { standardError } from '../../server/common/output.js';
-import { planNodes, prepareFolders, type LayoutOptions, type NodePlan } from '../cluster/cluster-layout.js';
+import {
+  planNodes,
+  prepareDirectories,
+  type LayoutOptions,
+  type NodePlan,
+} from '../cluster/cluster-layout.js';
 import { ClusterBar } from '../cluster/cluster-bar.js';
 import { Cluster } from '../cluster/cluster-run.js';
 import { Exit } from '../terminal/failure.js';
@@ -20,7 +25,7 @@ import {
   type KeepFlags,
 } from '../arguments/keep-flags.js';
 import { print } from '../terminal/print.js';
-import { onStopSignals, outliveOtherSignals } from '../terminal/signals.js';
+import { onStopSignals, ignoreOtherSignals } from '../terminal/signals.js';
 import { canDraw, columnsOfTerminal } from '../terminal/terminal.js';
 import { wholeNumber } from '../arguments/values.js';
 
@@ -84,7 +89,7 @@ async function runCluster(flags: ClusterFlags): Promise<Exit> {
   }
   const bar = new ClusterBar(standardError, columnsOfTerminal);
   const say = (line: string): void => bar.aside(() => print(`${line}\n`));
-  const how = await prepareFolders(flags.dataDir, plans);
+  const how = await prepareDirectories(flags.dataDir, plans);
   say(
     `${how === 'found' ? 'Found' : 'Made'} the data directories of ${plans.length} nodes in ${flags.dataDir}.`,
   );
@@ -99,7 +104,7 @@ async function runCluster(flags: ClusterFlags): Promise<Exit> {
     onProgress: ({ address }, progress) => bar.set(address.port, progress),
     say,
   });
-  outliveOtherSignals(say);
+  ignoreOtherSignals(say);
   onStopSignals(
     (signal) => {
       say(`${signal}: ends all nodes.`);

@@ -9,7 +9,7 @@ import { targetOf } from '../arguments/values.js';
 import { Exit } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 import { asTyped } from '../terminal/shell.js';
-import { askMembers } from './ask-members.js';
+import { requestMembers } from './members-request.js';
 
 const NOTES = `
 Nodes obey from the members' machines only, unless started with --allow-remote-members.
@@ -92,7 +92,7 @@ async function decide(
   { ask, timeoutMs, as }: EntryFlags,
   describe: (answer: unknown) => string,
 ): Promise<void> {
-  const answer = await askMembers(ask?.at(-1), wish, timeoutMs, await readCredentials(as));
+  const answer = await requestMembers(ask?.at(-1), wish, timeoutMs, await readCredentials(as));
   if (answer.ok) {
     print(`${describe(JSON.parse(answer.value))}\n`);
     return;

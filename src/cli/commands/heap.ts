@@ -24,7 +24,7 @@ const MAX_YOUNG_BYTES = 48 * 1024 * 1024;
  * on. A node keeps its latest entries for a moment and then forgets them: each would lie there, dead, until all of the heap
  * is collected, and keep alive whatever it refers to.
  */
-export function fitHeap(): void {
+export function configureHeap(): void {
   setFlagsFromString('--no-allocation-site-pretenuring');
   setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`);
   limitYoungSpace(MAX_YOUNG_BYTES);

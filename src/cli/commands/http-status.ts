@@ -6,7 +6,7 @@ import { explainHttp, fetchText, NOT_A_NODE } from './http-text.js';
 /** A status is a few kilobytes; what isn't a node may send anything. */
 const MAX_BODY_BYTES = 1024 * 1024;
 
-export type StatusAnswer =
+export type StatusResponse =
   | { readonly ok: true; readonly status: AgentStatus }
   | { readonly ok: false; readonly error: string };
 
@@ -111,11 +111,11 @@ async function newStatusCheck(): Promise<ValidateFunction<AgentStatus>> {
 let check: Promise<ValidateFunction<AgentStatus>> | undefined;
 
 /** Asks a node for its status over HTTP. Never rejects: what is wrong, and what to do, is in the answer. */
-export async function askStatus(
+export async function fetchStatus(
   target: Address,
   timeout_ms: number,
   credentials?: Credentials,
-): Promise<StatusAnswer> {
+): Promise<StatusResponse> {
   try {
     const { body } = await fetchText(target, '/status', {
       timeout_ms,

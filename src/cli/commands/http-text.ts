@@ -15,14 +15,14 @@ const CLIENT_PORT =
 /** The node wants a token, or refuses the one that it got. */
 class Refusal extends Error {}
 
-export interface Asking {
+export interface FetchTextOptions {
   readonly timeout_ms: number;
   /** What isn't a node may send anything. */
   readonly max_bytes: number;
   readonly credentials: Credentials | undefined;
 }
 
-export interface Told {
+export interface FetchTextResult {
   readonly code: number | undefined;
   readonly body: string;
 }
@@ -31,8 +31,8 @@ export interface Told {
 export function fetchText(
   { address, port }: Address,
   path: string,
-  { timeout_ms, max_bytes, credentials }: Asking,
-): Promise<Told> {
+  { timeout_ms, max_bytes, credentials }: FetchTextOptions,
+): Promise<FetchTextResult> {
   return new Promise((resolve, reject) => {
     const signal = AbortSignal.timeout(timeout_ms);
     const url = `http://${formatAddress({ address, port })}${path}`;

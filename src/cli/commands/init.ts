@@ -19,7 +19,7 @@ import { addFolderFlags } from '../arguments/node-flags.js';
 import { addressesOf, addressOf, reachableMembers, requireReachable, targetOf } from '../arguments/values.js';
 import type { AsFlag } from '../arguments/as.js';
 import { CommandFailure } from '../terminal/failure.js';
-import { askMembers } from './ask-members.js';
+import { requestMembers } from './members-request.js';
 
 /** The members may be electing a leader. */
 const JOIN_TIMEOUT_MS = 10_000;
@@ -122,7 +122,7 @@ async function invitation(
   credentials: Credentials | undefined,
   as: string | undefined,
 ): Promise<Pick<InitialiseOptions, 'agents' | 'cluster' | 'before'> & { readonly joined: Joined }> {
-  const answer = await askMembers(member, `join ${formatAddress(self)}`, JOIN_TIMEOUT_MS, credentials);
+  const answer = await requestMembers(member, `join ${formatAddress(self)}`, JOIN_TIMEOUT_MS, credentials);
   if (!answer.ok) throw new CommandFailure(asTyped(answer.error, as));
   const said = JSON.parse(answer.value) as Invitation;
   const membership = readMembership(said.membership);

@@ -9,7 +9,7 @@ import { Exit } from '../terminal/failure.js';
 import { membersText } from '../terminal/members-table.js';
 import { print, printed } from '../terminal/print.js';
 import { asTyped } from '../terminal/shell.js';
-import { askMembers, type MembersAnswer } from './ask-members.js';
+import { requestMembers, type MembersResponse } from './members-request.js';
 
 const EXAMPLES = `
 Examples:
@@ -67,7 +67,7 @@ export function addMembers(program: Command): void {
     let shown = '';
     const began_ms = performance.now();
     for (;;) {
-      const answer = await askMembers(nodes?.[0], 'list', timeoutMs, credentials);
+      const answer = await requestMembers(nodes?.[0], 'list', timeoutMs, credentials);
       if (!answer.ok && !watch) {
         standardError.write(`paxosd: ${asTyped(answer.error, as)}\n`);
         process.exitCode = Exit.Failed;
@@ -99,6 +99,6 @@ function waitingFor({ change, waits_for }: MemberList): string {
   return `waits: ${change ?? ''}${waits_for === null ? '' : `; ${waits_for}`}`;
 }
 
-function failureOf(answer: MembersAnswer): string {
+function failureOf(answer: MembersResponse): string {
   return answer.ok ? '' : answer.error;
 }

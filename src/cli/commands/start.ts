@@ -5,7 +5,7 @@ import type { Keeper } from '../../keep/keeper.js';
 import { levelFrom } from '../../server/common/log.js';
 import { standardError } from '../../server/common/output.js';
 import { Exit, exitCodeOf } from '../terminal/failure.js';
-import { fitHeap } from './heap.js';
+import { configureHeap } from './heap.js';
 import { addNodeFlags, agentOptionsFrom, type NodeFlags } from '../arguments/node-flags.js';
 import {
   addKeepFlags,
@@ -14,13 +14,13 @@ import {
   keeperFrom,
   type KeepFlags,
 } from '../arguments/keep-flags.js';
-import { barOn, calmly, linesIn, ProgressWatch, type Display } from '../terminal/progress.js';
+import { barOn, throttled, linesIn, ProgressWatch, type Display } from '../terminal/progress.js';
 import {
-  endOnUncaught,
+  exitOnUncaught,
   logWarnings,
   onStopSignals,
-  outliveOtherSignals,
-  surviveFileSizeLimit,
+  ignoreOtherSignals,
+  ignoreFileSizeSignal,
 } from '../terminal/signals.js';
 import { serviceManager } from '../terminal/service-manager.js';
 import { recovery, taskOf } from '../terminal/task.js';
@@ -86,13 +86,13 @@ export function addStart(program: Command): void {
 /** Runs the node; resolves with the exit code once it has ended. */
 async function start(flags: StartFlags): Promise<Exit> {
   checkKeepFlags(flags);
-  fitHeap();
+  configureHeap();
   const { dataDir: data_dir, listen, http, httpRequests: http_requests, logFormat: format } = flags;
   const logger = createLogger(levelFrom(process.env), format === undefined ? isatty(2) : format === 'pretty');
   const running: { agent?: Agent } = {};
-  endOnUncaught(logger, (why) => running.agent?.record(why));
+  exitOnUncaught(logger, (why) => running.agent?.record(why));
   logWarnings(logger);
-  surviveFileSizeLimit();
+  ignoreFileSizeSignal();
   const log = logThrough(logger);
   const manager = flags.supervised ? undefined : serviceManager(log);
   const progress = new ProgressWatch(displayFor(flags, log));
@@ -118,7 +118,7 @@ async function start(flags: StartFlags): Promise<Exit> {
     );
   }
   const stop = stopper(agent, keeper, log, progress);
-  outliveOtherSignals((text) => log('info', 'signal', text));
+  ignoreOtherSignals((text) => log('info', 'signal', text));
   onStopSignals(
     (signal) => {
       manager?.stops();
@@ -143,7 +143,7 @@ async function start(flags: StartFlags): Promise<Exit> {
 /** Where the person looks who has started the node. */
 function displayFor({ reportProgress }: StartFlags, log: Log): Display {
   if (reportProgress !== true) return canDraw() ? barOn(standardError, columnsOfTerminal) : linesIn(log);
-  return calmly({
+  return throttled({
     show: (progress) => reportToCluster({ report: 'progress', progress }),
     end: () => reportToCluster({ report: 'progress', progress: null }),
   });

@@ -3,7 +3,7 @@ import { formatAddress, type Address } from '../../index.js';
 import { readCredentials } from '../../keys/credentials.js';
 import { standardError } from '../../server/common/output.js';
 import { Exit } from '../terminal/failure.js';
-import { askStatus, type StatusAnswer } from './http-status.js';
+import { fetchStatus, type StatusResponse } from './http-status.js';
 import { print } from '../terminal/print.js';
 import { statusText } from '../terminal/status-table.js';
 import { addAs, timeoutFlag, type AsFlag } from '../arguments/as.js';
@@ -36,7 +36,7 @@ export function addStatus(program: Command): void {
     .addHelpText('after', EXAMPLES);
   addAs(status).action(async (targets: readonly Address[], { json, timeoutMs, as }: StatusFlags) => {
     const credentials = await readCredentials(as);
-    const answers = await Promise.all(targets.map((target) => askStatus(target, timeoutMs, credentials)));
+    const answers = await Promise.all(targets.map((target) => fetchStatus(target, timeoutMs, credentials)));
     const names = targets.map(formatAddress);
     print(json ? asJson(names, answers) : asText(answers));
     answers.forEach((answer, i) => {
@@ -46,14 +46,14 @@ export function addStatus(program: Command): void {
   });
 }
 
-function asJson(names: readonly string[], answers: readonly StatusAnswer[]): string {
+function asJson(names: readonly string[], answers: readonly StatusResponse[]): string {
   const items = answers.map((answer, i) =>
     answer.ok ? { http: names[i], ...answer.status } : { http: names[i], error: answer.error },
   );
   return `${JSON.stringify(items, undefined, 2)}\n`;
 }
 
-function asText(answers: readonly StatusAnswer[]): string {
+function asText(answers: readonly StatusResponse[]): string {
   const reached = answers.flatMap((answer) => (answer.ok ? [answer.status] : []));
   return reached.length === 0 ? '' : statusText(reached);
 }

@@ -7,7 +7,7 @@ import { memberOf, targetOf } from '../arguments/values.js';
 import { Exit } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 import { asTyped } from '../terminal/shell.js';
-import { askMembers } from './ask-members.js';
+import { requestMembers } from './members-request.js';
 
 const EXAMPLES = `
 Examples:
@@ -51,7 +51,7 @@ export function addTransferLeader(program: Command): void {
       const name = typeof member === 'object' ? formatAddress(member) : member;
       const node = ask?.at(-1) ?? (typeof member === 'object' ? member : undefined);
       const wish = name === undefined ? 'transfer-leader' : `transfer-leader ${name}`;
-      const answer = await askMembers(node, wish, timeoutMs, await readCredentials(as));
+      const answer = await requestMembers(node, wish, timeoutMs, await readCredentials(as));
       if (answer.ok) {
         const { leader } = JSON.parse(answer.value) as { readonly leader: number };
         return print(`member ${leader} leads\n`);

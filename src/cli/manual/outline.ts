@@ -13,7 +13,7 @@ export interface Flag {
   readonly help: string;
 }
 
-export interface Place {
+export interface Positional {
   /** As the usage has it, such as `<dir...>`. */
   readonly term: string;
   readonly name: string;
@@ -30,7 +30,7 @@ export interface Outline {
   readonly summary: string;
   readonly description: string;
   readonly flags: readonly Flag[];
-  readonly places: readonly Place[];
+  readonly places: readonly Positional[];
   readonly commands: readonly Outline[];
 }
 
@@ -57,7 +57,7 @@ export function outlineOf(command: Command, path: readonly string[] = []): Outli
       .visibleOptions(command)
       .map((option) => ({ ...flagOf(option), help: help.optionDescription(option) })),
     places: command.registeredArguments.map((argument) => ({
-      ...placeOf(argument),
+      ...positionalOf(argument),
       help: help.argumentDescription(argument),
     })),
     commands: commands.map((each) => {
@@ -75,7 +75,7 @@ function flagOf({ short, long, flags, argChoices }: Option): Omit<Flag, 'help'> 
   return { names, value, kind: argChoices ?? kindOf(value) };
 }
 
-function placeOf(argument: Argument): Omit<Place, 'help'> {
+function positionalOf(argument: Argument): Omit<Positional, 'help'> {
   const name = argument.name();
   const inner = argument.variadic ? `${name}...` : name;
   return {

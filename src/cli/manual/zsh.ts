@@ -1,4 +1,4 @@
-import type { Flag, Kind, Outline, Place } from './outline.js';
+import type { Flag, Kind, Outline, Positional } from './outline.js';
 
 /** What the shell's own completion looks for. One space: nothing, and what is wanted is said. */
 const ACTIONS = {
@@ -66,7 +66,7 @@ function flagSpec({ names, value, kind, help }: Flag): string {
   return specs.map(quote).join(' ');
 }
 
-function placeSpec({ name, kind, is_repeated }: Place): string {
+function placeSpec({ name, kind, is_repeated }: Positional): string {
   return quote(`${is_repeated ? '*' : ''}:${withoutColons(name)}:${action(kind)}`);
 }
 

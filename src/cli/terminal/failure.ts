@@ -20,7 +20,7 @@ export const Exit = {
 export type Exit = (typeof Exit)[keyof typeof Exit];
 
 /** Whether a process that ended with this code would end so again, whatever happens meanwhile. */
-export function isLasting(code: number | null): code is typeof Exit.Usage | typeof Exit.Refused {
+export function isPermanent(code: number | null): code is typeof Exit.Usage | typeof Exit.Refused {
   return code === Exit.Usage || code === Exit.Refused;
 }
 
@@ -45,6 +45,6 @@ export function describeFailure(
 export function exitCodeOf(error: unknown): Exit {
   if (!(error instanceof Error)) return Exit.Failed;
   if (USAGE_ERRORS.has(error.name)) return Exit.Usage;
-  const isLasting = error.name === 'RemovedError' || ('code' in error && error.code === 'unsupported');
-  return isLasting ? Exit.Refused : Exit.Failed;
+  const isPermanent = error.name === 'RemovedError' || ('code' in error && error.code === 'unsupported');
+  return isPermanent ? Exit.Refused : Exit.Failed;
 }

@@ -2,8 +2,8 @@ import { describeError, hasCode } from '../../common/errors.js';
 import { standardOutput } from '../../server/common/output.js';
 
 /** What a command has to say could not be written. */
-export class UnsaidError extends Error {
-  override readonly name = 'UnsaidError';
+export class OutputError extends Error {
+  override readonly name = 'OutputError';
   /** Whether the reader has just left, as in `paxosd journal DIR | head`: nobody is to be told then. */
   readonly has_no_reader: boolean;
 
@@ -20,9 +20,9 @@ export function print(text: string): void {
   standardOutput.write(text);
 }
 
-/** Resolves when the reader has everything that was printed; rejects with an UnsaidError if it never will. */
+/** Resolves when the reader has everything that was printed; rejects with an OutputError if it never will. */
 export async function printed(): Promise<void> {
   await standardOutput.settled().catch((error: unknown) => {
-    throw new UnsaidError(error);
+    throw new OutputError(error);
   });
 }

@@ -78,7 +78,7 @@ export class ProgressWatch {
 const DRAWN_EVERY_MS = 100;
 
 /** Passes on what lasts, and no more of it than one can read. */
-export function calmly(display: { show(progress: Progress): void; end(): void }): Display {
+export function throttled(display: { show(progress: Progress): void; end(): void }): Display {
   let next_ms = SHOWN_AFTER_MS;
   return {
     show: (progress) => {
@@ -94,13 +94,13 @@ export function calmly(display: { show(progress: Progress): void; end(): void })
 }
 
 /** A terminal whose last line can be kept for something that stays below all that is written there. */
-export interface Bottom {
+export interface StatusLine {
   set footer(text: string);
 }
 
 /** A bar at the bottom of a terminal, without colours. */
-export function barOn(bottom: Bottom, columns: () => number): Display {
-  return calmly({
+export function barOn(bottom: StatusLine, columns: () => number): Display {
+  return throttled({
     show: (progress) => (bottom.footer = progressLine(progress, columns())),
     end: () => (bottom.footer = ''),
   });

@@ -40,7 +40,7 @@ export function onStopSignals(
  * Lets the process live through the signals by which other servers open their log anew, read their settings again or
  * say how they are; the platform would end it, or open a port for debuggers. `tell` gets a sentence about each.
  */
-export function outliveOtherSignals(
+export function ignoreOtherSignals(
   tell: (text: string) => void,
   source: SignalSource = process,
   has_terminal = is_on_terminal,
@@ -57,7 +57,7 @@ export function outliveOtherSignals(
  * says so. Without a listener of its own, the process would be ended by the signal that comes with it wherever a small
  * file was replaced before: what replaces them listens meanwhile, and leaves the signal to the system afterwards.
  */
-export function surviveFileSizeLimit(): void {
+export function ignoreFileSizeSignal(): void {
   process.on('SIGXFSZ', () => undefined);
 }
 
@@ -71,7 +71,7 @@ export function logWarnings(logger: Logger): void {
  * An error that nobody caught leaves the process in a state that nobody has thought about: it says so and ends.
  * Rejections that nobody handles arrive here too. `record`: writes down what led there.
  */
-export function endOnUncaught(logger: Logger, record: (why: string) => void = () => undefined): void {
+export function exitOnUncaught(logger: Logger, record: (why: string) => void = () => undefined): void {
   process.on('uncaughtException', (error: unknown) => {
     try {
       logger.fatal(

@@ -24,7 +24,7 @@ export function columnsOfTerminal(): number {
  * At its end the platform gives terminals back as it has found them, and crashes if one is gone: the exit code would
  * be lost. It leaves out what is closed.
  */
-export function endWithoutTerminal(): void {
+export function exitWithoutTerminal(): void {
   process.on('exit', () => {
     for (const descriptor of terminals) {
       if (!isatty(descriptor)) closeSync(descriptor);

@@ -15,17 +15,17 @@ import { SEAL_BYTES, type SealRefusal } from '../../keys/seal.js';
 import { encodeMessage } from '../../wire/codec/codec.js';
 import { DatagramJoiner, FRAME_BYTES, WIDE_BYTES } from '../../wire/bytes/datagram.js';
 import { joined, MessageWriter, sizeOf, type Encoded } from '../../wire/bytes/message-writer.js';
-import type { StreamEnd } from './large-out.js';
-import { isNumeric, plainHost, type Here } from '../common/hosts.js';
+import type { StreamEnd } from './large-value-sender.js';
+import { isNumeric, plainHost, type LocalEndpoint } from '../common/hosts.js';
 import { listenError } from '../common/listen-error.js';
 import { errorCode } from '../../common/errors.js';
 import { limitedLog, type Log } from '../../common/logging.js';
-import { Neighbours, type Route } from './neighbours.js';
-import { Outsiders, type OnStranger } from './outsiders.js';
+import { PeerTable, type Route } from './peer-table.js';
+import { UnknownSenders, type OnUnknownSender } from './unknown-senders.js';
 import { newPeer, type Peer } from './peer.js';
 import { SendQueue, type Lane } from './send-queue.js';
-import { separately, type Together } from '../common/together.js';
-import type { Trust } from './trust.js';
+import { unbatched, type Batch } from '../common/batch.js';
+import type { PeerAuth } from './peer-auth.js';
 import { enlargeBuffers, checkSendBuffer, newUdpSocket } from './udp-socket.js';
 
 /** Reads of 32 datagrams each that `drain` waits for at most: more than a receive buffer of small ones holds. */
@@ -50,21 +50,21 @@ export interface AgentSocketOptions {
   /** The agents that the cluster began with, sorted. */
   readonly agents: readonly Address[];
   /** Where the socket is bound, by number; absent: where the agent was when the cluster began. */
-  readonly address?: Here;
+  readonly address?: LocalEndpoint;
   /** Where the cluster has a key: what seals datagrams, and proves who connects. Absent: addresses decide. */
-  readonly trust?: Trust | undefined;
+  readonly trust?: PeerAuth | undefined;
   /** A validated message of types 1 to 6 from a configured peer. */
   onMessage(from: AgentIndex, message: PeerMessage): void;
   /** A peer said who it is. */
   onGreeting?(from: AgentIndex, greeting: Greeting): void;
   /** An agent that is no peer of this one introduced itself, so that it takes this one for its own. */
-  readonly onStranger?: OnStranger;
+  readonly onStranger?: OnUnknownSender;
   /** A peer said Done. */
   onDone(from: AgentIndex): void;
   /** Something was dropped; for counting. */
   onDropped(code: DropCode): void;
   /** For the messages of one datagram; absent: each is handled by itself. */
-  readonly together?: Together;
+  readonly together?: Batch;
   readonly log: Log;
   /** Milliseconds of a clock that never goes back; for tests. */
   readonly now_ms?: () => number;
@@ -130,21 +130,21 @@ function isUrgent({ type }: PeerMessage): boolean {
 
 class UdpAgentSocket implements AgentSocket {
   readonly #options: AgentSocketOptions;
-  readonly #self: Here;
+  readonly #self: LocalEndpoint;
   /** What its messages name as their sender. */
   readonly #name: Address;
   readonly #writer: MessageWriter;
   readonly #log: Log;
   readonly #now_ms: () => number;
-  readonly #together: Together;
+  readonly #together: Batch;
   readonly #socket: Socket;
   readonly #queue: SendQueue;
-  readonly #peers: Neighbours;
+  readonly #peers: PeerTable;
   readonly #probe: string;
   /** What a datagram holds. */
   readonly #max_bytes: number;
   readonly #joiner = new DatagramJoiner();
-  readonly #outsiders: Outsiders;
+  readonly #outsiders: UnknownSenders;
   #encoded: Sized | undefined;
   #turn_end: NodeJS.Immediate | undefined;
   #received = 0;
@@ -158,9 +158,9 @@ class UdpAgentSocket implements AgentSocket {
     this.#name = nameOf(options.agents, options.self);
     this.#writer = new MessageWriter(this.#name);
     this.#now_ms = options.now_ms ?? (() => performance.now());
-    this.#together = options.together ?? separately;
+    this.#together = options.together ?? unbatched;
     this.#log = limitedLog(options.log, this.#now_ms);
-    this.#outsiders = new Outsiders(options.onStranger ?? (() => false), this.#now_ms);
+    this.#outsiders = new UnknownSenders(options.onStranger ?? (() => false), this.#now_ms);
     const empty = encodeMessage({ type: MessageType.Empty }, this.#name);
     this.#probe = `${empty}\n${empty}`;
     this.#max_bytes = MAX_DATAGRAM_BYTES - (options.trust === undefined ? 0 : SEAL_BYTES);
@@ -169,7 +169,7 @@ class UdpAgentSocket implements AgentSocket {
       socket: this.#socket,
       onError: (lane, error) => this.#sendFailed(lane, error),
     });
-    this.#peers = new Neighbours(this.#queue, (route, count) => this.#newPeer(route, count));
+    this.#peers = new PeerTable(this.#queue, (route, count) => this.#newPeer(route, count));
   }
 
   async bind(): Promise<void> {

@@ -3,13 +3,13 @@ import type { AgentIndex } from '../../core/types/ids.js';
 import { DatagramPacker, type DatagramJoiner } from '../../wire/bytes/datagram.js';
 import { CoalescingEvidence } from './coalescing.js';
 import { DatagramSize } from './datagram-size.js';
-import { Hearing } from './hearing.js';
-import { LargeIn } from './large-in.js';
-import { LargeOut } from './large-out.js';
+import { UnreachablePeerThrottle } from './unreachable-peer-throttle.js';
+import { LargeValueReceiver } from './large-value-receiver.js';
+import { LargeValueSender } from './large-value-sender.js';
 import { PeerReader, type UnreadCode } from './peer-reader.js';
 import { Lane } from './send-queue.js';
-import { hostFor, isLoopback, type Here } from '../common/hosts.js';
-import type { Trust } from './trust.js';
+import { hostFor, isLoopback, type LocalEndpoint } from '../common/hosts.js';
+import type { PeerAuth } from './peer-auth.js';
 import { TokenBucket } from '../../common/token-bucket.js';
 
 /**
@@ -27,12 +27,12 @@ export interface Peer {
   readonly evidence: CoalescingEvidence;
   readonly size: DatagramSize;
   readonly nacks: TokenBucket;
-  readonly hearing: Hearing;
+  readonly hearing: UnreachablePeerThrottle;
   readonly lane: Lane;
   /** Whether it is on this machine, so that datagrams of any size travel in one frame, as a rule. */
   readonly isNear: boolean;
-  readonly largeIn: LargeIn;
-  readonly largeOut: LargeOut;
+  readonly largeIn: LargeValueReceiver;
+  readonly largeOut: LargeValueSender;
   /** Whether something urgent is among what waits. */
   urgent: boolean;
   /** Whether something was sent to it in this turn. */
@@ -44,9 +44,9 @@ export interface Peer {
 }
 
 export interface PeerOptions {
-  readonly self: Here;
+  readonly self: LocalEndpoint;
   /** Absent: datagrams travel in plain text. */
-  readonly trust: Pick<Trust, 'cover'> | undefined;
+  readonly trust: Pick<PeerAuth, 'cover'> | undefined;
   readonly index: AgentIndex;
   readonly address: Address;
   /** What its messages name as their sender. */
@@ -64,7 +64,7 @@ export interface PeerOptions {
 /** A peer that nothing was heard of, and nothing sent to. */
 export function newPeer(options: PeerOptions): Peer {
   const { self, index, address, trust, now_ms } = options;
-  const hearing = new Hearing(options.share_bytes, now_ms);
+  const hearing = new UnreachablePeerThrottle(options.share_bytes, now_ms);
   const peer: Peer = {
     index,
     address,
@@ -75,8 +75,12 @@ export function newPeer(options: PeerOptions): Peer {
       trust && ((datagram) => trust.cover(index, datagram)),
     ),
     isNear: address.address === self.address || isLoopback(address),
-    largeIn: new LargeIn({ self, peer: address, onMessages: (bytes) => options.onLarge(peer, bytes) }),
-    largeOut: new LargeOut(),
+    largeIn: new LargeValueReceiver({
+      self,
+      peer: address,
+      onMessages: (bytes) => options.onLarge(peer, bytes),
+    }),
+    largeOut: new LargeValueSender(),
     packer: new DatagramPacker(undefined, options.joiner),
     reader: new PeerReader(options.name, options.onUnread),
     evidence: new CoalescingEvidence(),

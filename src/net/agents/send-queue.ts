@@ -1,4 +1,4 @@
-import type { Covered } from './trust.js';
+import type { Covered } from './peer-auth.js';
 
 /**
  * Bytes that may wait in the process because the system takes no more, for all destinations together; each has its equal

@@ -3,17 +3,17 @@ import { readAddress } from '../../core/types/address.js';
 import { everyTenSeconds } from '../../keys/file-watch.js';
 import type { ProvenAgent } from '../../keys/handshake.js';
 import { Access, OVER_TLS } from '../common/access.js';
-import { Entrance, type IncomingConnection } from '../common/entrance.js';
-import type { Guard } from '../common/guard.js';
+import { AuthListener, type IncomingConnection } from '../common/auth-listener.js';
+import type { AuthConfig } from '../common/auth-config.js';
 import { isLocal, plainHost } from '../common/hosts.js';
 import type { Log } from '../../common/logging.js';
-import type { PutOut } from '../common/strangers.js';
+import type { EvictionReason } from '../common/unauthenticated-connections.js';
 import type { ClientConnection, ClientRefusal, ConnectionContext } from './client-connection.js';
-import type { Speakers } from './listener-options.js';
-import { StrangerRoom, StrangerShare } from './stranger-room.js';
+import type { ConnectionCounts } from './listener-options.js';
+import { PreAuthBudget, PreAuthShare } from './pre-auth-budget.js';
 
 /** What a listener does for connections that come in. */
-export interface Reception {
+export interface ConnectionAcceptor {
   readonly connect: (
     socket: Socket,
     known: Pick<ConnectionContext, 'access' | 'stranger' | 'welcome'>,
@@ -27,8 +27,8 @@ export interface Reception {
   readonly seated: () => Iterable<ClientConnection>;
 }
 
-export interface AuthenticationOptions extends Reception {
-  readonly guard: Guard;
+export interface AuthenticationOptions extends ConnectionAcceptor {
+  readonly guard: AuthConfig;
   readonly max_strangers: number;
   readonly log: Log;
 }
@@ -37,7 +37,7 @@ export interface AuthenticationOptions extends Reception {
 const MAX_HOSTS = 16;
 
 /** The reason that is counted for a client that had to go before it showed who it is. */
-const PUT_OUT: Readonly<Record<PutOut | 'no-agent', ClientRefusal>> = {
+const PUT_OUT: Readonly<Record<EvictionReason | 'no-agent', ClientRefusal>> = {
   silent: 'idle',
   crowded: 'too-many-connections',
   'no-agent': 'not-allowed',
@@ -46,15 +46,15 @@ const PUT_OUT: Readonly<Record<PutOut | 'no-agent', ClientRefusal>> = {
 /** Keeps connections to a node with a key apart until their clients are known, and checks later whether the clients may still speak. */
 export class Authentication {
   readonly #options: AuthenticationOptions;
-  readonly #entrance: Entrance;
+  readonly #entrance: AuthListener;
   readonly #strangers = new Set<ClientConnection>();
-  readonly #room = new StrangerRoom();
+  readonly #room = new PreAuthBudget();
   readonly #endLooking: () => void;
 
   constructor(options: AuthenticationOptions) {
     const { guard, max_strangers, log, onRefused } = options;
     this.#options = options;
-    this.#entrance = new Entrance({
+    this.#entrance = new AuthListener({
       guard,
       max_strangers,
       onConnection: (incoming) => this.#onConnection(incoming),
@@ -81,7 +81,7 @@ export class Authentication {
     this.#strangers.delete(connection);
   }
 
-  get speakers(): Speakers {
+  get speakers(): ConnectionCounts {
     const keys = new Map<string, number>();
     const plain = new Set<string>();
     const anonymous = new Set<string>();
@@ -119,7 +119,7 @@ export class Authentication {
     const access = new Access(guard, { is_plain, may_be_peer });
     const connection = connect(socket, {
       access,
-      stranger: new StrangerShare(this.#room),
+      stranger: new PreAuthShare(this.#room),
       welcome: (one) => {
         know();
         this.#strangers.delete(one);

@@ -1,30 +1,105 @@
 import type { Socket } from 'node:net';
-
 import { NO_REQUEST, type Request } from '../../core/types/decree.js';
 import { errorText, type ErrorCode } from '../../core/types/errors.js';
 import { entry, type ConnectionId } from '../../core/types/ids.js';
-import { MESSAGE_NAMES, MessageType, type Message } from '../../core/types/message.js';
+import {
+  MESSAGE_NAMES,
+  MessageType,
+  type AppResponse,
+  type ClientApp,
+  type ClientConnectRequest,
+  type ClientRequest,
+  type Done,
+  type Greeting,
+  type Message,
+} from '../../core/types/message.js';
 import { holds, type Role } from '../../keys/roles.js';
 import type { Decoded } from '../../wire/codec/codec.js';
 import { MessageReader } from '../../wire/stream/message-reader.js';
-import type { Encoded } from '../../wire/bytes/message-writer.js';
+import type { Encoded, MessageWriter } from '../../wire/bytes/message-writer.js';
 import type { Access } from '../common/access.js';
 import { afterPolling } from '../common/after-polling.js';
-import type { ConnectionContext } from './connection-context.js';
-import type { InputSource } from './intake.js';
-import type { TextSource } from './large-texts.js';
+import type { AdmissionControl, InputSource } from './admission-control.js';
+import type { LargeMessageLimiter, TextSource } from './large-message-limiter.js';
 import { isLocal, remoteOf } from '../common/hosts.js';
 import { errorCode } from '../../common/errors.js';
-import { SHOW_FIRST, type StrangerShare } from './stranger-room.js';
-import type { TurnListener } from './turn.js';
+import { TOKEN_TOO_LATE, type PreAuthShare } from './pre-auth-budget.js';
+import type { Tick, TickListener } from './tick.js';
+import type { Slab } from '../../wire/bytes/slab.js';
+import type { Log } from '../../common/logging.js';
+import type { Batch } from '../common/batch.js';
+import type { WriteBuffer } from './write-buffer.js';
+import type { OutputBudget } from './output-budget.js';
 
-export type {
-  ClientMessage,
-  ClientRefusal,
-  ConnectionContext,
-  ConnectionHandlers,
-  ConnectionLimits,
-} from './connection-context.js';
+/** What a client or an application may say. */
+export type ClientMessage = ClientRequest | ClientConnectRequest | ClientApp | AppResponse | Done;
+
+/** Why input was refused or a connection ended: the error that the client got, or `slow-reader`, who gets none. */
+export type ClientRefusal = ErrorCode | 'slow-reader';
+
+/** Limits of one connection; `Infinity` for none. */
+export interface ConnectionLimits {
+  /** Longest line, in bytes without its newline. */
+  readonly max_line_bytes: number;
+  /** A connection with nothing outstanding on which nothing went either way for this long is closed. */
+  readonly idle_ms: number;
+  /** Output that waits for a slow reader; past it the connection is cut. */
+  readonly max_buffered_bytes: number;
+}
+
+/** Who is told what happens on a connection. Nothing is called after `onClosed`. */
+export interface ConnectionHandlers {
+  onMessage(connection: ClientConnection, message: ClientMessage): void;
+  /** An agent says who it is, and wants to know who is here. */
+  onGreeting?(connection: ClientConnection, greeting: Greeting): void;
+  /** An agent shows a ticket, for large messages. */
+  onTicket?(connection: ClientConnection, ticket: string): void;
+  /** The other side has closed its sending direction, and all that it sent was handled; it may still read. */
+  onEnded(connection: ClientConnection): void;
+  /** The connection is gone; called once for each that was admitted. */
+  onClosed(connection: ClientConnection): void;
+  /** Input was refused, or the connection cut; for counting. `why` is what the other side was told. */
+  onRefused(code: ClientRefusal, connection?: ClientConnection, why?: string): void;
+  /** An object without a type came. It says nothing, and is no mistake by itself. */
+  onEmpty?(connection: ClientConnection): void;
+  /** Whether answers are outstanding or a stream is running, so that silence is no reason to close. */
+  isBusy?(connection: ClientConnection): boolean;
+  /** Absent: everything is handled by itself. */
+  readonly together?: Batch;
+  /** Handles what was taken in and is still to be handled together, so that a refusal doesn't overtake its answers. */
+  readonly settle?: () => void;
+}
+
+/** What a connection needs to know beside its socket. */
+export interface ConnectionContext {
+  readonly id: ConnectionId;
+  /** Writes what is sent, with the sender that stands in it. */
+  readonly writer: MessageWriter;
+  readonly limits: ConnectionLimits;
+  readonly allowed: ReadonlySet<MessageType>;
+  readonly handlers: ConnectionHandlers;
+  readonly budget: OutputBudget;
+  readonly intake: AdmissionControl<ClientConnection>;
+  readonly large_texts: LargeMessageLimiter<ClientConnection>;
+  /** Where the values of requests go that stay in memory. */
+  readonly kept: Slab;
+  /** Where lines are written that are to leave. */
+  readonly room: WriteBuffer;
+  readonly log: Log;
+  readonly turn: Tick;
+  readonly now_ms: () => number;
+  /**
+   * Asked once, with the first complete line (undefined: it was refused), whether the connection may stay; it gets
+   * `too-many-connections` otherwise. Absent: it may.
+   */
+  readonly admit?: (message: Message | undefined) => boolean;
+  /** What the other side may do; absent where the node has no key. */
+  readonly access?: Access;
+  /** How much is listened to until it is known who that is; absent: it is, or nobody has to say so. */
+  readonly stranger?: PreAuthShare;
+  /** Asked once when the client is known: whether there is a place for it. If not, the client has been told. */
+  readonly welcome?: (connection: ClientConnection) => boolean;
+}
 
 /** Below this much waiting output a connection is `writable`: what one turn of a stream may add on top. */
 const WRITABLE_BELOW_BYTES = 256 * 1024;
@@ -56,7 +131,7 @@ const MAX_TIMER_MS = 2 ** 31 - 1;
  * Output of one turn is joined into one write, which leaves at the turn's end. A half-closed connection is served to
  * the end. Nothing that the other side sends or fails to read throws, or holds more memory than the limits say.
  */
-export class ClientConnection implements InputSource, TextSource, TurnListener {
+export class ClientConnection implements InputSource, TextSource, TickListener {
   readonly id: ConnectionId;
   /** `ADDRESS:PORT` of the other side. */
   readonly remote: string;
@@ -68,7 +143,7 @@ export class ClientConnection implements InputSource, TextSource, TurnListener {
   readonly #context: ConnectionContext;
   #state: 'open' | 'closing' | 'closed' = 'open';
   #admit: ConnectionContext['admit'];
-  #stranger: StrangerShare | undefined;
+  #stranger: PreAuthShare | undefined;
   #ended = false;
   #fresh = true;
   /** Whether nothing comes behind them. */
@@ -307,13 +382,13 @@ export class ClientConnection implements InputSource, TextSource, TurnListener {
   }
 
   /** Until it is known who that is, no more is read than can be handled at once, and no long text but where there is room. */
-  #boundStranger(stranger: StrangerShare): void {
+  #boundStranger(stranger: PreAuthShare): void {
     if (this.waiting > 0) this.#socket.pause();
     else if (!stranger.holds(this.unfinished_bytes)) this.#endStranger();
   }
 
   #endStranger(): void {
-    this.refuse('not-allowed', SHOW_FIRST);
+    this.refuse('not-allowed', TOKEN_TOO_LATE);
     this.close();
   }
 

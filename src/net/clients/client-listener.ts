@@ -7,10 +7,10 @@ import { Slab } from '../../wire/bytes/slab.js';
 import { MessageWriter } from '../../wire/bytes/message-writer.js';
 import { afterPolling } from '../common/after-polling.js';
 import { ClientConnection, type ConnectionContext, type ConnectionHandlers } from './client-connection.js';
-import type { Guard } from '../common/guard.js';
-import { Intake } from './intake.js';
-import { LargeTexts } from './large-texts.js';
-import { LineRoom } from './line-room.js';
+import type { AuthConfig } from '../common/auth-config.js';
+import { AdmissionControl } from './admission-control.js';
+import { LargeMessageLimiter } from './large-message-limiter.js';
+import { WriteBuffer } from './write-buffer.js';
 import { plainHost } from '../common/hosts.js';
 import { listenError } from '../common/listen-error.js';
 import { errorCode } from '../../common/errors.js';
@@ -21,16 +21,21 @@ import {
   type ClientListener,
   type ListenerLimits,
   type ListenerOptions,
-  type Speakers,
+  type ConnectionCounts,
 } from './listener-options.js';
 import { OutputBudget } from './output-budget.js';
-import { Turn } from './turn.js';
+import { Tick } from './tick.js';
 import { Authentication, type AuthenticationOptions } from './authentication.js';
 
 export { ClientConnection };
 export type { ClientMessage, ClientRefusal, ConnectionLimits } from './client-connection.js';
 export { APP_TYPES, CLIENT_TYPES, DEFAULT_LISTENER_LIMITS } from './listener-options.js';
-export type { ClientListener, ListenerLimits, ListenerOptions, Speakers } from './listener-options.js';
+export type {
+  ClientListener,
+  ListenerLimits,
+  ListenerOptions,
+  ConnectionCounts,
+} from './listener-options.js';
 
 /** A connection that asks for a reserved place has this long to say what it wants. */
 const HELLO_TIMEOUT_MS = 1_000;
@@ -86,11 +91,11 @@ class Listener implements ClientListener {
   readonly #now_ms: () => number;
   readonly #server: Server;
   readonly #budget: OutputBudget;
-  readonly #turn: Turn;
-  readonly #intake: Intake<ClientConnection>;
-  readonly #large_texts: LargeTexts<ClientConnection>;
+  readonly #turn: Tick;
+  readonly #intake: AdmissionControl<ClientConnection>;
+  readonly #large_texts: LargeMessageLimiter<ClientConnection>;
   readonly #kept = new Slab();
-  readonly #room = new LineRoom();
+  readonly #room = new WriteBuffer();
   /** Admitted connections and the kind of place that each takes. */
   readonly #places = new Map<ClientConnection, Place>();
   readonly #taken: Record<Place, number> = { ordinary: 0, reserved: 0, peer: 0 };
@@ -119,8 +124,8 @@ class Listener implements ClientListener {
     this.#now_ms = options.now_ms ?? (() => performance.now());
     this.#log = limitedLog(options.log, this.#now_ms);
     this.#budget = new OutputBudget(this.#limits.max_total_buffered_bytes);
-    this.#turn = new Turn(this.#now_ms);
-    this.#intake = new Intake({
+    this.#turn = new Tick(this.#now_ms);
+    this.#intake = new AdmissionControl({
       openRequests: () => options.intake?.openRequests() ?? 0,
       isHeldUp: () => options.intake?.isHeldUp?.() === true,
       // Who is new is heard once at any time: it may be a peer that lacks entries, or somebody who says Done.
@@ -133,7 +138,7 @@ class Listener implements ClientListener {
     });
     // Where nothing is held back, whoever connects is an application.
     // Strangers have a room of their own.
-    this.#large_texts = new LargeTexts(
+    this.#large_texts = new LargeMessageLimiter(
       (connection) => !connection.isKnown || options.intake?.isExempt(connection) !== false,
     );
     this.#authentication = options.guard && new Authentication(this.#reception(options.guard));
@@ -145,7 +150,7 @@ class Listener implements ClientListener {
     );
   }
 
-  #reception(guard: Guard): AuthenticationOptions {
+  #reception(guard: AuthConfig): AuthenticationOptions {
     const { max_connections, max_strangers = max_connections } = this.#limits;
     return {
       guard,
@@ -170,7 +175,7 @@ class Listener implements ClientListener {
     return true;
   }
 
-  get speakers(): Speakers | undefined {
+  get speakers(): ConnectionCounts | undefined {
     return this.#authentication?.speakers;
   }
 

@@ -1,7 +1,7 @@
 import type { Address } from '../../core/types/address.js';
 import { MessageType } from '../../core/types/message.js';
 import type { MessageWriter } from '../../wire/bytes/message-writer.js';
-import type { Guard } from '../common/guard.js';
+import type { AuthConfig } from '../common/auth-config.js';
 import type { Log } from '../../common/logging.js';
 import type { ClientConnection, ConnectionHandlers, ConnectionLimits } from './client-connection.js';
 
@@ -78,7 +78,7 @@ export interface ListenerOptions extends Omit<ConnectionHandlers, 'onTicket'> {
     readonly isExempt: (connection: ClientConnection) => boolean;
   };
   /** Absent: whoever connects is served, in plain text. Otherwise whom the cluster's key lets in. */
-  readonly guard?: Guard;
+  readonly guard?: AuthConfig;
   /** Whether a ticket that was shown is one that was given; the connection is a peer's then, and closed otherwise. */
   readonly redeem?: (connection: ClientConnection, ticket: string) => boolean;
   readonly log: Log;
@@ -87,7 +87,7 @@ export interface ListenerOptions extends Omit<ConnectionHandlers, 'onTicket'> {
 }
 
 /** Who is connected to a node with a key: whether an old key can go, and plain text. */
-export interface Speakers {
+export interface ConnectionCounts {
   /** Those who have not shown yet who they are. */
   readonly strangers: number;
   /** How many are known by each key, by its name. */
@@ -106,7 +106,7 @@ export interface ClientListener {
   /** Whether clients are turned away, as all places are taken. */
   readonly isFull: boolean;
   /** Undefined where the node has no key. */
-  readonly speakers?: Speakers | undefined;
+  readonly speakers?: ConnectionCounts | undefined;
   /** Takes the port, once. Rejects with a `ListenError` that says what to do if it can't be had. */
   listen(): Promise<void>;
   /** To be called when requests were answered, or the disk has caught up: clients that were left waiting may go on. */

@@ -1,10 +1,10 @@
 import { MessageType, type Message } from '../../core/types/message.js';
 import { holds, roleFor, type Role } from '../../keys/roles.js';
 import { objectionTo, readToken, type Token } from '../../keys/token.js';
-import { timeOf, type Guard } from './guard.js';
+import { timeOf, type AuthConfig } from './auth-config.js';
 
 /** Why a client isn't heard, to tell it; and whether it isn't to be heard any more at all. */
-export interface Objection {
+export interface Denial {
   readonly text: string;
   readonly is_final: boolean;
 }
@@ -16,7 +16,7 @@ export interface KnownAgent {
 }
 
 /** What is known of a client when its connection comes in. */
-export interface Arrival {
+export interface ConnectionOrigin {
   readonly agent?: KnownAgent;
   readonly is_plain?: boolean;
   /** The client may be an agent that has no key yet, and may say what those say. */
@@ -52,7 +52,7 @@ const MAY: Readonly<Record<Role, string>> = {
 export class Access {
   /** The member at the other end, if it has proved to be one. */
   readonly agent: string | undefined;
-  readonly #guard: Guard;
+  readonly #guard: AuthConfig;
   /** Whether the client speaks plain text. */
   readonly is_plain: boolean;
   readonly #agent_key: string | undefined;
@@ -61,11 +61,11 @@ export class Access {
   /** The token's text, which may stand in every message. */
   #shown: string | undefined;
   /** The keys by which that was checked. */
-  #keyring: Guard['keyring'];
+  #keyring: AuthConfig['keyring'];
   #is_known: boolean;
   #is_peer: boolean;
 
-  constructor(guard: Guard, { agent, is_plain = false, may_be_peer = false }: Arrival = {}) {
+  constructor(guard: AuthConfig, { agent, is_plain = false, may_be_peer = false }: ConnectionOrigin = {}) {
     this.is_plain = is_plain;
     this.#may_be_peer = may_be_peer;
     this.#is_peer = agent !== undefined;
@@ -96,7 +96,7 @@ export class Access {
   }
 
   /** Takes the token in a message, if there is one, and says why the message may not be heard; undefined: it may. */
-  objectionTo(message: Message): Objection | undefined {
+  objectionTo(message: Message): Denial | undefined {
     const shown = 'token' in message ? message.token : undefined;
     if (shown !== undefined && shown !== this.#shown) {
       // What was begun under one name isn't gone on with under another.
@@ -137,7 +137,7 @@ export class Access {
     return text;
   }
 
-  #whyNoAgent({ keys }: Guard['keyring']): string | undefined {
+  #whyNoAgent({ keys }: AuthConfig['keyring']): string | undefined {
     const name = this.#agent_key;
     if (name === undefined || keys.some((key) => key.name === name)) return undefined;
     return `the key ${name}, by which this agent was known, doesn't count any more`;

@@ -1,10 +1,10 @@
 import { createSecureContext, TLSSocket, type SecureContext } from 'node:tls';
 import type { Socket } from 'node:net';
 import { COMMON_NAME, isDue, nodeCertificate, type NodeCertificate } from '../../keys/certificate.js';
-import { timeOf, type Guard } from './guard.js';
+import { timeOf, type AuthConfig } from './auth-config.js';
 import { plainHost } from './hosts.js';
 
-type TlsGuard = Pick<Guard, 'keyring' | 'names' | 'given' | 'now_ms'>;
+type TlsConfig = Pick<AuthConfig, 'keyring' | 'names' | 'given' | 'now_ms'>;
 
 interface Shown {
   readonly certificate: NodeCertificate;
@@ -20,10 +20,10 @@ interface Shown {
  * those who ask for a name in it, or for an address in it and no name: whoever has a client file asks for `paxosd`.
  */
 export class ClientTls {
-  readonly #guard: TlsGuard;
+  readonly #guard: TlsConfig;
   #shown: Shown | undefined;
 
-  constructor(guard: TlsGuard) {
+  constructor(guard: TlsConfig) {
     this.#guard = guard;
   }
 

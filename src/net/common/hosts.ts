@@ -23,7 +23,7 @@ export function isNumeric({ address }: Address): boolean {
 }
 
 /** Whether whoever listens there listens on all interfaces. */
-export function isAnywhere({ address }: Address): boolean {
+export function isWildcard({ address }: Address): boolean {
   return address === '::' || address === '0.0.0.0';
 }
 
@@ -41,7 +41,7 @@ export function isLinkLocal(host: string): boolean {
 }
 
 /** Where a node is, by number, and how it shows to others that it is one, if that is asked. */
-export interface Here extends Address {
+export interface LocalEndpoint extends Address {
   /** Goes on with a connection to an agent, which then begins with a proof on both sides. */
   readonly prove?: ((socket: Socket, peer: Address) => Socket) | undefined;
   /** Where another agent was found last, by number: its name may lead elsewhere by now, or to somebody else. */
@@ -49,7 +49,11 @@ export interface Here extends Address {
 }
 
 /** A connection to another agent. */
-export function connectTo(here: Here, peer: Address, options: Partial<TcpSocketConnectOpts> = {}): Socket {
+export function connectTo(
+  here: LocalEndpoint,
+  peer: Address,
+  options: Partial<TcpSocketConnectOpts> = {},
+): Socket {
   const socket = connect({
     host: peer.address,
     port: Number(peer.port),
@@ -67,7 +71,7 @@ export function onceConnected(socket: Socket, call: () => void): void {
 
 /** How a node at `here` connects to another one: from its own address, by which it is known there. */
 export function connectFrom(here: Address): { readonly localAddress?: string } {
-  return isNumeric(here) && !isAnywhere(here) ? { localAddress: here.address } : {};
+  return isNumeric(here) && !isWildcard(here) ? { localAddress: here.address } : {};
 }
 
 /** What can stand as sender in what is said from there; undefined: nothing. */

@@ -8,8 +8,8 @@ import type { LoadFile } from './app-files.js';
 import type { AppSource, Suspects } from './app-stream.js';
 import type { ClientRefusal } from '../clients/client-connection.js';
 import { LogStream, type StreamSink } from './log-stream.js';
-import type { Pace } from './pace.js';
-import type { Wishes } from './wishes.js';
+import type { CatchUpThrottle } from './catch-up-throttle.js';
+import type { PendingActions } from './pending-actions.js';
 import { RegisteredApp, type AppState, type ReaderCallbacks } from './registered-app.js';
 import { NEWEST_SNAPSHOT, refusalOf, SnapshotStream, type OpenSnapshot } from './snapshot-stream.js';
 
@@ -31,7 +31,7 @@ export interface LogReadersOptions {
   readonly mayRegister: () => boolean;
   readonly callbacks: ReaderCallbacks;
   /** What holds back one of those that only read. The application goes as fast as it can. */
-  readonly newPace?: () => Pace;
+  readonly newPace?: () => CatchUpThrottle;
   readonly hang_ms?: number;
   /** Chooses the state that the application begins with if it can load one; undefined: it gets the log from the beginning. */
   readonly state?: (() => Promise<LoadFile | undefined>) | undefined;
@@ -82,7 +82,7 @@ export class LogReaders {
   }
 
   /** What the application has wished and not heard of yet; undefined: none is there. */
-  get wishes(): Wishes | undefined {
+  get wishes(): PendingActions | undefined {
     return this.#app?.wishes;
   }
 

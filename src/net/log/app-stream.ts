@@ -9,7 +9,7 @@ import { ownEntryOf, type OwnEntry } from '../../core/types/own-entry.js';
 import type { StoredEntry } from '../../core/types/record.js';
 import type { LogTime, TimeSource } from './log-time.js';
 import type { OpenSnapshot } from './snapshot-stream.js';
-import { whyNoWishes, Wishes } from './wishes.js';
+import { validateActions, PendingActions } from './pending-actions.js';
 
 /**
  * Entries that an application has been sent and has not answered. Enough to hide the way to the application and
@@ -112,7 +112,7 @@ export class AppStream {
   #fates_from: number;
   readonly #time: LogTime | undefined;
   /** What the application has wished and not heard of yet. */
-  readonly wishes: Wishes;
+  readonly wishes: PendingActions;
   /** What was looked at last. */
   #seen: { readonly entry: Entry; readonly says: OfAgents } | undefined;
 
@@ -130,7 +130,7 @@ export class AppStream {
   ) {
     this.#suspects = suspects;
     this.#time = time;
-    this.wishes = new Wishes(open, time !== undefined);
+    this.wishes = new PendingActions(open, time !== undefined);
     this.#first = first;
     this.#fates_from = first;
     this.#next = first;
@@ -263,7 +263,7 @@ export class AppStream {
 
   #takeWishes(response: AppResponse): AnswerVerdict {
     const { entry } = response;
-    const text = whyNoWishes(response);
+    const text = validateActions(response);
     if (text !== undefined)
       return { verdict: 'refused', text: `what the application has answered to entry ${entry} ${text}` };
     const { later = [], call = [] } = response;

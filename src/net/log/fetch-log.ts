@@ -14,7 +14,7 @@ import { RawReader } from '../../wire/bytes/raw-reader.js';
 import { MessageReader } from '../../wire/stream/message-reader.js';
 import { afterPolling } from '../common/after-polling.js';
 import { dial, tokenOf } from '../common/dial.js';
-import { connectTo, onceConnected, signatureOf, type Here } from '../common/hosts.js';
+import { connectTo, onceConnected, signatureOf, type LocalEndpoint } from '../common/hosts.js';
 import { errorCode } from '../../common/errors.js';
 import { printable } from '../../common/logging.js';
 import { ANY_SNAPSHOT, NEWEST_SNAPSHOT, SNAPSHOT_FILES } from './snapshot-stream.js';
@@ -63,7 +63,7 @@ class ReadRoom {
 
 export interface FetchOptions extends LogTaker {
   /** Stands as sender in the request, and is the address connected from: a peer keeps places for its peers. Absent: no peer. */
-  readonly self?: Here;
+  readonly self?: LocalEndpoint;
   readonly peer: Address;
   /** What is shown to it by whoever is no agent. */
   readonly credentials?: Credentials | undefined;
@@ -84,7 +84,7 @@ export function fetchLog(options: FetchOptions): LogFetch {
 }
 
 /** Of whoever is no agent. */
-const ANYWHERE: Here = { address: '::', port: '' };
+const ANYWHERE: LocalEndpoint = { address: '::', port: '' };
 
 class Fetch implements LogFetch {
   readonly #options: FetchOptions;
@@ -157,7 +157,7 @@ class Fetch implements LogFetch {
     this.#handleInput();
   }
 
-  #listen(here: Here): void {
+  #listen(here: LocalEndpoint): void {
     const { credentials } = this.#options;
     this.#socket.on('error', (error) =>
       this.#end(credentials?.explain(error) ?? `the connection failed (${errorCode(error)})`),

@@ -2,7 +2,7 @@ import type { AppRead } from '../../core/types/effect.js';
 import type { Entry } from '../../core/types/ids.js';
 
 /** What an application owes at the moment. */
-export interface Owed {
+export interface Outstanding {
   /** The entry whose answer is due, or which it has yet to read. */
   readonly due: Entry | undefined;
   readonly read: AppRead | undefined;
@@ -15,9 +15,9 @@ export interface Owed {
  * else with undefined. `owed`: undefined while the application reads or writes its state, as it answers nothing meanwhile, and may
  * take long.
  */
-export function watchForHanging(
+export function watchForHang(
   hang_ms: number,
-  owed: () => Owed | undefined,
+  owed: () => Outstanding | undefined,
   onLook: (late: Entry | undefined) => void,
 ): NodeJS.Timeout {
   let before: Entry | undefined;

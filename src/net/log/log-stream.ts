@@ -5,7 +5,7 @@ import type { StoredEntry } from '../../core/types/record.js';
 import type { AppFiles } from './app-files.js';
 import type { AppReads } from './app-reads.js';
 import { AppStream, type AppSource, type LogLines } from './app-stream.js';
-import type { Batch, Pace } from './pace.js';
+import type { ReadBatch, CatchUpThrottle } from './catch-up-throttle.js';
 
 /**
  * Entries read ahead for the application. A batch costs a few turns of a busy loop, so it is worth some; it is bounded,
@@ -54,7 +54,7 @@ export interface LogStreamOptions {
       }
     | { readonly kind: 'reader' | 'raw' };
   /** Holds the stream back between batches; absent: the next one is read in another turn of the loop. */
-  readonly pace?: Pace;
+  readonly pace?: CatchUpThrottle;
   /** The log can't be read; the stream has stopped. Called at most once. */
   readonly onFailed: (reason: string) => void;
 }
@@ -221,7 +221,7 @@ export class LogStream {
     this.#onRead({ entries: batch.length, bytes });
   }
 
-  #onRead(read: Batch): void {
+  #onRead(read: ReadBatch): void {
     if (read.entries === 0) {
       this.#fail(`the journal gave no entry ${this.#next}`);
       return;
@@ -239,7 +239,7 @@ export class LogStream {
     if (this.mode === 'app') this.#options.sink.flush();
   }
 
-  #wait_ms(read: Batch): number {
+  #wait_ms(read: ReadBatch): number {
     const { pace, source } = this.#options;
     return pace?.wait_ms(read, source.committed() - this.#next - read.entries) ?? 0;
   }

@@ -5,11 +5,11 @@ import type { ClientRefusal } from '../clients/client-connection.js';
 import { AppFiles, type LoadFile } from './app-files.js';
 import { AppReads, passOn, whyNoRead, type SentRead } from './app-reads.js';
 import { AppStream, MAX_UNANSWERED_ENTRIES, type AppSource, type Suspects } from './app-stream.js';
-import { refusal, type AppTrouble } from './app-trouble.js';
-import { watchForHanging, type Owed } from './hang-watch.js';
+import { refusal, type AppProblem } from './app-problem.js';
+import { watchForHang, type Outstanding } from './hang-watch.js';
 import type { LogStreamOptions } from './log-stream.js';
 import { LogTime } from './log-time.js';
-import { countWishes, digestOfWishes, type Wishes } from './wishes.js';
+import { countActions, digestOfActions, type PendingActions } from './pending-actions.js';
 
 /** How long an application may leave everything unanswered before it is reported: a client's own patience. */
 export const APP_HANG_MS = 5000;
@@ -32,7 +32,7 @@ export interface ReaderCallbacks {
   onLoadFailed?(state: LoadFile): void;
   /** The answer to a read; undefined if it can't be passed on. */
   onReadAnswered(ticket: ReadTicket, answer: Value | undefined): void;
-  onTrouble(trouble: AppTrouble): void;
+  onTrouble(trouble: AppProblem): void;
 }
 
 /** What is known of an application that is there. */
@@ -122,7 +122,7 @@ export class RegisteredApp {
   }
 
   /** What it has wished and not heard of yet. */
-  get wishes(): Wishes {
+  get wishes(): PendingActions {
     return this.#bookkeeping.wishes;
   }
 
@@ -208,10 +208,10 @@ export class RegisteredApp {
 
   /** A digest of what an answer wishes. */
   #wishesIn(message: AppResponse): number {
-    if (countWishes(message) === 0) return 0;
+    if (countActions(message) === 0) return 0;
     // Whoever answered clients before the log had the time could wish nothing: what they were told is the answer alone.
     if (this.#time?.mayCall(message.entry) === false) return 0;
-    if (this.wishes.is_heard) return digestOfWishes(message);
+    if (this.wishes.is_heard) return digestOfActions(message);
     this.#reportVain(message, 'only an application that says "later" in its ClientApp hears something later');
     return 0;
   }
@@ -227,7 +227,7 @@ export class RegisteredApp {
       const trouble = { kind: 'never-sent', text: whyNoRead(message), entry: message.entry } as const;
       return this.#options.callbacks.onTrouble(trouble);
     }
-    if (countWishes(message) > 0) this.#reportVain(message, 'a read changes nothing');
+    if (countActions(message) > 0) this.#reportVain(message, 'a read changes nothing');
     this.#passOn(read, fitsLog(message.value) ? message.value : undefined);
     this.#onProgress();
   }
@@ -259,12 +259,12 @@ export class RegisteredApp {
   /** Reports an application that owed the same answer, or left the same bytes unread, for a whole interval. */
   #watchIt(): NodeJS.Timeout {
     const { hang_ms = APP_HANG_MS, isStuck } = this.#options;
-    const owed = (): Owed | undefined => {
+    const owed = (): Outstanding | undefined => {
       if (this.files.busy !== undefined) return undefined;
       const due = this.#bookkeeping.firstUnanswered ?? (isStuck() ? this.#bookkeeping.next : undefined);
       return { due, read: this.#reads.due?.read, read_entry: this.#reads.due?.entry };
     };
-    return watchForHanging(hang_ms, owed, (late) => {
+    return watchForHang(hang_ms, owed, (late) => {
       if (late === undefined) this.#hanging = undefined;
       else if (this.#hanging === undefined) this.#reportHanging(late);
     });

@@ -4,7 +4,7 @@ import { errorText } from '../../core/types/errors.js';
 import type { Entry } from '../../core/types/ids.js';
 import { MessageType, type ClientApp, type ErrorMessage } from '../../core/types/message.js';
 import type { StreamSink } from './log-stream.js';
-import type { Pace } from './pace.js';
+import type { CatchUpThrottle } from './catch-up-throttle.js';
 
 /** What a snapshot consists of, in the order in which it is sent: the node's part, and the application's. */
 export const SNAPSHOT_FILES = ['node', 'app'] as const;
@@ -37,7 +37,7 @@ export interface SnapshotStreamOptions {
   readonly sink: StreamSink;
   /** How much of the application's file the reader has already: then it has the node's part, too. */
   readonly offset: number;
-  readonly pace?: Pace | undefined;
+  readonly pace?: CatchUpThrottle | undefined;
   /** Lets others have their turn for a while; a simulator has its own. */
   readonly rest?: (ms: number) => Promise<void>;
   /** All of it was sent: the log follows from its entry on. */

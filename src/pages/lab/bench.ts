@@ -5,7 +5,7 @@ import { Playback } from '../../lab/playback.js';
 import type { View } from '../../lab/view.js';
 import { readRecording } from '../../recording/text.js';
 import { LESSONS, type Lesson } from './lessons/index.js';
-import { readLink, writeLink, type Place } from './link.js';
+import { readLink, writeLink, type LinkTarget } from './link.js';
 
 /** How long one looks at each step while it goes on by itself. */
 export const PACES = { slow: 2_400, steady: 1_200, quick: 400 } as const;
@@ -35,7 +35,7 @@ export interface Bench {
   comeBack(): void;
   play(on: boolean): void;
   setPace(pace: Pace): void;
-  open(place: Place): void;
+  open(place: LinkTarget): void;
   /** The address of this page as it stands. */
   link(): Promise<string>;
 }
@@ -59,7 +59,7 @@ interface Opened {
 }
 
 /** What was opened, up to where it is told to be; without that, behind what only prepares the story. */
-function opened({ lesson, text, at }: Place): Opened {
+function opened({ lesson, text, at }: LinkTarget): Opened {
   const found = LESSONS.find(({ id }) => id === lesson);
   if (lesson !== undefined && found === undefined) throw new Error(`there is no lesson "${lesson}"`);
   if (text?.startsWith('{') === true) {
@@ -115,7 +115,7 @@ export function useBench(): Bench {
     [view, lab, lesson, attempt],
   );
   const open = useCallback(
-    (place: Place) => {
+    (place: LinkTarget) => {
       play(false);
       attempt(() => setState(opened(place)));
     },
@@ -160,7 +160,7 @@ async function addressOf(
 
 /** Opens what the page's address names, and keeps it up to date: so a page that is loaded again is where it was. */
 function useAddress(
-  open: (place: Place) => void,
+  open: (place: LinkTarget) => void,
   complain: (text: string) => void,
   { view, lab, lesson }: Opened,
   isPlaying: boolean,

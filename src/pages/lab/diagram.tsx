@@ -1,17 +1,17 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { MESSAGE_NAMES } from '../../core/types/message.js';
-import type { Letter } from '../../lab/network.js';
+import type { Packet } from '../../lab/network.js';
 import type { Passed } from '../../lab/scenario.js';
 import { nameOf } from '../../lab/scenario-text.js';
-import { speechOf } from '../../lab/speech.js';
+import { messageLabel } from '../../lab/describe.js';
 import type { Laboratory } from '../../lab/laboratory.js';
 import type { View } from '../../lab/view.js';
 import { isWorkbench, type Bench, type Workbench } from './bench.js';
 import { ClientCard } from './client-card.js';
-import { LetterMenu, Menu, NodeMenu } from './menus.js';
+import { PacketMenu, Menu, NodeMenu } from './menus.js';
 import { NodeCard } from './node-card.js';
-import { CLIENT, placeOf, restOf, type Spot } from './places.js';
+import { CLIENT, positionOf, restOf, type Point } from './layout.js';
 
 /** What is chosen in the diagram, so that its menu is open. */
 type Chosen = { readonly kind: 'letter' | 'node'; readonly no: number } | undefined;
@@ -44,7 +44,7 @@ export function Diagram({ bench }: { readonly bench: Bench }): JSX.Element {
           key={`node ${agent.self}`}
           agent={agent}
           bench={bench}
-          spot={placeOf(agent.self, length)}
+          spot={positionOf(agent.self, length)}
           onChoose={onChoose && (() => onChoose({ kind: 'node', no: agent.self }))}
         />
       ))}
@@ -70,7 +70,7 @@ function ChosenMenu({ bench, chosen, onClose }: ChosenProps): JSX.Element | null
     const node = nodes[chosen.no];
     if (node === undefined) return null;
     return (
-      <Menu spot={placeOf(node.self, nodes.length)} title={`Node ${node.self}`} onClose={onClose}>
+      <Menu spot={positionOf(node.self, nodes.length)} title={`Node ${node.self}`} onClose={onClose}>
         <NodeMenu bench={bench} node={node} onDone={onClose} />
       </Menu>
     );
@@ -80,7 +80,7 @@ function ChosenMenu({ bench, chosen, onClose }: ChosenProps): JSX.Element | null
   const title = `${nameOf(letter.message)} to node ${letter.to}`;
   return (
     <Menu spot={restOf(letter, nodes.length)} title={title} onClose={onClose}>
-      <LetterMenu bench={bench} letter={letter} onDone={onClose} />
+      <PacketMenu bench={bench} letter={letter} onDone={onClose} />
     </Menu>
   );
 }
@@ -94,8 +94,8 @@ function Ways({ bench }: { readonly bench: Bench }): JSX.Element {
       const isBusy = letters.some(({ from, to }) => (from === a && to === b) || (from === b && to === a));
       return {
         key: `${a}-${b}`,
-        from: placeOf(a, nodes.length),
-        to: placeOf(b, nodes.length),
+        from: positionOf(a, nodes.length),
+        to: positionOf(b, nodes.length),
         isCut,
         isBusy,
       };
@@ -105,7 +105,7 @@ function Ways({ bench }: { readonly bench: Bench }): JSX.Element {
   const clients = [...new Set(agents)].map((at) => ({
     key: `client-${at}`,
     from: CLIENT,
-    to: placeOf(at, nodes.length),
+    to: positionOf(at, nodes.length),
     isCut: false,
     isBusy: true,
   }));
@@ -133,7 +133,7 @@ interface LettersProps {
 /** All that is on its way, in a pile for each way. */
 function Letters({ bench, onChoose }: LettersProps): JSX.Element {
   const { agents, letters: transit } = bench.view;
-  const piles = new Map<string, Letter[]>();
+  const piles = new Map<string, Packet[]>();
   for (const letter of transit) {
     const way = `${letter.from}->${letter.to}`;
     piles.set(way, [...(piles.get(way) ?? []), letter]);
@@ -152,13 +152,13 @@ function Pile({
   agents,
   bench,
   onChoose,
-}: LettersProps & { readonly letters: readonly Letter[]; readonly agents: number }): JSX.Element | null {
+}: LettersProps & { readonly letters: readonly Packet[]; readonly agents: number }): JSX.Element | null {
   const [first] = letters;
   if (first === undefined) return null;
   const rest = restOf(first, agents);
   const { names } = bench.view;
   const shown = letters.slice(0, MAX_ON_WAY);
-  const isWanted = (letter: Letter): boolean => isWorkbench(bench) && isLetterWanted(bench.lab, letter);
+  const isWanted = (letter: Packet): boolean => isWorkbench(bench) && isLetterWanted(bench.lab, letter);
   return (
     <li
       class={`pile ${rest.side} ${letters.length > MAX_SPOKEN_ON_WAY ? 'crowded' : ''}`}
@@ -169,7 +169,7 @@ function Pile({
           key={letter.no}
           type="button"
           class={`letter ${nameOf(letter.message)} ${isWanted(letter) ? 'wanted' : ''}`}
-          style={wayFrom(placeOf(letter.from, agents), rest)}
+          style={wayFrom(positionOf(letter.from, agents), rest)}
           aria-haspopup="dialog"
           disabled={onChoose === undefined}
           onClick={() => onChoose?.(letter.no)}
@@ -178,7 +178,7 @@ function Pile({
           <span class="hidden">
             from node {names.of(letter.from)} to node {names.of(letter.to)}:
           </span>{' '}
-          <span class="speech">{speechOf(letter.message, bench.label)}</span>
+          <span class="speech">{messageLabel(letter.message, bench.label)}</span>
         </button>
       ))}
       {letters.length > shown.length && <span class="more">and {letters.length - shown.length} more</span>}
@@ -187,19 +187,19 @@ function Pile({
 }
 
 /** Whether something is to be done to this message now. */
-function isLetterWanted(lab: Laboratory, letter: Letter): boolean {
+function isLetterWanted(lab: Laboratory, letter: Packet): boolean {
   const words = lab.scenario.network.wordsFor(letter);
   return ['deliver', 'drop', 'duplicate', 'hold'].some((verb) => lab.isWanted(`${verb} ${words}`));
 }
 
 /** Where a message comes from or goes to, for its way to be seen. */
-function wayFrom(other: Spot, rest: Spot): Record<string, string> {
+function wayFrom(other: Point, rest: Point): Record<string, string> {
   return { '--dx': `${other.x - rest.x}`, '--dy': `${other.y - rest.y}` };
 }
 
-function wayOf(one: Passed, agents: number): [Spot, Spot] {
-  if (one.kind === 'arrived') return [restOf(one.sent, agents), placeOf(one.sent.to, agents)];
-  const agent = placeOf(one.agent, agents);
+function wayOf(one: Passed, agents: number): [Point, Point] {
+  if (one.kind === 'arrived') return [restOf(one.sent, agents), positionOf(one.sent.to, agents)];
+  const agent = positionOf(one.agent, agents);
   return one.kind === 'asked' ? [CLIENT, agent] : [agent, CLIENT];
 }
 

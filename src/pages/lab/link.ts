@@ -1,14 +1,14 @@
 import { MAX_TEXT_LENGTH } from '../../lab/laboratory.js';
 
 /** What a link opens: a scenario, or a lesson by its name, and how much of it has been done. */
-export interface Place {
+export interface LinkTarget {
   readonly lesson?: string;
   readonly text?: string;
   readonly at: number;
 }
 
 /** The part of a link behind its `#`. */
-export async function writeLink({ lesson, text, at }: Place): Promise<string> {
+export async function writeLink({ lesson, text, at }: LinkTarget): Promise<string> {
   if (lesson !== undefined) return `lesson=${lesson}&at=${at}`;
   const bytes = new TextEncoder().encode(text ?? '');
   const packed = await through(bytes, new CompressionStream('deflate-raw'));
@@ -17,7 +17,7 @@ export async function writeLink({ lesson, text, at }: Place): Promise<string> {
 }
 
 /** Undefined if it names nothing. Throws if what it holds can't be read. */
-export async function readLink(fragment: string): Promise<Place | undefined> {
+export async function readLink(fragment: string): Promise<LinkTarget | undefined> {
   const said = new URLSearchParams(fragment.replace(/^#/, ''));
   const at = said.get('at') === 'end' ? Number.MAX_SAFE_INTEGER : Number(said.get('at') ?? Infinity);
   const lesson = said.get('lesson');

@@ -1,14 +1,14 @@
 import { render, type JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
 import '../common/theme.css';
-import { About } from './about.js';
+import { RecordingInfo } from './recording-info.js';
 import { isWorkbench, useBench, type Bench, type Workbench } from './bench.js';
 import { Controls } from './controls.js';
 import './lab.css';
-import { Ledger } from './ledger.js';
-import { Deed } from './menus.js';
+import { LogTable } from './log-table.js';
+import { Action } from './menus.js';
 import { Diagram } from './diagram.js';
-import { Tale } from './tale.js';
+import { LessonText } from './lesson-text.js';
 import { Tools } from './tools.js';
 
 function Page(): JSX.Element {
@@ -18,14 +18,14 @@ function Page(): JSX.Element {
     <>
       <Tools bench={bench} />
       <main>
-        {isWorkbench(bench) ? <Tale bench={bench} /> : <About bench={bench} />}
+        {isWorkbench(bench) ? <LessonText bench={bench} /> : <RecordingInfo bench={bench} />}
         <div class="bench">
           <Diagram bench={bench} />
           <Controls bench={bench} />
           {isWorkbench(bench) && <Network bench={bench} />}
         </div>
         <News bench={bench} />
-        <Ledger bench={bench} />
+        <LogTable bench={bench} />
       </main>
     </>
   );
@@ -79,14 +79,14 @@ function Network({ bench }: { readonly bench: Workbench }): JSX.Element | null {
   return (
     <p class="network">
       {network.cuts.size > 0 && (
-        <Deed {...deed} command="heal">
+        <Action {...deed} command="heal">
           Heal the network
-        </Deed>
+        </Action>
       )}
       {[...network.aside].map(([name, { from, to }]) => (
-        <Deed key={name} {...deed} command={`deliver ${name}`}>
+        <Action key={name} {...deed} command={`deliver ${name}`}>
           Deliver what was delayed from {from} to {to}
-        </Deed>
+        </Action>
       ))}
     </p>
   );

@@ -2,13 +2,13 @@ import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import type { TimerName } from '../../core/types/event.js';
 import type { CoreNode } from '../../lab/core-node.js';
-import type { Letter } from '../../lab/network.js';
-import { speechOf } from '../../lab/speech.js';
+import type { Packet } from '../../lab/network.js';
+import { messageLabel } from '../../lab/describe.js';
 import type { Workbench } from './bench.js';
-import type { Spot } from './places.js';
+import type { Point } from './layout.js';
 
 interface MenuProps {
-  readonly spot: Spot;
+  readonly spot: Point;
   readonly title: string;
   readonly onClose: () => void;
   readonly children: ComponentChildren;
@@ -62,7 +62,7 @@ function focusAgain(before: Element | null): void {
   if (place instanceof HTMLElement) place.focus({ preventScroll: true });
 }
 
-interface DeedProps {
+interface ActionProps {
   readonly bench: Workbench;
   readonly command: string;
   readonly onDone: () => void;
@@ -70,7 +70,7 @@ interface DeedProps {
 }
 
 /** A button that stands for a command. It shows if a lesson waits for just that. */
-export function Deed({ bench, command, onDone, children }: DeedProps): JSX.Element {
+export function Action({ bench, command, onDone, children }: ActionProps): JSX.Element {
   return (
     <button
       type="button"
@@ -85,34 +85,34 @@ export function Deed({ bench, command, onDone, children }: DeedProps): JSX.Eleme
   );
 }
 
-interface LetterMenuProps {
+interface PacketMenuProps {
   readonly bench: Workbench;
-  readonly letter: Letter;
+  readonly letter: Packet;
   readonly onDone: () => void;
 }
 
-export function LetterMenu({ bench, letter, onDone }: LetterMenuProps): JSX.Element {
+export function PacketMenu({ bench, letter, onDone }: PacketMenuProps): JSX.Element {
   const { network } = bench.lab.scenario;
   const words = network.wordsFor(letter);
   const deed = { bench, onDone };
   return (
     <>
-      <p class="speech">{speechOf(letter.message)}</p>
-      <Deed {...deed} command={`deliver ${words}`}>
+      <p class="speech">{messageLabel(letter.message)}</p>
+      <Action {...deed} command={`deliver ${words}`}>
         Deliver
-      </Deed>
-      <Deed {...deed} command={`drop ${words}`}>
+      </Action>
+      <Action {...deed} command={`drop ${words}`}>
         Lose
-      </Deed>
-      <Deed {...deed} command={`duplicate ${words}`}>
+      </Action>
+      <Action {...deed} command={`duplicate ${words}`}>
         Double
-      </Deed>
-      <Deed {...deed} command={`hold ${words} as late${letter.no}`}>
+      </Action>
+      <Action {...deed} command={`hold ${words} as late${letter.no}`}>
         Delay
-      </Deed>
-      <Deed {...deed} command={`cut ${letter.from}->${letter.to}`}>
+      </Action>
+      <Action {...deed} command={`cut ${letter.from}->${letter.to}`}>
         Cut this way
-      </Deed>
+      </Action>
     </>
   );
 }
@@ -144,37 +144,37 @@ export function NodeMenu({ bench, node, onDone }: NodeMenuProps): JSX.Element {
   const deed = { bench, onDone };
   if (!up)
     return (
-      <Deed {...deed} command={`restart ${self}`}>
+      <Action {...deed} command={`restart ${self}`}>
         Restart
-      </Deed>
+      </Action>
     );
   return (
     <>
-      <Deed {...deed} command={`crash ${self}`}>
+      <Action {...deed} command={`crash ${self}`}>
         Kill
-      </Deed>
-      <Deed {...deed} command={paused ? `resume ${self}` : `pause ${self}`}>
+      </Action>
+      <Action {...deed} command={paused ? `resume ${self}` : `pause ${self}`}>
         {paused ? 'Wake' : 'Pause'}
-      </Deed>
+      </Action>
       {!network.cuts.has(String(self)) && (
-        <Deed {...deed} command={`cut ${self}`}>
+        <Action {...deed} command={`cut ${self}`}>
           Cut off
-        </Deed>
+        </Action>
       )}
       {pending > 0 && (
-        <Deed {...deed} command={`durable ${self}`}>
+        <Action {...deed} command={`durable ${self}`}>
           Let its disk write
-        </Deed>
+        </Action>
       )}
-      <Deed {...deed} command={`disk ${self} ${slow.has(self) ? 'fast' : 'slow'}`}>
+      <Action {...deed} command={`disk ${self} ${slow.has(self) ? 'fast' : 'slow'}`}>
         {slow.has(self) ? 'Make its disk fast' : 'Hold its disk back'}
-      </Deed>
+      </Action>
       {!paused && timers.size > 0 && <p class="heading">Have a timer run out:</p>}
       {!paused &&
         [...timers.keys()].map((timer) => (
-          <Deed key={timer} {...deed} command={`timer ${self} ${timer}`}>
+          <Action key={timer} {...deed} command={`timer ${self} ${timer}`}>
             {TIMERS[timer]}
-          </Deed>
+          </Action>
         ))}
     </>
   );

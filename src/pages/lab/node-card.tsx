@@ -1,9 +1,9 @@
 import type { JSX } from 'preact';
 import type { Label } from '../../lab/labels.js';
 import type { Names } from '../../lab/names.js';
-import type { AgentPicture, Cell, Part } from '../../lab/picture.js';
+import type { NodeView, Cell, Role } from '../../lab/node-view.js';
 import type { Bench } from './bench.js';
-import type { Spot } from './places.js';
+import type { Point } from './layout.js';
 
 /** Of a longer log a card shows the end: so many entries, and about so many characters. */
 const MAX_SHOWN = 4;
@@ -13,9 +13,9 @@ const MAX_SHOWN_LENGTH = 12;
 const MAX_CELL_LENGTH = 8;
 
 interface NodeProps {
-  readonly agent: AgentPicture;
+  readonly agent: NodeView;
   readonly bench: Bench;
-  readonly spot: Spot;
+  readonly spot: Point;
   readonly onChoose: (() => void) | undefined;
 }
 
@@ -80,7 +80,7 @@ function lastOf(cells: readonly Cell[], label: Label): readonly Cell[] {
   return last;
 }
 
-export function partText(part: Part, names: Names): string {
+export function partText(part: Role, names: Names): string {
   switch (part.kind) {
     case 'leads':
       return 'leads';

@@ -3,7 +3,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { MUTANTS } from '../../core/types/mutants.js';
 import { freeText, isWorkbench, type Bench, type Workbench } from './bench.js';
 import { LESSONS } from './lessons/index.js';
-import { MISTAKES } from './mistakes.js';
+import { MUTANT_DESCRIPTIONS } from './mutants.js';
 
 type Tool = 'share' | 'open' | 'mistakes';
 
@@ -187,7 +187,7 @@ function Mistakes({ bench, onClose }: DialogProps<Workbench>): JSX.Element {
         becomes of the log. The lessons below “Mistakes that lose a value” show how.
       </p>
       <ul class="mistakes">
-        {MUTANTS.filter((mutant) => mutant in MISTAKES || mistakes.has(mutant)).map((mutant) => (
+        {MUTANTS.filter((mutant) => mutant in MUTANT_DESCRIPTIONS || mistakes.has(mutant)).map((mutant) => (
           <li key={mutant}>
             <label>
               <input
@@ -195,7 +195,7 @@ function Mistakes({ bench, onClose }: DialogProps<Workbench>): JSX.Element {
                 checked={mistakes.has(mutant)}
                 onChange={() => bench.act(`mistake ${mutant}${mistakes.has(mutant) ? ' off' : ''}`)}
               />
-              {MISTAKES[mutant] ?? mutant.replaceAll('_', ' ')}
+              {MUTANT_DESCRIPTIONS[mutant] ?? mutant.replaceAll('_', ' ')}
             </label>
           </li>
         ))}

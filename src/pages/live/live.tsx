@@ -1,22 +1,26 @@
 import type { JSX } from 'preact';
 import { useCallback, useEffect, useState } from 'preact/hooks';
 import type { ClusterView } from '../../server/monitoring/cluster-view.js';
-import { askForCluster, type Answer } from './asking.js';
+import { fetchCluster, type ClusterResponse } from './api.js';
 import { Command } from './command.js';
 import { Members } from './members.js';
 import { Plot } from './plot.js';
 import { Program } from './program.js';
 import { SignIn } from './sign-in.js';
-import { ago, duration, number } from './words.js';
+import { ago, duration, number } from './format.js';
 
 const REFRESH_MS = 1_000;
 
 /** Asks the node again and again, while somebody can see the page. */
-function useAnswers(): { answer: Answer | undefined; latest: ClusterView | undefined; ask: () => void } {
-  const [answer, setAnswer] = useState<Answer>();
+function useAnswers(): {
+  answer: ClusterResponse | undefined;
+  latest: ClusterView | undefined;
+  ask: () => void;
+} {
+  const [answer, setAnswer] = useState<ClusterResponse>();
   const [latest, setLatest] = useState<ClusterView>();
   const ask = useCallback(() => {
-    void askForCluster().then((said) => {
+    void fetchCluster().then((said) => {
       setAnswer(said);
       if (said.ok) setLatest(said.view);
     });

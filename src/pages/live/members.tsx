@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import type { ClusterView, MemberView } from '../../server/monitoring/cluster-view.js';
-import { ago, number, size, span } from './words.js';
+import { ago, number, size, span } from './format.js';
 
 function lookOf({ leads, presence, report }: MemberView): string {
   if (presence !== 'here') return 'gone';

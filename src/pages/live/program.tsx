@@ -1,6 +1,6 @@
 import type { JSX } from 'preact';
 import type { KeptView } from '../../server/monitoring/cluster-view.js';
-import { duration, number, size, span } from './words.js';
+import { duration, number, size, span } from './format.js';
 
 /** The program that the cluster keeps: where it runs, and how. */
 export function Program({ kept }: { kept: KeptView }): JSX.Element {

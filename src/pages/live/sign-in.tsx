@@ -1,5 +1,5 @@
 import type { JSX, TargetedSubmitEvent } from 'preact';
-import { hasToken, keepToken } from './asking.js';
+import { hasToken, storeToken } from './api.js';
 import { Command } from './command.js';
 
 /** Asks for a token, and says how to make one. */
@@ -8,7 +8,7 @@ export function SignIn({ error, onToken }: { error: string; onToken: () => void 
     event.preventDefault();
     const token = new FormData(event.currentTarget).get('token');
     if (typeof token !== 'string' || token.trim() === '') return;
-    keepToken(token);
+    storeToken(token);
     onToken();
   };
   return (

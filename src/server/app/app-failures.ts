@@ -1,5 +1,5 @@
 import type { Entry } from '../../core/types/ids.js';
-import type { AppTrouble } from '../../net/log/app-trouble.js';
+import type { AppProblem } from '../../net/log/app-problem.js';
 
 /**
  * Decides which failures of an application end the reign of its node. An application that ended, or owes an answer for as long as
@@ -14,7 +14,7 @@ export class AppFailures {
   #ended_at: Entry | 'start' | undefined;
 
   /** Returns whether others had better lead. `is_everywhere`: their nodes run applications, too. */
-  isReason({ kind, entry }: AppTrouble, leads: boolean, is_everywhere: boolean): boolean {
+  isReason({ kind, entry }: AppProblem, leads: boolean, is_everywhere: boolean): boolean {
     if (kind !== 'exited' && kind !== 'hanging') return false;
     const at = entry ?? 'start';
     const mayRecover = !is_everywhere && kind === 'exited' && at !== this.#ended_at;

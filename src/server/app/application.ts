@@ -10,7 +10,7 @@ import type { LoadFile } from '../../net/log/app-files.js';
 import { LogReaders } from '../../net/log/app-readers.js';
 import type { AppSource } from '../../net/log/app-stream.js';
 import type { TimeSource } from '../../net/log/log-time.js';
-import type { Wishes } from '../../net/log/wishes.js';
+import type { PendingActions } from '../../net/log/pending-actions.js';
 import type { ClientConnection, ClientRefusal } from '../../net/clients/client-connection.js';
 import { AnswerCheck, type Difference } from './divergence/response-check.js';
 import { NOTHING_TOLD } from './divergence/sent-responses.js';
@@ -254,7 +254,7 @@ export class Application {
   }
 
   /** What an application that answers clients has wished and not heard of yet; undefined: none is there. */
-  get wishes(): Wishes | undefined {
+  get wishes(): PendingActions | undefined {
     if (this.waits || !this.answers.mayAnswer) return undefined;
     return this.#process === undefined ? this.#readers?.wishes : this.#process.wishes;
   }

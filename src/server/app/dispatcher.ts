@@ -5,7 +5,7 @@ import { MessageType } from '../../core/types/message.js';
 import type { AppClientCallbacks } from './runner/app-run.js';
 import type { ClientConnection, ClientMessage } from '../../net/clients/client-connection.js';
 import { READ_AHEAD_BYTES, SHORT_READ_AHEAD_ENTRIES } from '../../net/log/log-stream.js';
-import { Pace } from '../../net/log/pace.js';
+import { CatchUpThrottle } from '../../net/log/catch-up-throttle.js';
 import { limitedLog, type Log } from '../../common/logging.js';
 import type { ReaderCallbacks } from '../../net/log/registered-app.js';
 
@@ -25,10 +25,10 @@ export interface Dispatcher {
 }
 
 /** Those that only read the log give way to clients. */
-export function newPace(driver: Dispatcher): Pace {
+export function newPace(driver: Dispatcher): CatchUpThrottle {
   const whole = { entries: SHORT_READ_AHEAD_ENTRIES, bytes: READ_AHEAD_BYTES };
   const isBusy = (): boolean => driver.open_requests > 0 && !driver.is_resting;
-  return new Pace(whole, { isBusy, now_ms: () => performance.now() });
+  return new CatchUpThrottle(whole, { isBusy, now_ms: () => performance.now() });
 }
 
 /** An application may be a client, too. */

@@ -4,8 +4,8 @@ import type { AgentState } from '../../core/state/state.js';
 import { addressAt } from '../../core/types/membership.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import type { Identity } from '../../journal/identity.js';
-import { numericAddress } from '../../net/agents/places.js';
-import { isAnywhere, isLoopback, isNumeric, type Here } from '../../net/common/hosts.js';
+import { numericAddress } from '../../net/agents/peer-resolver.js';
+import { isWildcard, isLoopback, isNumeric, type LocalEndpoint } from '../../net/common/hosts.js';
 import { ListenError } from '../../net/common/listen-error.js';
 import { errorCode } from '../../common/errors.js';
 import type { AgentOptions } from './options.js';
@@ -17,12 +17,16 @@ export function ownPlace({ learner, config }: AgentState, { self }: Identity): A
 
 /** Where a client in this node looks for the leader: at this node first, which listens there, and at all members. */
 export function clientServers(own: Address, { learner }: AgentState): string[] {
-  const here = isAnywhere(own) ? { address: '127.0.0.1', port: own.port } : own;
+  const here = isWildcard(own) ? { address: '127.0.0.1', port: own.port } : own;
   return [...new Set([here, ...learner.membership.members.map(({ address }) => address)].map(formatAddress))];
 }
 
 /** Where another member is to be reached; undefined: it is none, or was found nowhere yet. */
-export function placeOf({ learner }: AgentState, here: Here, agent: AgentIndex): Address | undefined {
+export function placeOf(
+  { learner }: AgentState,
+  here: LocalEndpoint,
+  agent: AgentIndex,
+): Address | undefined {
   return here.find === undefined ? addressAt(learner.membership, agent) : here.find(agent);
 }
 

@@ -15,11 +15,11 @@ import type { Keyring } from '../../keys/keyring.js';
 import { readKeyring } from '../../keys/key-file.js';
 import { watchKeyring, type KeyringWatch } from '../../keys/keyring-watch.js';
 import { disk } from '../../journal/storage.js';
-import { Trust } from '../../net/agents/trust.js';
+import { PeerAuth } from '../../net/agents/peer-auth.js';
 import { userNumber } from '../../process/owner.js';
-import type { Route } from '../../net/agents/neighbours.js';
-import type { Guard } from '../../net/common/guard.js';
-import { isAnywhere, isLoopback, type Here } from '../../net/common/hosts.js';
+import type { Route } from '../../net/agents/peer-table.js';
+import type { AuthConfig } from '../../net/common/auth-config.js';
+import { isWildcard, isLoopback, type LocalEndpoint } from '../../net/common/hosts.js';
 import type { Log } from '../../common/logging.js';
 import { OptionError, type AgentOptions } from './options.js';
 
@@ -63,13 +63,13 @@ export interface Surroundings {
 
 /** A node's key, if it has one, and all that follows from it for whom it hears. */
 export class Security {
-  readonly trust: Trust | undefined;
+  readonly trust: PeerAuth | undefined;
   /** Whether other machines reach a node that serves everybody, and no operator has allowed that. */
   readonly is_open: boolean;
   /** Lets clients and agents in; undefined: the node serves everybody. */
-  readonly guard: Guard | undefined;
+  readonly guard: AuthConfig | undefined;
   /** Where this node is, and how it proves that it belongs to the cluster. */
-  readonly here: Here;
+  readonly here: LocalEndpoint;
   readonly #watches: readonly { readonly end: () => void }[];
   #routes: () => readonly Route[] = () => [];
   #onKeys: () => void = () => undefined;
@@ -77,7 +77,7 @@ export class Security {
   private constructor(
     options: AgentOptions,
     { state, here, place }: Surroundings,
-    trust?: Trust,
+    trust?: PeerAuth,
     { keys, given }: Watches = {},
   ) {
     this.trust = trust;
@@ -123,7 +123,7 @@ export class Security {
       throw error;
     });
     const { self } = state.config;
-    const trust = new Trust({ self, here, keyring: watch.keyring, plain: plain === 'all', now_ms, log });
+    const trust = new PeerAuth({ self, here, keyring: watch.keyring, plain: plain === 'all', now_ms, log });
     security = new Security(options, surroundings, trust, { keys: watch, given });
     return security;
   }
@@ -145,7 +145,7 @@ export class Security {
     return this.#routes().find(({ index }) => index === agent)?.address;
   }
 
-  #prove(trust: Trust, { learner }: AgentState, socket: Socket, peer: Address): Socket {
+  #prove(trust: PeerAuth, { learner }: AgentState, socket: Socket, peer: Address): Socket {
     const member = learner.membership.members.findLast(({ address }) => sameAddress(address, peer));
     const index = this.#routes().findLast(({ address }) => sameAddress(address, peer))?.index;
     const agent = index ?? (member && ((member.id - 1) as AgentIndex));
@@ -197,12 +197,12 @@ function watchGiven(files: CertificateFiles, log: Log): Promise<CertificateWatch
 }
 
 function guardOf(
-  trust: Trust,
+  trust: PeerAuth,
   { plain = 'local', anonymous, tls_names = [], members_write = false }: AgentOptions,
   self: AgentIndex,
   places: readonly string[],
   given: CertificateWatch | undefined,
-): Guard {
+): AuthConfig {
   const own = String(self + 1);
   return {
     get keyring() {
@@ -212,7 +212,7 @@ function guardOf(
     isPeer: (name) => name !== own && /^[1-9]\d{0,8}$/.test(name),
     isSelf: (name) => name === own,
     onSeal: (proven) => trust.accept(proven),
-    names: [...places.filter((name) => !isAnywhere({ address: name, port: '' })), ...tls_names],
+    names: [...places.filter((name) => !isWildcard({ address: name, port: '' })), ...tls_names],
     get given() {
       return given?.certificate;
     },

@@ -3,7 +3,7 @@ import type { AddressInfo, Socket } from 'node:net';
 import { pipeline } from 'node:stream/promises';
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import { formatAddress, type Address } from '../../core/types/address.js';
-import type { Guard } from '../../net/common/guard.js';
+import type { AuthConfig } from '../../net/common/auth-config.js';
 import { isLocal } from '../../net/common/hosts.js';
 import type { Log } from '../../common/logging.js';
 import { HttpAddressError } from '../common/options.js';
@@ -35,7 +35,7 @@ export interface HttpOptions {
    * Absent: the node has no key. With it clients need a token for all routes that aren't open to everybody, and TLS from other
    * machines.
    */
-  readonly guard?: Guard | undefined;
+  readonly guard?: AuthConfig | undefined;
   readonly requests?: RequestRoutes;
   readonly max_connections?: number;
   /** After how long without a request a connection is closed. */

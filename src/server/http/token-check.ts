@@ -1,8 +1,8 @@
 import type { IncomingMessage, Server } from 'node:http';
 import type { Socket } from 'node:net';
 import { Access, OVER_TLS } from '../../net/common/access.js';
-import { Entrance, type IncomingConnection } from '../../net/common/entrance.js';
-import type { Guard } from '../../net/common/guard.js';
+import { AuthListener, type IncomingConnection } from '../../net/common/auth-listener.js';
+import type { AuthConfig } from '../../net/common/auth-config.js';
 import { isLocal } from '../../net/common/hosts.js';
 import { json, type Answer, type Route } from './routes.js';
 
@@ -14,16 +14,16 @@ const HOW_TO_SHOW =
 
 /** Stands before the HTTP server of a node with a key, and lets in clients that show a token. */
 export class TokenCheck {
-  readonly #guard: Guard;
-  readonly #entrance: Entrance;
+  readonly #guard: AuthConfig;
+  readonly #entrance: AuthListener;
   readonly #connections = new WeakMap<Socket, IncomingConnection>();
 
   /** `idle_ms`: how long a client without a token may stay connected without a request. */
-  constructor(server: Server, guard: Guard, idle_ms: number) {
+  constructor(server: Server, guard: AuthConfig, idle_ms: number) {
     this.#guard = guard;
     const serve = server.listeners('connection');
     server.removeAllListeners('connection');
-    this.#entrance = new Entrance({
+    this.#entrance = new AuthListener({
       guard,
       max_strangers: MAX_STRANGERS,
       stay_ms: idle_ms,

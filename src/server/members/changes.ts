@@ -6,7 +6,7 @@ import type { Event } from '../../core/types/event.js';
 import { MAX_AGENTS } from '../../core/types/limits.js';
 import { indexOf, type Member, type MemberList, type Membership } from '../../core/types/membership.js';
 import type { AgentState } from '../../core/state/state.js';
-import { isAnywhere, isLoopback } from '../../net/common/hosts.js';
+import { isWildcard, isLoopback } from '../../net/common/hosts.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { CommandLine } from './commands.js';
 import { Until } from '../common/condition-waiter.js';
@@ -364,7 +364,7 @@ function whyNotAt(
   known: Member | undefined,
 ): string | undefined {
   const where = formatAddress(address);
-  if (isAnywhere(address) || address.address.startsWith('0.'))
+  if (isWildcard(address) || address.address.startsWith('0.'))
     return `${where} is no address under which others reach a node`;
   if (known !== undefined && known.role !== 'gone') return `${where} is the address of member ${known.id}`;
   const far = members.find((member) => isLoopback(member.address) !== isLoopback(address));

@@ -7,7 +7,7 @@ import { addressAt, indexOf, writeMembership, type Member } from '../../core/typ
 import { MessageType, type ClientRequest, type Message } from '../../core/types/message.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { Predecessor } from '../../journal/identity.js';
-import { REPORT } from '../../net/agents/ask-report.js';
+import { REPORT } from '../../net/agents/queries.js';
 import type { ClientConnection } from '../../net/clients/client-connection.js';
 import type { Changed } from './changes.js';
 import type { Keepers } from './keepers.js';

@@ -4,9 +4,8 @@ import { indexOf, readMembership, type Membership } from '../../core/types/membe
 import type { Greeting } from '../../core/types/message.js';
 import { ownCredentials } from '../../keys/credentials.js';
 import type { Keyring } from '../../keys/keyring.js';
-import { askGreeting } from '../../net/agents/ask-greeting.js';
-import { askMembership } from '../../net/agents/ask-membership.js';
-import type { Here } from '../../net/common/hosts.js';
+import { queryGreeting, queryMembership } from '../../net/agents/queries.js';
+import type { LocalEndpoint } from '../../net/common/hosts.js';
 import { listOf, type Origin } from '../common/member-lists.js';
 
 /** When a silent member is asked over TCP, and how often then. */
@@ -24,7 +23,7 @@ export interface MemberNews {
 
 export interface InquiriesOptions {
   /** Where this node listens, by number. */
-  readonly here: Here;
+  readonly here: LocalEndpoint;
   /** The cluster that this node belongs to. */
   readonly origin: Origin;
   /** Undefined: the cluster has no key. */
@@ -73,7 +72,7 @@ export class Inquiries {
 
   #ask(index: AgentIndex, address: Address): void {
     const { here, card, isAhead, onGreeting } = this.#options;
-    const end = askGreeting(here, address, card(), (greeting) => {
+    const end = queryGreeting(here, address, card(), (greeting) => {
       // No answer comes if another member is at that address by now: a node proves itself to one certain member.
       if (greeting === undefined || isAhead(greeting)) return this.#askMembership(index, address);
       this.#questions.delete(index);
@@ -85,7 +84,7 @@ export class Inquiries {
   #askMembership(index: AgentIndex, address: Address): void {
     const { here, origin, keyring, onNews } = this.#options;
     const keys = keyring();
-    const end = askMembership(here, address, keys && ownCredentials(keys), (answer) => {
+    const end = queryMembership(here, address, keys && ownCredentials(keys), (answer) => {
       this.#questions.delete(index);
       const news = answer === undefined ? undefined : readNews(answer, listOf(origin));
       if (news !== undefined) onNews(news);

@@ -20,11 +20,11 @@ import type { Identity } from '../../journal/identity.js';
 import type { Journal } from '../../journal/journal.js';
 import { writeMemberNotes, type MemberNotes } from '../../journal/member-notes.js';
 import type { AgentSocket } from '../../net/agents/agent-socket.js';
-import type { Route } from '../../net/agents/neighbours.js';
-import type { Stranger } from '../../net/agents/outsiders.js';
-import { Places, type Lookup } from '../../net/agents/places.js';
-import type { Trust } from '../../net/agents/trust.js';
-import type { Here } from '../../net/common/hosts.js';
+import type { Route } from '../../net/agents/peer-table.js';
+import type { UnknownSender } from '../../net/agents/unknown-senders.js';
+import { PeerResolver, type Lookup } from '../../net/agents/peer-resolver.js';
+import type { PeerAuth } from '../../net/agents/peer-auth.js';
+import type { LocalEndpoint } from '../../net/common/hosts.js';
 import { limitedLog, type Log } from '../../common/logging.js';
 import type { Clock } from '../../driver/clock.js';
 import { Inquiries, type MemberNews } from './membership-poller.js';
@@ -62,7 +62,7 @@ export interface PeersOptions {
   readonly notes: MemberNotes;
   readonly socket: AgentSocket;
   /** Where this node listens, by number. */
-  readonly here: Here;
+  readonly here: LocalEndpoint;
   readonly clock: Clock;
   readonly log: Log;
   /** Why a request would not be answered here now; undefined: it would. */
@@ -75,7 +75,7 @@ export interface PeersOptions {
   application(): AboutApp;
   /** Something is in the way of all requests, or (undefined) no longer is. */
   onObstacle(obstacle: Obstacle | undefined): void;
-  readonly trust: Pick<Trust, 'renew' | 'refusalOf' | 'keyring'> | undefined;
+  readonly trust: Pick<PeerAuth, 'renew' | 'refusalOf' | 'keyring'> | undefined;
   readonly lookup: Lookup | undefined;
   /** Members were found, or found elsewhere. */
   onMoved(): void;
@@ -91,7 +91,7 @@ export interface PeersOptions {
 export class Peers {
   readonly #options: PeersOptions;
   readonly #greetings: Greetings;
-  readonly #places: Places;
+  readonly #places: PeerResolver;
   /** What each said last, a greeting or anything else. */
   readonly #heard = new Map<AgentIndex, { message: string; at_ms: number }>();
   /** What each greeting said of its sender, and how far that was behind when it came. */
@@ -111,7 +111,7 @@ export class Peers {
     const { self, agents, cluster, heartbeat_ms, leader_timeout_ms } = state.config;
     this.#options = options;
     this.#started_ms = clock.now_ms();
-    this.#places = new Places({
+    this.#places = new PeerResolver({
       here: options.here,
       onMoved: () => {
         socket.follow(this.#places.found);
@@ -370,7 +370,7 @@ export class Peers {
    * An agent that isn't known here takes this one for its own: it may have come while this node was away. Gives back whether it is of
    * this cluster, or was until it was removed.
    */
-  met({ name, address }: Stranger, greeting: Greeting): boolean {
+  met({ name, address }: UnknownSender, greeting: Greeting): boolean {
     const index = indexOfName(this.#options.state.config.agents, name);
     if (index !== undefined) this.#places.claim(index, address);
     if (index === undefined || !this.#isAhead(greeting)) {

@@ -2,9 +2,9 @@ import { statfs } from 'node:fs/promises';
 import { isBehind } from '../../core/liveness/catchup.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import type { AgentState } from '../../core/state/state.js';
-import { askReport } from '../../net/agents/ask-report.js';
+import { queryReport } from '../../net/agents/queries.js';
 import type { Durations } from '../../common/durations.js';
-import type { Here } from '../../net/common/hosts.js';
+import type { LocalEndpoint } from '../../net/common/hosts.js';
 import type { KeeperReport, ProgramMoved } from '../members/kept-program.js';
 import type { MemberList } from '../members/member-list.js';
 import type { Peers } from '../members/peers.js';
@@ -32,7 +32,7 @@ export interface VitalsOptions {
   readonly state: AgentState;
   readonly status: () => AgentStatus;
   /** Where this node listens, and the other members as it finds them. */
-  readonly here: Here;
+  readonly here: LocalEndpoint;
   readonly peers: Pick<Peers, 'standing' | 'routes'>;
   readonly list: () => MemberList;
   /** What the keeper of this node says; undefined: it keeps no program. */
@@ -70,7 +70,7 @@ export class Vitals {
       routes: () => peers.routes,
       self: () => this.report,
       has_key: here.prove !== undefined,
-      ask: (peer, onAnswer) => askReport(here, peer, onAnswer),
+      ask: (peer, onAnswer) => queryReport(here, peer, onAnswer),
       now_ms,
     });
   }

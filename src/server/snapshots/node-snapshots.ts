@@ -14,7 +14,7 @@ import { membersOf, type Identity } from '../../journal/identity.js';
 import { JournalError } from '../../journal/journal-error.js';
 import type { Journal } from '../../journal/journal.js';
 import type { Storage } from '../../journal/storage.js';
-import type { Here } from '../../net/common/hosts.js';
+import type { LocalEndpoint } from '../../net/common/hosts.js';
 import type { Log } from '../../common/logging.js';
 import { NEWEST_SNAPSHOT, type OpenSnapshot } from '../../net/log/snapshot-stream.js';
 import { Snapshots } from '../../snapshots/snapshots.js';
@@ -56,7 +56,7 @@ export interface Host {
 export interface Surroundings {
   readonly state: AgentState;
   /** Where this node listens, by number. */
-  readonly here: Here;
+  readonly here: LocalEndpoint;
   readonly journal: Journal;
   readonly driver: Pick<Driver, 'dispatch' | 'install'>;
   readonly app: SavingApp;

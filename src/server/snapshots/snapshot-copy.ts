@@ -1,12 +1,12 @@
 import type { Address } from '../../core/types/address.js';
 import type { Entry } from '../../core/types/ids.js';
-import type { Here } from '../../net/common/hosts.js';
+import type { LocalEndpoint } from '../../net/common/hosts.js';
 import type { LogFetch } from '../../driver/ports.js';
 import { fetchLog, type FetchOptions } from '../../net/log/fetch-log.js';
 import type { SnapshotTransfer } from './snapshot-transfer.js';
 
 export interface CopyOptions {
-  readonly self: Here;
+  readonly self: LocalEndpoint;
   readonly peer: Address;
   /** What the peer's log names as the sender. */
   readonly name: Address;

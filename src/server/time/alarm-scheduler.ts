@@ -4,7 +4,7 @@ import type { Entry } from '../../core/types/ids.js';
 import { isAlarm } from '../../core/types/open-wish.js';
 import { decreeOfOwn, type OwnEntry } from '../../core/types/own-entry.js';
 import type { After } from '../../driver/ports.js';
-import { deadlineOf, type Wishes } from '../../net/log/wishes.js';
+import { deadlineOf, type PendingActions } from '../../net/log/pending-actions.js';
 import { Durations } from '../../common/durations.js';
 import { NO_ALARMS, type AlarmsStatus } from './format.js';
 
@@ -32,7 +32,7 @@ export interface DueOptions {
   /** The application here. */
   readonly app: {
     /** What it has wished and not heard of yet; undefined: none is there that answers clients. */
-    readonly wishes: Wishes | undefined;
+    readonly wishes: PendingActions | undefined;
     /** Every entry below this is dealt with; undefined: it is still being given the log again, and what is open there is long past. */
     readonly done: Entry | undefined;
   };
@@ -79,7 +79,7 @@ export class Due {
    * What this node carries out: it leads, and its application has answered all that the reign began with. Undefined: another node does, or
    * nobody yet.
    */
-  get wishes(): Wishes | undefined {
+  get wishes(): PendingActions | undefined {
     const { wishes } = this.#options.app;
     return wishes?.is_heard === true && this.#is_ready ? wishes : undefined;
   }
@@ -127,7 +127,7 @@ export class Due {
   }
 
   /** `most`: after so many that are open none is looked for. As a rule, those behind are heard later. */
-  #noteHeard(wishes: Wishes, most: number): void {
+  #noteHeard(wishes: PendingActions, most: number): void {
     let open = 0;
     for (const [key, { at_ms, is_alarm }] of this.#said) {
       if (wishes.open.has(key)) {
@@ -140,7 +140,7 @@ export class Due {
   }
 
   /** Returns after how long there is more to say. */
-  #sayDue(wishes: Wishes): number {
+  #sayDue(wishes: PendingActions): number {
     const { time_ms, now_ms, dispatch } = this.#options;
     this.#gathered_ms = now_ms();
     if (this.#said.size > FEW_SAID) this.#noteHeard(wishes, Infinity);

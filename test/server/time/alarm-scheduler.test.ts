@@ -2,14 +2,14 @@ import { expect } from 'chai';
 
 import { entry, round, type Entry } from '../../../src/core/types/ids.js';
 import { ownEntryOf } from '../../../src/core/types/own-entry.js';
-import { Wishes } from '../../../src/net/log/wishes.js';
+import { PendingActions } from '../../../src/net/log/pending-actions.js';
 import { Due } from '../../../src/server/time/alarm-scheduler.js';
 import { Schedule } from '../../simulator/world/schedule.js';
 
 /** A leader whose application hears what is logged when the test says so. */
 class Leader {
   readonly #schedule = new Schedule();
-  readonly wishes = new Wishes();
+  readonly wishes = new PendingActions();
   /** The names of what was logged, in order. */
   readonly logged: string[] = [];
   reign: { round: ReturnType<typeof round>; gap: Entry; inherited: [] } | undefined = {

@@ -1,7 +1,7 @@
 import { isNoOp, type Decree } from '../../../src/core/types/decree.js';
 import { MAX_NUMBERS_PER_SESSION, MAX_SESSIONS } from '../../../src/core/types/limits.js';
 import { textOf } from '../../../src/core/types/value.js';
-import type { AboutApplication } from '../../../src/lab/generations.js';
+import type { ApplicationEntry } from '../../../src/lab/generations.js';
 import { mustHold } from '../report/failure.js';
 import type { Alarms } from './alarms.js';
 import { ExpectedAnswers } from './expected-answers.js';
@@ -92,7 +92,7 @@ export class LogModel {
   /**
    * `app`: what the entry says of the application, if anything. `time_ms`: of the entry, as far as that can be told by now.
    */
-  fold(decree: Decree, app: AboutApplication = {}, time_ms = 0): void {
+  fold(decree: Decree, app: ApplicationEntry = {}, time_ms = 0): void {
     const heard = this.alarms?.hear(decree, time_ms);
     const executed = heard !== undefined || (!isNoOp(decree) && !this.#isRepeated(decree));
     const value = heard ?? textOf(decree.value);

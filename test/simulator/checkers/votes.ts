@@ -4,7 +4,7 @@ import type { JournalRecord } from '../../../src/core/types/record.js';
 import { textOf } from '../../../src/core/types/value.js';
 import { mustHold } from '../report/failure.js';
 import { DurableRecords } from './compaction.js';
-import { Generations, type AboutApplication } from '../../../src/lab/generations.js';
+import { Generations, type ApplicationEntry } from '../../../src/lab/generations.js';
 
 /** What a node's disk justifies, folded from its durable records apart from the core. */
 export interface DurableNode {
@@ -119,7 +119,7 @@ export class Votes {
   }
 
   /** What this entry says of the application, if anything. */
-  applicationAt(entry: number): AboutApplication | undefined {
+  applicationAt(entry: number): ApplicationEntry | undefined {
     return this.#generations.applicationAt(entry);
   }
 

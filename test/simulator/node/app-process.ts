@@ -12,7 +12,7 @@ import {
   type AppSource,
 } from '../../../src/net/log/app-stream.js';
 import { LogTime } from '../../../src/net/log/log-time.js';
-import type { Wishes } from '../../../src/net/log/wishes.js';
+import type { PendingActions } from '../../../src/net/log/pending-actions.js';
 import { Program, wishesOf, type Rules } from '../checkers/program.js';
 import { mustHold, SimulationFailure } from '../report/failure.js';
 import type { Core, Process } from './process.js';
@@ -145,7 +145,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
   }
 
   /** What it has wished and not heard of yet; undefined: it isn't there. */
-  get wishes(): Wishes | undefined {
+  get wishes(): PendingActions | undefined {
     return this.#stream?.wishes;
   }
 

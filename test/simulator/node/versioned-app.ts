@@ -9,7 +9,7 @@ import { ApplicationNote } from '../../../src/journal/application-note.js';
 import type { Journal } from '../../../src/journal/journal.js';
 import type { Log } from '../../../src/journal/log.js';
 import type { Storage } from '../../../src/journal/storage.js';
-import type { askDigests } from '../../../src/net/agents/ask-digests.js';
+import type { queryDigests } from '../../../src/net/agents/queries.js';
 import { AnswerKeeper } from '../../../src/server/app/divergence/response-recorder.js';
 import { whyNoSubstitute } from '../../../src/server/app/app-summary.js';
 import { Application } from '../../../src/server/app/application.js';
@@ -139,7 +139,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
   }
 
   /** Asks another node over the simulated network. */
-  readonly #ask: typeof askDigests = (_here, peer, { entry, digests }, onAnswer) =>
+  readonly #ask: typeof queryDigests = (_here, peer, { entry, digests }, onAnswer) =>
     this.#reach(indexOfAddress(this.process.world.places, peer) ?? 0, (there) =>
       onAnswer(there?.digests(entry, digests)),
     );

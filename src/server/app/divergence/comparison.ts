@@ -1,8 +1,8 @@
 import type { AgentState } from '../../../core/state/state.js';
 import { entry as entryOf, type AgentIndex, type Entry } from '../../../core/types/ids.js';
 import type { AnswerRecord } from '../../../journal/answer-record.js';
-import type { askDigests } from '../../../net/agents/ask-digests.js';
-import type { Here } from '../../../net/common/hosts.js';
+import type { queryDigests } from '../../../net/agents/queries.js';
+import type { LocalEndpoint } from '../../../net/common/hosts.js';
 import type { AnswerKeeper } from './response-recorder.js';
 import { differenceAt, type AnswerCheck, type Difference } from './response-check.js';
 import { digestsOf, MAX_DIGESTS, readDigests } from './digests.js';
@@ -44,11 +44,11 @@ export interface ComparisonOptions {
   readonly record: Pick<AnswerRecord, 'end' | 'set' | 'cut'>;
   /** All entries below this one have led to the newest state with which the application can begin. */
   readonly newestState: () => Entry;
-  readonly ask: typeof askDigests;
+  readonly ask: typeof queryDigests;
   /** Notes what is answered while this node leads. */
   readonly keeper: Pick<AnswerKeeper, 'start' | 'stop'>;
   /** Where this node listens, by number. */
-  readonly here: Here;
+  readonly here: LocalEndpoint;
 }
 
 /**

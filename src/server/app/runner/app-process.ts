@@ -14,9 +14,9 @@ import {
 } from './app-run.js';
 import type { LoadFile } from '../../../net/log/app-files.js';
 import { APP_HANG_MS } from '../../../net/log/registered-app.js';
-import type { AppTrouble } from '../../../net/log/app-trouble.js';
+import type { AppProblem } from '../../../net/log/app-problem.js';
 import type { AppSource, Suspects } from '../../../net/log/app-stream.js';
-import type { Wishes } from '../../../net/log/wishes.js';
+import type { PendingActions } from '../../../net/log/pending-actions.js';
 import { limitedLog, type Log } from '../../../common/logging.js';
 import type { Value } from '../../../core/types/value.js';
 
@@ -71,7 +71,7 @@ export interface AppProcessCallbacks extends AppClientCallbacks {
   /** The answer to a read; undefined if it can't be passed on. */
   onReadAnswered(ticket: ReadTicket, answer: Value | undefined): void;
   /** For counting; a line of the log has been written already, at a limited rate. */
-  onTrouble(trouble: AppTrouble): void;
+  onTrouble(trouble: AppProblem): void;
 }
 
 export interface AppProcessOptions {
@@ -166,7 +166,7 @@ export class AppProcess {
   }
 
   /** What the application has wished and not heard of yet; undefined: none is there. */
-  get wishes(): Wishes | undefined {
+  get wishes(): PendingActions | undefined {
     return this.#life?.wishes;
   }
 
@@ -348,7 +348,7 @@ export class AppProcess {
     this.#report({ kind: 'failing', text, entry });
   }
 
-  #report(trouble: AppTrouble): void {
+  #report(trouble: AppProblem): void {
     const { kind, text, entry } = trouble;
     this.#log('warn', `app-${kind}`, text, entry === undefined ? {} : { entry });
     this.#options.callbacks.onTrouble(trouble);

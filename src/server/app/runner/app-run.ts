@@ -15,7 +15,7 @@ import {
 import type { VersionWatch } from './version-watch.js';
 import { LogReaders } from '../../../net/log/app-readers.js';
 import type { ReaderCallbacks } from '../../../net/log/registered-app.js';
-import { refusal, type AppTrouble } from '../../../net/log/app-trouble.js';
+import { refusal, type AppProblem } from '../../../net/log/app-problem.js';
 import type { LoadFile } from '../../../net/log/app-files.js';
 import type { AppSource, Suspects } from '../../../net/log/app-stream.js';
 import type {
@@ -24,7 +24,7 @@ import type {
   ClientRefusal,
   ConnectionHandlers,
 } from '../../../net/clients/client-connection.js';
-import type { Together } from '../../../net/common/together.js';
+import type { Batch } from '../../../net/common/batch.js';
 import { APP_TYPES, openClientListener } from '../../../net/clients/client-listener.js';
 import type { Log } from '../../../common/logging.js';
 
@@ -77,7 +77,7 @@ export interface AppClientCallbacks {
   onClientEnded(connection: ClientConnection): void;
   /** Told of every connection of the private listener, also of those that said nothing else. */
   onClientClosed(connection: ClientConnection): void;
-  readonly together?: Together;
+  readonly together?: Batch;
 }
 
 /** How a life ended. */
@@ -324,7 +324,7 @@ export class AppLife {
     this.#connectTimer = setTimeout(() => {
       const text = `the application has not connected and asked for the log for ${connect_ms} ms; it is ended`;
       this.#cause = `did not connect within ${connect_ms} ms`;
-      this.#options.callbacks.onTrouble({ kind: 'never-connected', text } satisfies AppTrouble);
+      this.#options.callbacks.onTrouble({ kind: 'never-connected', text } satisfies AppProblem);
       this.#child?.terminate();
     }, connect_ms);
   }

@@ -11,7 +11,7 @@ import { MessageType } from '../../../../src/core/types/message.js';
 import { textOf } from '../../../../src/core/types/value.js';
 import { AppProcess, type AppProcessTiming } from '../../../../src/server/app/runner/app-process.js';
 import type { LoadFile } from '../../../../src/net/log/app-files.js';
-import type { AppTrouble } from '../../../../src/net/log/app-trouble.js';
+import type { AppProblem } from '../../../../src/net/log/app-problem.js';
 import { MemoryLog, signal } from '../../../net/app-source.js';
 import { writePrograms } from './app-programs.js';
 import { urlOf } from '../../../support/project.js';
@@ -29,7 +29,7 @@ const QUICK: Partial<AppProcessTiming> = {
 class Harness {
   readonly log = new MemoryLog();
   readonly heard: string[] = [];
-  readonly troubles: AppTrouble[] = [];
+  readonly troubles: AppProblem[] = [];
   readonly lines: string[] = [];
   readonly app: AppProcess;
   /** What an application begins with that can load its state. */

@@ -1,0 +1,145 @@
+import { networkInterfaces } from 'node:os';
+import { NO_REQUEST } from '../../core/types/decree.js';
+import { entry } from '../../core/types/ids.js';
+import { MessageType, type Message } from '../../core/types/message.js';
+import { textOf } from '../../core/types/value.js';
+import { formatAddress, parseAddress, type Address } from '../../index.js';
+import type { Credentials } from '../../keys/credentials.js';
+import { advise, dial, reasonOf, tokenOf } from '../../net/common/dial.js';
+import { onceConnected } from '../../net/common/hosts.js';
+import { printable } from '../../common/logging.js';
+import { encodeMessage } from '../../wire/codec/encode.js';
+import { MessageReader } from '../../wire/stream/message-reader.js';
+
+/** `npm start` and the pages of docs/ put the first node there. */
+export const DEFAULT_NODE = parseAddress('127.0.0.1:7001', 'the usual node');
+
+/** What 31 members say of themselves takes some kilobytes; what isn't a node may send anything. */
+const MAX_LINE_BYTES = 64 * 1024;
+
+/** A leader that hands over while it is asked names the next one; more in a row means that they name each other. */
+const MAX_REDIRECTS = 4;
+
+export type MembersResponse =
+  /** `node`: who has answered. */
+  | { readonly ok: true; readonly value: string; readonly node: Address }
+  /** `is_absent`: nothing at all answers there. */
+  | { readonly ok: false; readonly error: string; readonly is_absent?: true };
+
+/** A refusal says what to do, with the commands for it. */
+const MAX_REFUSAL_LENGTH = 1_000;
+
+const ABSENT = "can't be reached";
+
+const NOT_A_NODE = "what answers there is not a node's client port; give the address of init's --listen";
+
+/**
+ * Where a node of this machine is looked for if nobody says where one is: at the usual port, of the loopback first. A node that others
+ * reach listens at the address of the machine only.
+ */
+export function defaultNodes(interfaces = networkInterfaces()): [Address, ...Address[]] {
+  const all = Object.values(interfaces).flatMap((addresses = []) => addresses);
+  // One of a single link is of no use without the name of the link.
+  const others = all.filter(({ internal, address }) => !internal && !address.startsWith('fe80:'));
+  const hosts = [...others.filter(({ family }) => family === 'IPv4'), ...others].map(
+    ({ address }) => address,
+  );
+  return [DEFAULT_NODE, ...[...new Set(hosts)].map((address) => ({ address, port: DEFAULT_NODE.port }))];
+}
+
+/**
+ * Asks a node something about the members, and the leader if the node names it; without a node, one of this machine. Never
+ * rejects.
+ */
+export async function requestMembers(
+  node: Address | undefined,
+  members: string,
+  timeout_ms: number,
+  credentials?: Credentials,
+): Promise<MembersResponse> {
+  const [first, ...others] = node === undefined ? defaultNodes() : [node];
+  const answer = await askVia(first, members, timeout_ms, credentials);
+  for (const other of others) {
+    if (answer.ok || answer.is_absent !== true) break;
+    const next = await askVia(other, members, timeout_ms, credentials);
+    if (next.ok || next.is_absent !== true) return next;
+  }
+  if (node !== undefined || answer.ok || answer.is_absent !== true) return answer;
+  const how = members === 'list' ? 'paxosd members HOST:PORT' : '--ask HOST:PORT';
+  return {
+    ...answer,
+    error: `no node listens at port ${first.port} of this machine; name another one: ${how}`,
+  };
+}
+
+async function askVia(
+  node: Address,
+  members: string,
+  timeout_ms: number,
+  credentials: Credentials | undefined,
+): Promise<MembersResponse> {
+  let target = node;
+  for (let redirects = 0; redirects <= MAX_REDIRECTS; redirects++) {
+    const answer = await askOnce(target, members, timeout_ms, credentials);
+    if (typeof answer === 'string') {
+      const error = `${formatAddress(target)}: ${answer}`;
+      return { ok: false, error, ...(answer.startsWith(ABSENT) && target === node && { is_absent: true }) };
+    }
+    if (answer.type === MessageType.Error)
+      return { ok: false, error: advise(printable(answer.error, MAX_REFUSAL_LENGTH), credentials) };
+    if (answer.type === MessageType.ClientRedirect && answer.leaderport !== '') {
+      target = { address: answer.leaderaddress, port: answer.leaderport };
+      continue;
+    }
+    if (answer.type !== MessageType.ClientResponse) return { ok: false, error: NOT_A_NODE };
+    if (answer.members === members) return { ok: true, value: textOf(answer.value), node: target };
+    const error = `${formatAddress(target)} runs a release that knows nothing of this; upgrade it first`;
+    return { ok: false, error };
+  }
+  return { ok: false, error: 'the nodes name each other as the leader; try again' };
+}
+
+/** The first message that comes, or what was in the way. */
+function askOnce(
+  node: Address,
+  members: string,
+  timeout_ms: number,
+  credentials: Credentials | undefined,
+): Promise<Message | string> {
+  return new Promise((resolve) => {
+    const socket = dial(node, credentials);
+    const finish = (answer: Message | string): void => {
+      clearTimeout(timer);
+      resolve(answer);
+      socket.destroy();
+    };
+    const timer = setTimeout(() => finish(`no answer within ${timeout_ms} ms`), timeout_ms);
+    const input = new MessageReader({ max_line_bytes: MAX_LINE_BYTES });
+    const take = (): void => {
+      const decoded = input.take()?.decoded;
+      if (decoded !== undefined) finish(decoded.ok ? decoded.message : NOT_A_NODE);
+    };
+    const request = { ...NO_REQUEST, noset: true };
+    const question = {
+      type: MessageType.ClientRequest,
+      request,
+      entry: entry(0),
+      value: '',
+      members,
+      ...tokenOf(credentials),
+    };
+    onceConnected(socket, () => socket.write(`${encodeMessage(question, undefined)}\n`));
+    socket
+      .once('error', (error) =>
+        finish(
+          credentials?.explain(error) ??
+            `${ABSENT} (${reasonOf(error)}); name a running node by its client address`,
+        ),
+      )
+      .on('data', (chunk) => {
+        input.put(chunk);
+        take();
+      })
+      .once('close', () => finish('closed the connection without an answer'));
+  });
+}

@@ -1,0 +1,134 @@
+import { quoted } from './command.js';
+import type { CoreNode } from './core-node.js';
+import { FIRST_PORT } from './make.js';
+import type { Scenario } from './scenario.js';
+import type { LabClient } from './clients.js';
+
+/** How long things take in a cluster that goes on by itself: about as in one whose machines are in one town. */
+const WAY_MS = 10;
+const STREAM_MS = 20;
+/** A client waits so long before it goes elsewhere, or asks again. */
+const RETRY_MS = 100;
+const PATIENCE_MS = 1_500;
+
+/** A command that comes by itself, and when. */
+export interface Due {
+  readonly at_ms: number;
+  readonly command: string;
+}
+
+/**
+ * When what would happen by itself. Nothing here happens: it says which command comes next. The same commands always lead to the
+ * same timetable, so that one who steps back and on again sees the same.
+ */
+export class EventQueue {
+  #now_ms = 0;
+  #draws = 1;
+  readonly #timers = new WeakMap<object, number>();
+  /** When what else waits began to, by its name. */
+  readonly #since = new Map<string, number>();
+
+  get now_ms(): number {
+    return this.#now_ms;
+  }
+
+  /** Looks at what a command has brought about. `due`: the command, if it was the next one here. */
+  follow(scenario: Scenario, due?: Due): void {
+    if (due !== undefined) this.#now_ms = Math.max(this.#now_ms, due.at_ms);
+    for (const { timers } of scenario.nodes) for (const timer of timers.values()) this.#dueOf(timer);
+    const waiting = new Map(this.#waiting(scenario));
+    for (const name of this.#since.keys()) if (!waiting.has(name)) this.#since.delete(name);
+    for (const name of waiting.keys()) if (!this.#since.has(name)) this.#since.set(name, this.#now_ms);
+  }
+
+  /** What comes next; undefined: nothing ever. */
+  next(scenario: Scenario): Due | undefined {
+    let first: Due | undefined;
+    const consider = (at_ms: number, command: string): void => {
+      if (first === undefined || at_ms < first.at_ms) first = { at_ms, command };
+    };
+    for (const [name, { after_ms, command }] of this.#waiting(scenario))
+      consider((this.#since.get(name) ?? this.#now_ms) + after_ms, command);
+    for (const node of scenario.nodes) {
+      if (!node.up || node.paused) continue;
+      for (const [name, timer] of node.timers) consider(this.#dueOf(timer), `timer ${node.self} ${name}`);
+    }
+    if (first === undefined) return undefined;
+    const { at_ms, command } = first;
+    return { at_ms: Math.max(at_ms, this.#now_ms), command: this.#named(scenario, command) };
+  }
+
+  /** A message's shortest name is looked for only if it is the next thing to arrive. */
+  #named(scenario: Scenario, command: string): string {
+    const no = /^letter (\d+)$/.exec(command)?.[1];
+    const letter = scenario.network.transit.find((one) => one.no === Number(no));
+    return letter === undefined ? command : `deliver ${scenario.network.wordsFor(letter)}`;
+  }
+
+  #dueOf(timer: { min_ms: number; max_ms: number }): number {
+    const known = this.#timers.get(timer);
+    if (known !== undefined) return known;
+    const due_ms = this.#now_ms + timer.min_ms + this.#draw() * (timer.max_ms - timer.min_ms);
+    this.#timers.set(timer, due_ms);
+    return due_ms;
+  }
+
+  /** Not by chance: the same in every run. */
+  #draw(): number {
+    this.#draws = (this.#draws * 48_271) % 2_147_483_647;
+    return this.#draws / 2_147_483_647;
+  }
+
+  /** All that waits but timers: how long it takes from when it began, and the command that ends the wait. */
+  *#waiting(scenario: Scenario): Generator<[string, { after_ms: number; command: string }]> {
+    const { nodes, network, clients } = scenario;
+    for (const { no, to } of network.transit) {
+      if (nodes[to]?.paused !== true) yield [`letter ${no}`, { after_ms: WAY_MS, command: `letter ${no}` }];
+    }
+    for (const node of nodes) {
+      const command = streamOf(scenario, node);
+      if (command !== undefined) yield [command, { after_ms: STREAM_MS, command }];
+    }
+    for (const client of clients.all) {
+      const next = habitOf(client, nodes);
+      if (next !== undefined) yield [`${client.name} ${client.connection} ${next.command}`, next];
+    }
+  }
+}
+
+/** What the stream that an agent has open does next. */
+function streamOf({ nodes, network }: Scenario, { self, up, paused, state }: CoreNode): string | undefined {
+  const { source } = state.catchup;
+  if (!up || paused || source === undefined) return undefined;
+  const peer = nodes[source];
+  const isCut = [`${source}->${self}`, `${self}->${source}`, String(source), String(self)].some((link) =>
+    network.cuts.has(link),
+  );
+  if (peer?.up !== true || isCut) return `stream ${self} ends`;
+  return !peer.paused && peer.state.learner.committed > state.learner.committed
+    ? `stream ${self}`
+    : undefined;
+}
+
+/** What a client does that waits for an answer: it goes to whom it was sent to, and asks again where nobody answers. */
+function habitOf(
+  { name, at, last, id, asked, elsewhere }: LabClient,
+  nodes: readonly CoreNode[],
+): { after_ms: number; command: string } | undefined {
+  if (asked.length === 0) return undefined;
+  const next = asked.find(({ sent }) => !sent);
+  const connect = (agent: number): string => `client ${name} ${agent} connect${id === 0 ? '' : ` id=${id}`}`;
+  const awake = nodes.filter(({ up, paused }) => up && !paused).map(({ self }) => Number(self));
+  const other = awake.find((agent) => agent > last) ?? awake.find((agent) => agent !== last);
+  if (elsewhere !== undefined) {
+    const leader = Number(elsewhere) - FIRST_PORT;
+    if (awake.includes(leader)) return { after_ms: WAY_MS, command: connect(leader) };
+  }
+  if (at === undefined)
+    return awake.length === 0 ? undefined : { after_ms: RETRY_MS, command: connect(other ?? last) };
+  if (next !== undefined && awake.includes(at)) {
+    const command = `client ${name} request no=${next.no} value=${quoted(next.value)}`;
+    return { after_ms: WAY_MS, command };
+  }
+  return other === undefined ? undefined : { after_ms: PATIENCE_MS, command: connect(other) };
+}

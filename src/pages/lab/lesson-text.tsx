@@ -1,0 +1,72 @@
+import type { JSX } from 'preact';
+import type { Workbench } from './bench.js';
+
+/** What is told beside the cluster: the lesson's words for this place, and what the reader is asked to do. */
+export function LessonText({ bench }: { readonly bench: Workbench }): JSX.Element {
+  const { lab, lesson, nextLesson } = bench;
+  const { steps } = lab.story;
+  const isFirst = !steps.slice(1, lab.at).some(({ prose }) => prose !== '');
+  const opening = isFirst && lab.prose !== steps[0]?.prose ? (steps[0]?.prose ?? '') : '';
+  const paragraphs = `${opening}\n${lab.prose}`.split('\n').filter((text) => text !== '');
+  return (
+    <section class="tale" aria-label="What this is about" aria-live="polite">
+      <h2>{lesson?.title ?? (steps.some(({ prose }) => prose !== '') ? 'A scenario' : 'Your own way')}</h2>
+      {lab.isAstray ? (
+        <p>
+          You have taken a way of your own. Look around as long as you like.{' '}
+          <button type="button" onClick={() => bench.comeBack()}>
+            Back to the {lesson === undefined ? 'story' : 'lesson'}
+          </button>
+        </p>
+      ) : (
+        paragraphs.map((text) => <Paragraph key={text} text={text} bench={bench} />)
+      )}
+      {lesson === undefined && paragraphs.length === 0 && !lab.isAstray && <Hints />}
+      {nextLesson !== undefined && (
+        <p>
+          <button
+            type="button"
+            class="next-lesson"
+            onClick={() => bench.open({ lesson: nextLesson.id, at: Infinity })}
+          >
+            Next lesson: {nextLesson.title}
+          </button>
+        </p>
+      )}
+    </section>
+  );
+}
+
+/** Scenarios are typed, pages are read. */
+function typeset(text: string): string {
+  return text.replaceAll(/"([^"]*)"/g, '“$1”').replaceAll("'", '’');
+}
+
+const YOURS = 'Your turn: ';
+
+function Paragraph({ text, bench }: { readonly text: string; readonly bench: Workbench }): JSX.Element {
+  if (!text.startsWith(YOURS)) return <p>{typeset(text)}</p>;
+  const isOpen = bench.lab.ahead?.yours === true;
+  return (
+    <p class={`yours ${isOpen ? 'open' : 'done'}`}>
+      <b>Your turn:</b> {typeset(text.slice(YOURS.length))}{' '}
+      {isOpen && (
+        <button type="button" class="show" onClick={() => bench.forward()}>
+          Show me
+        </button>
+      )}
+    </p>
+  );
+}
+
+function Hints(): JSX.Element {
+  return (
+    <>
+      <p>Nothing is planned here. Press Play, and the cluster goes on by itself.</p>
+      <p>
+        Press a node to kill it, to pause it or to cut it off. Press a message to lose, delay or double it.
+        Whatever you do, you can step back.
+      </p>
+    </>
+  );
+}

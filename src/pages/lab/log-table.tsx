@@ -1,0 +1,100 @@
+import type { JSX } from 'preact';
+import { useEffect, useRef } from 'preact/hooks';
+import type { NodeView } from '../../lab/node-view.js';
+import type { Bench } from './bench.js';
+import { CellBox, partText } from './node-card.js';
+
+/** All that each node has promised, accepted and knows chosen, entry by entry, and what really is chosen. */
+export function LogTable({ bench }: { readonly bench: Bench }): JSX.Element {
+  const { view } = bench;
+  const { agents, before, justBroken } = view;
+  const recorded = agents.filter(({ part }) => part.kind !== 'unrecorded');
+  const first = Math.max(0, ...recorded.map((agent) => agent.first));
+  const length = Math.max(...recorded.map(({ first: from, cells }) => from + cells.length), first + 1);
+  const entries = Array.from({ length: length - first }, (_unused, i) => first + i);
+  // What came last is what one wants to see, where there isn't room for all.
+  const box = useRef<HTMLElement>(null);
+  useEffect(() => box.current?.scrollTo({ left: box.current.scrollWidth }), [length]);
+  const broken = new Set(justBroken.map(({ entry }) => entry));
+  return (
+    <section ref={box} class="ledger" aria-label="The logs">
+      <table>
+        <caption class="hidden">What each node has promised, accepted and knows chosen</caption>
+        <thead>
+          <tr>
+            <th scope="col">node</th>
+            <th scope="col">promised</th>
+            {entries.map((entry) => (
+              <th key={entry} scope="col" class={broken.has(entry) ? 'broken' : ''}>
+                entry {entry}
+              </th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {recorded.map((agent) => (
+            <Row key={agent.self} agent={agent} before={before[agent.self]} entries={entries} bench={bench} />
+          ))}
+        </tbody>
+        <tfoot>
+          <tr>
+            <th scope="row">
+              {bench.lab === undefined ? 'known chosen by somebody' : 'chosen: a majority has it on disk'}
+            </th>
+            <td />
+            {entries.map((entry) => {
+              const chosen = view.chosenAt(entry);
+              return (
+                <td key={entry} class={broken.has(entry) ? 'broken' : ''} title={chosen}>
+                  {chosen === undefined ? '–' : bench.label(chosen)}
+                </td>
+              );
+            })}
+          </tr>
+        </tfoot>
+      </table>
+      <p class="legend">
+        <span class="cell">x</span> accepted <span class="cell known">x</span> known chosen{' '}
+        <span class="cell unwritten">x</span> not on the disk yet
+      </p>
+    </section>
+  );
+}
+
+interface RowProps {
+  readonly agent: NodeView;
+  readonly before: NodeView | undefined;
+  readonly entries: readonly number[];
+  readonly bench: Bench;
+}
+
+function Row({ agent, before, entries, bench }: RowProps): JSX.Element {
+  const { names } = bench.view;
+  const { self, part, promised, cells, first } = agent;
+  return (
+    <tr>
+      <th scope="row">
+        {names.of(self)} <small>{partText(part, names)}</small>
+      </th>
+      <td class={promised?.unwritten === true ? 'unwritten' : ''}>
+        {promised === undefined ? '–' : `round ${promised.round} to ${names.of(promised.owner)}`}
+      </td>
+      {entries.map((entry) => {
+        const cell = cells[entry - first];
+        return (
+          <td key={entry}>
+            {cell !== undefined && (
+              <ul>
+                <CellBox
+                  cell={cell}
+                  label={bench.label}
+                  before={before?.cells.find((old) => old.entry === entry)}
+                />
+              </ul>
+            )}
+          </td>
+        );
+      })}
+    </tr>
+  );
+}

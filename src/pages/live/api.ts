@@ -1,0 +1,38 @@
+import type { ClusterView } from '../../server/monitoring/cluster-view.js';
+
+/** Longer than a node takes to ask all others. */
+const TIMEOUT_MS = 5_000;
+
+/** Kept for this tab only, and gone with it. */
+const TOKEN = 'paxosd-token';
+
+const NO_TOKEN = 'That is no token: it begins with pxt1, and has no spaces or other signs in it.';
+
+/** What becomes of a question: the cluster, or why the node doesn't show it. `wants_token`: it may to who shows one. */
+export type ClusterResponse =
+  | { readonly ok: true; readonly view: ClusterView }
+  | { readonly ok: false; readonly error: string; readonly wants_token: boolean };
+
+export async function fetchCluster(): Promise<ClusterResponse> {
+  const token = sessionStorage.getItem(TOKEN);
+  if (token !== null && !/^[!-~]+$/.test(token)) return { ok: false, error: NO_TOKEN, wants_token: true };
+  const headers = new Headers(token === null ? [] : [['authorization', `Bearer ${token}`]]);
+  try {
+    const response = await fetch('cluster', { headers, signal: AbortSignal.timeout(TIMEOUT_MS) });
+    const said = (await response.json()) as ClusterView | { readonly error: string };
+    if ('error' in said) return { ok: false, error: said.error, wants_token: response.status === 401 };
+    return { ok: true, view: said };
+  } catch {
+    return { ok: false, error: 'This node doesn’t answer.', wants_token: false };
+  }
+}
+
+/** Takes a token, also out of a whole client file that was pasted. */
+export function storeToken(text: string): void {
+  const [token = text.trim()] = /pxt1\.\S+/.exec(text) ?? [];
+  sessionStorage.setItem(TOKEN, token);
+}
+
+export function hasToken(): boolean {
+  return sessionStorage.getItem(TOKEN) !== null;
+}
