@@ -1,6 +1,6 @@
 import { randomBytes, randomInt } from 'node:crypto';
 import { formatAddress, type Address } from '../core/types/address.js';
-import { CLUSTER_NAME_BYTES, configurationOf, formatBehind } from '../core/types/configuration.js';
+import { CLUSTER_NAME_BYTES, configurationOf, formatAfterSnapshot } from '../core/types/configuration.js';
 import { NO_OP, type Decree } from '../core/types/decree.js';
 import {
   entry as entryOf,
@@ -131,7 +131,7 @@ export async function rebuild(
     if (oldest !== undefined) await made.snapshots.makeFolder();
     for (const name of best.snapshots) await copySnapshotFiles(disk, best.directory, made.part, name);
     const { first, deciding, skips, time } = best.state.learner;
-    const format = formatBehind({ deciding, skips, ...(time && { time_ms: time.now_ms }) });
+    const format = formatAfterSnapshot({ deciding, skips, ...(time && { time_ms: time.now_ms }) });
     if (first > 0 && oldest !== undefined) await made.begin(entryOfName(oldest), format);
     for await (const stretch of best.entries(made.next)) {
       for (const { decree } of stretch) made.put(decree);

@@ -16,7 +16,7 @@ import type { AppProblem } from '../net/log/app-problem.js';
 import { differenceAt } from '../server/app/divergence/response-check.js';
 import { AppProgram } from '../server/app/runner/app-program.js';
 import type { Comparisons } from '../server/app/divergence/standby.js';
-import { appPath, entryOfName, wholeSnapshot } from '../snapshots/files.js';
+import { appPath, entryOfName, readVerifiedSnapshot } from '../snapshots/files.js';
 import { removeIfEnded } from './broken-off.js';
 import { Halfway, type SecondLife } from './second-life.js';
 import type { Survivor } from './survivor.js';
@@ -89,7 +89,7 @@ async function stateIn({ directory, snapshots, state }: Survivor): Promise<LoadF
   if (least === 0) return undefined;
   const name = snapshots.find((one) => entryOfName(one) >= least) ?? snapshots.at(-1);
   if (name === undefined) return undefined;
-  const { time_ms, open } = (await wholeSnapshot(disk, directory, name))?.snapshot ?? {};
+  const { time_ms, open } = (await readVerifiedSnapshot(disk, directory, name))?.snapshot ?? {};
   return { entry: entryOfName(name), file: appPath(directory, name), time_ms, open };
 }
 

@@ -1,6 +1,6 @@
 import { entry as entryOf, type Entry } from '../core/types/ids.js';
-import type { OpenWish } from '../core/types/open-wish.js';
-import { ownEntryOf } from '../core/types/own-entry.js';
+import type { PendingAction } from '../core/types/pending-action.js';
+import { systemEntryOf } from '../core/types/system-entry.js';
 import type { StoredEntry } from '../core/types/record.js';
 import type { LoadFile } from '../net/log/app-files.js';
 import { differenceAt, type Difference } from '../server/app/divergence/response-check.js';
@@ -29,7 +29,7 @@ export class Halfway {
   /** What the program answers that goes on. */
   readonly #answers = new Map<Entry, Difference>();
   #time_ms: number | undefined;
-  #open: readonly OpenWish[] | undefined;
+  #open: readonly PendingAction[] | undefined;
   #first: Lost | undefined;
   /** Whether the program has yet to write its state. */
   is_saving = false;
@@ -48,13 +48,13 @@ export class Halfway {
   /** The program is given these entries next. */
   pass(batch: readonly StoredEntry[]): void {
     for (const { entry, decree } of batch) {
-      const { time_ms = 0 } = (entry < this.at && ownEntryOf(decree)) || {};
+      const { time_ms = 0 } = (entry < this.at && systemEntryOf(decree)) || {};
       if (time_ms > (this.#time_ms ?? 0)) this.#time_ms = time_ms;
     }
   }
 
   /** `save`: has the program write its state to a file. */
-  async save(save: (entry: Entry, file: string) => Promise<readonly OpenWish[]>): Promise<void> {
+  async save(save: (entry: Entry, file: string) => Promise<readonly PendingAction[]>): Promise<void> {
     this.is_saving = true;
     this.#open = await save(this.at, this.file);
     this.is_saving = false;

@@ -1,6 +1,6 @@
 import { newAgent, recover, restore } from '../core/agent.js';
 import { DEFAULT_TIMES, type AgentState } from '../core/state/state.js';
-import { Facts } from '../core/types/facts.js';
+import { JournalSummaryBuilder } from '../core/types/journal-summary.js';
 import type { Entry } from '../core/types/ids.js';
 import type { StoredEntry } from '../core/types/record.js';
 import { readBase } from '../journal/base.js';
@@ -8,11 +8,11 @@ import { EntryIndex } from '../journal/entry-index.js';
 import { EntryReader, type ReadLimit } from '../journal/entry-reader.js';
 import { membersOf, readIdentity, type Identity } from '../journal/identity.js';
 import { JournalError } from '../journal/journal-error.js';
-import { Ledger } from '../journal/ledger.js';
+import { SegmentIndex } from '../journal/segment-index.js';
 import { lockDirectory } from '../journal/lock.js';
 import { readRecords } from '../journal/recover.js';
 import { disk } from '../journal/storage.js';
-import { namesOfSnapshots, wholeSnapshot } from '../snapshots/files.js';
+import { namesOfSnapshots, readVerifiedSnapshot } from '../snapshots/files.js';
 
 /** How much is read at a time. */
 const STRETCH = { entries: 1024, bytes: 1024 * 1024 };
@@ -56,14 +56,19 @@ export async function readSurvivor(
     const base = await readBase(disk, directory, members);
     const snapshots: string[] = [];
     for (const name of await namesOfSnapshots(disk, directory, base.first)) {
-      const contents = await wholeSnapshot(disk, directory, name);
+      const contents = await readVerifiedSnapshot(disk, directory, name);
       if (contents === undefined) continue;
       if (base.first > 0 && snapshots.length === 0) restore(state, base.before, contents.snapshot);
       snapshots.push(name);
     }
     if (base.first > 0 && snapshots.length === 0) throw withoutSnapshot(directory, base.first);
     const index = new EntryIndex();
-    const contents = { index, base, ledger: new Ledger(), facts: new Facts(base.before) };
+    const contents = {
+      index,
+      base,
+      ledger: new SegmentIndex(),
+      facts: new JournalSummaryBuilder(base.before),
+    };
     const onRecord = (record: Parameters<typeof recover>[1]): void => recover(state, record);
     await readRecords({ storage: disk, directory, identity, ...contents, onRecord, onProgress });
     const reader = new EntryReader(disk, directory, members, index, new Map());

@@ -1,5 +1,5 @@
 import { nameOf, type Address } from '../core/types/address.js';
-import { formatBehind } from '../core/types/configuration.js';
+import { formatAfterSnapshot } from '../core/types/configuration.js';
 import { round, type Entry, type Round } from '../core/types/ids.js';
 import { indexOf, type Membership } from '../core/types/membership.js';
 import type { Predecessor } from '../journal/identity.js';
@@ -134,7 +134,7 @@ function stream(
           taking = transfer
             .take(part)
             .then(async (snapshot) => {
-              if (snapshot !== undefined) await made.begin(snapshot.entry, formatBehind(snapshot));
+              if (snapshot !== undefined) await made.begin(snapshot.entry, formatAfterSnapshot(snapshot));
               if (snapshot === undefined || !isOver()) fetch.resume();
             })
             .catch(fail);

@@ -1,40 +1,40 @@
 import { onAcceptRequest, onPrepare } from './safety/acceptor.js';
-import { growOlder } from './clients/ageing.js';
-import { answerTooEarly, onFolded, takeAnswers } from './clients/answers.js';
+import { expireRequests } from './clients/request-timeouts.js';
+import { respondTooEarly, onApplied, restoreResponses } from './clients/responses.js';
 import * as application from './clients/application.js';
 import * as catchup from './liveness/catchup.js';
 import {
   drainQueue,
   forgetProposed,
-  hasSpentIds,
+  hasExhaustedIds,
   onClient,
-  onWay,
+  onTransportStatus,
   refuseWaiting,
   releaseWaiting,
 } from './clients/clients.js';
 import { onClientClosed, onClientEnded } from './clients/connections.js';
-import { say } from './clients/own-entries.js';
-import { onQuestion } from './clients/questions.js';
+import { proposeSystemEntry } from './clients/system-entries.js';
+import { onReadIndexRequest } from './clients/read-index.js';
 import * as reads from './clients/reads.js';
 import * as handover from './handover.js';
 import {
-  abdicate,
-  beat,
-  beginReign,
-  dropTry,
-  failTry,
-  giveWay,
+  stepDown,
+  sendHeartbeat,
+  becomeLeader,
+  dropCampaign,
+  failCampaign,
+  stepDownAndWait,
   leaderSeen,
   onLeaderAlive,
   onProgressTimer,
-  onTryTimer,
-  passOver,
-  renew,
-  stand,
-} from './reigns.js';
+  onCampaignTimer,
+  endTermForRenewal,
+  renewLeadership,
+  startElection,
+} from './leadership.js';
 import type { Effect } from './types/effect.js';
 import * as election from './liveness/election.js';
-import type { Event, TimerName, Obstacle } from './types/event.js';
+import type { Event, TimerName, NotReadyReason } from './types/event.js';
 import { nameOf } from './types/address.js';
 import { names } from './types/heartbeat.js';
 import { position, type AgentIndex, type Round } from './types/ids.js';
@@ -42,7 +42,7 @@ import { firstMembers, isRemoved, memberAt } from './types/membership.js';
 import { checkEffects, checkProgress, checkState, watermarks } from './state/invariants.js';
 import { install, restore as restoreLog } from './safety/installation.js';
 import { advance, compact, evict, mustBeLoaded } from './safety/learner.js';
-import { isProbe } from './types/limits.js';
+import { isLeadershipCheck } from './types/limits.js';
 import {
   MessageType,
   type AcceptRequest,
@@ -56,13 +56,13 @@ import { mutants } from './types/mutants.js';
 import { sendNack } from './liveness/nack.js';
 import { isLeftBehind } from './state/releases.js';
 import { Outbox } from './state/outbox.js';
-import type { JournalFacts } from './types/record.js';
+import type { JournalSummary } from './types/record.js';
 import * as proposer from './safety/proposer.js';
-import { higher, isPlausible, outranks, standing } from './types/round.js';
+import { higher, isPlausible, outranks, compareToPromise } from './types/round.js';
 import type { Snapshot } from './types/snapshot.js';
 import type { AgentConfig, AgentState } from './state/state.js';
 import { newAcceptor } from './state/acceptor-state.js';
-import { newAnswers } from './state/answers-state.js';
+import { newResponses } from './state/responses-state.js';
 import { newClients } from './state/clients-state.js';
 import { newLearner } from './state/learner-state.js';
 import { newProposer } from './state/proposer-state.js';
@@ -74,11 +74,15 @@ export function newAgent(config: AgentConfig): AgentState {
   return {
     config,
     acceptor: newAcceptor(),
-    learner: newLearner(config.joined ?? firstMembers(config.agents), beginsAhead(config), config.cluster),
+    learner: newLearner(
+      config.joined ?? firstMembers(config.agents),
+      startsWithLaterMembers(config),
+      config.cluster,
+    ),
     proposer: newProposer(),
     election: newElection(),
     catchup: newCatchup(),
-    clients: newClients(newAnswers(config.has_app), config.first_question),
+    clients: newClients(newResponses(config.has_app), config.first_question),
     journal: { appended: position(0), durable: position(0), promised: position(0) },
     seen: -1 as Round,
     loaded: undefined,
@@ -91,14 +95,14 @@ export function newAgent(config: AgentConfig): AgentState {
  * Whether an agent knows members that its log doesn't name yet. An added agent has no vote among the members that it
  * begins with. An agent that rebuilds a cluster votes there, alone, and has all of the log before it starts.
  */
-function beginsAhead({ joined, self }: AgentConfig): boolean {
+function startsWithLaterMembers({ joined, self }: AgentConfig): boolean {
   return joined !== undefined && joined.no > 0 && !joined.voters.includes(self) && !mutants.members_of_later;
 }
 
 /** Puts a new agent where a compacted journal begins: behind a snapshot. */
-export function restore(agent: AgentState, facts: JournalFacts, snapshot: Snapshot): void {
+export function restore(agent: AgentState, facts: JournalSummary, snapshot: Snapshot): void {
   restoreLog(agent, facts, snapshot);
-  takeAnswers(agent, snapshot.answers);
+  restoreResponses(agent, snapshot.answers);
 }
 
 /**
@@ -111,14 +115,14 @@ export function step(agent: AgentState, event: Event): Effect[] {
   const out = new Outbox(agent);
   handle(agent, out, event);
   out.endVote();
-  follow(agent, out);
+  afterEvent(agent, out);
   if (agent.learner.committed !== committed) {
     out.push({ type: 'committed', committed: agent.learner.committed });
   }
   if (agent.learner.membership !== membership) {
     out.push({ type: 'members' });
     // A leader that was alone has told nobody that it leads; other voters hear of it as they are asked for their promises.
-    if (agent.learner.membership.generation === membership.generation) beat(agent, out);
+    if (agent.learner.membership.generation === membership.generation) sendHeartbeat(agent, out);
     if (isForgotten(agent)) out.push({ type: 'removed' });
   }
   evict(agent);
@@ -151,9 +155,9 @@ function handle(agent: AgentState, out: Outbox, event: Event): void {
       if (!handover.mayConfigure(agent, event.configuration)) return;
       return proposer.configure(agent, out, event.configuration);
     case 'say':
-      return say(agent, out, event.decree);
+      return proposeSystemEntry(agent, out, event.decree);
     case 'way':
-      return onWay(agent, out, event.refusal);
+      return onTransportStatus(agent, out, event.refusal);
     case 'saving':
       return out.persistCommitted();
     case 'compacted':
@@ -175,14 +179,14 @@ function handle(agent: AgentState, out: Outbox, event: Event): void {
     case 'app-failed':
       return onAppFailed(agent, out, event.reason);
     case 'outdated':
-      return catchup.hearOfMembers(agent, out, event.peer, event.committed);
+      return catchup.onNewerMembership(agent, out, event.peer, event.committed);
     case 'older':
       agent.older = event.members;
       return;
     case 'hand-over':
       return handover.begin(agent, out, event.successor);
     case 'lead-on':
-      return handover.leadOn(agent);
+      return handover.resume(agent);
     case 'obstacle':
       return onObstacle(agent, out, event.obstacle);
     case 'several':
@@ -197,7 +201,7 @@ function handle(agent: AgentState, out: Outbox, event: Event): void {
 
 function onFetched(agent: AgentState, out: Outbox, event: Event & { type: 'fetched' }): void {
   if (!catchup.onFetched(agent, out, event.peer, event.entry, event.decrees)) {
-    abdicate(agent, out, 'an entry that it proposed is chosen otherwise');
+    stepDown(agent, out, 'an entry that it proposed is chosen otherwise');
     election.scheduleElection(agent, out);
   }
   if (agent.proposer.candidate !== undefined) agent.proposer.candidate.progress = true;
@@ -236,17 +240,17 @@ function dispatch(agent: AgentState, out: Outbox, from: AgentIndex, message: Pee
 }
 
 function receivePrepare(agent: AgentState, out: Outbox, from: AgentIndex, m: Prepare): void {
-  const isNew = standing(agent.acceptor.promised, m.round, from) === 'above';
+  const isNew = compareToPromise(agent.acceptor.promised, m.round, from) === 'above';
   // If all had promised among voters that only a dead leader knew, nobody could stand there, nor among those before.
-  if (isNew && knowsMore(agent, m)) {
-    catchup.hearOfMembers(agent, out, from);
+  if (isNew && hasNewerGeneration(agent, m)) {
+    catchup.onNewerMembership(agent, out, from);
     return out.ignore('unread-members', 'a Prepare goes by members that are not read here yet', { from });
   }
   if (isNew && isLeftBehind(agent, from, m.entry)) {
     const text = 'lets no member lead whose release can not be given what it lacks: update it, or replace it';
     return out.note('info', 'left-behind', text, { from, entry: m.entry });
   }
-  if (isNew && election.isLoyal(agent, from)) return sendNack(agent, out, from, m);
+  if (isNew && election.hasLiveLeader(agent, from)) return sendNack(agent, out, from, m);
   const { candidate } = agent.proposer;
   if (isNew && candidate !== undefined && outranks(candidate.round, m.round)) {
     return out.ignore('outranked-prepare', 'a candidate does not promise below its own round', { from });
@@ -256,26 +260,32 @@ function receivePrepare(agent: AgentState, out: Outbox, from: AgentIndex, m: Pre
 }
 
 function receivePromise(agent: AgentState, out: Outbox, from: AgentIndex, m: Promise): void {
-  if (isProbe(m.entry)) return reads.onProbeAnswered(agent, from, m);
+  if (isLeadershipCheck(m.entry)) return reads.onCheckResponse(agent, from, m);
   proposer.onPromise(agent, out, from, m);
-  catchup.hear(agent, out, from, m.committed);
+  catchup.onPeerCommitted(agent, out, from, m.committed);
 }
 
 /** Whether the voters have changed more often than is known here. */
-function knowsMore({ learner }: AgentState, { generation = 0 }: { readonly generation?: number }): boolean {
+function hasNewerGeneration(
+  { learner }: AgentState,
+  { generation = 0 }: { readonly generation?: number },
+): boolean {
   return generation > learner.membership.generation && !mutants.promised_unread;
 }
 
 /** Whether two agents may stand at one round: the number of voters decides which agent owns a round. */
-function roundsMeet({ learner }: AgentState, { generation = 0 }: { readonly generation?: number }): boolean {
+function roundsMayCollide(
+  { learner }: AgentState,
+  { generation = 0 }: { readonly generation?: number },
+): boolean {
   return Math.max(generation, learner.membership.generation) > 0;
 }
 
 /** Only a Nack for an outstanding round counts; one without `promised` means nothing beyond naming a leader. */
 function receiveNack(agent: AgentState, out: Outbox, from: AgentIndex, m: Nack): void {
-  if (mutants.nack_confirms_probe && isProbe(m.entry)) return reads.onProbeAnswered(agent, from, m);
+  if (mutants.nack_confirms_probe && isLeadershipCheck(m.entry)) return reads.onCheckResponse(agent, from, m);
   const { candidate, reign } = agent.proposer;
-  if (knowsMore(agent, m)) catchup.hearOfMembers(agent, out, from);
+  if (hasNewerGeneration(agent, m)) catchup.onNewerMembership(agent, out, from);
   const isOutstanding = m.round === candidate?.round || m.round === reign?.round;
   if (!isOutstanding || !isPlausible(m.promised, agent.acceptor.promised)) {
     return out.ignore('stale-nack', 'a Nack is for no outstanding round', { from, round: m.round });
@@ -285,13 +295,13 @@ function receiveNack(agent: AgentState, out: Outbox, from: AgentIndex, m: Nack):
   const namesOther = m.leaderaddress !== '' && !names(m, nameOf(agents, self));
   // The sender has promised this very agent's next round.
   if (m.promised === candidate?.round && reign !== undefined) return;
-  if (m.promised === reign?.round && m.round > 0 && candidate === undefined && roundsMeet(agent, m)) {
-    abdicate(agent, out, 'its round is promised to another agent');
-    return stand(agent, out);
+  if (m.promised === reign?.round && m.round > 0 && candidate === undefined && roundsMayCollide(agent, m)) {
+    stepDown(agent, out, 'its round is promised to another agent');
+    return startElection(agent, out);
   }
   if (outranks(m.promised, m.round)) {
     if (reign !== undefined) return onDeposed(agent, out, namesOther);
-    return failTry(agent, out, true);
+    return failCampaign(agent, out, true);
   }
   if (candidate?.round !== m.round || !namesOther) return;
   proposer.countAgainst(candidate, from);
@@ -299,9 +309,9 @@ function receiveNack(agent: AgentState, out: Outbox, from: AgentIndex, m: Nack):
 
 /** A Nack tells of a higher promise. If it names no leader, prepare above that promise at once; else wait for that leader. */
 function onDeposed(agent: AgentState, out: Outbox, namesOther: boolean): void {
-  abdicate(agent, out, 'another agent has promised a higher round');
+  stepDown(agent, out, 'another agent has promised a higher round');
   if (namesOther) out.setTimer('leader', agent.config.leader_timeout_ms);
-  else stand(agent, out);
+  else startElection(agent, out);
 }
 
 function receiveAcceptRequest(agent: AgentState, out: Outbox, from: AgentIndex, m: AcceptRequest): void {
@@ -325,28 +335,29 @@ function receiveAcceptRequest(agent: AgentState, out: Outbox, from: AgentIndex, 
 function receiveHeartbeat(agent: AgentState, out: Outbox, from: AgentIndex, m: Heartbeat): void {
   const { agents, self } = agent.config;
   // Its sender may have come while this agent was away.
-  if (knowsMore(agent, m)) catchup.hearOfMembers(agent, out, from);
+  if (hasNewerGeneration(agent, m)) catchup.onNewerMembership(agent, out, from);
   if (!names(m, nameOf(agents, from))) {
     if (m.question !== undefined && names(m, nameOf(agents, self)))
-      return onQuestion(agent, out, from, m.question);
+      return onReadIndexRequest(agent, out, from, m.question);
     return out.ignore('foreign-heartbeat', 'a Heartbeat names a leader other than its sender', { from });
   }
   const { promised } = agent.acceptor;
-  switch (standing(promised, m.round, from)) {
+  switch (compareToPromise(promised, m.round, from)) {
     case 'below':
       // A literal peer sends no round; from the owner of the promise its Heartbeat counts all the same.
       if (m.round === 0 && promised.owner === from) return leaderSeen(agent, out, from);
       return sendNack(agent, out, from, m);
     case 'taken':
       // This agent would never follow a leader at that round: the leader has to go on at a round above.
-      if (m.round > 0 && roundsMeet(agent, m)) return sendNack(agent, out, from, m);
+      if (m.round > 0 && roundsMayCollide(agent, m)) return sendNack(agent, out, from, m);
       return out.ignore('foreign-heartbeat', 'a Heartbeat is at a round promised to another agent', { from });
     case 'above':
     case 'held':
-      if (m.successor !== undefined && m.successor > 0) return handover.onCalled(agent, out, from, m);
+      if (m.successor !== undefined && m.successor > 0)
+        return handover.onTransferHeartbeat(agent, out, from, m);
       onLeaderAlive(agent, out, from, m);
-      if (isDispensable(agent, m)) out.push({ type: 'removed' });
-      return reads.onQuestionAnswered(agent, out, m);
+      if (isRemovalComplete(agent, m)) out.push({ type: 'removed' });
+      return reads.onReadIndexResponse(agent, out, m);
   }
 }
 
@@ -354,7 +365,7 @@ function receiveHeartbeat(agent: AgentState, out: Outbox, from: AgentIndex, m: H
  * Whether the cluster can do without this agent, which was removed. Until the others have a leader among themselves it serves as
  * before: they may need it to elect one.
  */
-function isDispensable({ learner, config }: AgentState, { generation = 0 }: Heartbeat): boolean {
+function isRemovalComplete({ learner, config }: AgentState, { generation = 0 }: Heartbeat): boolean {
   const { membership } = learner;
   return memberAt(membership, config.self)?.role === 'gone' && generation >= membership.generation;
 }
@@ -370,39 +381,39 @@ export function isForgotten({ learner, config }: Pick<AgentState, 'learner' | 'c
 function onSnapshotOffered(agent: AgentState, out: Outbox, peer: AgentIndex): void {
   if (agent.catchup.source !== peer) return;
   agent.catchup.installs = true;
-  giveWay(agent, out, 'the others have compacted what it lacks');
+  stepDownAndWait(agent, out, 'the others have compacted what it lacks');
 }
 
 /** A snapshot tells less than the notices of a leader say: an agent that takes one over doesn't lead, and its try ends. */
 function onInstalled(agent: AgentState, out: Outbox, snapshot: Snapshot): void {
-  giveWay(agent, out, 'it takes over a snapshot');
+  stepDownAndWait(agent, out, 'it takes over a snapshot');
   agent.catchup.installs = false;
   const { deciding, skips } = agent.learner;
   install(agent, snapshot);
   // First, as the answers of the snapshot hold.
   application.onLogged(agent, out, { deciding, skips });
-  takeAnswers(agent, snapshot.answers);
+  restoreResponses(agent, snapshot.answers);
 }
 
 /** The others' applications may do better: all others have had their time to stand before this agent does again. */
 function onAppFailed(agent: AgentState, out: Outbox, reason: string): void {
   if (election.ownRound(agent) === undefined || election.isAlone(agent)) return;
-  abdicate(agent, out, reason);
+  stepDown(agent, out, reason);
   const { leader_timeout_ms, election_wait_ms } = agent.config;
   out.setTimer('leader', leader_timeout_ms + 2 * election_wait_ms);
 }
 
 /** Tells clients that wait for a leader what is in the way. An agent that may not take part also forgets its leader. */
-function onObstacle(agent: AgentState, out: Outbox, obstacle: Obstacle | undefined): void {
+function onObstacle(agent: AgentState, out: Outbox, obstacle: NotReadyReason | undefined): void {
   agent.obstacle = obstacle;
   if (obstacle === undefined) {
     if (election.liveLeader(agent) === undefined) election.scheduleElection(agent, out);
     return;
   }
   const led = election.ownRound(agent) !== undefined;
-  abdicate(agent, out, obstacle.text);
+  stepDown(agent, out, obstacle.text);
   if (obstacle.bars) {
-    if (agent.proposer.candidate !== undefined) dropTry(agent, out);
+    if (agent.proposer.candidate !== undefined) dropCampaign(agent, out);
     election.forgetLeader(agent, out);
   } else if (led) out.setTimer('leader', agent.config.leader_timeout_ms);
   refuseWaiting(agent, out, obstacle.text);
@@ -414,13 +425,13 @@ function onTimer(agent: AgentState, out: Outbox, timer: TimerName): void {
   switch (timer) {
     case 'leader':
       if (agent.proposer.reign !== undefined || agent.proposer.candidate !== undefined) return;
-      return election.onLeaderSilent(agent, out);
+      return election.onLeaderTimeout(agent, out);
     case 'election':
       if (election.liveLeader(agent) !== undefined) return;
       if (agent.catchup.installs && !mutants.leader_installs) return election.scheduleElection(agent, out);
-      return stand(agent, out);
+      return startElection(agent, out);
     case 'try':
-      return onTryTimer(agent, out);
+      return onCampaignTimer(agent, out);
     case 'prepare':
       if (agent.proposer.candidate === undefined) return;
       proposer.sendPrepares(agent, out);
@@ -430,15 +441,15 @@ function onTimer(agent: AgentState, out: Outbox, timer: TimerName): void {
       proposer.retransmit(agent, out);
       return out.setTimer('accept', agent.config.retransmit_ms);
     case 'heartbeat':
-      return beat(agent, out);
+      return sendHeartbeat(agent, out);
     case 'progress':
       return onProgressTimer(agent, out);
     case 'catch-up':
       return catchup.onCatchUpTimer(agent, out);
     case 'requests':
-      return growOlder(agent, out);
+      return expireRequests(agent, out);
     case 'probe':
-      return reads.onProbeTimer(agent, out);
+      return reads.onCheckTimer(agent, out);
     case 'hand-over':
       return handover.onTimer(agent, out);
   }
@@ -447,27 +458,27 @@ function onTimer(agent: AgentState, out: Outbox, timer: TimerName): void {
 /* --- what follows from any event ------------------------------------------------------------------------------- */
 
 /** Consequences that no single handler owns: overtaken tries and reigns, the commit index, the next proposals. */
-function follow(agent: AgentState, out: Outbox): void {
+function afterEvent(agent: AgentState, out: Outbox): void {
   const { proposer: state } = agent;
   if (state.candidate && proposer.isOvertaken(agent, state.candidate.round)) {
-    dropTry(agent, out);
-    election.onTryOvertaken(agent);
+    dropCampaign(agent, out);
+    election.onCampaignOvertaken(agent);
   }
   if (state.reign && proposer.isOvertaken(agent, state.reign.round)) {
-    if (state.candidate?.own_promise !== undefined) passOver(agent, out);
-    else abdicate(agent, out, 'its own acceptor has promised a higher round');
+    if (state.candidate?.own_promise !== undefined) endTermForRenewal(agent, out);
+    else stepDown(agent, out, 'its own acceptor has promised a higher round');
   }
-  const decided = proposer.tryOutcome(agent);
-  if (decided === 'won') beginReign(agent, out);
-  else if (decided === 'lost' && state.reign === undefined) failTry(agent, out, false);
-  else if (decided === 'lost') giveWay(agent, out, 'too many follow another leader');
+  const decided = proposer.campaignOutcome(agent);
+  if (decided === 'won') becomeLeader(agent, out);
+  else if (decided === 'lost' && state.reign === undefined) failCampaign(agent, out, false);
+  else if (decided === 'lost') stepDownAndWait(agent, out, 'too many follow another leader');
 
   proposer.proposeInherited(agent, out);
-  if (mutants.response_before_earlier) answerTooEarly(agent, out);
+  if (mutants.response_before_earlier) respondTooEarly(agent, out);
   const { deciding, skips } = agent.learner;
   for (const folded of advance(agent.learner)) {
     forgetProposed(agent, folded.decree);
-    onFolded(agent, out, folded);
+    onApplied(agent, out, folded);
   }
   application.onLogged(agent, out, { deciding, skips });
   catchup.settleFetch(agent, out);
@@ -475,11 +486,11 @@ function follow(agent: AgentState, out: Outbox): void {
   releaseWaiting(agent, out);
   reads.advanceReads(agent, out);
   handover.advance(agent, out);
-  if (state.reign !== undefined && hasSpentIds(state.reign)) {
-    abdicate(agent, out, 'its session ids are spent');
-    stand(agent, out);
+  if (state.reign !== undefined && hasExhaustedIds(state.reign)) {
+    stepDown(agent, out, 'its session ids are spent');
+    startElection(agent, out);
   }
-  renew(agent, out);
+  renewLeadership(agent, out);
 }
 
 export { recover } from './safety/recovery.js';

@@ -1,4 +1,4 @@
-import { hasExecuted } from './clients/answers.js';
+import { hasExecuted } from './clients/responses.js';
 import {
   allowSuccessor,
   forbidSuccessor,
@@ -6,16 +6,16 @@ import {
   isHandingOver,
   knownLeader,
 } from './liveness/election.js';
-import { beat, onLeaderAlive, stand } from './reigns.js';
+import { sendHeartbeat, onLeaderAlive, startElection } from './leadership.js';
 import { isSettled } from './safety/proposer.js';
 import type { Outbox } from './state/outbox.js';
-import type { Reign } from './state/proposer-state.js';
+import type { LeaderState } from './state/proposer-state.js';
 import type { AgentState } from './state/state.js';
 import { agentIndex, type AgentIndex } from './types/ids.js';
 import type { Heartbeat } from './types/message.js';
 import type { ConfigurationEntry } from './types/configuration.js';
 import { mutants } from './types/mutants.js';
-import { isDeciding } from './state/versions.js';
+import { runsActiveVersion } from './state/versions.js';
 import { outranks } from './types/round.js';
 
 /**
@@ -38,7 +38,7 @@ export function begin(agent: AgentState, out: Outbox, successor?: AgentIndex): v
 }
 
 /** Whether this agent leads, has answered all that it had taken up, and takes up nothing new until it is told to. */
-export function isResting(agent: AgentState): boolean {
+export function isQuiesced(agent: AgentState): boolean {
   const { handover } = agent.election;
   return isHandingOver(agent) && handover?.to === undefined && handover?.finished === true;
 }
@@ -51,11 +51,11 @@ export function mayConfigure(agent: AgentState, { app, skip }: ConfigurationEntr
   // A client may have been told what came of it.
   if (skip !== undefined && hasExecuted(agent, skip) && !mutants.skip_past_executed) return false;
   if (app?.from === undefined) return !isHandingOver(agent);
-  return isResting(agent) || !isDeciding(agent) || mutants.version_taken_in_between;
+  return isQuiesced(agent) || !runsActiveVersion(agent) || mutants.version_taken_in_between;
 }
 
 /** Nobody is to lead in this agent's place after all. */
-export function leadOn(agent: AgentState): void {
+export function resume(agent: AgentState): void {
   if (isHandingOver(agent) && agent.election.handover?.to === undefined) agent.election.handover = undefined;
 }
 
@@ -68,18 +68,18 @@ export function advance(agent: AgentState, out: Outbox): void {
     const leader = knownLeader(agent);
     if (leader !== undefined) end(agent, out, leader);
   } else if (!handover.finished && reign !== undefined) {
-    const isDone = isFinished(reign) && !owesAnswers(agent);
+    const isDone = isFinished(reign) && !hasPendingResponses(agent);
     if (isDone || mutants.proposes_while_handing_over) finish(agent, out);
   }
 }
 
 /** Whether all that was proposed is chosen. */
-function isFinished(reign: Reign): boolean {
+function isFinished(reign: LeaderState): boolean {
   return reign.in_flight.size === 0 && isSettled(reign);
 }
 
 /** Whether anybody waits for an answer that this agent can still give. */
-function owesAnswers({ clients }: AgentState): boolean {
+function hasPendingResponses({ clients }: AgentState): boolean {
   const { answers, reads } = clients;
   return answers.waiters.size > 0 || reads.probe !== undefined || reads.asked.size > 0;
 }
@@ -90,7 +90,7 @@ function finish(agent: AgentState, out: Outbox): void {
   agent.election.handover = { ...handover, finished: true };
   if (handover.to !== undefined) allowSuccessor(agent, out, handover.to);
   // Nothing else tells the others now how much is chosen, and clients wait until another version has all of that.
-  beat(agent, out);
+  sendHeartbeat(agent, out);
   if (handover.to === undefined) out.push({ type: 'finished' });
 }
 
@@ -116,7 +116,7 @@ export function onTimer(agent: AgentState, out: Outbox): void {
 }
 
 /** The leader calls its successor. Every agent that hears it lets the successor stand, and the successor does so at once. */
-export function onCalled(agent: AgentState, out: Outbox, from: AgentIndex, m: Heartbeat): void {
+export function onTransferHeartbeat(agent: AgentState, out: Outbox, from: AgentIndex, m: Heartbeat): void {
   const successor = agentIndex((m.successor ?? 0) - 1);
   const { config, proposer, obstacle } = agent;
   const isMeant = successor === config.self;
@@ -127,5 +127,5 @@ export function onCalled(agent: AgentState, out: Outbox, from: AgentIndex, m: He
   if (obstacle?.bars === true || agent.catchup.installs) return;
   out.note('info', 'called', 'is called to lead', { from });
   forgetLeader(agent, out);
-  stand(agent, out);
+  startElection(agent, out);
 }

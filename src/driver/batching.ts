@@ -17,7 +17,7 @@ const WEIGHT = 1 / 4;
  */
 export class Batching {
   /** The clients whose requests are in the group under way, and in the one that was chosen last. */
-  #under_way = new Set<ClientId>();
+  #in_flight = new Set<ClientId>();
   #answered = new Set<ClientId>();
   #requests = 0;
   /** How many of the answered clients came back. */
@@ -27,14 +27,14 @@ export class Batching {
   #chosen_ms = -Infinity;
 
   /** A request has come, and waits for the next group. */
-  came(client: ClientId, now_ms: number): void {
+  onArrival(client: ClientId, now_ms: number): void {
     if (this.#answered.size > 0 && now_ms - this.#chosen_ms < MAX_GATHER_MS && this.#answered.delete(client))
       this.#returned++;
   }
 
   /** The request leaves with the group that is under way from now on. */
-  leaves(client: ClientId): void {
-    if (++this.#requests <= MAX_GATHERED) this.#under_way.add(client);
+  onSent(client: ClientId): void {
+    if (++this.#requests <= MAX_GATHERED) this.#in_flight.add(client);
   }
 
   /** The group that was under way is chosen: its clients are being answered. */
@@ -43,9 +43,9 @@ export class Batching {
     if (expected > 0) this.#share += (this.#returned / expected - this.#share) * WEIGHT;
     const watched = this.#answered;
     watched.clear();
-    this.#answered = this.#requests <= MAX_GATHERED ? this.#under_way : watched;
-    this.#under_way = this.#answered === watched ? this.#under_way : watched;
-    this.#under_way.clear();
+    this.#answered = this.#requests <= MAX_GATHERED ? this.#in_flight : watched;
+    this.#in_flight = this.#answered === watched ? this.#in_flight : watched;
+    this.#in_flight.clear();
     this.#requests = 0;
     this.#returned = 0;
     this.#chosen_ms = now_ms;

@@ -1,8 +1,8 @@
 /** The core gets this many entries of a stream of the log at once: a millisecond's work. */
-export const MAX_FETCHED_AT_ONCE = 256;
+export const MAX_FETCHED_PER_STEP = 256;
 
 /** Events that are one step of the core at most: so many that what follows a step costs little beside them. */
-export const MAX_EVENTS_AT_ONCE = 64;
+export const MAX_EVENTS_PER_STEP = 64;
 
 /** Records that may wait for the disk before a stream of the log is held up: a few groups' worth. */
 export const MAX_UNFLUSHED_RECORDS = 8192;
@@ -21,4 +21,4 @@ export const MAX_WAITING_BYTES = 32 * 1024 * 1024;
  * without a disk that is slow, and that a far network is kept full. Learnt entries wait as long for the next vote, to be
  * flushed along with it.
  */
-export const MAX_RIDE_MS = 5;
+export const MAX_BATCH_DELAY_MS = 5;

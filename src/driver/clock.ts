@@ -4,7 +4,7 @@
  */
 export class Clock {
   readonly #read_ms: () => number;
-  #stands = false;
+  #frozen = false;
   #now_ms: number | undefined;
 
   constructor(read_ms = (): number => performance.now()) {
@@ -12,18 +12,18 @@ export class Clock {
   }
 
   readonly now_ms = (): number => {
-    if (!this.#stands) return this.#read_ms();
+    if (!this.#frozen) return this.#read_ms();
     return (this.#now_ms ??= this.#read_ms());
   };
 
   /** Does this, and stands from the first look at it on until that is done. */
   during(work: () => void): void {
-    if (this.#stands) return work();
-    this.#stands = true;
+    if (this.#frozen) return work();
+    this.#frozen = true;
     try {
       work();
     } finally {
-      this.#stands = false;
+      this.#frozen = false;
       this.#now_ms = undefined;
     }
   }

@@ -1,7 +1,7 @@
-import { isResting } from '../core/handover.js';
+import { isQuiesced } from '../core/handover.js';
 import { formatAddress } from '../core/types/address.js';
 import { step as stepOf } from '../core/agent.js';
-import { welcome } from '../core/clients/clients.js';
+import { connectResponse } from '../core/clients/clients.js';
 import { openReads } from '../core/clients/reads.js';
 import { NO_OP, type Decree } from '../core/types/decree.js';
 import { wantsWriting } from '../core/types/durability.js';
@@ -21,9 +21,9 @@ import type { Snapshot } from '../core/types/snapshot.js';
 import type { Journal } from '../journal/journal.js';
 import type { Log } from '../journal/log.js';
 import {
-  MAX_EVENTS_AT_ONCE,
-  MAX_FETCHED_AT_ONCE,
-  MAX_RIDE_MS,
+  MAX_EVENTS_PER_STEP,
+  MAX_FETCHED_PER_STEP,
+  MAX_BATCH_DELAY_MS,
   MAX_UNFLUSHED_RECORDS,
   MAX_WAITING_BYTES,
 } from './bounds.js';
@@ -32,13 +32,13 @@ import { Staleness } from './staleness.js';
 import { Gate } from './gate.js';
 import { installSnapshot } from './install-snapshot.js';
 import { LeaderProbe } from './leader-probe.js';
-import type { ClientPort, LogFetch, Ports, SnapshotArrivals, SnapshotPart } from './ports.js';
+import type { ClientPort, LogFetch, Ports, SnapshotReceiver, SnapshotPart } from './ports.js';
 import { Timers } from './timers.js';
 import { traceEffect, traceEvent } from './trace.js';
-import { Waits } from './waits.js';
+import { BatchTimers } from './batch-timers.js';
 
 /** Counts what clients ask and are told, and how long it takes. */
-export interface Watch {
+export interface RequestObserver {
   asked(connection: ConnectionId, message: (Event & { type: 'client' })['message']): void;
   replied(connection: ConnectionId, message: ClientReply): void;
   closed(connection: ConnectionId): void;
@@ -53,8 +53,8 @@ export interface DriverOptions {
   >;
   readonly ports: Ports;
   readonly callbacks: DriverCallbacks;
-  readonly transfer: SnapshotArrivals;
-  readonly watch?: Watch;
+  readonly transfer: SnapshotReceiver;
+  readonly watch?: RequestObserver;
   /** What is to be logged ahead of what a client has said; undefined: nothing. */
   readonly ahead?: (message: (Event & { type: 'client' })['message']) => Decree | undefined;
   /** Takes the steps of the core, to note or to check them. */
@@ -89,7 +89,7 @@ export class Driver {
   readonly #fetch_waits = new Set<'disk' | 'snapshot'>();
   /** Entries that the stream has brought and that were not handled yet. */
   #fetched: (Event & { type: 'fetched'; readonly decrees: Decree[] }) | undefined;
-  readonly #waits: Waits;
+  readonly #batch_timers: BatchTimers;
   readonly #probe: LeaderProbe;
 
   constructor(options: DriverOptions) {
@@ -100,7 +100,7 @@ export class Driver {
     this.#step = step;
     this.#gate = new Gate(({ to, message, alone }) => ports.send(to, message, alone), now_ms);
     this.#staleness = new Staleness(state.clients.reads, now_ms);
-    this.#waits = new Waits(after, () => this.#begin());
+    this.#batch_timers = new BatchTimers(after, () => this.#begin());
     this.#timers = new Timers({
       onTimer: (timer) => this.dispatch({ type: 'timer', timer }),
       drain: (done) => ports.drain(done),
@@ -173,7 +173,7 @@ export class Driver {
   dispatchSoon(event: Event): void {
     if (!this.#together) return this.dispatch(event);
     this.#several.push(event);
-    if (this.#several.length >= MAX_EVENTS_AT_ONCE) this.settle();
+    if (this.#several.length >= MAX_EVENTS_PER_STEP) this.settle();
   }
 
   /** Handles what has come so far, though more may come at once. */
@@ -208,7 +208,7 @@ export class Driver {
   mayBegin(): boolean {
     if (this.#stopped) return true;
     const wait_ms = this.#gate.wait_ms(this.#options.state);
-    if (wait_ms > 0) this.#waits.within(wait_ms);
+    if (wait_ms > 0) this.#batch_timers.within(wait_ms);
     return wait_ms === 0;
   }
 
@@ -229,7 +229,7 @@ export class Driver {
 
   /** Whether this leader takes up nothing new for now, as another version of the application is to begin with its state. */
   get is_resting(): boolean {
-    return isResting(this.#options.state);
+    return isQuiesced(this.#options.state);
   }
 
   /** Handles a message of a peer. The driver drops messages that need the disk while the disk is too far behind. */
@@ -286,16 +286,16 @@ export class Driver {
   /** The journal begins to write a group, or takes too long to begin: the proposals that wait for the group leave. */
   writing(): void {
     if (this.#stopped) return;
-    this.#waits.clear();
+    this.#batch_timers.clear();
     const { ports } = this.#options;
     ports.clock.during(() => {
-      this.#gate.depart();
+      this.#gate.sendBatch();
       ports.flush();
     });
   }
 
   /** Tells clients whose requests are still open that no answer will come from here. */
-  sayGoodbye(): void {
+  failOpenRequests(): void {
     for (const [id, connection] of this.#connections) {
       const known = this.#options.state.clients.connections.get(id);
       if (known === undefined || known.outstanding + known.waiting.length === 0) continue;
@@ -309,7 +309,7 @@ export class Driver {
     const { bound, connections } = state.clients;
     for (const [id, name] of bound)
       if (connections.get(name)?.watches_members === true)
-        this.#connections.get(name)?.send(welcome(state, id));
+        this.#connections.get(name)?.send(connectResponse(state, id));
   }
 
   /** Nothing is handled or sent any more. */
@@ -317,7 +317,7 @@ export class Driver {
     this.#stopped = true;
     this.#timers.stop();
     this.#probe.stop();
-    this.#waits.clear();
+    this.#batch_timers.clear();
     this.#fetch?.cancel();
     this.#events.length = 0;
   }
@@ -337,7 +337,7 @@ export class Driver {
       case 'send':
         if (effect.message.type === MessageType.Heartbeat) this.#staleness.sending(effect.message);
         this.#gate.pass(effect);
-        if (this.#gate.isHeldUp(journal)) this.#waits.within(MAX_RIDE_MS);
+        if (this.#gate.isHeldUp(journal)) this.#batch_timers.within(MAX_BATCH_DELAY_MS);
         return;
       case 'reply':
         watch?.replied(effect.connection, effect.message);
@@ -470,7 +470,7 @@ export class Driver {
       this.#options.ports.soon(() => this.#handleFetched());
     }
     this.#fetched.decrees.push(decree);
-    if (this.#fetched.decrees.length >= MAX_FETCHED_AT_ONCE) this.#handleFetched();
+    if (this.#fetched.decrees.length >= MAX_FETCHED_PER_STEP) this.#handleFetched();
   }
 
   #handleFetched(): void {

@@ -2,7 +2,7 @@ import type { Effect } from '../core/types/effect.js';
 import type { Position } from '../core/types/ids.js';
 import { MessageType, type AcceptRequest } from '../core/types/message.js';
 import type { AgentState } from '../core/state/state.js';
-import { MAX_RIDE_MS } from './bounds.js';
+import { MAX_BATCH_DELAY_MS } from './bounds.js';
 import { Batching } from './batching.js';
 
 /**
@@ -24,16 +24,16 @@ type Send = Effect & { readonly type: 'send' };
 export class Gate {
   readonly #send: (effect: Send) => void;
   readonly #now_ms: () => number;
-  readonly #gathering = new Batching();
+  readonly #batching = new Batching();
   #durable = 0;
   #waiting: Send[] = [];
   #head = 0;
-  #riding: Send[] = [];
+  #batched: Send[] = [];
   /** Behind the entry whose proposal came last, and behind the one whose proposal left last. */
   #proposed = 0;
-  #departed = 0;
+  #sent_end = 0;
   /** Whether proposals have left and are not known chosen yet. */
-  #under_way = false;
+  #in_flight = false;
 
   /** `now_ms` is a clock that never goes back. */
   constructor(send: (effect: Send) => void, now_ms: () => number) {
@@ -47,8 +47,8 @@ export class Gate {
   }
 
   /** How many proposals wait for their group to begin. */
-  get riding(): number {
-    return this.#riding.length;
+  get batched(): number {
+    return this.#batched.length;
   }
 
   /**
@@ -56,22 +56,22 @@ export class Gate {
    * to do it begins in this turn, unless `wait_ms` says when.
    */
   isHeldUp({ appended, durable }: { readonly appended: Position; readonly durable: Position }): boolean {
-    return this.#riding.length > 0 && appended > durable;
+    return this.#batched.length > 0 && appended > durable;
   }
 
   pass(effect: Send): void {
     const { message } = effect;
-    if (message.type === MessageType.AcceptRequest && !effect.alone) this.#ride(effect, message);
+    if (message.type === MessageType.AcceptRequest && !effect.alone) this.#addToBatch(effect, message);
     else if (effect.after <= this.#durable) this.#send(effect);
     else if (this.waiting < MAX_WAITING_MESSAGES) this.#waiting.push(effect);
   }
 
-  #ride(effect: Send, { entry, request }: AcceptRequest): void {
-    this.#riding.push(effect);
+  #addToBatch(effect: Send, { entry, request }: AcceptRequest): void {
+    this.#batched.push(effect);
     // The same proposal goes to one agent after the other.
     if (entry + 1 === this.#proposed) return;
     this.#proposed = entry + 1;
-    this.#gathering.came(request.id, this.#now_ms());
+    this.#batching.onArrival(request.id, this.#now_ms());
   }
 
   /**
@@ -86,9 +86,9 @@ export class Gate {
     const { reign, candidate } = state.proposer;
     if (reign === undefined) {
       const onlyLearns = state.catchup.source !== undefined && candidate === undefined && this.waiting === 0;
-      return onlyLearns ? MAX_RIDE_MS : 0;
+      return onlyLearns ? MAX_BATCH_DELAY_MS : 0;
     }
-    return this.#under_way ? MAX_RIDE_MS : this.#gathering.wait_ms(this.#now_ms());
+    return this.#in_flight ? MAX_BATCH_DELAY_MS : this.#batching.wait_ms(this.#now_ms());
   }
 
   /**
@@ -96,23 +96,23 @@ export class Gate {
    * longer.
    */
   observe({ proposer, learner }: Pick<AgentState, 'proposer' | 'learner'>): void {
-    if (!this.#under_way) return;
-    if (proposer.reign !== undefined && learner.committed < this.#departed) return;
-    this.#under_way = false;
-    this.#gathering.chosen(this.#now_ms());
+    if (!this.#in_flight) return;
+    if (proposer.reign !== undefined && learner.committed < this.#sent_end) return;
+    this.#in_flight = false;
+    this.#batching.chosen(this.#now_ms());
   }
 
   /** The journal begins to write a group, or takes too long to begin: the proposals that wait for it leave together. */
-  depart(): void {
-    if (this.#riding.length === 0) return;
-    const riding = this.#riding;
-    this.#riding = [];
-    this.#under_way = true;
+  sendBatch(): void {
+    if (this.#batched.length === 0) return;
+    const riding = this.#batched;
+    this.#batched = [];
+    this.#in_flight = true;
     for (const effect of riding) {
       const { message } = effect;
-      if (message.type === MessageType.AcceptRequest && message.entry + 1 !== this.#departed) {
-        this.#departed = message.entry + 1;
-        this.#gathering.leaves(message.request.id);
+      if (message.type === MessageType.AcceptRequest && message.entry + 1 !== this.#sent_end) {
+        this.#sent_end = message.entry + 1;
+        this.#batching.onSent(message.request.id);
       }
       this.#send(effect);
     }

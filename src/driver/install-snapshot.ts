@@ -1,5 +1,5 @@
 import type { AgentState } from '../core/state/state.js';
-import { formatBehind } from '../core/types/configuration.js';
+import { formatAfterSnapshot } from '../core/types/configuration.js';
 import type { Event } from '../core/types/event.js';
 import { mutants } from '../core/types/mutants.js';
 import type { Snapshot } from '../core/types/snapshot.js';
@@ -21,6 +21,6 @@ export async function installSnapshot(
 ): Promise<void> {
   dispatch({ type: 'compacted', first: state.learner.committed });
   if (mutants.installed_before_base) dispatch({ type: 'installed', snapshot });
-  await journal.compact(snapshot.entry, formatBehind(snapshot));
+  await journal.compact(snapshot.entry, formatAfterSnapshot(snapshot));
   dispatch({ type: 'installed', snapshot });
 }

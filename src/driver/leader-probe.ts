@@ -1,5 +1,5 @@
 import type { AgentIndex } from '../core/types/ids.js';
-import type { After, PortAnswer } from './ports.js';
+import type { After, PortStatus } from './ports.js';
 
 /** A busy leader is heard all the time. The probe begins after this part of its time-out. */
 const QUIET_SHARE = 1 / 4;
@@ -14,7 +14,7 @@ export interface LeaderProbeOptions {
   /** Milliseconds of a clock that never goes back. */
   readonly now_ms: () => number;
   /** Finds out whether a process listens at an agent's port. Returns a function that ends the question. */
-  readonly ask: (leader: AgentIndex, onAnswer: (answer: PortAnswer) => void) => () => void;
+  readonly ask: (leader: AgentIndex, onAnswer: (answer: PortStatus) => void) => () => void;
   /** Nobody listens any more where the leader did. */
   readonly onGone: (leader: AgentIndex) => void;
 }
@@ -32,13 +32,13 @@ export class LeaderProbe {
   readonly #idle_quiet_ms: number;
   #leader: AgentIndex | undefined;
   /** The last result for the leader's port. */
-  #port: PortAnswer = 'unknown';
+  #port: PortStatus = 'unknown';
   #heard_ms = -Infinity;
   /** Whether it was heard twice within a short time. */
   #busy = false;
   #asked_ms = -Infinity;
   #endWait: (() => void) | undefined;
-  #endQuestion: (() => void) | undefined;
+  #cancelProbe: (() => void) | undefined;
 
   constructor(options: LeaderProbeOptions) {
     const { heartbeat_ms, leader_timeout_ms } = options;
@@ -63,7 +63,7 @@ export class LeaderProbe {
     if (this.#leader === undefined || this.#port === 'refused') return;
     if (this.#port === 'listens') {
       if (this.#endWait === undefined) this.#wait(this.#quiet_ms);
-    } else if (this.#endQuestion === undefined && now_ms >= this.#asked_ms + PAUSE_MS)
+    } else if (this.#cancelProbe === undefined && now_ms >= this.#asked_ms + PAUSE_MS)
       this.#ask(this.#leader);
   }
 
@@ -73,8 +73,8 @@ export class LeaderProbe {
     this.#asked_ms = -Infinity;
     this.#endWait?.();
     this.#endWait = undefined;
-    this.#endQuestion?.();
-    this.#endQuestion = undefined;
+    this.#cancelProbe?.();
+    this.#cancelProbe = undefined;
   }
 
   get #quiet_ms(): number {
@@ -84,11 +84,11 @@ export class LeaderProbe {
   #wait(wait_ms: number): void {
     this.#endWait = this.#options.after(wait_ms, () => {
       this.#endWait = undefined;
-      this.#look();
+      this.#poll();
     });
   }
 
-  #look(): void {
+  #poll(): void {
     if (this.#leader === undefined) return;
     const due_ms = Math.max(this.#heard_ms + this.#quiet_ms, this.#asked_ms + PAUSE_MS);
     const wait_ms = due_ms - this.#options.now_ms();
@@ -97,10 +97,10 @@ export class LeaderProbe {
   }
 
   #ask(leader: AgentIndex): void {
-    this.#endQuestion?.();
+    this.#cancelProbe?.();
     this.#asked_ms = this.#options.now_ms();
-    this.#endQuestion = this.#options.ask(leader, (answer) => {
-      this.#endQuestion = undefined;
+    this.#cancelProbe = this.#options.ask(leader, (answer) => {
+      this.#cancelProbe = undefined;
       if (answer === 'refused' && this.#port === 'listens') this.#options.onGone(leader);
       else if (this.#port !== 'listens') {
         this.#port = answer;

@@ -9,7 +9,7 @@ import type { Clock } from './clock.js';
 export type After = (ms: number, done: () => void) => () => void;
 
 /** The result of a TCP connection to an agent's port: a process listens, none does, or nothing is known. */
-export type PortAnswer = 'listens' | 'refused' | 'unknown';
+export type PortStatus = 'listens' | 'refused' | 'unknown';
 
 /** A part of a snapshot, which the peer sends where its log doesn't reach back any more. */
 export interface SnapshotPart {
@@ -23,7 +23,7 @@ export interface SnapshotPart {
 }
 
 /** Takes snapshots: the log follows from their entry on. */
-export interface SnapshotTaker {
+export interface SnapshotSink {
   /** The snapshot that a stream before this one began to bring, and how much of its last file is there. */
   readonly begun?: { readonly snapshot: string; readonly offset: number } | undefined;
   /** Whether nothing else is wanted: a snapshot of `first` at least. */
@@ -33,15 +33,15 @@ export interface SnapshotTaker {
 }
 
 /** Receives snapshots of other nodes. */
-export interface SnapshotArrivals {
+export interface SnapshotReceiver {
   /** What a peer is to send if its log doesn't go back to `first`; undefined: only its log. */
-  ask(peer: AgentIndex, first: Entry): Omit<SnapshotTaker, 'onPart'> | undefined;
+  ask(peer: AgentIndex, first: Entry): Omit<SnapshotSink, 'onPart'> | undefined;
   /** Resolves when the part is written: to the snapshot, if that is whole and durable now. */
   take(part: SnapshotPart): Promise<Snapshot | undefined>;
 }
 
 /** Takes the log of a peer. */
-export interface LogTaker {
+export interface LogSink {
   /** The first entry wanted. */
   readonly first: Entry;
   /** Called for each chosen entry, in order and without gaps from `first`. */
@@ -49,7 +49,7 @@ export interface LogTaker {
   /** The stream is over, for this reason; called once, unless it was cancelled. */
   onEnded(reason: string): void;
   /** Absent: what isn't in the log any more can't be taken. */
-  readonly snapshots?: SnapshotTaker;
+  readonly snapshots?: SnapshotSink;
 }
 
 /** A stream of the log that is under way. */
@@ -87,7 +87,7 @@ export interface Ports {
   /** Calls back when all that had arrived has been handled. */
   drain(done: () => void): void;
   /** Finds out whether a process listens at an agent's port. Returns a function that ends the question. */
-  askPort(agent: AgentIndex, onAnswer: (answer: PortAnswer) => void): () => void;
+  askPort(agent: AgentIndex, onAnswer: (answer: PortStatus) => void): () => void;
   /** Streams the log of a peer, and goes on with what is chosen later. */
-  fetchLog(peer: AgentIndex, taker: LogTaker): LogFetch;
+  fetchLog(peer: AgentIndex, sink: LogSink): LogFetch;
 }

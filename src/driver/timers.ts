@@ -5,7 +5,7 @@ import type { After, Ports } from './ports.js';
  * These timers fire when a node has been silent. After a pause of this process they are due before it has read the datagrams
  * that queued meanwhile, so it drains the sockets before it believes the timer (spec.md, "Liveness").
  */
-const ACCUSING: ReadonlySet<TimerName> = new Set([
+const FAILURE_DETECTION_TIMERS: ReadonlySet<TimerName> = new Set([
   'leader',
   'election',
   'try',
@@ -87,7 +87,7 @@ export class Timers {
     timer.wakes_ms = Infinity;
     if (timer.deadline_ms === undefined || this.#stopped) return;
     if (!this.#isDue(timer)) return this.#arm(name, timer);
-    if (!ACCUSING.has(name)) return this.#fire(name, timer);
+    if (!FAILURE_DETECTION_TIMERS.has(name)) return this.#fire(name, timer);
     const deadline_ms = timer.deadline_ms;
     this.#options.drain(() => {
       // A drained message may have set the timer anew, or cleared it: then the node was not silent.

@@ -10,13 +10,13 @@ export function traceEvent(log: Log, event: Event): void {
   switch (event.type) {
     case 'message': {
       const { message, from } = event;
-      return log('debug', 'receive', `receives ${nameOf(message)}`, { from, ...figuresOf(message) });
+      return log('debug', 'receive', `receives ${nameOf(message)}`, { from, ...fieldsOf(message) });
     }
     case 'client': {
       const { message, connection } = event;
       return log('debug', 'request', `a client sends ${nameOf(message)}`, {
         connection,
-        ...figuresOf(message),
+        ...fieldsOf(message),
       });
     }
     case 'app-response':
@@ -38,15 +38,15 @@ export function traceEffect(log: Log, effect: Effect): void {
     case 'persist': {
       const { record, position } = effect;
       const code = `persist-${record.verdict}`;
-      return log('debug', code, `appends "${record.verdict}"`, { position, ...figuresOf(record) });
+      return log('debug', code, `appends "${record.verdict}"`, { position, ...fieldsOf(record) });
     }
     case 'send': {
       const { message, to, after } = effect;
-      return log('debug', 'send', `sends ${nameOf(message)}`, { to, after, ...figuresOf(message) });
+      return log('debug', 'send', `sends ${nameOf(message)}`, { to, after, ...fieldsOf(message) });
     }
     case 'reply': {
       const { message, connection } = effect;
-      return log('debug', 'reply', `replies ${nameOf(message)}`, { connection, ...figuresOf(message) });
+      return log('debug', 'reply', `replies ${nameOf(message)}`, { connection, ...fieldsOf(message) });
     }
     case 'read': {
       const { index, reads } = effect;
@@ -64,15 +64,15 @@ function nameOf(message: { readonly type: number }): string {
 }
 
 /** The numbers by which people find a line again: the entry, the round, and the client's request. */
-function figuresOf(thing: object): Details {
-  const figures: Details = {};
+function fieldsOf(thing: object): Details {
+  const fields: Details = {};
   const take = (source: object, names: readonly string[]): void => {
     for (const name of names) {
       const value: unknown = Reflect.get(source, name);
-      if (typeof value === 'number') figures[name] = value;
+      if (typeof value === 'number') fields[name] = value;
     }
   };
   take(thing, ['entry', 'round', 'committed']);
   if ('request' in thing) take(thing.request as object, ['id', 'no']);
-  return figures;
+  return fields;
 }

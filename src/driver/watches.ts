@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
-import { welcome } from '../core/clients/clients.js';
-import { answersReads } from '../core/clients/reads.js';
+import { connectResponse } from '../core/clients/clients.js';
+import { servesReads } from '../core/clients/reads.js';
 import { knownLeader } from '../core/liveness/election.js';
 import type { Request } from '../core/types/decree.js';
 import type { ClientReply } from '../core/types/effect.js';
@@ -20,13 +20,13 @@ import { mutants } from '../core/types/mutants.js';
 import { MessageType, type ClientConnectRequest, type ClientRequest } from '../core/types/message.js';
 import type { Driver } from './driver.js';
 import type { ClientPort } from './ports.js';
-import { WatchRounds, type WatchRoundsOptions } from './watch-rounds.js';
+import { WatchPoller, type WatchPollerOptions } from './watch-poller.js';
 
 /** How many a node takes: each has a client's connection, and some hundred bytes. */
 export const MAX_WATCHES = 4096;
 
 /** A node that can't answer for so long ends its watches, as another one may. Elections are over by then. */
-export const WATCH_PATIENCE_MS = 5000;
+export const WATCH_UNAVAILABLE_TIMEOUT_MS = 5000;
 
 /** A client's connection, as far as a watch needs it. */
 export interface WatchPort extends ClientPort {
@@ -36,7 +36,7 @@ export interface WatchPort extends ClientPort {
   onDrain(listener: () => void): void;
 }
 
-export interface WatchesOptions extends Pick<WatchRoundsOptions, 'state' | 'after' | 'clock' | 'ask'> {
+export interface WatchesOptions extends Pick<WatchPollerOptions, 'state' | 'after' | 'clock' | 'ask'> {
   readonly driver: Pick<Driver, 'dispatchClient' | 'clientEnded' | 'clientClosed'>;
   /** A watch was refused, or ended by this node; for counting. */
   onNote(code: ErrorCode): void;
@@ -54,7 +54,7 @@ interface Watcher {
   is_full: boolean;
 }
 
-interface Newcomer {
+interface UnconfirmedWatch {
   readonly watcher: Watcher;
   /** On how much of the log the last answer rested that its client has seen. */
   readonly seen: Entry;
@@ -67,7 +67,7 @@ interface Newcomer {
  */
 export class Watches {
   readonly #options: WatchesOptions;
-  readonly #rounds: WatchRounds;
+  readonly #poller: WatchPoller;
   /** By connection, and by the number of the request. */
   readonly #connections = new Map<ConnectionId, Map<number, Watcher>>();
   /** Equal reads of many are one question to the application. */
@@ -76,8 +76,8 @@ export class Watches {
   readonly #ended = new Set<ConnectionId>();
   #size = 0;
   /** New ones, on whose behalf the leader is asked next; and those on whose behalf it is being asked. */
-  #new: Newcomer[] = [];
-  #confirming: Newcomer[] = [];
+  #new: UnconfirmedWatch[] = [];
+  #confirming: UnconfirmedWatch[] = [];
   /** Asks on their behalf, as if it were a client. No connection has this name. */
   readonly #asker: ClientPort = {
     id: connectionId(0),
@@ -87,14 +87,14 @@ export class Watches {
   };
   #questions = 0;
   /** Runs while this node can't answer. */
-  #stopPatience: (() => void) | undefined;
+  #cancelTimeout: (() => void) | undefined;
 
   constructor(options: WatchesOptions) {
     this.#options = options;
-    this.#rounds = new WatchRounds({
+    this.#poller = new WatchPoller({
       ...options,
-      onAnswer: (value, answer, entry) => this.#tell(value, answer, entry),
-      onSilence: (value) => this.#onSilence(value),
+      onAnswer: (value, answer, entry) => this.#publish(value, answer, entry),
+      onTimeout: (value) => this.#onTimeout(value),
     });
   }
 
@@ -115,12 +115,12 @@ export class Watches {
     if (message.read !== true || request.noset || request.id !== NO_CLIENT) return false;
     const earlier = this.#connections.get(port.id)?.get(request.no);
     if (earlier !== undefined) this.#remove(earlier);
-    const canAnswer = answersReads(state);
+    const canAnswer = servesReads(state);
     // Its client is sent to the leader.
     if (!canAnswer && state.proposer.reign === undefined) return false;
     const value = textOf(message.value);
     const watcher = { port, request, value, least: undefined, had: undefined, is_full: false };
-    if (!canAnswer) this.#end(watcher, ...whyNobody(state.clients.answers.app === 'expected'));
+    if (!canAnswer) this.#end(watcher, ...noApplicationError(state.clients.answers.app === 'expected'));
     else if (this.#size >= MAX_WATCHES)
       this.#end(watcher, 'overloaded', `${MAX_WATCHES} reads are watched here already; ask another node`);
     else {
@@ -137,7 +137,7 @@ export class Watches {
   }
 
   #tellMembers(port: WatchPort): void {
-    const news = welcome(this.#options.state, NO_CLIENT);
+    const news = connectResponse(this.#options.state, NO_CLIENT);
     if (news.members !== undefined) port.send(news);
   }
 
@@ -159,22 +159,22 @@ export class Watches {
     if (this.#size === 0) return;
     const { state, after } = this.#options;
     const leader = knownLeader(state);
-    const canAnswer = answersReads(state);
-    if (!canAnswer) this.#rounds.restart();
-    if (!canAnswer && leader !== undefined && leader !== state.config.self) return this.#sendAway(leader);
+    const canAnswer = servesReads(state);
+    if (!canAnswer) this.#poller.restart();
+    if (!canAnswer && leader !== undefined && leader !== state.config.self) return this.#redirectAll(leader);
     if (canAnswer && leader !== undefined && state.obstacle === undefined) {
-      this.#stopPatience?.();
-      this.#stopPatience = undefined;
-    } else this.#stopPatience ??= after(WATCH_PATIENCE_MS, () => this.#giveUp());
+      this.#cancelTimeout?.();
+      this.#cancelTimeout = undefined;
+    } else this.#cancelTimeout ??= after(WATCH_UNAVAILABLE_TIMEOUT_MS, () => this.#expire());
     this.#confirm();
-    this.#rounds.proceed();
+    this.#poller.proceed();
   }
 
   /** The node stops. */
   stop(): void {
     this.#endAll('stopping', 'this node is stopping; go on at another one');
-    this.#stopPatience?.();
-    this.#rounds.stop();
+    this.#cancelTimeout?.();
+    this.#poller.stop();
   }
 
   /* --- the first answer ------------------------------------------------------------------------------------------ */
@@ -189,7 +189,7 @@ export class Watches {
     this.#new.push({ watcher, seen });
     if (mutants.watch_unconfirmed) {
       watcher.least = entryOf(0);
-      this.#rounds.want(value);
+      this.#poller.want(value);
     }
     this.#confirm();
   }
@@ -215,10 +215,11 @@ export class Watches {
     if (reply.type === MessageType.ClientResponse) {
       for (const { watcher, seen } of confirmed) {
         if (!this.#isOpen(watcher)) continue;
-        if (seen > reply.entry) this.#end(watcher, 'not-known-chosen', strange(seen, reply.entry));
+        if (seen > reply.entry)
+          this.#end(watcher, 'not-known-chosen', describeForeignEntry(seen, reply.entry));
         else {
           watcher.least = reply.entry;
-          this.#rounds.want(watcher.value);
+          this.#poller.want(watcher.value);
         }
       }
     } else if (reply.type === MessageType.Error && reply.error.startsWith('answer-too-large')) {
@@ -234,7 +235,7 @@ export class Watches {
 
   /* --- answers --------------------------------------------------------------------------------------------------- */
 
-  #tell(value: string, answer: Value | undefined, entry: Entry): void {
+  #publish(value: string, answer: Value | undefined, entry: Entry): void {
     const text = answer && textOf(answer);
     const digest = text === undefined ? '' : createHash('sha256').update(text).digest('base64');
     for (const watcher of [...(this.#watchers.get(value) ?? [])]) {
@@ -242,7 +243,7 @@ export class Watches {
       if (least === undefined || entry < least || had === digest) continue;
       if (text === undefined)
         this.#end(watcher, 'answer-too-large', "the application's answer is too large to be sent");
-      else if (!port.writable) this.#awaitRoom(watcher);
+      else if (!port.writable) this.#awaitDrain(watcher);
       else {
         watcher.had = digest;
         port.send({ type: MessageType.ClientResponse, request, entry, value: text, read: true, watch: true });
@@ -251,26 +252,26 @@ export class Watches {
   }
 
   /** Whoever doesn't take answers misses some: the application is asked for the newest when there is room again. */
-  #awaitRoom(watcher: Watcher): void {
+  #awaitDrain(watcher: Watcher): void {
     if (watcher.is_full) return;
     watcher.is_full = true;
     watcher.port.onDrain(() => {
       watcher.is_full = false;
       if (!this.#isOpen(watcher)) return;
-      this.#rounds.want(watcher.value);
-      this.#rounds.proceed();
+      this.#poller.want(watcher.value);
+      this.#poller.proceed();
     });
   }
 
   /* --- the end --------------------------------------------------------------------------------------------------- */
 
-  #onSilence(value: string): void {
+  #onTimeout(value: string): void {
     const text = `no answer of the application within ${this.#options.state.config.request_timeout_ms} ms; go on at another node`;
     for (const watcher of [...(this.#watchers.get(value) ?? [])]) this.#end(watcher, 'timeout', text);
   }
 
   /** The application here has gone, and another node's answers. */
-  #sendAway(leader: AgentIndex): void {
+  #redirectAll(leader: AgentIndex): void {
     const address = addressAt(this.#options.state.learner.membership, leader);
     if (address === undefined) return;
     const { address: leaderaddress, port: leaderport } = address;
@@ -278,15 +279,18 @@ export class Watches {
       this.#pass(watcher, { type: MessageType.ClientRedirect, leaderaddress, leaderport });
   }
 
-  #giveUp(): void {
-    this.#stopPatience = undefined;
+  #expire(): void {
+    this.#cancelTimeout = undefined;
     const { state } = this.#options;
     if (knownLeader(state) !== undefined && state.obstacle === undefined) {
-      this.#endAll('app-left', `no application has answered reads here for ${WATCH_PATIENCE_MS} ms`);
+      this.#endAll(
+        'app-left',
+        `no application has answered reads here for ${WATCH_UNAVAILABLE_TIMEOUT_MS} ms`,
+      );
     } else
       this.#endAll(
         'no-leader',
-        `no leader was heard here for ${WATCH_PATIENCE_MS} ms; go on at another node`,
+        `no leader was heard here for ${WATCH_UNAVAILABLE_TIMEOUT_MS} ms; go on at another node`,
       );
   }
 
@@ -320,7 +324,7 @@ export class Watches {
     same?.delete(watcher);
     if (same?.size === 0) {
       this.#watchers.delete(value);
-      this.#rounds.drop(value);
+      this.#poller.drop(value);
     }
     const others = this.#connections.get(port.id);
     others?.delete(request.no);
@@ -338,7 +342,7 @@ export class Watches {
 }
 
 /** Whatever a client of this cluster has seen, its leader knows. */
-function strange(seen: Entry, known: Entry): string {
+function describeForeignEntry(seen: Entry, known: Entry): string {
   return (
     `the client has seen an answer that rests on ${seen} entries, and this log has ${known}: it was another cluster's, or this one ` +
     'was restored since; begin without `entry`'
@@ -346,7 +350,7 @@ function strange(seen: Entry, known: Entry): string {
 }
 
 /** What is said where this node leads, and has no application to ask. */
-function whyNobody(isComing: boolean): [ErrorCode, string] {
+function noApplicationError(isComing: boolean): [ErrorCode, string] {
   return isComing
     ? ['app-left', 'the application is being started here; ask again']
     : ['not-connected', 'no application here answers reads, so there is nothing to watch'];

@@ -1,21 +1,26 @@
 import { formatAddress, indexOfName, nameOf, readAddress } from '../core/types/address.js';
-import { Facts } from '../core/types/facts.js';
+import { JournalSummaryBuilder } from '../core/types/journal-summary.js';
 import { entry as entryOf, round, type Entry } from '../core/types/ids.js';
-import type { JournalFacts } from '../core/types/record.js';
+import type { JournalSummary } from '../core/types/record.js';
 import { lineOf, textOfLine, type Members } from './format.js';
 import { JournalError, RESTORE_ADVICE } from './journal-error.js';
-import type { Begun } from './ledger.js';
+import type { SegmentInfo } from './segment-index.js';
 import { basePath, journalPath } from './segment.js';
 import { readSmallFile, type Storage } from './storage.js';
 
 /** Where a compacted journal begins, and what the removed records said (spec.md, "Compaction"). */
-export interface Base extends Begun {
+export interface Base extends SegmentInfo {
   /** The first entry whose chosen decree it can give: it is in segments from `segment` on. */
   readonly first: Entry;
 }
 
 /** The base of a journal that was never compacted. */
-export const WHOLE: Base = { segment: 1, group: 1, first: entryOf(0), before: new Facts() };
+export const UNCOMPACTED: Base = {
+  segment: 1,
+  group: 1,
+  first: entryOf(0),
+  before: new JournalSummaryBuilder(),
+};
 
 const MAX_BASE_BYTES = 4096;
 const WORD = 'base ';
@@ -23,7 +28,7 @@ const WORD = 'base ';
 export async function readBase(storage: Storage, directory: string, members: Members): Promise<Base> {
   const path = basePath(directory);
   const text = await readSmallFile(storage, path, MAX_BASE_BYTES);
-  if (text === undefined) return WHOLE;
+  if (text === undefined) return UNCOMPACTED;
   const line = textOfLine(Buffer.from(text, 'latin1'));
   const base = line?.startsWith(WORD) === true ? parse(line.slice(WORD.length), members) : undefined;
   if (base !== undefined) return base;
@@ -56,17 +61,17 @@ export async function writeBase(
 }
 
 function parse(text: string, { agents }: Members): Base | undefined {
-  const said = JSON.parse(text) as Readonly<Record<string, unknown>>;
+  const input = JSON.parse(text) as Readonly<Record<string, unknown>>;
   const number = (name: string): number => {
-    const value = said[name];
+    const value = input[name];
     return typeof value === 'number' && Number.isSafeInteger(value) ? value : NaN;
   };
-  const name = readAddress(said['owner']);
+  const name = readAddress(input['owner']);
   const owner = name && indexOfName(agents, name);
-  const before: JournalFacts = {
+  const before: JournalSummary = {
     used: round(number('used')),
     promised: { round: round(number('promised')), owner },
-    fence: said['fence'] === undefined ? 0 : number('fence'),
+    fence: input['fence'] === undefined ? 0 : number('fence'),
     length: number('length'),
     committed: entryOf(number('committed')),
   };

@@ -1,7 +1,7 @@
 import type { Entry } from '../core/types/ids.js';
 
 /** A stretch of a segment's file: whole lines, from the first byte of one to behind the last of another. */
-export interface Place {
+export interface SegmentRange {
   readonly segment: number;
   readonly start: number;
   readonly end: number;
@@ -11,7 +11,7 @@ export interface Place {
 const BLOCK_ENTRIES = 64;
 
 /** The most that is read to find a record that isn't longer itself. */
-export const MAX_STRETCH_BYTES = 64 * 1024;
+export const MAX_RANGE_BYTES = 64 * 1024;
 
 /** Blocks whose newest rows stand on a page, and rows that do. */
 const PAGE_BLOCKS = 1024;
@@ -48,7 +48,7 @@ export class EntryIndex {
     const page = this.#newest.get(pageOf(block)) ?? this.#newPage(pageOf(block));
     const end = start + bytes;
     let row = page[block % PAGE_BLOCKS] ?? NONE;
-    if (this.#get(row, SEGMENT) !== segment || end - this.#get(row, START) > MAX_STRETCH_BYTES) {
+    if (this.#get(row, SEGMENT) !== segment || end - this.#get(row, START) > MAX_RANGE_BYTES) {
       row = this.#newRow(row);
       page[block % PAGE_BLOCKS] = row;
       this.#put(row, SEGMENT, segment);
@@ -63,7 +63,7 @@ export class EntryIndex {
   }
 
   /** The stretch that holds the latest record of an entry; of all records of that entry in it, it is the last one. */
-  find(entry: Entry): Place | undefined {
+  find(entry: Entry): SegmentRange | undefined {
     const block = Math.floor(entry / BLOCK_ENTRIES);
     let row = this.#newest.get(pageOf(block))?.[block % PAGE_BLOCKS] ?? NONE;
     while (row !== NONE && !this.#has(row, entry)) row = this.#get(row, OLDER);

@@ -2,7 +2,7 @@ import type { EntryMap } from '../core/collections/entry-map.js';
 import { NO_ROUND, type Entry } from '../core/types/ids.js';
 import { entry as entryOf } from '../core/types/ids.js';
 import type { JournalRecord, StoredEntry } from '../core/types/record.js';
-import { MAX_STRETCH_BYTES, type EntryIndex, type Place } from './entry-index.js';
+import { MAX_RANGE_BYTES, type EntryIndex, type SegmentRange } from './entry-index.js';
 import { CHECKSUM_BYTES, type Members } from './format.js';
 import { corruption, JournalError } from './journal-error.js';
 import { latestLines, type EntryLine } from './latest-lines.js';
@@ -31,7 +31,7 @@ export interface EntrySink {
 }
 
 /** Entries in a row, and the stretch of a segment in which their latest records are to be looked for. */
-interface Run extends Place {
+interface Run extends SegmentRange {
   readonly first: Entry;
   readonly until: Entry;
 }
@@ -50,7 +50,7 @@ const READ_AHEAD_BYTES = 256 * 1024;
  * platform has for files, so that a flush never waits behind readers, and few enough that any number of clients that
  * ask for old entries can't use up the file descriptors.
  */
-const MAX_READS_AT_ONCE = 2;
+const MAX_CONCURRENT_READS = 2;
 
 /** What the journal gives back for a record that holds an entry; undefined for one that doesn't. */
 export function storedEntry(record: JournalRecord): StoredEntry | undefined {
@@ -132,7 +132,7 @@ export class EntryReader {
     if (found === undefined) return undefined;
     const { segment, start } = found;
     // The first one may stand at the end of its stretch.
-    const most_bytes = Math.min(bytes + MAX_STRETCH_BYTES, READ_AHEAD_BYTES);
+    const most_bytes = Math.min(bytes + MAX_RANGE_BYTES, READ_AHEAD_BYTES);
     let { end } = found;
     let until = entryOf(first + 1);
     // While a record is on its way to the disk, the one in the index is older.
@@ -147,12 +147,12 @@ export class EntryReader {
 
   /** In its turn, so that what waits holds neither a file nor a buffer. False if `takeLine` returned so. */
   private async readRun(run: Run, takeLine: TakeLine): Promise<boolean> {
-    if (this.reading < MAX_READS_AT_ONCE) this.reading++;
+    if (this.reading < MAX_CONCURRENT_READS) this.reading++;
     else await new Promise<void>((resolve) => this.waiting.add(resolve));
     try {
       return await this.readLines(run, takeLine);
     } finally {
-      this.passOn();
+      this.releaseSlot();
     }
   }
 
@@ -160,7 +160,7 @@ export class EntryReader {
     const path = segmentPath(this.directory, run.segment);
     const length = run.end - run.start;
     // Only a single record may be longer than what is read at once.
-    const room = length > READ_AHEAD_BYTES ? Buffer.allocUnsafe(length) : this.spareRoom();
+    const room = length > READ_AHEAD_BYTES ? Buffer.allocUnsafe(length) : this.spareBuffer();
     const bytes = room.subarray(0, length);
     const damaged = (at: number): JournalError =>
       corruption(path, run.start + at, 'a record that was whole is damaged now');
@@ -173,7 +173,7 @@ export class EntryReader {
     return all;
   }
 
-  private spareRoom(): Buffer {
+  private spareBuffer(): Buffer {
     return this.spares.pop() ?? Buffer.allocUnsafeSlow(READ_AHEAD_BYTES);
   }
 
@@ -207,18 +207,18 @@ export class EntryReader {
   /** Closes what is open, once nothing is read any more. */
   async close(): Promise<void> {
     this.closed = true;
-    await this.letGo();
+    await this.closeIdle();
   }
 
   /** Closes the file that was read last: if it was removed meanwhile, its room is free only then. */
-  async letGo(): Promise<void> {
+  async closeIdle(): Promise<void> {
     const { idle } = this;
     this.idle = undefined;
     await idle?.file.close();
   }
 
   /** A read has ended: its turn goes to the one that waits longest. */
-  private passOn(): void {
+  private releaseSlot(): void {
     const [next] = this.waiting;
     if (next === undefined) {
       this.reading--;

@@ -178,13 +178,13 @@ export function parseGroupHeader(bytes: Buffer): GroupHeader | undefined {
 }
 
 /** A stretch of a group's record bytes. */
-export interface Stretch {
+export interface GroupRange {
   readonly start: number;
   readonly end: number;
 }
 
 /** A record's line with a right checksum. */
-export class RecordLine implements Stretch {
+export class RecordLine implements GroupRange {
   constructor(
     /** Of the group, without its header. Nobody changes these any more. */
     readonly bytes: Buffer,
@@ -201,7 +201,7 @@ export class RecordLine implements Stretch {
 export interface GroupBody {
   readonly lines: readonly RecordLine[];
   /** The first record that isn't whole, if there is one; it ends at the next newline or with the group. */
-  readonly bad: Stretch | undefined;
+  readonly bad: GroupRange | undefined;
 }
 
 /** Splits a group's record bytes into lines, up to the first bad one. `bytes` may be cut short by the file's end. */
@@ -229,14 +229,14 @@ export function splitGroup(bytes: Buffer, header: GroupHeader): GroupBody {
  * Whether everything from some point of the bad stretch on is missing: beyond the end of the file, or zero. `end` is
  * how many bytes there should be.
  */
-export function isCutShort(bytes: Buffer, bad: Stretch, end: number): boolean {
+export function isCutShort(bytes: Buffer, bad: GroupRange, end: number): boolean {
   let written = Math.min(bytes.length, end);
   while (written > 0 && bytes[written - 1] === 0) written--;
   return written < bad.end;
 }
 
 /** Whether a whole sector's share of the bad stretch is zero; `at` is the place of `bytes` in the file. */
-export function hasZeroSector(bytes: Buffer, at: number, bad: Stretch): boolean {
+export function hasZeroSector(bytes: Buffer, at: number, bad: GroupRange): boolean {
   let from = bad.start;
   while (from < bad.end) {
     const sectorEnd = (Math.floor((at + from) / SECTOR_BYTES) + 1) * SECTOR_BYTES - at;

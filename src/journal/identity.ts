@@ -85,7 +85,7 @@ const JOURNAL_ID_BYTES = 16;
 export const HARMLESS_NAMES: readonly string[] = ['lost+found', 'lock'];
 
 /** How many names a refusal tells. */
-const MAX_NAMES_TOLD = 5;
+const MAX_NAMES_LISTED = 5;
 
 /** The node that a data directory is made for. */
 export interface InitialiseOptions {
@@ -117,8 +117,8 @@ export interface InitialiseOptions {
 export async function initialise(directory: string, options: InitialiseOptions): Promise<void> {
   const agents = [...options.agents].sort(compareAddresses);
   const { self, listen, joined, cluster, before = [], is_backup, is_all, segment_bytes } = options;
-  const complaint = joined === undefined ? complaintAboutMembers(self, agents) : undefined;
-  if (complaint !== undefined) throw new RangeError(complaint);
+  const problem = joined === undefined ? validateMembers(self, agents) : undefined;
+  if (problem !== undefined) throw new RangeError(problem);
   if (cluster !== undefined && !isClusterName(cluster))
     throw new RangeError(
       `"${String(cluster)}" is no name of a rebuilt cluster, which has 32 hexadecimal digits.`,
@@ -201,11 +201,11 @@ async function namesIn(directory: string): Promise<string[]> {
 }
 
 function notEmpty(directory: string, found: readonly string[]): JournalError {
-  const told = found.slice(0, MAX_NAMES_TOLD).join(', ') + (found.length > MAX_NAMES_TOLD ? ', …' : '');
+  const shown = found.slice(0, MAX_NAMES_LISTED).join(', ') + (found.length > MAX_NAMES_LISTED ? ', …' : '');
   const advice = found.includes('identity.json')
     ? 'It is a member already: start it with "paxosd start".'
     : 'Name an empty directory, or a new one.';
-  return new JournalError('not-empty', `${directory} is not empty: it holds ${told}. ${advice}`, directory);
+  return new JournalError('not-empty', `${directory} is not empty: it holds ${shown}. ${advice}`, directory);
 }
 
 /** Syncs the parents of `directory` up to `last`. */
@@ -217,7 +217,7 @@ async function syncUpwards(directory: string, last: string): Promise<void> {
   }
 }
 
-function complaintAboutMembers(self: Address, agents: readonly Address[]): string | undefined {
+function validateMembers(self: Address, agents: readonly Address[]): string | undefined {
   if (agents.length > MAX_AGENTS) return `A cluster has at most ${MAX_AGENTS} agents, not ${agents.length}.`;
   if (!agents.some((agent) => sameAddress(agent, self))) {
     return `The node ${formatAddress(self)} is not among the agents of its cluster.`;
@@ -327,16 +327,16 @@ function decodeIdentity(text: string, path: string): Identity {
   return format === FORMAT_VERSION ? identity : { ...identity, format };
 }
 
-function readJoined(said: unknown, path: string): Joined {
-  const membership = readMembership(said);
-  const { id } = said as { readonly id?: unknown };
+function readJoined(input: unknown, path: string): Joined {
+  const membership = readMembership(input);
+  const { id } = input as { readonly id?: unknown };
   if (membership === undefined || !isId(id))
     throw damaged(path, 'what it says of the members makes no sense');
   return { id, membership };
 }
 
-function readPredecessors(said: unknown, path: string): Predecessor[] {
-  return (Array.isArray(said) ? (said as unknown[]) : [said]).map((one) => {
+function readPredecessors(input: unknown, path: string): Predecessor[] {
+  return (Array.isArray(input) ? (input as unknown[]) : [input]).map((one) => {
     const { cluster, entry } = (one ?? {}) as Readonly<Record<string, unknown>>;
     if (!isClusterName(cluster) || !Number.isSafeInteger(entry))
       throw damaged(path, 'what it says of earlier clusters makes no sense');
@@ -353,7 +353,7 @@ export async function raiseFormat(storage: Storage, directory: string, format: n
 }
 
 /** Notes that the node listens there from now on, also when it isn't told so again. */
-export async function keepListening(storage: Storage, directory: string, listen: Address): Promise<void> {
+export async function saveListenAddress(storage: Storage, directory: string, listen: Address): Promise<void> {
   const { listen: before, ...identity } = await readIdentity(directory, storage);
   if (sameAddress(listen, before ?? identity.self)) return;
   const format = Math.max(identity.format ?? FORMAT_VERSION, RAISED_VERSION);

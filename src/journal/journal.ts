@@ -1,15 +1,15 @@
 import { EntryMap } from '../core/collections/entry-map.js';
 import { FIRST_FORMAT, FORMAT, formatFor, VERSIONS_FORMAT } from '../core/types/configuration.js';
-import { Facts } from '../core/types/facts.js';
+import { JournalSummaryBuilder } from '../core/types/journal-summary.js';
 import { position, type Entry, type Position } from '../core/types/ids.js';
 import { formatAddress, sameAddress, compareAddresses, type Address } from '../core/types/address.js';
 import { mutants } from '../core/types/mutants.js';
-import type { JournalFacts, JournalRecord, StoredEntry } from '../core/types/record.js';
+import type { JournalSummary, JournalRecord, StoredEntry } from '../core/types/record.js';
 import type { Encoded } from '../wire/bytes/message-writer.js';
 import { readBase, writeBase, type Base } from './base.js';
 import { EntryIndex } from './entry-index.js';
 import { EntryReader, storedEntry, type EntrySink, type ReadLimit } from './entry-reader.js';
-import { leaveMark } from './failure-mark.js';
+import { writeFailureMarker } from './failure-marker.js';
 import {
   GroupBuilder,
   GROUP_HEADER_BYTES,
@@ -23,7 +23,7 @@ import {
 import { membersOf, raiseFormat, readIdentity, stampOf, type Identity } from './identity.js';
 import { JournalError } from './journal-error.js';
 import { describeError } from '../common/errors.js';
-import { Ledger } from './ledger.js';
+import { SegmentIndex } from './segment-index.js';
 import type { Log } from './log.js';
 import { RecordWriter } from './record-writer.js';
 import { recoverJournal } from './recover.js';
@@ -93,7 +93,7 @@ export interface Journal {
    * Adds a group that says what is known already, so that a copy made before this life can be told from the journal
    * (spec.md, "Greetings"). To be awaited before anything is appended.
    */
-  leaveTrace(committed: Entry): Promise<void>;
+  writeStartRecord(committed: Entry): Promise<void>;
   /** Writes what is pending, and closes. Nothing may be appended any more. */
   close(): Promise<void>;
 }
@@ -107,7 +107,12 @@ export async function openJournal(options: JournalOptions): Promise<Journal> {
   requireSameCluster(directory, identity, options.agents);
   const members = membersOf(identity);
   const base = await readBase(storage, directory, members);
-  const contents = { index: new EntryIndex(), base, ledger: new Ledger(), facts: new Facts(base.before) };
+  const contents = {
+    index: new EntryIndex(),
+    base,
+    ledger: new SegmentIndex(),
+    facts: new JournalSummaryBuilder(base.before),
+  };
   const { onRecord, onProgress } = options;
   const stamp = stampOf(identity);
   const shared = { storage, directory, segment_bytes, log, stamp };
@@ -143,15 +148,15 @@ const MAX_SPARES = 4;
 interface Contents {
   readonly base: Base;
   readonly index: EntryIndex;
-  readonly ledger: Ledger;
-  readonly facts: Facts;
+  readonly ledger: SegmentIndex;
+  readonly facts: JournalSummaryBuilder;
 }
 
 /** Records that become durable together. */
 class Group {
   readonly builder = new GroupBuilder();
   /** What all records before it say. */
-  before: JournalFacts | undefined;
+  before: JournalSummary | undefined;
   /** The position of its last record. */
   last = position(0);
   /** The format of directories that all in it needs. */
@@ -218,7 +223,7 @@ class GroupCommitJournal implements Journal {
     this.appended = position(this.appended + 1);
     if (group === undefined) return this.appended;
     const { facts } = this.contents;
-    group.before ??= new Facts(facts);
+    group.before ??= new JournalSummaryBuilder(facts);
     facts.add(record);
     const offset = group.builder.append(written);
     group.last = this.appended;
@@ -245,15 +250,15 @@ class GroupCommitJournal implements Journal {
   }
 
   async readRange(first: Entry, limit: ReadLimit): Promise<StoredEntry[]> {
-    return this.isGone(first) ? [] : this.reader.readRange(first, limit);
+    return this.isCompacted(first) ? [] : this.reader.readRange(first, limit);
   }
 
   async readInto(first: Entry, limit: ReadLimit, sink: EntrySink): Promise<void> {
-    if (!this.isGone(first)) await this.reader.readInto(first, limit, sink);
+    if (!this.isCompacted(first)) await this.reader.readInto(first, limit, sink);
   }
 
   /** Records may be left of what was given up: of entries that were only accepted, if a snapshot took their place. */
-  private isGone(entry: Entry): boolean {
+  private isCompacted(entry: Entry): boolean {
     return entry < this.first;
   }
 
@@ -267,12 +272,12 @@ class GroupCommitJournal implements Journal {
   }
 
   compact(first: Entry, format = FORMAT): Promise<void> {
-    const compaction = this.compaction.then(() => this.giveUp(first, format));
+    const compaction = this.compaction.then(() => this.removePrefix(first, format));
     this.compaction = compaction.catch(() => undefined);
     return compaction;
   }
 
-  private async giveUp(first: Entry, format: number): Promise<void> {
+  private async removePrefix(first: Entry, format: number): Promise<void> {
     const { storage, directory, log } = this.options;
     const { base, index, ledger } = this.contents;
     if (first <= this.first) return;
@@ -285,7 +290,7 @@ class GroupCommitJournal implements Journal {
     index.forgetBelow(first);
     ledger.forgetBefore(begun.segment);
     await this.writer.removeBefore(begun.segment);
-    await this.reader.letGo();
+    await this.reader.closeIdle();
     log('info', 'journal-compacted', 'The journal begins later now.', {
       entry: first,
       segment: begun.segment,
@@ -296,7 +301,7 @@ class GroupCommitJournal implements Journal {
     return this.writer.groups;
   }
 
-  async leaveTrace(committed: Entry): Promise<void> {
+  async writeStartRecord(committed: Entry): Promise<void> {
     const builder = new GroupBuilder();
     const { facts, ledger } = this.contents;
     const record: JournalRecord = { verdict: 'committed', committed };
@@ -432,7 +437,7 @@ class GroupCommitJournal implements Journal {
       error: words,
     });
     try {
-      await leaveMark(storage, directory, file, offset, error);
+      await writeFailureMarker(storage, directory, file, offset, error);
     } catch (why) {
       log('error', 'journal-mark', 'No mark of the failure could be left.', { error: describeError(why) });
     }

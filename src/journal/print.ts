@@ -5,7 +5,7 @@ import { configurationOf, type ConfigurationEntry } from '../core/types/configur
 import { isNoOp, type Decree } from '../core/types/decree.js';
 import { EntrySet } from '../core/collections/entry-set.js';
 import type { AgentIndex, Round } from '../core/types/ids.js';
-import { ownEntryOf, type OwnEntry } from '../core/types/own-entry.js';
+import { systemEntryOf, type SystemEntry } from '../core/types/system-entry.js';
 import type { JournalRecord } from '../core/types/record.js';
 import { textOf } from '../core/types/value.js';
 import { readBase, type Base } from './base.js';
@@ -126,7 +126,7 @@ class Tally {
       const { record } = parsed;
       this.count(record);
       const source = text.slice(record.verdict.length + 1);
-      yield harmless(
+      yield escapeControls(
         `${place(body + start)}   ${record.verdict.padEnd(9)} ${this.describe(record)}  ${source}`,
       );
     }
@@ -195,7 +195,7 @@ function* summarise(found: Verification): Generator<string> {
     const where = `${basename(torn.file ?? '')}, offset ${String(torn.offset)}`;
     yield `unfinished: ${where}: ${torn.text}. A crash tore it, or a node is writing it now; it was never acknowledged.`;
   }
-  yield damage ? `DAMAGED: ${harmless(damage.text)}` : 'whole: every checksum is right';
+  yield damage ? `DAMAGED: ${escapeControls(damage.text)}` : 'whole: every checksum is right';
 }
 
 /** Width of an offset: segments of up to 9,999,999,999 bytes line up. */
@@ -212,15 +212,15 @@ function describeDecree(decree: Decree): string {
   if (isNoOp(decree)) return 'no-op';
   const configuration = configurationOf(decree);
   if (configuration !== undefined) return describeConfiguration(configuration);
-  const own = ownEntryOf(decree);
-  if (own !== undefined) return describeOwn(own);
+  const own = systemEntryOf(decree);
+  if (own !== undefined) return describeSystemEntry(own);
   const { id, no } = decree;
   const value = textOf(decree.value);
   const cut = value.length > VALUE_PREVIEW_LENGTH ? '…' : '';
   return `request ${no} of session ${id}, ${JSON.stringify(value.slice(0, VALUE_PREVIEW_LENGTH))}${cut}`;
 }
 
-function describeOwn({ time_ms, of, outcome, begins, calls_from }: OwnEntry): string {
+function describeSystemEntry({ time_ms, of, outcome, begins, calls_from }: SystemEntry): string {
   const since = calls_from === undefined ? '' : `, and nobody is called for entries below ${calls_from}`;
   const at = `the time is ${new Date(time_ms).toISOString()}${since}`;
   if (of === undefined) return at;
@@ -248,8 +248,8 @@ function describeVersion({ version, from, void_from }: VersionChange): string {
 
 /** What a terminal might act upon: control characters beyond those that JSON escapes, and marks of direction. */
 // oxlint-disable-next-line no-control-regex
-const HARMFUL = /[\u0000-\u001f\u007f-\u009f\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;
+const CONTROL_CHARACTERS = /[\u0000-\u001f\u007f-\u009f\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;
 
-function harmless(text: string): string {
-  return text.replace(HARMFUL, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
+function escapeControls(text: string): string {
+  return text.replace(CONTROL_CHARACTERS, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }

@@ -4,7 +4,7 @@ import { entry as entryOf, type AgentIndex } from '../core/types/ids.js';
 import { MessageType, type Message } from '../core/types/message.js';
 import type { JournalRecord } from '../core/types/record.js';
 import { encodeMessage } from '../wire/codec/encode.js';
-import type { MessageFrame } from '../core/types/value.js';
+import type { MessageOrigin } from '../core/types/value.js';
 import { EncodedCopy, MessageWriter, type Encoded } from '../wire/bytes/message-writer.js';
 import { ACCEPTED_BYTES, LEARNT_BYTES, type Members } from './format.js';
 
@@ -15,7 +15,7 @@ export class RecordWriter {
   /** By agent: for the messages of those who propose, and of those who passed on what is chosen. */
   readonly #writers: (MessageWriter | undefined)[] = [];
   /** What the last message was that was copied: as a rule, the next one is the same. */
-  #copied: { readonly frame: MessageFrame; readonly sender: AgentIndex } | undefined;
+  #copied: { readonly frame: MessageOrigin; readonly sender: AgentIndex } | undefined;
 
   constructor(private readonly members: Members) {}
 
@@ -44,7 +44,7 @@ export class RecordWriter {
     return new EncodedCopy(isVote ? ACCEPTED_BYTES : LEARNT_BYTES, value);
   }
 
-  #isFrom(frame: MessageFrame, type: MessageType, sender: AgentIndex): boolean {
+  #isFrom(frame: MessageOrigin, type: MessageType, sender: AgentIndex): boolean {
     if (frame.type !== type || frame.from === undefined) return false;
     if (this.#copied?.frame === frame && this.#copied.sender === sender) return true;
     const isSame = sameAddress(frame.from, nameOf(this.members.agents, sender));

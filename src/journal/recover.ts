@@ -1,13 +1,13 @@
-import type { Facts } from '../core/types/facts.js';
+import type { JournalSummaryBuilder } from '../core/types/journal-summary.js';
 import type { JournalRecord } from '../core/types/record.js';
 import type { Base } from './base.js';
 import type { EntryIndex } from './entry-index.js';
-import { readMark, removeMark } from './failure-mark.js';
+import { readFailureMarker, removeFailureMarker } from './failure-marker.js';
 import { GROUP_HEADER_BYTES, GroupBuilder, MAX_SEGMENT_HEADER_BYTES } from './format.js';
 import { membersOf, stampOf, type Identity } from './identity.js';
 import { corruption } from './journal-error.js';
 import { describeError } from '../common/errors.js';
-import type { Ledger } from './ledger.js';
+import type { SegmentIndex } from './segment-index.js';
 import type { Log } from './log.js';
 import { RecordReader } from './record-reader.js';
 import { scanJournal, type ScannedGroup, type ScanResult } from './scan.js';
@@ -15,12 +15,12 @@ import {
   createSegment,
   journalPath,
   listSegments,
-  removeIfThere,
+  removeIfExists,
   segmentPath,
   type Contents,
 } from './segment.js';
 import { SegmentReader } from './segment-reader.js';
-import { writeWhole, type Storage } from './storage.js';
+import { writeFully, type Storage } from './storage.js';
 
 export interface ReadOptions {
   readonly storage: Storage;
@@ -28,9 +28,9 @@ export interface ReadOptions {
   readonly identity: Identity;
   readonly index: EntryIndex;
   readonly base: Base;
-  readonly ledger: Ledger;
+  readonly ledger: SegmentIndex;
   /** What the records say, from those before `base` on. */
-  readonly facts: Facts;
+  readonly facts: JournalSummaryBuilder;
   readonly onRecord: (record: JournalRecord) => void;
   readonly onProgress?: ((done: number, total: number) => void) | undefined;
 }
@@ -66,7 +66,7 @@ export async function recoverJournal(options: RecoverOptions): Promise<Recovered
   const { leftovers } = await listSegments(storage, directory, options.base.segment);
   for (const path of leftovers) await storage.remove(path);
   const { result, torn_lines } = await readRecords(options);
-  const mark = await readMark(storage, directory);
+  const mark = await readFailureMarker(storage, directory);
   const file = segmentPath(directory, result.segment);
   if (result.torn) {
     const { file, offset, reason } = result.torn;
@@ -88,7 +88,7 @@ export async function recoverJournal(options: RecoverOptions): Promise<Recovered
   const prepared_bytes = await keepPrepared(options, result, mark !== undefined);
   /* Makes durable what an earlier life renamed or removed, before anything depends on it. */
   await storage.syncDirectory(journalPath(directory));
-  if (mark !== undefined) await removeMark(storage, directory);
+  if (mark !== undefined) await removeFailureMarker(storage, directory);
   const others = result.bytes - result.size - (result.prepared?.size ?? 0);
   return {
     ...result,
@@ -114,12 +114,12 @@ export async function readRecords(options: ReadOptions): Promise<Scanned> {
   for (;;) {
     const next = await groups.next();
     if (next.done) return { result: next.value, torn_lines };
-    foldGroup(next.value, reader, options);
+    replayGroup(next.value, reader, options);
     if (next.value.torn) torn_lines = next.value.lines.map(({ text }) => text);
   }
 }
 
-function foldGroup(
+function replayGroup(
   group: ScannedGroup,
   reader: RecordReader,
   { index, ledger, facts, onRecord }: ReadOptions,
@@ -200,7 +200,7 @@ async function writeLastGroupAgain(
     const count = await file.read(bytes, start);
     // Zeros in the place of what didn't come would be taken for the end of the journal.
     if (count < bytes.length) throw new Error(`only ${count} of ${bytes.length} bytes could be read again`);
-    await writeWhole(file, bytes, start);
+    await writeFully(file, bytes, start);
     await file.datasync();
   } finally {
     await file.close();
@@ -215,6 +215,6 @@ async function keepPrepared(
 ): Promise<number | undefined> {
   if (!prepared) return undefined;
   if (prepared.usable && !distrusted && prepared.size === segment_bytes) return prepared.size;
-  await removeIfThere(storage, segmentPath(directory, prepared.number));
+  await removeIfExists(storage, segmentPath(directory, prepared.number));
   return undefined;
 }

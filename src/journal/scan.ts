@@ -15,7 +15,7 @@ import {
   type HeaderDifference,
   type RecordLine,
   type Stamp,
-  type Stretch,
+  type GroupRange,
 } from './format.js';
 import { corruption, JournalError } from './journal-error.js';
 import { SegmentReader } from './segment-reader.js';
@@ -58,7 +58,7 @@ export interface ScanResult {
   readonly next_sequence: number;
   readonly torn: Torn | undefined;
   /** The last group, as a stretch of its file; undefined if the last segment has none. */
-  readonly last_group: Stretch | undefined;
+  readonly last_group: GroupRange | undefined;
   /** A segment that was prepared and not begun, or torn while it was begun. */
   readonly prepared: { readonly number: number; readonly usable: boolean; readonly size: number } | undefined;
   /** The sum of all files. */
@@ -66,7 +66,7 @@ export interface ScanResult {
 }
 
 /** A place that should hold something whole and doesn't. */
-interface BadPlace extends Stretch {
+interface BadRange extends GroupRange {
   /** Where its group ends; undefined if the header that says so is bad. */
   readonly group_end: number | undefined;
   readonly reason: string;
@@ -78,7 +78,7 @@ interface Position {
   size: number;
   next_sequence: number;
   torn: Torn | undefined;
-  last_group: Stretch | undefined;
+  last_group: GroupRange | undefined;
 }
 
 /** Bytes that go through memory at a time while looking for what follows a bad place. */
@@ -261,11 +261,11 @@ class Scan {
     reader: SegmentReader,
     number: number,
     sequence: number,
-    bad: BadPlace,
+    bad: BadRange,
   ): Promise<void> {
-    const follower = await this.findFollower(reader, sequence, bad);
-    if (follower !== undefined) {
-      const what = `${bad.reason}, and more was written behind it, at offset ${follower}`;
+    const later_write = await this.findLaterWrite(reader, sequence, bad);
+    if (later_write !== undefined) {
+      const what = `${bad.reason}, and more was written behind it, at offset ${later_write}`;
       throw corruption(reader.path, bad.start, what);
     }
     await this.requireNothingAfter(number, corruption(reader.path, bad.start, bad.reason));
@@ -279,12 +279,12 @@ class Scan {
     this.at.torn = { file: reader.path, offset: bad.start, reason: bad.reason };
   }
 
-  private async looksTorn(reader: SegmentReader, bad: BadPlace): Promise<boolean> {
+  private async looksTorn(reader: SegmentReader, bad: BadRange): Promise<boolean> {
     const length = (bad.group_end ?? bad.end) - bad.start;
     const bytes = await reader.view(bad.start, length);
-    const stretch = { start: 0, end: bad.end - bad.start };
-    if (hasZeroSector(bytes, bad.start, stretch)) return true;
-    if (!isCutShort(bytes, stretch, length)) return false;
+    const range = { start: 0, end: bad.end - bad.start };
+    if (hasZeroSector(bytes, bad.start, range)) return true;
+    if (!isCutShort(bytes, range, length)) return false;
     /* Where a group without a header ends isn't known: its tail is missing if nothing at all stands behind. */
     return bad.group_end !== undefined || (await reader.firstNonZero(bad.end)) === undefined;
   }
@@ -293,10 +293,10 @@ class Scan {
    * Where something stands that was written later than the bad place; undefined if there is no such thing. Groups
    * are written one after the other is durable, so that a bad place before a later group was durable once.
    */
-  private async findFollower(
+  private async findLaterWrite(
     reader: SegmentReader,
     sequence: number,
-    bad: BadPlace,
+    bad: BadRange,
   ): Promise<number | undefined> {
     if (bad.group_end !== undefined) return reader.firstNonZero(bad.group_end);
     const reach = bad.end + MAX_RECORD_BYTES;

@@ -3,7 +3,7 @@ import type { Log } from './log.js';
 import type { Recovered } from './recover.js';
 import { describeError } from '../common/errors.js';
 import { createSegment, segmentPath, type FillPace } from './segment.js';
-import { writeWholeNow, type Storage, type StorageFile } from './storage.js';
+import { writeFullySync, type Storage, type StorageFile } from './storage.js';
 
 /** Where a group was put. */
 export interface Placement {
@@ -68,7 +68,7 @@ export class SegmentWriter {
   /** Where groups went when the last preparation failed; undefined if it didn't, or is under way. */
   private unprepared_at: number | undefined;
   /** The last segment of which it was said that it can't be prepared. */
-  private told_of = 0;
+  private last_logged_failure = 0;
   /** The first segment that is there. */
   private first: number;
   /** The last one that is there. */
@@ -126,7 +126,7 @@ export class SegmentWriter {
     const group = finish(this.sequence);
     if (this.end + length > this.size) return this.writeInNext(group);
     const offset = this.end;
-    writeWholeNow(this.file, group, offset);
+    writeFullySync(this.file, group, offset);
     await this.file.datasync();
     this.end = offset + length;
     this.sequence++;
@@ -155,7 +155,7 @@ export class SegmentWriter {
     this.size = file.size;
     const header = segmentHeader(stamp, segment, this.sequence);
     const write = async (): Promise<void> => {
-      writeWholeNow(file, Buffer.concat([header, group]), 0);
+      writeFullySync(file, Buffer.concat([header, group]), 0);
       await file.datasync();
     };
     await Promise.all([write(), full.close()]);
@@ -192,8 +192,8 @@ export class SegmentWriter {
       const text =
         "The next segment can't be prepared; the node stops when this one is full. Make room on the disk.";
       // It is tried again and again while this segment fills: one line says so.
-      const level = this.told_of < number ? 'error' : 'debug';
-      this.told_of = number;
+      const level = this.last_logged_failure < number ? 'error' : 'debug';
+      this.last_logged_failure = number;
       log(level, 'journal-preparation', text, { segment: number, error: describeError(error) });
       return { ok: false, error };
     }

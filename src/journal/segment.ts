@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { corruption, JournalError, RESTORE_ADVICE } from './journal-error.js';
 import { hasCode } from '../common/errors.js';
-import { unreadable, writeWhole, type Storage, type StorageFile } from './storage.js';
+import { unreadable, writeFully, type Storage, type StorageFile } from './storage.js';
 
 /** Where things are in a data directory, and how a segment's file comes to be (spec.md, "Durability"). */
 
@@ -16,14 +16,14 @@ export const MAX_SEGMENT_BYTES = 2 ** 30;
 
 export const identityPath = (directory: string): string => join(directory, 'identity.json');
 /** What this node remembers of the others. */
-export const memberNotesPath = (directory: string): string => join(directory, 'members.json');
+export const memberMetadataPath = (directory: string): string => join(directory, 'members.json');
 /** What clients were answered, as digests. */
 export const answersPath = (directory: string): string => join(directory, 'answers');
 /** What one life of a node tells the next of its application. */
-export const applicationNotePath = (directory: string): string => join(directory, 'application.json');
+export const applicationMetadataPath = (directory: string): string => join(directory, 'application.json');
 export const lockPath = (directory: string): string => join(directory, 'lock');
 /** Tells the next start that a write or flush failed here, so that nothing cached may be trusted. */
-export const markPath = (directory: string): string => join(directory, 'failed');
+export const failureMarkerPath = (directory: string): string => join(directory, 'failed');
 export const journalPath = (directory: string): string => join(directory, 'journal');
 /** Where the journal begins, if it was compacted. */
 export const basePath = (directory: string): string => join(journalPath(directory), 'base');
@@ -103,13 +103,13 @@ export async function createSegment(
 ): Promise<void> {
   const path = segmentPath(directory, number);
   const temporary = unfinished(path);
-  await removeIfThere(storage, temporary);
+  await removeIfExists(storage, temporary);
   const file = await storage.open(temporary, 'create');
   try {
     await fill(file, bytes, contents, pace);
   } catch (error) {
     // On a full disk, what was begun would keep the little room from everybody else.
-    await removeIfThere(storage, temporary).catch(() => undefined);
+    await removeIfExists(storage, temporary).catch(() => undefined);
     throw error;
   }
   await storage.rename(temporary, path);
@@ -126,7 +126,7 @@ async function fill(
   try {
     let at = 0;
     for await (const part of contents) {
-      await writeWhole(file, part, at);
+      await writeFully(file, part, at);
       at += part.length;
     }
     let zeros = NO_BYTES;
@@ -136,7 +136,7 @@ async function fill(
         pace ? Math.max(GENTLE_FILL_BYTES, pace.due() - at) : FILL_BYTES,
       );
       if (part_bytes > zeros.length) zeros = Buffer.alloc(part_bytes);
-      await writeWhole(file, zeros.subarray(0, part_bytes), at);
+      await writeFully(file, zeros.subarray(0, part_bytes), at);
       at += part_bytes;
       if (!pace || at >= bytes) continue;
       await file.datasync();
@@ -148,7 +148,7 @@ async function fill(
   }
 }
 
-export async function removeIfThere(storage: Storage, path: string): Promise<void> {
+export async function removeIfExists(storage: Storage, path: string): Promise<void> {
   await storage.remove(path).catch((error: unknown) => {
     if (!hasCode(error, 'ENOENT')) throw error;
   });

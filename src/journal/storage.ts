@@ -60,22 +60,22 @@ export interface StorageFile {
 }
 
 /** Errors for a moment's lack of descriptors or memory, which others give back. They say nothing about the file. */
-const PASSING: readonly string[] = ['EMFILE', 'ENFILE', 'ENOMEM', 'EINTR', 'EAGAIN'];
-const MAX_REFUSALS = 20;
-const REFUSED_REST_MS = 50;
+const TRANSIENT_ERRORS: readonly string[] = ['EMFILE', 'ENFILE', 'ENOMEM', 'EINTR', 'EAGAIN'];
+const MAX_ATTEMPTS = 20;
+const RETRY_DELAY_MS = 50;
 
 /** Does something again for as long as the system lacks what it needs, but not for ever. */
-export async function patiently<T>(
+export async function withRetry<T>(
   act: () => Promise<T>,
   rest: (ms: number) => Promise<unknown> = setTimeout,
 ): Promise<T> {
-  for (let refusals = 1; refusals < MAX_REFUSALS; refusals++) {
+  for (let attempt = 1; attempt < MAX_ATTEMPTS; attempt++) {
     try {
       return await act();
     } catch (error) {
-      if (!PASSING.some((code) => hasCode(error, code))) throw error;
+      if (!TRANSIENT_ERRORS.some((code) => hasCode(error, code))) throw error;
     }
-    await rest(REFUSED_REST_MS);
+    await rest(RETRY_DELAY_MS);
   }
   return act();
 }
@@ -84,7 +84,7 @@ const openNow = promisify(open);
 
 const system = {
   open: (path: string, flags: number, mode?: number): Promise<number> =>
-    patiently(() => openNow(path, flags, mode)),
+    withRetry(() => openNow(path, flags, mode)),
   fstat: promisify(fstat),
   fchmod: promisify(fchmod),
   read: promisify(read),
@@ -211,16 +211,16 @@ export const disk: Storage = {
 };
 
 /** Writes all of `bytes`, or throws: a short write is never made up for, as what it left can't be known. */
-export async function writeWhole(file: StorageFile, bytes: Uint8Array, offset: number): Promise<void> {
-  requireWhole(await file.write(bytes, offset), bytes);
+export async function writeFully(file: StorageFile, bytes: Uint8Array, offset: number): Promise<void> {
+  requireFullWrite(await file.write(bytes, offset), bytes);
 }
 
 /** As `writeWhole`, within the caller's turn. */
-export function writeWholeNow(file: StorageFile, bytes: Uint8Array, offset: number): void {
-  requireWhole(file.writeNow(bytes, offset), bytes);
+export function writeFullySync(file: StorageFile, bytes: Uint8Array, offset: number): void {
+  requireFullWrite(file.writeNow(bytes, offset), bytes);
 }
 
-function requireWhole(written: number, bytes: Uint8Array): void {
+function requireFullWrite(written: number, bytes: Uint8Array): void {
   if (written === bytes.length) return;
   throw new Error(`short write: ${written} of ${bytes.length} bytes were taken (is the disk full?)`);
 }

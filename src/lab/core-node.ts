@@ -7,7 +7,7 @@ import { MessageType, type PeerMessage } from '../core/types/message.js';
 import type { JournalRecord } from '../core/types/record.js';
 import type { AgentConfig, AgentState } from '../core/state/state.js';
 import type { Snapshot } from '../core/types/snapshot.js';
-import { Facts } from '../core/types/facts.js';
+import { JournalSummaryBuilder } from '../core/types/journal-summary.js';
 import type { SafetyChecker } from './safety-checker.js';
 
 /** A message that has left its sender. */
@@ -32,7 +32,7 @@ export class CoreNode {
   readonly disk: JournalRecord[] = [];
   readonly timers = new Map<TimerName, { min_ms: number; max_ms: number }>();
   /** What was compacted out of them, and the snapshots that took its place, oldest first. */
-  base = new Facts();
+  base = new JournalSummaryBuilder();
   snapshots: Snapshot[] = [];
   compacted = false;
   /** Appended in this life and not durable yet. */

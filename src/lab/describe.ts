@@ -1,6 +1,6 @@
 import { isNoOp, type Decree } from '../core/types/decree.js';
 import { InvariantError } from '../core/state/invariants.js';
-import { isProbe } from '../core/types/limits.js';
+import { isLeadershipCheck } from '../core/types/limits.js';
 import {
   MessageType,
   type ClientConnectRequest,
@@ -23,10 +23,10 @@ import type { Passed } from './scenario.js';
 export function messageLabel(message: PeerMessage, label: Label = shortened): string {
   switch (message.type) {
     case MessageType.Prepare:
-      return isProbe(message.entry) ? 'do I still lead?' : `may I lead, at round ${message.round}?`;
+      return isLeadershipCheck(message.entry) ? 'do I still lead?' : `may I lead, at round ${message.round}?`;
     case MessageType.Promise: {
       const { entry, roundvalue } = message;
-      if (isProbe(entry)) return 'you still lead';
+      if (isLeadershipCheck(entry)) return 'you still lead';
       if (roundvalue.round < 0) return `yes; at entry ${entry} I hold nothing`;
       return `yes; at entry ${entry} I hold ${named({ ...roundvalue.request, value: roundvalue.value }, label)} of round ${roundvalue.round}`;
     }

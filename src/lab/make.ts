@@ -22,7 +22,7 @@ import {
   type Promise,
   type RoundValue,
 } from '../core/types/message.js';
-import { NOTHING } from '../core/types/probe.js';
+import { NOTHING } from '../core/types/leadership-check.js';
 import { textOf } from '../core/types/value.js';
 import { DEFAULT_TIMES, type AgentConfig } from '../core/state/state.js';
 

@@ -2,7 +2,7 @@ import type { Address } from '../core/types/address.js';
 import { isNoOp, type Decree } from '../core/types/decree.js';
 import type { ClientReply, Effect } from '../core/types/effect.js';
 import { ROLES } from '../core/types/membership.js';
-import { isProbe, PROBE_ENTRY } from '../core/types/limits.js';
+import { isLeadershipCheck, FIRST_CHECK_ENTRY } from '../core/types/limits.js';
 import { MESSAGE_NAMES, MessageType, type PeerMessage, type RoundValue } from '../core/types/message.js';
 import type { JournalRecord } from '../core/types/record.js';
 import { textOf, type Value } from '../core/types/value.js';
@@ -54,7 +54,7 @@ export function showMessage(message: PeerMessage, agents: readonly Address[]): s
 }
 
 function place(entry: number): string {
-  return isProbe(entry) ? `probe ${entry - PROBE_ENTRY}` : `entry ${entry}`;
+  return isLeadershipCheck(entry) ? `probe ${entry - FIRST_CHECK_ENTRY}` : `entry ${entry}`;
 }
 
 function showRest(message: PeerMessage, agents: readonly Address[]): string {

@@ -1,10 +1,10 @@
 import { EntryMap } from '../core/collections/entry-map.js';
 import { EntrySet } from '../core/collections/entry-set.js';
-import { AnswerCache } from '../core/collections/answer-cache.js';
+import { ResponseCache } from '../core/collections/response-cache.js';
 import { configurationOf } from '../core/types/configuration.js';
 import { decreeOf, type Decree, type Request } from '../core/types/decree.js';
 import { MESSAGE_NAMES, MESSAGES, MessageType, type Message } from '../core/types/message.js';
-import { decreeOfOwn, ownEntryOf } from '../core/types/own-entry.js';
+import { decreeOfSystemEntry, systemEntryOf } from '../core/types/system-entry.js';
 import { textOf, type Value } from '../core/types/value.js';
 
 /**
@@ -89,10 +89,12 @@ class Packer {
     const text = textOf(value);
     const decree = decreeOf(request, text);
     if (configurationOf(decree) !== undefined) return text;
-    const own = ownEntryOf(decree);
+    const own = systemEntryOf(decree);
     if (own === undefined) return this.redact(text);
     const { answer } = own;
-    return answer === undefined ? text : textOf(decreeOfOwn({ ...own, answer: this.redact(answer) }).value);
+    return answer === undefined
+      ? text
+      : textOf(decreeOfSystemEntry({ ...own, answer: this.redact(answer) }).value);
   }
 
   #message(message: Message): PackedObject {
@@ -116,7 +118,7 @@ class Packer {
     if (thing instanceof Set) return { $set: Array.from(thing, (one) => this.pack(one, '')) };
     if (thing instanceof EntryMap) return { $entries: [MAX_SLOTS, ...pairs(thing)] };
     if (thing instanceof EntrySet) return { $bits: [...thing] };
-    if (thing instanceof AnswerCache) return { $answers: this.#given(thing) };
+    if (thing instanceof ResponseCache) return { $answers: this.#given(thing) };
     // Of a snapshot, which is read once: sessions, or answers with their entries.
     const isAnswers = name === 'answers';
     return Array.from(thing, (one) =>
@@ -124,7 +126,7 @@ class Packer {
     );
   }
 
-  #given(answers: AnswerCache): [number, Packed][] {
+  #given(answers: ResponseCache): [number, Packed][] {
     return Array.from(answers, ([entry, value]) => {
       if (value === undefined) return [entry, null];
       return [entry, answers.isRaw(entry) ? { $late: this.redact(value) } : this.redact(value)];

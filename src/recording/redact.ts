@@ -42,12 +42,12 @@ export function newRedaction(): Redact {
     const kind = found.join();
     const count = counts.get(kind) ?? 0;
     counts.set(kind, count + 1);
-    const veiled = numbered(
+    const redacted = numbered(
       found.map((each) => all[each]?.[1] ?? ['?']),
       count,
     );
-    known.set(value, veiled);
-    return veiled;
+    known.set(value, redacted);
+    return redacted;
   };
 }
 

@@ -2,7 +2,7 @@ import type { AgentState } from '../core/state/state.js';
 import type { Event } from '../core/types/event.js';
 import type { Digest } from './digest.js';
 import { pack, type Packed, type Redact } from './pack.js';
-import { putBack, takeApart, type LargeName } from './large.js';
+import { restorePart, splitState, type LargeName } from './large-collections.js';
 import type { Origin, RecordedNode, RecordedState, RecordedStep, Recording } from './recording.js';
 import { unpack } from './unpack.js';
 import { newAgent } from '../core/agent.js';
@@ -76,8 +76,8 @@ export class RecordingWriter {
   }
 
   step(node: number, at_ms: number, event: Packed, effects: readonly Digest[], failure?: string): void {
-    const told = failure !== undefined && this.redact !== undefined ? withoutValues(failure) : failure;
-    this.#line({ node, at: at_ms, event, effects, ...(told !== undefined && { failure: told }) });
+    const shown = failure !== undefined && this.redact !== undefined ? withoutValues(failure) : failure;
+    this.#line({ node, at: at_ms, event, effects, ...(shown !== undefined && { failure: shown }) });
   }
 
   /** The node goes on from a state that no step has led to. */
@@ -90,7 +90,7 @@ export class RecordingWriter {
   }
 
   *#state(line: Line & { readonly node: number }, state: AgentState): Generator<void, void> {
-    const { rest, parts } = takeApart(state);
+    const { rest, parts } = splitState(state);
     this.#line({ ...line, state: pack(rest, this.redact) });
     for (const [more, part] of parts) {
       yield;
@@ -189,8 +189,8 @@ function parseHead(line: string): Partial<Head> {
 
 function parse(line: string, no: number): Line {
   try {
-    const said = JSON.parse(line) as unknown;
-    if (typeof said === 'object' && said !== null && !Array.isArray(said)) return said;
+    const parsed = JSON.parse(line) as unknown;
+    if (typeof parsed === 'object' && parsed !== null && !Array.isArray(parsed)) return parsed;
   } catch {
     // As for any other that isn't an object.
   }
@@ -236,7 +236,7 @@ function stateIn({ state }: Line, no: number, parts: readonly Part[]): () => Age
   if (!isWhole) throw damaged(no, 'it has no state');
   return () => {
     const whole = unpackAt(no, state) as AgentState;
-    for (const { more, part } of parts) putBack(whole, more, unpackAt(no, part));
+    for (const { more, part } of parts) restorePart(whole, more, unpackAt(no, part));
     addMissing(whole, newAgent(whole.config));
     return whole;
   };

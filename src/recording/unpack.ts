@@ -1,6 +1,6 @@
 import { EntryMap } from '../core/collections/entry-map.js';
 import { EntrySet } from '../core/collections/entry-set.js';
-import { AnswerCache } from '../core/collections/answer-cache.js';
+import { ResponseCache } from '../core/collections/response-cache.js';
 import { entry as entryOf, type Entry } from '../core/types/ids.js';
 import { rawValue, textOf, type Value } from '../core/types/value.js';
 import type { Packed, PackedObject, Tagged } from './pack.js';
@@ -44,7 +44,7 @@ class Unpacker {
     if (packed.$set !== undefined) return new Set(packed.$set.map((one) => this.unpack(one, '')));
     if (packed.$pages !== undefined) return new EntryMap(pairs<Entry>(packed.$pages));
     if (packed.$bits !== undefined) return bitsOf(packed.$bits);
-    if (packed.$answers !== undefined) return new AnswerCache(packed.$answers.map(answerIn));
+    if (packed.$answers !== undefined) return new ResponseCache(packed.$answers.map(answerIn));
     if (packed.$late !== undefined) return rawValue(packed.$late);
     if (packed.$ref !== undefined) return this.#known[packed.$ref];
     if (packed.$entries === undefined)

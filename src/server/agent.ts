@@ -153,7 +153,7 @@ export class Agent extends EventEmitter<AgentEvents> {
     this.#phase = 'over';
     this.#node?.endChanges();
     await this.#opened();
-    this.#node?.sayGoodbye();
+    this.#node?.failOpenRequests();
     await this.#releases.all();
     this.#log('info', 'stopped', 'has stopped');
   }

@@ -3,7 +3,7 @@ import type { Decree } from '../core/types/decree.js';
 import { entry as entryOf, NO_ROUND, type Entry } from '../core/types/ids.js';
 import { isPassedOver, wasExecuted } from '../core/safety/learner.js';
 import type { StoredEntry } from '../core/types/record.js';
-import { recall } from '../core/collections/sessions.js';
+import { lookUpRequest } from '../core/collections/sessions.js';
 import type { AgentState } from '../core/state/state.js';
 import type { Journal } from '../journal/journal.js';
 import type { AppSource, ReadLimit } from '../net/log/app-stream.js';
@@ -52,7 +52,7 @@ const LINE_BYTES = 256;
 /** Whether somebody may still ask for the answer of an entry, or waits for it now. */
 function isWanted(state: AgentState, entry: Entry, decree: Decree): boolean {
   if (state.clients.answers.waiters.has(entry)) return true;
-  const known = recall(state.learner.sessions, decree.id, decree.no);
+  const known = lookUpRequest(state.learner.sessions, decree.id, decree.no);
   return known.kind === 'executed' && known.entry === entry;
 }
 

@@ -6,9 +6,9 @@ import { addressAt } from '../core/types/membership.js';
 import { textOf } from '../core/types/value.js';
 import type { DriverCallbacks } from '../driver/callbacks.js';
 import { Driver } from '../driver/driver.js';
-import { LargeWay } from '../driver/large-way.js';
+import { LargeValueTransport } from '../driver/large-value-transport.js';
 import { Watches } from '../driver/watches.js';
-import { keepListening } from '../journal/identity.js';
+import { saveListenAddress } from '../journal/identity.js';
 import { disk } from '../journal/storage.js';
 import { hasAnswered, queryDigests, queryResponse } from '../net/agents/queries.js';
 import { newAgentSocket, type AgentSocket } from '../net/agents/agent-socket.js';
@@ -68,7 +68,7 @@ export class Node implements Described {
   readonly #vitals: Vitals;
   readonly #driver: Driver;
   readonly #watches: Watches;
-  readonly #way: LargeWay;
+  readonly #way: LargeValueTransport;
   readonly #members: Members;
   readonly #keeper: AnswerKeeper;
   readonly #comparison: Comparison;
@@ -154,7 +154,7 @@ export class Node implements Described {
     if (warning !== undefined) log('warn', 'few-descriptors', warning);
     await this.#listener.listen();
     this.#members.reservePlaces();
-    if (options.listen !== undefined) await keepListening(disk, options.data_dir, options.listen);
+    if (options.listen !== undefined) await saveListenAddress(disk, options.data_dir, options.listen);
     const http = await openHttp({
       ...{ options, state, security, max_connections, log, vitals: this.#vitals },
       status: () => this.status,
@@ -209,9 +209,9 @@ export class Node implements Described {
   }
 
   /** Tells clients that no answer will come from here. Nothing is handled or sent after that. */
-  sayGoodbye(): void {
+  failOpenRequests(): void {
     this.#watches.stop();
-    this.#driver.sayGoodbye();
+    this.#driver.failOpenRequests();
     this.halt();
     this.#way.stop();
   }
@@ -361,9 +361,9 @@ export class Node implements Described {
     });
   }
 
-  #newWay(): LargeWay {
+  #newWay(): LargeValueTransport {
     const { state } = this.#recovered;
-    return new LargeWay({
+    return new LargeValueTransport({
       state,
       whyNotAll: (format) => this.#peers.whyNotAll(format),
       reaches: (peer) => this.#socket.reaches(peer),

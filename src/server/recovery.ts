@@ -4,12 +4,12 @@ import { DEFAULT_TIMES, type AgentState } from '../core/state/state.js';
 import type { Address } from '../core/types/address.js';
 import { entry as entryOf, type Entry } from '../core/types/ids.js';
 import { Clock } from '../driver/clock.js';
-import type { AnswerRecord } from '../journal/answer-record.js';
-import { ApplicationNote } from '../journal/application-note.js';
+import type { ResponseDigests } from '../journal/response-digests.js';
+import { ApplicationMetadata } from '../journal/application-metadata.js';
 import { membersOf, readIdentity, type Identity } from '../journal/identity.js';
 import { openJournal, type Journal } from '../journal/journal.js';
 import { lockDirectory } from '../journal/lock.js';
-import { readMemberNotes, type MemberNotes } from '../journal/member-notes.js';
+import { readMemberMetadata, type MemberMetadataMap } from '../journal/member-metadata.js';
 import { disk } from '../journal/storage.js';
 import type { CallProgram } from './calls/call-run.js';
 import type { Log } from '../common/logging.js';
@@ -63,7 +63,7 @@ export interface Recovered {
   /** What it may call, by name. */
   readonly programs: ReadonlyMap<string, CallProgram>;
   /** What clients were answered. */
-  readonly record: AnswerRecord;
+  readonly record: ResponseDigests;
   /** From which entry on they were told nothing here. */
   readonly silence: Silence;
   /** Entries below this one were here when this release, or one like it, was started first. */
@@ -74,7 +74,7 @@ export interface Recovered {
   readonly flushes: Flushes;
   readonly black_box: BlackBox;
   /** What was noted of the other members in earlier lives. */
-  readonly notes: MemberNotes;
+  readonly notes: MemberMetadataMap;
   /** Where the node is to listen, by number. */
   readonly address: Address;
   readonly security: Security;
@@ -107,7 +107,7 @@ export async function recover({
     copy: copySnapshot,
     log,
   });
-  const note = await ApplicationNote.open(disk, data_dir);
+  const note = await ApplicationMetadata.open(disk, data_dir);
   const silence = new Silence(state, note.silent_from);
   // It holds for as long as the node is off.
   await note.keep({ silent_from: undefined });
@@ -134,8 +134,8 @@ export async function recover({
   releases.add(() => journal.close().finally(() => disk_watch.stop()));
   if (isForgotten(state)) throw removalOf(state, identity, options);
   const began = journal.groups;
-  await journal.leaveTrace(state.learner.committed);
-  const notes = await readMemberNotes(data_dir, identity.agents);
+  await journal.writeStartRecord(state.learner.committed);
+  const notes = await readMemberMetadata(data_dir, identity.agents);
   const address = await whereToListen(identity, options);
   const security = await Security.open(options, {
     ...{ state, here: address, place: ownPlace(state, identity) },

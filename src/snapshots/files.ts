@@ -5,8 +5,8 @@ import { mutants } from '../core/types/mutants.js';
 import { NEWLINE } from '../journal/format.js';
 import { JournalError } from '../journal/journal-error.js';
 import { hasCode } from '../common/errors.js';
-import { removeIfThere } from '../journal/segment.js';
-import { unreadable, unwritable, writeWhole, type Storage, type StorageFile } from '../journal/storage.js';
+import { removeIfExists } from '../journal/segment.js';
+import { unreadable, unwritable, writeFully, type Storage, type StorageFile } from '../journal/storage.js';
 import { linesOf, PART_BYTES, SnapshotReader, type AppFile, type Contents } from './text.js';
 
 /**
@@ -45,14 +45,14 @@ const CHUNK_BYTES = 64 * 1024;
 
 /** Writes the node's part under its unfinished name, durably. */
 export async function writeNodePart(storage: Storage, path: string, contents: Contents): Promise<void> {
-  await removeIfThere(storage, path);
+  await removeIfExists(storage, path);
   const file = await storage.open(path, 'create');
   try {
     let at = 0;
     let chunk: Buffer[] = [];
     let bytes = 0;
     const flush = async (): Promise<void> => {
-      await writeWhole(file, Buffer.concat(chunk), at);
+      await writeFully(file, Buffer.concat(chunk), at);
       at += bytes;
       chunk = [];
       bytes = 0;
@@ -175,7 +175,7 @@ export async function faultOfAppFile(
  * How much of a partly received application's file is there and right: all from its beginning to the first part that is
  * missing or torn. Only the last `unflushed_bytes` are looked at, as those before were flushed.
  */
-export async function soundBytes(
+export async function validPrefixBytes(
   storage: Storage,
   path: string,
   { app_bytes, parts }: AppFile,
@@ -225,7 +225,7 @@ export async function namesOfSnapshots(
 }
 
 /** What a snapshot holds; undefined if any of it is damaged. Rejects with a JournalError if the system refuses it. */
-export async function wholeSnapshot(
+export async function readVerifiedSnapshot(
   storage: Storage,
   directory: string,
   name: string,
@@ -257,7 +257,7 @@ async function copyFile(storage: Storage, from: string, to: string): Promise<voi
   });
   try {
     for (let at = 0; at < source.size; at += CHUNK_BYTES)
-      await writeWhole(copy, await readAt(source, from, at, Math.min(CHUNK_BYTES, source.size - at)), at);
+      await writeFully(copy, await readAt(source, from, at, Math.min(CHUNK_BYTES, source.size - at)), at);
     await copy.sync();
   } catch (error) {
     throw error instanceof JournalError ? error : unwritable(to, error);

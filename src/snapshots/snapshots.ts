@@ -3,7 +3,7 @@ import type { Snapshot } from '../core/types/snapshot.js';
 import { JournalError } from '../journal/journal-error.js';
 import { hasCode } from '../common/errors.js';
 import type { Log } from '../journal/log.js';
-import { removeIfThere } from '../journal/segment.js';
+import { removeIfExists } from '../journal/segment.js';
 import type { Storage } from '../journal/storage.js';
 import {
   appPath,
@@ -19,7 +19,7 @@ import {
   unfinishedPath,
   writeNodePart,
 } from './files.js';
-import { Arrival } from './arrival.js';
+import { IncomingSnapshot } from './incoming-snapshot.js';
 import { OpenFiles } from './open-files.js';
 import type { Contents } from './text.js';
 
@@ -27,7 +27,7 @@ import type { Contents } from './text.js';
 export const KEPT_SNAPSHOTS = 2;
 
 /** A snapshot that is whole, and in its place. */
-export interface Whole {
+export interface StoredSnapshot {
   readonly name: string;
   readonly entry: Entry;
   /** The application's file. */
@@ -36,7 +36,7 @@ export interface Whole {
 }
 
 /** A snapshot with whose state an application can begin, and what it has answered and wished already. */
-export interface Loadable extends Whole, Pick<Snapshot, 'answers' | 'open' | 'time_ms'> {}
+export interface Loadable extends StoredSnapshot, Pick<Snapshot, 'answers' | 'open' | 'time_ms'> {}
 
 /** A snapshot that is being made: the application writes its state to `app_file`. */
 export interface Draft {
@@ -60,11 +60,11 @@ export interface SnapshotsOptions {
  */
 export class Snapshots {
   /** Oldest first. */
-  #whole: Whole[] = [];
+  #whole: StoredSnapshot[] = [];
   /** Names of snapshots that the system refused when the node began, with its reason: nothing is known of their contents. */
   readonly #refused = new Map<string, JournalError>();
   /** Names of snapshots that are being received. */
-  readonly #coming = new Set<string>();
+  readonly #incoming = new Set<string>();
   /** Names of snapshots of which an earlier life has left the node's part, but not under its own name; oldest first. */
   #left: string[] = [];
   /** Whether the folder for snapshots is known to be on the disk. */
@@ -83,11 +83,11 @@ export class Snapshots {
     return snapshots;
   }
 
-  get whole(): readonly Whole[] {
+  get whole(): readonly StoredSnapshot[] {
     return this.#whole;
   }
 
-  get newest(): Whole | undefined {
+  get newest(): StoredSnapshot | undefined {
     return this.#whole.at(-1);
   }
 
@@ -101,10 +101,10 @@ export class Snapshots {
     for (const { name } of parts)
       if (!finished.includes(name) && !this.#left.includes(name)) await this.#remove(name);
     for (const name of finished.sort()) {
-      await removeIfThere(storage, unfinishedPath(directory, name));
+      await removeIfExists(storage, unfinishedPath(directory, name));
       const contents = await this.#read(name).catch((error: unknown) => this.#leave(name, error));
       if (contents === undefined) continue;
-      if (typeof contents === 'string') await this.#setAside(name, contents);
+      if (typeof contents === 'string') await this.#quarantine(name, contents);
       else this.#add(name, contents.app_bytes);
     }
   }
@@ -113,10 +113,10 @@ export class Snapshots {
   #leave(name: string, error: unknown): undefined {
     if (!(error instanceof JournalError)) throw error;
     this.#refused.set(name, error);
-    this.#tellRefused(error);
+    this.#logUnreadable(error);
   }
 
-  #tellRefused({ file = this.options.directory, message: reason }: JournalError): void {
+  #logUnreadable({ file = this.options.directory, message: reason }: JournalError): void {
     const text = "A snapshot can't be read now, and was left as it is.";
     this.options.log('warn', 'snapshot-unreadable', text, { file, reason });
   }
@@ -126,7 +126,7 @@ export class Snapshots {
     return [...this.#refused].find(([name]) => entryOfName(name) >= first)?.[1];
   }
 
-  #add(name: string, app_bytes: number): Whole {
+  #add(name: string, app_bytes: number): StoredSnapshot {
     const whole = {
       name,
       entry: entryOfName(name),
@@ -145,7 +145,7 @@ export class Snapshots {
   }
 
   /** Sets a snapshot aside: its files stay under other names, for people to look at. */
-  async #setAside(name: string, reason: string): Promise<void> {
+  async #quarantine(name: string, reason: string): Promise<void> {
     const { storage, directory, log } = this.options;
     const file = nodePath(directory, name);
     log('error', 'snapshot-damaged', 'A snapshot is damaged, and was set aside.', { file, reason });
@@ -158,11 +158,11 @@ export class Snapshots {
   }
 
   /** What all entries below a snapshot's led to. Rejects with a JournalError if it can't be read. */
-  async read(whole: Whole): Promise<Snapshot> {
+  async read(whole: StoredSnapshot): Promise<Snapshot> {
     const contents = await this.#read(whole.name);
     if (typeof contents !== 'string') return contents.snapshot;
     const file = nodePath(this.options.directory, whole.name);
-    await this.#setAside(whole.name, contents);
+    await this.#quarantine(whole.name, contents);
     throw new JournalError('corrupt', `${file} is damaged: ${contents}.`, file);
   }
 
@@ -170,7 +170,9 @@ export class Snapshots {
    * The newest wanted snapshot that is as it was written; damaged ones are set aside. Rejects with a JournalError if all
    * that is left are snapshots that the system refuses: these may be had later.
    */
-  async newestLoadable(isWanted: (whole: Whole) => boolean = () => true): Promise<Loadable | undefined> {
+  async newestLoadable(
+    isWanted: (whole: StoredSnapshot) => boolean = () => true,
+  ): Promise<Loadable | undefined> {
     let refused: JournalError | undefined;
     for (const whole of this.#whole.toReversed().filter(isWanted)) {
       try {
@@ -178,7 +180,7 @@ export class Snapshots {
         if (loadable !== undefined) return loadable;
       } catch (error) {
         if (!(error instanceof JournalError)) throw error;
-        this.#tellRefused(error);
+        this.#logUnreadable(error);
         refused ??= error;
       }
     }
@@ -186,7 +188,7 @@ export class Snapshots {
     return undefined;
   }
 
-  async #load(whole: Whole): Promise<Loadable | undefined> {
+  async #load(whole: StoredSnapshot): Promise<Loadable | undefined> {
     const contents = await this.#read(whole.name);
     const fault =
       typeof contents === 'string'
@@ -196,7 +198,7 @@ export class Snapshots {
       const { answers, open, time_ms } = contents.snapshot;
       return { ...whole, answers, ...(open && { open }), ...(time_ms !== undefined && { time_ms }) };
     }
-    await this.#setAside(whole.name, fault ?? '');
+    await this.#quarantine(whole.name, fault ?? '');
     return undefined;
   }
 
@@ -211,38 +213,38 @@ export class Snapshots {
    * Begins to receive a snapshot from another node. Rejects if the snapshot is there, or comes already: giving up the
    * second copy would take the files of the first, which the journal may rely on.
    */
-  async receive(name: string): Promise<Arrival> {
+  async receive(name: string): Promise<IncomingSnapshot> {
     const { storage, directory } = this.options;
     if (partOf(`${name}.node`) === undefined) throw new Error(`"${name}" is no name of a snapshot`);
-    if (this.#coming.has(name) || this.#whole.some((whole) => whole.name === name)) {
+    if (this.#incoming.has(name) || this.#whole.some((whole) => whole.name === name)) {
       throw new Error(`the snapshot ${name} is here, or is coming already`);
     }
-    this.#coming.add(name);
+    this.#incoming.add(name);
     this.#refused.delete(name);
     try {
       await this.makeFolder();
     } catch (error) {
-      this.#coming.delete(name);
+      this.#incoming.delete(name);
       throw error;
     }
-    return new Arrival(storage, directory, name);
+    return new IncomingSnapshot(storage, directory, name);
   }
 
   /**
    * Finds the newest snapshot, of a later entry than `after`, that was being received when the node died. Removes all
    * else that a crash left unfinished.
    */
-  async resume(after: Entry): Promise<Arrival | undefined> {
+  async resume(after: Entry): Promise<IncomingSnapshot | undefined> {
     const { storage, directory } = this.options;
-    let found: Arrival | undefined;
+    let found: IncomingSnapshot | undefined;
     for (const name of this.#left.splice(0).reverse()) {
-      const arrival = new Arrival(storage, directory, name);
-      const isSought = found === undefined && arrival.entry > after;
-      const isFound = isSought && (await arrival.find().catch((error: unknown) => this.#leave(name, error)));
-      if (isFound === true) found = arrival;
+      const incoming = new IncomingSnapshot(storage, directory, name);
+      const isSought = found === undefined && incoming.entry > after;
+      const isFound = isSought && (await incoming.find().catch((error: unknown) => this.#leave(name, error)));
+      if (isFound === true) found = incoming;
       else if (isFound === false) await this.#remove(name);
     }
-    if (found !== undefined) this.#coming.add(found.name);
+    if (found !== undefined) this.#incoming.add(found.name);
     return found;
   }
 
@@ -250,7 +252,10 @@ export class Snapshots {
    * Puts a received snapshot in its place. It is durable when this resolves, to its contents. Rejects if the snapshot
    * came damaged, and with a JournalError if the system refuses to read it: then it is still there.
    */
-  async adopt({ name, app_file }: Arrival): Promise<{ readonly whole: Whole; readonly snapshot: Snapshot }> {
+  async adopt({
+    name,
+    app_file,
+  }: IncomingSnapshot): Promise<{ readonly whole: StoredSnapshot; readonly snapshot: Snapshot }> {
     const { storage, directory } = this.options;
     const contents = await readNodePart(storage, unfinishedPath(directory, name));
     const fault = typeof contents === 'string' ? contents : await faultOfAppFile(storage, app_file, contents);
@@ -274,16 +279,16 @@ export class Snapshots {
   }
 
   /** The node's part gets its name: from now on this is a snapshot. */
-  async #put(name: string, app_bytes: number): Promise<Whole> {
+  async #put(name: string, app_bytes: number): Promise<StoredSnapshot> {
     const { storage, directory } = this.options;
     await storage.rename(unfinishedPath(directory, name), nodePath(directory, name));
     await storage.syncDirectory(snapshotsPath(directory));
-    this.#coming.delete(name);
+    this.#incoming.delete(name);
     return this.#add(name, app_bytes);
   }
 
   /** The application has written its state: with the node's part it is a snapshot, and durable when this resolves. */
-  async finish({ name, app_file }: Draft, snapshot: Snapshot): Promise<Whole> {
+  async finish({ name, app_file }: Draft, snapshot: Snapshot): Promise<StoredSnapshot> {
     const { storage, directory } = this.options;
     const { app_bytes } = await sealAppFile(storage, app_file, (file) =>
       writeNodePart(storage, unfinishedPath(directory, name), { snapshot, ...file }),
@@ -294,7 +299,7 @@ export class Snapshots {
   /** Gives up a snapshot that was being made. */
   async discard({ name }: Pick<Draft, 'name'>): Promise<void> {
     await this.#remove(name);
-    this.#coming.delete(name);
+    this.#incoming.delete(name);
   }
 
   /** Opens a snapshot to be sent to another node: the named one, or else the newest, if it is of `entry` at least. */
@@ -324,6 +329,6 @@ export class Snapshots {
   async #remove(name: string): Promise<void> {
     const { storage, directory } = this.options;
     for (const path of [nodePath, unfinishedPath, appPath])
-      await removeIfThere(storage, path(directory, name));
+      await removeIfExists(storage, path(directory, name));
   }
 }

@@ -1,8 +1,8 @@
-import { readDecidingVersion, readSkips } from '../core/types/app-version.js';
+import { readActiveVersion, readSkips } from '../core/types/app-version.js';
 import type { Entry } from '../core/types/ids.js';
 import { readMembership, writeMembership } from '../core/types/membership.js';
-import type { OpenWish } from '../core/types/open-wish.js';
-import type { KeptAnswer, SavedSession, Snapshot } from '../core/types/snapshot.js';
+import type { PendingAction } from '../core/types/pending-action.js';
+import type { CachedResponse, SavedSession, Snapshot } from '../core/types/snapshot.js';
 import { lineOf, textOfLine } from '../journal/format.js';
 
 /**
@@ -78,8 +78,8 @@ export class SnapshotReader {
   #lines = 0;
   #ended = false;
   readonly #sessions: SavedSession[] = [];
-  readonly #answers: KeptAnswer[] = [];
-  readonly #open: OpenWish[] = [];
+  readonly #answers: CachedResponse[] = [];
+  readonly #open: PendingAction[] = [];
   readonly #parts: number[] = [];
 
   /** Returns why a line can't be taken; undefined if it was. */
@@ -122,7 +122,7 @@ export class SnapshotReader {
         return undefined;
       }
       case 'open':
-        this.#open.push(JSON.parse(json) as OpenWish);
+        this.#open.push(JSON.parse(json) as PendingAction);
         return undefined;
       case 'parts':
         this.#parts.push(...(JSON.parse(json) as number[]));
@@ -143,7 +143,7 @@ export class SnapshotReader {
     const { entry, cluster, format, floor, app_bytes, app, skips, time_ms } = this.#head;
     const configuration = { cluster, format };
     const membership = readMembership(this.#head);
-    const deciding = readDecidingVersion(app);
+    const deciding = readActiveVersion(app);
     const known = {
       ...{ ...(deciding && { deciding }), ...(membership && { membership }) },
       ...(skips !== undefined && { skips: readSkips(skips) }),

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type * as rebuilding from '../../src/backup/rebuild.js';
 import { readSurvivor } from '../../src/backup/survivor.js';
-import { Facts } from '../../src/core/types/facts.js';
+import { JournalSummaryBuilder } from '../../src/core/types/journal-summary.js';
 import { agentIndex, entry, round } from '../../src/core/types/ids.js';
 import { RECOVERED_ROUND_JUMP } from '../../src/core/types/limits.js';
 import type * as base from '../../src/journal/base.js';
@@ -22,7 +22,7 @@ after(() => rm(folder, { recursive: true, force: true }));
 /** What an agent has promised among new voters outlives the records that said so. */
 async function keepsFence({ readBase, writeBase }: typeof base): Promise<void> {
   const storage = await newDisk();
-  const before = new Facts();
+  const before = new JournalSummaryBuilder();
   before.add({
     verdict: 'promised',
     round: round(7),
@@ -33,7 +33,7 @@ async function keepsFence({ readBase, writeBase }: typeof base): Promise<void> {
   const written = { segment: 1, group: 1, first: entry(3), before };
   await writeBase(storage, DIRECTORY, MEMBERS, written);
   const read = await readBase(storage, DIRECTORY, MEMBERS);
-  expect(new Facts(read.before)).to.deep.equal(before);
+  expect(new JournalSummaryBuilder(read.before)).to.deep.equal(before);
 }
 
 /** A power failure takes no record away that was reported durable, on a disk where a segment is prepared at leisure. */

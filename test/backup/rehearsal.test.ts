@@ -7,9 +7,9 @@ import { Halfway } from '../../src/backup/second-life.js';
 import type { Survivor } from '../../src/backup/survivor.js';
 import { newAgent, recover, restore } from '../../src/core/agent.js';
 import { decreeOf, type Decree } from '../../src/core/types/decree.js';
-import { Facts } from '../../src/core/types/facts.js';
+import { JournalSummaryBuilder } from '../../src/core/types/journal-summary.js';
 import { agentIndex, clientId, entry, requestNumber, round } from '../../src/core/types/ids.js';
-import { decreeOfOwn } from '../../src/core/types/own-entry.js';
+import { decreeOfSystemEntry } from '../../src/core/types/system-entry.js';
 import { PendingActions } from '../../src/net/log/pending-actions.js';
 import { appPath, nameOf, snapshotsPath } from '../../src/snapshots/files.js';
 import { addresses, config } from '../support/make.js';
@@ -60,7 +60,13 @@ async function backup(values: readonly (string | Decree)[], first = 0, counted =
     await mkdir(snapshotsPath(directory));
     await writeFile(appPath(directory, name), String(counted));
     const configuration = { cluster: 'c', format: 2 };
-    restore(state, new Facts(), { entry: entry(first), configuration, sessions: [], floor: 0, answers: [] });
+    restore(state, new JournalSummaryBuilder(), {
+      entry: entry(first),
+      configuration,
+      sessions: [],
+      floor: 0,
+      answers: [],
+    });
   }
   const stored = values.map((value, i) => {
     const request = { id: clientId(1), no: requestNumber(i + 1), noset: false };
@@ -127,7 +133,12 @@ describe('a rehearsal', function () {
     const wished = new PendingActions();
     wished.answered(entry(1), { later: [{ value: 'a', at_ms: 5_000 }] });
     const [of = ''] = wished.open.keys();
-    const log = [decreeOfOwn({ time_ms: 1_000 }), 'a', decreeOfOwn({ time_ms: 5_000, of }), 'b'];
+    const log = [
+      decreeOfSystemEntry({ time_ms: 1_000 }),
+      'a',
+      decreeOfSystemEntry({ time_ms: 5_000, of }),
+      'b',
+    ];
     const found = await rehearsed(await backup(log), await program('late', timed('since')), clock);
     expect(found).to.deep.include({ from: 0, compared: 3, different: 2 });
     expect(found.first).to.include({ entry: 1, told: 'at 1000, heard ', answer: 'since 1000, heard ' });

@@ -6,7 +6,7 @@ import { MAX_AGENTS } from '../../src/core/types/limits.js';
 import {
   countVoters,
   hasVoter,
-  NOBODY,
+  NO_VOTES,
   othersSuffice,
   outcome,
   quorumSize,
@@ -16,7 +16,7 @@ import {
 } from '../../src/core/types/quorum.js';
 
 const voters = (...agents: number[]): Voters =>
-  agents.reduce<Voters>((sum, agent) => withVoter(sum, agentIndex(agent)), NOBODY);
+  agents.reduce<Voters>((sum, agent) => withVoter(sum, agentIndex(agent)), NO_VOTES);
 
 describe('core, quorums (spec.md, "Roles")', () => {
   it('are half of the agents, plus one', () => {

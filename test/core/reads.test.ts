@@ -2,7 +2,7 @@ import { expect } from 'chai';
 
 import type { Event } from '../../src/core/types/event.js';
 import { entry, readTicket } from '../../src/core/types/ids.js';
-import { MAX_OPEN_READS, MAX_READS_ASKED, PROBE_ENTRY } from '../../src/core/types/limits.js';
+import { MAX_OPEN_READS, MAX_READS_SUBMITTED, FIRST_CHECK_ENTRY } from '../../src/core/types/limits.js';
 import { MessageType, type ClientRequest, type Heartbeat } from '../../src/core/types/message.js';
 import { textOf } from '../../src/core/types/value.js';
 import {
@@ -37,7 +37,7 @@ function read(no: number, value = 'x'): ClientRequest {
 
 /** A peer confirms probe `n`. */
 function confirm(one: OneAgent, n: number, from = 1): OneAgent {
-  return one.message(from, promise(PROBE_ENTRY + n, one.state.proposer.reign!.round));
+  return one.message(from, promise(FIRST_CHECK_ENTRY + n, one.state.proposer.reign!.round));
 }
 
 function answer(one: OneAgent, ticket: number, value: string | undefined): OneAgent {
@@ -103,7 +103,7 @@ describe('core, reads (spec.md, "Reads")', () => {
     five.client(1, read(1, 'k'));
     answer(five, 1, 'v');
     for (let i = 0; i < 4; i++) expect(confirm(five, 1, 1).told()).to.be.empty;
-    const refusal = { ...nack(0, 0), entry: entry(PROBE_ENTRY + 1) };
+    const refusal = { ...nack(0, 0), entry: entry(FIRST_CHECK_ENTRY + 1) };
     expect(five.message(3, refusal).told()).to.be.empty;
     expect(confirm(five, 1, 4).told()).to.deep.equal(['1: v at 0']);
   });
@@ -113,7 +113,7 @@ describe('core, reads (spec.md, "Reads")', () => {
     expect(asked(one)).to.deep.equal(['a']);
     one.client(1, read(2, 'b')).client(1, read(3, 'c'));
     expect(asked(confirm(one, 1))).to.deep.equal(['b', 'c']);
-    expect(one.sent(MessageType.Prepare)[0]).to.have.property('entry', PROBE_ENTRY + 2);
+    expect(one.sent(MessageType.Prepare)[0]).to.have.property('entry', FIRST_CHECK_ENTRY + 2);
     answer(one, 2, 'v');
     expect(confirm(one, 1, 2).told(), 'for the probe before').to.be.empty;
     expect(confirm(one, 2).told()).to.deep.equal(['2: v at 0']);
@@ -172,12 +172,12 @@ describe('core, reads (spec.md, "Reads")', () => {
       one.client(n, hello());
       for (let no = 1; no <= 100; no++) one.client(n, read(no));
     }
-    expect(asked(confirm(one, 1))).to.have.length(MAX_READS_ASKED - 1);
+    expect(asked(confirm(one, 1))).to.have.length(MAX_READS_SUBMITTED - 1);
     expect(confirm(one, 2).sent(MessageType.Prepare)).to.be.empty;
     let answered = 0;
-    while (one.sent(MessageType.Prepare).length === 0 && answered < MAX_READS_ASKED)
+    while (one.sent(MessageType.Prepare).length === 0 && answered < MAX_READS_SUBMITTED)
       answer(one, ++answered, '');
-    expect(MAX_READS_ASKED - answered, 'few are left, so that the next probe is for many').to.be.within(
+    expect(MAX_READS_SUBMITTED - answered, 'few are left, so that the next probe is for many').to.be.within(
       1,
       50,
     );
@@ -207,10 +207,10 @@ describe('core, reads (spec.md, "Reads")', () => {
   it('are confirmed by an agent without a record, and without waiting for anything but its promise', () => {
     const one = new OneAgent(1).message(0, prepare(0, 0));
     one.fast_disk = false;
-    one.message(0, prepare(PROBE_ENTRY + 1, 0));
+    one.message(0, prepare(FIRST_CHECK_ENTRY + 1, 0));
     expect(one.of('persist')).to.be.empty;
     const [sent] = one.of('send');
-    expect(sent?.message).to.deep.include(promise(PROBE_ENTRY + 1, 0));
+    expect(sent?.message).to.deep.include(promise(FIRST_CHECK_ENTRY + 1, 0));
     expect(sent?.after).to.be.at.most(one.state.journal.durable);
     expect(one.of('set-timer'), "a leader's time isn't started by it").to.be.empty;
     expect(one.state.acceptor.length).to.equal(0);
@@ -219,7 +219,7 @@ describe('core, reads (spec.md, "Reads")', () => {
   it('make an agent promise that has missed the beginning of the reign, and wait for that', () => {
     const one = new OneAgent(1);
     one.fast_disk = false;
-    one.message(0, prepare(PROBE_ENTRY + 1, 0));
+    one.message(0, prepare(FIRST_CHECK_ENTRY + 1, 0));
     expect(one.of('persist')).to.have.length(1);
     expect(one.of('send')[0]?.after).to.equal(1);
     expect(one.state.acceptor.promised.round).to.equal(0);

@@ -10,7 +10,7 @@ import {
   nextOwnRound,
   NOTHING_PROMISED,
   outranks,
-  standing,
+  compareToPromise,
   type Promised,
 } from '../../src/core/types/round.js';
 
@@ -19,16 +19,16 @@ const promised = (r: number, owner: number): Promised => ({ round: round(r), own
 describe('core, rounds (spec.md, "Rounds")', () => {
   it('stand to a promise in one of four ways', () => {
     const to_one = promised(5, 1);
-    expect(standing(to_one, round(6), agentIndex(2))).to.equal('above');
-    expect(standing(to_one, round(6), agentIndex(1))).to.equal('above');
-    expect(standing(to_one, round(5), agentIndex(1))).to.equal('held');
-    expect(standing(to_one, round(5), agentIndex(2))).to.equal('taken');
-    expect(standing(to_one, round(4), agentIndex(1))).to.equal('below');
-    expect(standing(to_one, round(4), agentIndex(2))).to.equal('below');
+    expect(compareToPromise(to_one, round(6), agentIndex(2))).to.equal('above');
+    expect(compareToPromise(to_one, round(6), agentIndex(1))).to.equal('above');
+    expect(compareToPromise(to_one, round(5), agentIndex(1))).to.equal('held');
+    expect(compareToPromise(to_one, round(5), agentIndex(2))).to.equal('taken');
+    expect(compareToPromise(to_one, round(4), agentIndex(1))).to.equal('below');
+    expect(compareToPromise(to_one, round(4), agentIndex(2))).to.equal('below');
   });
 
   it('are all above nothing', () => {
-    expect(standing(NOTHING_PROMISED, round(0), agentIndex(2))).to.equal('above');
+    expect(compareToPromise(NOTHING_PROMISED, round(0), agentIndex(2))).to.equal('above');
   });
 
   it('outrank only lower ones', () => {

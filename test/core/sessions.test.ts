@@ -4,18 +4,19 @@ import fc from 'fast-check';
 import { clientId, entry, requestNumber } from '../../src/core/types/ids.js';
 import { MAX_NUMBERS_PER_SESSION, MAX_SESSIONS } from '../../src/core/types/limits.js';
 import {
-  foldRequest,
+  applyRequest,
   isForgotten,
   newSessionTable,
-  recall,
+  lookUpRequest,
   restoreTable,
   saveTable,
   type SessionTable,
 } from '../../src/core/collections/sessions.js';
 
 const fold = (table: SessionTable, id: number, no: number, e: number) =>
-  foldRequest(table, clientId(id), requestNumber(no), entry(e));
-const look = (table: SessionTable, id: number, no: number) => recall(table, clientId(id), requestNumber(no));
+  applyRequest(table, clientId(id), requestNumber(no), entry(e));
+const look = (table: SessionTable, id: number, no: number) =>
+  lookUpRequest(table, clientId(id), requestNumber(no));
 
 describe('core, sessions (spec.md, "Exactly-once execution")', () => {
   it('remember where a request was executed', () => {

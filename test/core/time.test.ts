@@ -2,18 +2,18 @@ import { expect } from 'chai';
 import { newAgent, restore } from '../../src/core/agent.js';
 import { snapshotOf } from '../../src/core/safety/installation.js';
 import { wasExecuted } from '../../src/core/safety/learner.js';
-import { formatBehind, formatFor, VERSIONS_FORMAT } from '../../src/core/types/configuration.js';
+import { formatAfterSnapshot, formatFor, VERSIONS_FORMAT } from '../../src/core/types/configuration.js';
 import { textOf } from '../../src/core/types/value.js';
 import type { Decree } from '../../src/core/types/decree.js';
 import { entry, round } from '../../src/core/types/ids.js';
 import { MAX_ENTRIES_IN_FLIGHT } from '../../src/core/types/limits.js';
 import { MessageType } from '../../src/core/types/message.js';
-import { decreeOfOwn } from '../../src/core/types/own-entry.js';
+import { decreeOfSystemEntry } from '../../src/core/types/system-entry.js';
 import { NOTHING_PROMISED } from '../../src/core/types/round.js';
 import { accepted, ask, config, decree, heartbeat, hello } from '../support/make.js';
 import { OneAgent } from '../support/one-agent.js';
 
-const at = (time_ms: number): Decree => decreeOfOwn({ time_ms });
+const at = (time_ms: number): Decree => decreeOfSystemEntry({ time_ms });
 
 /** The values that were proposed last, once each. */
 function proposed(one: OneAgent): string[] {
@@ -53,14 +53,14 @@ describe('core, time', () => {
 
   it('says with its first entry for which ones nobody is called', () => {
     const one = new OneAgent().lead();
-    log(one, decreeOfOwn({ time_ms: 1000, calls_from: 7 }));
-    log(one, decreeOfOwn({ time_ms: 2000, calls_from: 9 }));
+    log(one, decreeOfSystemEntry({ time_ms: 1000, calls_from: 7 }));
+    log(one, decreeOfSystemEntry({ time_ms: 2000, calls_from: 9 }));
     expect(one.state.learner.time).to.deep.equal({ began_ms: 1000, now_ms: 2000, calls_from: 7 });
   });
 
   it('waits for the reign, and is dropped where another node leads', () => {
     const one = new OneAgent();
-    const alarm = decreeOfOwn({ time_ms: 800, of: '0.3af4868b88fae430' });
+    const alarm = decreeOfSystemEntry({ time_ms: 800, of: '0.3af4868b88fae430' });
     for (const said of [alarm, at(900), at(1000)]) one.step({ type: 'say', decree: said });
     expect(proposed(one)).to.be.empty;
     one.lead();
@@ -89,12 +89,12 @@ describe('core, time', () => {
     const cluster = { cluster: '00', format: 3 };
     const before = snapshotOf(one.state, cluster, []);
     expect(before).not.to.have.property('time_ms');
-    expect(formatBehind(before)).to.be.below(VERSIONS_FORMAT);
+    expect(formatAfterSnapshot(before)).to.be.below(VERSIONS_FORMAT);
     log(one, at(1000));
     log(one, at(2000));
     const snapshot = snapshotOf(one.state, cluster, []);
     expect(snapshot.time_ms).to.equal(2000);
-    expect(formatBehind(snapshot)).to.equal(VERSIONS_FORMAT);
+    expect(formatAfterSnapshot(snapshot)).to.equal(VERSIONS_FORMAT);
     const facts = { used: round(0), promised: NOTHING_PROMISED, fence: 0, length: 0, committed: entry(0) };
     const next = newAgent(config(0));
     restore(next, facts, snapshot);

@@ -6,7 +6,7 @@ import { entry, round } from '../../src/core/types/ids.js';
 import { firstMembers } from '../../src/core/types/membership.js';
 import type { AgentState } from '../../src/core/state/state.js';
 import { MessageType } from '../../src/core/types/message.js';
-import { decreeOfOwn, type OwnEntry } from '../../src/core/types/own-entry.js';
+import { decreeOfSystemEntry, type SystemEntry } from '../../src/core/types/system-entry.js';
 import { withMutant } from '../../src/core/types/mutants.js';
 import {
   acceptRequest,
@@ -54,8 +54,8 @@ function proposedMeanwhile(one: OneAgent): number {
 describe('core, versions of an application', () => {
   it('log the time for one that waits, which is given nothing before, and nothing that it wishes', () => {
     const one = led().step({ type: 'app-version', version: 'new' });
-    const say = (own: OwnEntry): number =>
-      one.step({ type: 'say', decree: decreeOfOwn(own) }).sent(MessageType.AcceptRequest).length;
+    const say = (own: SystemEntry): number =>
+      one.step({ type: 'say', decree: decreeOfSystemEntry(own) }).sent(MessageType.AcceptRequest).length;
     expect(say({ time_ms: 1000 })).to.be.above(0);
     expect(say({ time_ms: 1000, of: '0.3af4868b88fae430' })).to.equal(0);
     expect(one.client(1, ask(1, 'x')).sent(MessageType.AcceptRequest)).to.be.empty;
@@ -63,9 +63,10 @@ describe('core, versions of an application', () => {
 
   it('log no more than the first time while nobody is answered, however often clients ask', () => {
     const one = led().step({ type: 'app-version', version: 'new' });
-    const say = (time_ms: number): OneAgent => one.step({ type: 'say', decree: decreeOfOwn({ time_ms }) });
+    const say = (time_ms: number): OneAgent =>
+      one.step({ type: 'say', decree: decreeOfSystemEntry({ time_ms }) });
     const { next, round } = one.state.proposer.reign!;
-    say(1000).message(1, accepted(next, round, decreeOfOwn({ time_ms: 1000 })));
+    say(1000).message(1, accepted(next, round, decreeOfSystemEntry({ time_ms: 1000 })));
     expect(say(2000).sent(MessageType.AcceptRequest)).to.be.empty;
     one.step({ type: 'app-version', version: 'old' }).client(1, ask(1, 'x'));
     expect(one.state.learner.time?.now_ms).to.equal(1000);

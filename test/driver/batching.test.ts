@@ -6,7 +6,7 @@ const clients = (n: number, from = 1): number[] => Array.from({ length: n }, (_,
 
 /** The group of these clients leaves and is chosen at `at_ms`. */
 function round(gathering: Batching, group: number[], at_ms: number): void {
-  for (const client of group) gathering.leaves(clientId(client));
+  for (const client of group) gathering.onSent(clientId(client));
   gathering.chosen(at_ms);
 }
 
@@ -16,7 +16,7 @@ function habit(gathering: Batching, group: number[], { after_ms = 0.5, absent = 
   for (let i = 0; i < 10; i++) {
     now_ms += 10;
     round(gathering, group, now_ms);
-    for (const client of group.slice(absent)) gathering.came(clientId(client), now_ms + after_ms);
+    for (const client of group.slice(absent)) gathering.onArrival(clientId(client), now_ms + after_ms);
   }
   return now_ms;
 }
@@ -35,11 +35,11 @@ describe('driver, gathering', () => {
     round(gathering, clients(10), now_ms);
     expect(gathering.wait_ms(now_ms)).to.equal(MAX_GATHER_MS);
     expect(gathering.wait_ms(now_ms + 0.5)).to.equal(MAX_GATHER_MS - 0.5);
-    for (const client of clients(8)) gathering.came(clientId(client), now_ms + 0.6);
+    for (const client of clients(8)) gathering.onArrival(clientId(client), now_ms + 0.6);
     expect(gathering.wait_ms(now_ms + 0.6), 'eight of ten').to.be.above(0);
-    for (const client of clients(8)) gathering.came(clientId(client), now_ms + 0.7);
+    for (const client of clients(8)) gathering.onArrival(clientId(client), now_ms + 0.7);
     expect(gathering.wait_ms(now_ms + 0.7), 'the same ones again').to.be.above(0);
-    for (const client of clients(2, 9)) gathering.came(clientId(client), now_ms + 0.8);
+    for (const client of clients(2, 9)) gathering.onArrival(clientId(client), now_ms + 0.8);
     expect(gathering.wait_ms(now_ms + 0.8)).to.equal(0);
   });
 
@@ -47,9 +47,9 @@ describe('driver, gathering', () => {
     const gathering = new Batching();
     const now_ms = habit(gathering, clients(10), { absent: 4 }) + 10;
     round(gathering, clients(10), now_ms);
-    for (const client of clients(5)) gathering.came(clientId(client), now_ms);
+    for (const client of clients(5)) gathering.onArrival(clientId(client), now_ms);
     expect(gathering.wait_ms(now_ms)).to.be.above(0);
-    gathering.came(clientId(6), now_ms);
+    gathering.onArrival(clientId(6), now_ms);
     expect(gathering.wait_ms(now_ms)).to.equal(0);
   });
 
@@ -65,7 +65,7 @@ describe('driver, gathering', () => {
     const others = new Batching();
     for (let i = 0; i < 10; i++) {
       round(others, clients(10, 100 * i), 10 * i);
-      for (const client of clients(10, 100 * i + 50)) others.came(clientId(client), 10 * i);
+      for (const client of clients(10, 100 * i + 50)) others.onArrival(clientId(client), 10 * i);
     }
     round(others, clients(10), 100);
     expect(others.wait_ms(100)).to.equal(0);
@@ -91,7 +91,7 @@ describe('driver, gathering', () => {
     const gathering = new Batching();
     const now_ms = habit(gathering, clients(1)) + 10;
     round(gathering, clients(1), now_ms);
-    gathering.came(clientId(1), now_ms + 1);
+    gathering.onArrival(clientId(1), now_ms + 1);
     expect(gathering.wait_ms(now_ms + 1)).to.equal(0);
   });
 });

@@ -3,7 +3,7 @@ import { newAgent } from '../../src/core/agent.js';
 import { position } from '../../src/core/types/ids.js';
 import { MessageType, type PeerMessage } from '../../src/core/types/message.js';
 import type { Journal } from '../../src/journal/journal.js';
-import { MAX_EVENTS_AT_ONCE } from '../../src/driver/bounds.js';
+import { MAX_EVENTS_PER_STEP } from '../../src/driver/bounds.js';
 import { limitedLog } from '../../src/common/logging.js';
 import { Clock } from '../../src/driver/clock.js';
 import { Driver } from '../../src/driver/driver.js';
@@ -130,7 +130,7 @@ describe('driver (spec.md, "Durability")', () => {
 
   it('makes several steps of more messages than a usual datagram holds, in order', () => {
     const { driver, journal, sent, durable } = stalled();
-    const count = 2 * MAX_EVENTS_AT_ONCE + 2;
+    const count = 2 * MAX_EVENTS_PER_STEP + 2;
     const appended: number[] = [];
     driver.together(() => {
       for (let e = 0; e < count; e++) {
@@ -138,7 +138,7 @@ describe('driver (spec.md, "Durability")', () => {
         if (appended.at(-1) !== journal.appended) appended.push(journal.appended);
       }
     });
-    expect([...appended, journal.appended]).to.eql([0, MAX_EVENTS_AT_ONCE, 2 * MAX_EVENTS_AT_ONCE, count]);
+    expect([...appended, journal.appended]).to.eql([0, MAX_EVENTS_PER_STEP, 2 * MAX_EVENTS_PER_STEP, count]);
     durable();
     expect(sent.map(entriesOf)).to.have.length(3);
     expect(sent.flatMap(entriesOf)).to.eql(Array.from({ length: count }, (_, e) => e));

@@ -12,7 +12,7 @@ import {
 } from '../../src/core/types/ids.js';
 import { newAgent } from '../../src/core/agent.js';
 import { MessageType } from '../../src/core/types/message.js';
-import { MAX_RIDE_MS } from '../../src/driver/bounds.js';
+import { MAX_BATCH_DELAY_MS } from '../../src/driver/bounds.js';
 import { Gate } from '../../src/driver/gate.js';
 import { MAX_GATHER_MS } from '../../src/driver/batching.js';
 import { config } from '../support/make.js';
@@ -133,23 +133,23 @@ describe('driver, the gate (spec.md, "Durability")', () => {
     gate.pass(proposal(4, true));
     gate.open(position(9));
     expect(left, 'sent again, a proposal leaves at once').to.eql([3, 4]);
-    expect(gate.riding).to.equal(2);
+    expect(gate.batched).to.equal(2);
     const journal = { appended: position(9), durable: position(9) };
     expect(gate.isHeldUp(journal), 'behind a journal with nothing to do').to.equal(false);
     expect(gate.isHeldUp({ ...journal, appended: position(10) })).to.equal(true);
-    gate.depart();
+    gate.sendBatch();
     expect(gate.isHeldUp({ ...journal, appended: position(10) }), 'when all has left').to.equal(false);
     expect(left).to.eql([3, 4, 1, 2]);
-    gate.depart();
-    expect([left.length, gate.riding]).to.eql([4, 0]);
+    gate.sendBatch();
+    expect([left.length, gate.batched]).to.eql([4, 0]);
 
     const state = newAgent(config(0));
     expect(gate.wait_ms(state), 'without a reign').to.equal(0);
     Object.assign(state.proposer, { reign: {} });
     gate.pass(proposal(3));
-    gate.depart();
+    gate.sendBatch();
     for (const [committed, expected] of [
-      [3, MAX_RIDE_MS],
+      [3, MAX_BATCH_DELAY_MS],
       [4, 0],
     ] as const) {
       state.learner.committed = committed as Entry;
@@ -161,11 +161,11 @@ describe('driver, the gate (spec.md, "Durability")', () => {
     const gate = new Gate(() => undefined, still);
     const state = newAgent(config(0));
     state.catchup.source = 1 as AgentIndex;
-    expect(gate.wait_ms(state)).to.equal(MAX_RIDE_MS);
+    expect(gate.wait_ms(state)).to.equal(MAX_BATCH_DELAY_MS);
     gate.pass(send(7, 1));
     expect(gate.wait_ms(state), 'somebody waits for what it wrote').to.equal(0);
     gate.open(position(7));
-    expect(gate.wait_ms(state)).to.equal(MAX_RIDE_MS);
+    expect(gate.wait_ms(state)).to.equal(MAX_BATCH_DELAY_MS);
     Object.assign(state.proposer, { candidate: {} });
     expect(gate.wait_ms(state), 'it wants to lead').to.equal(0);
     Object.assign(state.proposer, { candidate: undefined });
@@ -195,7 +195,7 @@ describe('driver, the gate (spec.md, "Durability")', () => {
     };
     const choose = (): void => {
       now_ms += 10;
-      gate.depart();
+      gate.sendBatch();
       state.learner.committed = entry as Entry;
       gate.observe(state);
     };

@@ -1,13 +1,13 @@
 import { expect } from 'chai';
 import type { AgentIndex } from '../../src/core/types/ids.js';
-import type { PortAnswer } from '../../src/driver/ports.js';
+import type { PortStatus } from '../../src/driver/ports.js';
 import { LeaderProbe } from '../../src/driver/leader-probe.js';
 import { agent } from '../support/make.js';
 
 interface Question {
   readonly leader: AgentIndex;
   readonly asked_ms: number;
-  readonly answer: (answer: PortAnswer) => void;
+  readonly answer: (answer: PortStatus) => void;
   ended: boolean;
 }
 
@@ -46,7 +46,7 @@ class Bench {
   }
 
   /** Follows a leader whose port answers so at first. */
-  follow(leader: number, answer: PortAnswer = 'listens'): void {
+  follow(leader: number, answer: PortStatus = 'listens'): void {
     this.probe.follow(agent(leader));
     this.questions.at(-1)?.answer(answer);
     this.probe.heard();

@@ -7,7 +7,7 @@ import { connectionId, entry } from '../../src/core/types/ids.js';
 import { MessageType, type ClientRequest, type Message } from '../../src/core/types/message.js';
 import { Clock } from '../../src/driver/clock.js';
 import type { ClientPort } from '../../src/driver/ports.js';
-import type { OwnRead } from '../../src/driver/watch-rounds.js';
+import type { InternalRead } from '../../src/driver/watch-poller.js';
 import { MAX_WATCHES, Watches, type WatchPort } from '../../src/driver/watches.js';
 import { agent, config, request } from '../support/make.js';
 
@@ -62,7 +62,7 @@ class FakeNode {
   readonly notes: string[] = [];
   /** How often the leader was asked, and what the application was asked. */
   confirmed = 0;
-  asked: OwnRead[] = [];
+  asked: InternalRead[] = [];
   ended: number[] = [];
   #timers: { at_ms: number; done: () => void }[] = [];
   #asker: ClientPort | undefined;

@@ -3,7 +3,7 @@ import { agentIndex, entry, round } from '../../src/core/types/ids.js';
 import type { JournalRecord } from '../../src/core/types/record.js';
 import { DEFAULT_TIMES } from '../../src/core/state/state.js';
 import { JournalError } from '../../src/journal/journal-error.js';
-import { markPath } from '../../src/journal/segment.js';
+import { failureMarkerPath } from '../../src/journal/segment.js';
 import type { MemoryStorage } from '../journal/memory-storage.js';
 import { accepted, DIRECTORY, learnt, MEMBERS, newDisk, Opened, plainRecord } from '../journal/support.js';
 import type { SeededRandom } from '../support/random.js';
@@ -69,7 +69,7 @@ async function makeBases(): Promise<Base[]> {
     const storage = await written(groups);
     bases.push({ storage, records: groups.flat() });
     const marked = storage.clone();
-    marked.put(markPath(DIRECTORY), Buffer.from('a flush failed\n'));
+    marked.put(failureMarkerPath(DIRECTORY), Buffer.from('a flush failed\n'));
     bases.push({ storage: marked, records: groups.flat() });
   }
   return bases;

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import { agentIndex, entry, round } from '../../src/core/types/ids.js';
 import type { JournalRecord } from '../../src/core/types/record.js';
-import { readBase, WHOLE } from '../../src/journal/base.js';
+import { readBase, UNCOMPACTED } from '../../src/journal/base.js';
 import { readIdentity } from '../../src/journal/identity.js';
-import { Facts } from '../../src/core/types/facts.js';
-import { decreeOfOwn } from '../../src/core/types/own-entry.js';
+import { JournalSummaryBuilder } from '../../src/core/types/journal-summary.js';
+import { decreeOfSystemEntry } from '../../src/core/types/system-entry.js';
 import { printJournal } from '../../src/journal/print.js';
 import { basePath, identityPath } from '../../src/journal/segment.js';
 import type { MemoryStorage } from './memory-storage.js';
@@ -72,7 +72,10 @@ async function live(storage: MemoryStorage): Promise<Life> {
   return life;
 }
 
-const foldOf = (records: readonly JournalRecord[], from = new Facts()): Facts => {
+const foldOf = (
+  records: readonly JournalRecord[],
+  from = new JournalSummaryBuilder(),
+): JournalSummaryBuilder => {
   for (const record of records) from.add(record);
   return from;
 };
@@ -93,7 +96,9 @@ async function expectWhole(image: MemoryStorage, life: Life, what: string): Prom
   for (const record of ALL.slice(0, gone)) {
     if ('decree' in record) expect(record.entry, what).to.be.below(first);
   }
-  expect(foldOf(recovered, new Facts(base.before)), what).to.deep.equal(foldOf(ALL.slice(0, until)));
+  expect(foldOf(recovered, new JournalSummaryBuilder(base.before)), what).to.deep.equal(
+    foldOf(ALL.slice(0, until)),
+  );
   const entries = until < ALL.length ? Math.floor(until / 5) : 40;
   const read = await journal.readRange(first, { entries: 40, bytes: 1e6 });
   expect(read.length, what).to.be.at.least(entries - first);
@@ -207,7 +212,11 @@ describe('a journal that is compacted (spec.md, "Compaction")', () => {
     const compacted = opened.journal.compact(entry(7));
     const goOn = await replacing;
     const at = { entry: entry(50), round: round(500), owner: agentIndex(0) };
-    const written = opened.write({ verdict: 'accepted', ...at, decree: decreeOfOwn({ time_ms: 1_000 }) });
+    const written = opened.write({
+      verdict: 'accepted',
+      ...at,
+      decree: decreeOfSystemEntry({ time_ms: 1_000 }),
+    });
     for (let turn = 0; turn < 20; turn++) await new Promise(setImmediate);
     goOn();
     await Promise.all([compacted, written]);
@@ -221,7 +230,7 @@ describe('a journal that is compacted (spec.md, "Compaction")', () => {
     await opened.write(...ALL);
     await opened.journal.compact(entry(20));
     await opened.journal.close();
-    expect(await readBase(await newDisk(), DIRECTORY, MEMBERS)).to.equal(WHOLE);
+    expect(await readBase(await newDisk(), DIRECTORY, MEMBERS)).to.equal(UNCOMPACTED);
     const damaged = storage.clone();
     damaged.bytes(basePath(DIRECTORY))[30]! ^= 1;
     expect(await refusal(recover(damaged))).to.include({ code: 'corrupt', file: basePath(DIRECTORY) });

@@ -22,14 +22,14 @@ import type { JournalRecord } from '../../src/core/types/record.js';
 import {
   encodeIdentity,
   initialise,
-  keepListening,
+  saveListenAddress,
   membersOf,
   readIdentity,
 } from '../../src/journal/identity.js';
 import { openJournal, type Journal } from '../../src/journal/journal.js';
 import { lockDirectory } from '../../src/journal/lock.js';
 import { identityPath, journalPath, lockPath, segmentPath } from '../../src/journal/segment.js';
-import { disk, patiently } from '../../src/journal/storage.js';
+import { disk, withRetry } from '../../src/journal/storage.js';
 import { systemError } from './memory-storage.js';
 import { accepted, AGENTS, IDENTITY, refusal, SELF } from './support.js';
 import { urlOf } from '../support/project.js';
@@ -258,7 +258,7 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
     expect(await wrong.catch(String)).to.match(/^RangeError: "ours" is no name of a rebuilt cluster/);
     const before = [{ cluster: cluster.replace('8', '9'), entry: 7 }];
     await initialise(directory, { self: SELF, agents: AGENTS, cluster, before, segment_bytes: SMALL });
-    await keepListening(disk, directory, { ...SELF, port: '7999' });
+    await saveListenAddress(disk, directory, { ...SELF, port: '7999' });
     expect(await readIdentity(directory)).to.deep.include({ cluster, before, format: 2 });
     expect(await readIdentity(directory)).to.have.nested.property('listen.port', '7999');
   });
@@ -307,7 +307,7 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
       const act = (): Promise<string> =>
         tries++ < refusals ? Promise.reject(systemError(code, 'file')) : Promise.resolve('open');
       const rests: number[] = [];
-      const end = await patiently(act, (ms) => Promise.resolve(rests.push(ms))).catch(String);
+      const end = await withRetry(act, (ms) => Promise.resolve(rests.push(ms))).catch(String);
       return `${end} after ${rests.length}`;
     };
     expect(await trying('EMFILE', 3)).to.equal('open after 3');

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { entry } from '../../src/core/types/ids.js';
-import { markPath } from '../../src/journal/segment.js';
+import { failureMarkerPath } from '../../src/journal/segment.js';
 import type { Call, MemoryStorage } from './memory-storage.js';
 import { accepted, DIRECTORY, endOf, newDisk, Opened, recover, segment, SEGMENT_BYTES } from './support.js';
 
@@ -22,7 +22,7 @@ async function failed(storage: MemoryStorage, opened: Opened): Promise<Error> {
     () => undefined,
     (why: unknown) => why as Error,
   );
-  expect(storage.paths()).to.include(markPath(DIRECTORY));
+  expect(storage.paths()).to.include(failureMarkerPath(DIRECTORY));
   return error!;
 }
 
@@ -40,7 +40,10 @@ describe('a disk that fails under the journal (spec.md, "Durability")', () => {
       failOnce(storage, operation, segment(1), 1);
       const error = await failed(storage, opened);
       expect(error.message).to.match(/0000000001\.log, offset \d+: EIO/);
-      const mark = JSON.parse(storage.bytes(markPath(DIRECTORY)).toString()) as Record<string, unknown>;
+      const mark = JSON.parse(storage.bytes(failureMarkerPath(DIRECTORY)).toString()) as Record<
+        string,
+        unknown
+      >;
       expect(mark).to.include({ file: segment(1) });
       expect(mark['offset']).to.be.a('number');
       storage.calls = [];
@@ -72,7 +75,7 @@ describe('a disk that fails under the journal (spec.md, "Durability")', () => {
       storage.before = () => undefined;
       await opened.journal.close();
       expect(await recover(storage)).to.deep.equal([accepted(0)]);
-      expect(storage.paths()).not.to.include(markPath(DIRECTORY));
+      expect(storage.paths()).not.to.include(failureMarkerPath(DIRECTORY));
     }
   });
 
@@ -116,7 +119,7 @@ describe('a disk that fails under the journal (spec.md, "Durability")', () => {
       (why: unknown) => why as Error,
     );
     expect(error?.message).to.include('EIO');
-    expect(failing.paths()).to.include(markPath(DIRECTORY));
+    expect(failing.paths()).to.include(failureMarkerPath(DIRECTORY));
     failing.before = () => undefined;
     expect(await recover(failing)).to.deep.equal([accepted(0), accepted(1)]);
   });
@@ -241,7 +244,7 @@ describe('a disk that fails under the journal (spec.md, "Durability")', () => {
     await opened.journal.compact(entry(9));
     await opened.journal.close();
     for (const mark of [undefined, Buffer.from('{"file":"x"}\n')]) {
-      storage.put(markPath(DIRECTORY), mark);
+      storage.put(failureMarkerPath(DIRECTORY), mark);
       const start = async (disk: MemoryStorage): Promise<void> => {
         const { journal } = await Opened.on(disk);
         await journal.close();
@@ -267,10 +270,10 @@ describe('a disk that fails under the journal (spec.md, "Durability")', () => {
   it('believes a mark that can’t be read', async () => {
     const { storage, opened } = await oneRecord();
     await opened.journal.close();
-    storage.put(markPath(DIRECTORY), Buffer.from('\0\0\0'));
+    storage.put(failureMarkerPath(DIRECTORY), Buffer.from('\0\0\0'));
     const next = await Opened.on(storage);
     expect(next.notes).to.include('journal-copied');
     await next.journal.close();
-    expect(storage.paths()).not.to.include(markPath(DIRECTORY));
+    expect(storage.paths()).not.to.include(failureMarkerPath(DIRECTORY));
   });
 });

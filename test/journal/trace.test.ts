@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { entry } from '../../src/core/types/ids.js';
-import { markPath } from '../../src/journal/segment.js';
+import { failureMarkerPath } from '../../src/journal/segment.js';
 import { accepted, diskWith, DIRECTORY, newDisk, Opened, segment } from './support.js';
 
 describe('the trace that a life leaves in its journal (spec.md, "Greetings")', () => {
@@ -12,7 +12,7 @@ describe('the trace that a life leaves in its journal (spec.md, "Greetings")', (
     for (const life of [0, 1, 2]) {
       const opened = await Opened.on(storage);
       expect(opened.journal.groups).to.equal(2 + life);
-      await opened.journal.leaveTrace(entry(1));
+      await opened.journal.writeStartRecord(entry(1));
       expect(opened.journal.groups).to.equal(3 + life);
       expect(opened.durable, 'positions are those of the records that were appended').to.be.empty;
       await opened.journal.close();
@@ -27,7 +27,7 @@ describe('the trace that a life leaves in its journal (spec.md, "Greetings")', (
   it('is left in an empty journal, too', async () => {
     const opened = await Opened.on(await newDisk());
     expect(opened.journal.groups).to.equal(0);
-    await opened.journal.leaveTrace(entry(0));
+    await opened.journal.writeStartRecord(entry(0));
     await opened.write(accepted(0));
     expect(opened.journal.groups).to.equal(2);
     await opened.journal.close();
@@ -40,12 +40,12 @@ describe('the trace that a life leaves in its journal (spec.md, "Greetings")', (
       if (operation === 'datasync' && path === segment(1)) throw new Error('EIO: i/o error');
       return undefined;
     };
-    const why = await opened.journal.leaveTrace(entry(0)).then(
+    const why = await opened.journal.writeStartRecord(entry(0)).then(
       () => undefined,
       (error: unknown) => (error as Error).message,
     );
     expect(why).to.match(/0000000001\.log, offset \d+: EIO/);
-    expect(storage.paths()).to.include(markPath(DIRECTORY));
+    expect(storage.paths()).to.include(failureMarkerPath(DIRECTORY));
     await opened.journal.close();
   });
 });

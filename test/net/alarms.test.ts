@@ -2,9 +2,9 @@ import { expect } from 'chai';
 
 import { NO_REQUEST } from '../../src/core/types/decree.js';
 import { connectionId, entry } from '../../src/core/types/ids.js';
-import { MAX_WISHES } from '../../src/core/types/limits.js';
+import { MAX_SCHEDULED_ACTIONS } from '../../src/core/types/limits.js';
 import { MessageType, type ClientApp, type LogResponse, type Message } from '../../src/core/types/message.js';
-import { BEGUN_BEFORE, type OpenWish } from '../../src/core/types/open-wish.js';
+import { BEGUN_BEFORE, type PendingAction } from '../../src/core/types/pending-action.js';
 import type { LoadFile } from '../../src/net/log/app-files.js';
 import { LogReaders, type ReaderConnection } from '../../src/net/log/app-readers.js';
 import { digestOfActions, type RequestedActions } from '../../src/net/log/pending-actions.js';
@@ -88,7 +88,7 @@ class Program implements ReaderConnection {
     return sent;
   }
 
-  get open(): readonly OpenWish[] {
+  get open(): readonly PendingAction[] {
     return [...(this.readers.wishes?.open.values() ?? [])];
   }
 }
@@ -236,10 +236,10 @@ describe('net, an application that is told the time and hears later (spec.md, "A
     const log = new MemoryLog().add('x', 'y');
     program = new Program(log);
     await program.sent();
-    const later = Array.from({ length: MAX_WISHES + 1 }, (_, i) => ({ value: `${i}`, at_ms: 5 }));
+    const later = Array.from({ length: MAX_SCHEDULED_ACTIONS + 1 }, (_, i) => ({ value: `${i}`, at_ms: 5 }));
     program.answer({ later });
     program.answer({ later: later.slice(1) });
-    expect(program.open).to.have.length(MAX_WISHES);
+    expect(program.open).to.have.length(MAX_SCHEDULED_ACTIONS);
     expect(program.told[0]).to.equal('0 too large');
     expect(program.troubles).to.deep.equal([
       'what the application has answered to entry 0 wishes for 257 things, and may wish for 256: none of that counts',

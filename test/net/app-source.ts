@@ -3,7 +3,7 @@ import { decreeOfConfiguration, VERSIONS_FORMAT } from '../../src/core/types/con
 import { NO_OP, type Decree } from '../../src/core/types/decree.js';
 import { clientId, entry, requestNumber, round, type Entry } from '../../src/core/types/ids.js';
 import { MessageType, type LogResponse } from '../../src/core/types/message.js';
-import { decreeOfOwn, ownEntryOf, type OwnEntry } from '../../src/core/types/own-entry.js';
+import { decreeOfSystemEntry, systemEntryOf, type SystemEntry } from '../../src/core/types/system-entry.js';
 import type { StoredEntry } from '../../src/core/types/record.js';
 import type { AppSource, LogLines, ReadLimit } from '../../src/net/log/app-stream.js';
 import type { TimeSource } from '../../src/net/log/log-time.js';
@@ -35,9 +35,9 @@ export class MemoryLog implements AppSource {
   }
 
   /** What a leader has logged on behalf of the application. */
-  addOwn(own: OwnEntry): this {
+  addOwn(own: SystemEntry): this {
     this.skipped.add(this.#decrees.length);
-    this.#decrees.push(decreeOfOwn(own));
+    this.#decrees.push(decreeOfSystemEntry(own));
     return this;
   }
 
@@ -52,7 +52,7 @@ export class MemoryLog implements AppSource {
   /** From now on it has a time: that of its last entry that says one. */
   timed(): this {
     const logged = (): LoggedTime => {
-      const own = this.#decrees.flatMap((decree) => ownEntryOf(decree) ?? []);
+      const own = this.#decrees.flatMap((decree) => systemEntryOf(decree) ?? []);
       const [{ time_ms: began_ms, calls_from = 0 } = { time_ms: 1 }] = own;
       return { began_ms, now_ms: Math.max(began_ms, ...own.map(({ time_ms }) => time_ms)), calls_from };
     };

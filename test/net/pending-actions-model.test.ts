@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 
 import { entry } from '../../src/core/types/ids.js';
-import type { OwnEntry } from '../../src/core/types/own-entry.js';
+import type { SystemEntry } from '../../src/core/types/system-entry.js';
 import { PendingActions, type Heard, type RequestedActions } from '../../src/net/log/pending-actions.js';
 
 /** An entry of the log: a request whose answer wishes something, or what a leader has logged. */
-type Step = { readonly wishing: RequestedActions } | { readonly own: OwnEntry };
+type Step = { readonly wishing: RequestedActions } | { readonly own: SystemEntry };
 
 const STEPS = 6;
 
@@ -20,7 +20,7 @@ const REQUESTS: readonly Step[] = [
 ];
 
 /** What leaders may log about a wish, whatever they know: by clocks that are right, or slow, or were put back. */
-const ABOUT: readonly OwnEntry[] = [{ time_ms: 1 }, { time_ms: 2 }, { time_ms: 0, outcome: 'done' }];
+const ABOUT: readonly SystemEntry[] = [{ time_ms: 1 }, { time_ms: 2 }, { time_ms: 0, outcome: 'done' }];
 
 /** A wish as somebody sees it who only reads the log. */
 interface Seen {
@@ -79,7 +79,7 @@ function wish(place: Place, { later = [], call = [] }: RequestedActions): Place 
   return { ...place, log, seen, heard: [...place.heard, undefined] };
 }
 
-function say(place: Place, own: OwnEntry): Place {
+function say(place: Place, own: SystemEntry): Place {
   const time_ms = Math.max(place.time_ms, own.time_ms);
   const isCall = place.seen.find(({ key }) => key === own.of)?.what.startsWith('c') === true;
   const counts = ({ key, at_ms, is_over }: Seen): boolean =>
@@ -92,7 +92,7 @@ function say(place: Place, own: OwnEntry): Place {
 
 function next(place: Place): Place[] {
   const about = place.seen.flatMap(({ key }) => ABOUT.map((own) => ({ ...own, of: key })));
-  const entries: OwnEntry[] = [{ time_ms: 1 }, { time_ms: 2 }, ...about];
+  const entries: SystemEntry[] = [{ time_ms: 1 }, { time_ms: 2 }, ...about];
   return [
     ...REQUESTS.flatMap((step) => ('wishing' in step ? [wish(place, step.wishing)] : [])),
     ...entries.map((own) => say(place, own)),

@@ -3,7 +3,7 @@ import type { Browser, Page } from 'playwright-core';
 import { laboratoryFile, serveLaboratory, type ServedLaboratory } from '../../src/server/http/laboratory.js';
 import { newAgent } from '../../src/core/agent.js';
 import { config } from '../../src/lab/make.js';
-import { Tape } from '../../src/recording/tape.js';
+import { StepRecorder } from '../../src/recording/step-recorder.js';
 import { RecordingWriter } from '../../src/recording/text.js';
 import { browserTitle, describePages, startBrowser } from '../support/browser.js';
 
@@ -167,7 +167,7 @@ describePages(browserTitle('pages: laboratory'), function () {
     const lines: string[] = [];
     const writer = new RecordingWriter((line) => lines.push(line));
     writer.begin({ release: '1.2.3', made: '2030-01-01T00:00:00.000Z', why: 'A test', is_veiled: false });
-    const tape = new Tape(writer);
+    const tape = new StepRecorder(writer);
     const agent = newAgent(config(1));
     tape.step(agent, { type: 'start' }, 0);
     for (const timer of ['leader', 'election'] as const) tape.step(agent, { type: 'timer', timer }, 400);

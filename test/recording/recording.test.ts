@@ -10,7 +10,7 @@ import type { Event } from '../../src/core/types/event.js';
 import { agentIndex, clientId, connectionId, entry, requestNumber, round } from '../../src/core/types/ids.js';
 import { isPeerMessage, MessageType, type Message, type PeerMessage } from '../../src/core/types/message.js';
 import { pack, type Packed } from '../../src/recording/pack.js';
-import { Tape } from '../../src/recording/tape.js';
+import { StepRecorder } from '../../src/recording/step-recorder.js';
 import { readRecording, RecordingError, RecordingWriter, writeRecording } from '../../src/recording/text.js';
 import { unpack } from '../../src/recording/unpack.js';
 import { drawPlan } from '../simulator/draw-plan.js';
@@ -83,7 +83,7 @@ describe('recordings', () => {
     const writer = new RecordingWriter((line) => lines.push(line));
     writer.begin(ORIGIN);
     const state = newAgent(configOf(1));
-    new Tape(writer).step(state, { type: 'installed', snapshot: { ...snapshot, answers } }, 0);
+    new StepRecorder(writer).step(state, { type: 'installed', snapshot: { ...snapshot, answers } }, 0);
     writer.end();
     expect(state.learner.committed).to.equal(40);
     const { differences, states } = replayAll(readRecording(lines.join('')));

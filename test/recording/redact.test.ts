@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { valueCost } from '../../src/core/types/limits.js';
-import { decreeOfOwn, ownEntryOf } from '../../src/core/types/own-entry.js';
+import { decreeOfSystemEntry, systemEntryOf } from '../../src/core/types/system-entry.js';
 import { pack } from '../../src/recording/pack.js';
 import { newRedaction } from '../../src/recording/redact.js';
 import { anyString, valueLike } from '../wire/arbitraries.js';
@@ -38,14 +38,14 @@ describe('recordings, the redact over values', () => {
   });
 
   it('leaves the time of the log as it is, and nothing of what somebody was answered', () => {
-    const decree = decreeOfOwn({
+    const decree = decreeOfSystemEntry({
       time_ms: 1797935468031,
       of: '2.3af4868b88fae430',
       outcome: 'done',
       answer: 'ch_1',
     });
     const { value } = (pack({ type: 'say', decree }, newRedaction()) as { decree: { value: string } }).decree;
-    const own = ownEntryOf({ ...decree, value });
+    const own = systemEntryOf({ ...decree, value });
     expect(own).to.deep.include({ time_ms: 1797935468031, of: '2.3af4868b88fae430', outcome: 'done' });
     expect(own?.answer).to.have.length(4).and.not.equal('ch_1');
   });

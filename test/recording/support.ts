@@ -5,7 +5,7 @@ import { kindOf } from '../../src/recording/digest.js';
 import { pack } from '../../src/recording/pack.js';
 import type { Recording } from '../../src/recording/recording.js';
 import { Replay } from '../../src/recording/replay.js';
-import { addressOf, Tape } from '../../src/recording/tape.js';
+import { addressOf, StepRecorder } from '../../src/recording/step-recorder.js';
 import { RecordingWriter } from '../../src/recording/text.js';
 import type { Plan } from '../simulator/world/plan.js';
 import { simulate } from '../simulator/simulation.js';
@@ -23,7 +23,7 @@ export async function record(plan: Plan): Promise<Simulated> {
   const writer = new RecordingWriter((line) => lines.push(line));
   writer.begin(ORIGIN);
   const states = new Map<string, AgentState>();
-  class Noting extends Tape {
+  class Noting extends StepRecorder {
     override step(state: AgentState, event: Event, at_ms: number): Effect[] {
       states.set(addressOf(state), state);
       return super.step(state, event, at_ms);

@@ -3,7 +3,7 @@ import type { Decree } from '../../src/core/types/decree.js';
 import { agentIndex, clientId, entry, requestNumber, round } from '../../src/core/types/ids.js';
 import { MAX_NUMBERS_PER_SESSION } from '../../src/core/types/limits.js';
 import type { JournalRecord } from '../../src/core/types/record.js';
-import { Facts } from '../../src/core/types/facts.js';
+import { JournalSummaryBuilder } from '../../src/core/types/journal-summary.js';
 import { DurableRecords } from '../simulator/checkers/compaction.js';
 import { History } from '../simulator/checkers/history.js';
 import { LogModel } from '../simulator/checkers/model.js';
@@ -93,8 +93,8 @@ describe('the checkers of the simulator', () => {
 
   describe('what is durable', () => {
     const all = [accepted(0, 0, decree(1)), accepted(1, 0, decree(2)), accepted(2, 3, decree(3))];
-    const factsOf = (records: readonly JournalRecord[]): Facts => {
-      const facts = new Facts();
+    const factsOf = (records: readonly JournalRecord[]): JournalSummaryBuilder => {
+      const facts = new JournalSummaryBuilder();
       for (const record of records) facts.add(record);
       return facts;
     };
@@ -116,9 +116,9 @@ describe('the checkers of the simulator', () => {
 
     it('objects to what is missing, to a beginning that says something else, and to too much given up', () => {
       const before = factsOf(all.slice(0, 1));
-      expect(() => durable().onReadBack(all.slice(0, 2), { first: 0, before: new Facts() })).to.throw(
-        '3 durable',
-      );
+      expect(() =>
+        durable().onReadBack(all.slice(0, 2), { first: 0, before: new JournalSummaryBuilder() }),
+      ).to.throw('3 durable');
       expect(() => durable().onReadBack(all.slice(1), { first: 1, before: factsOf(all) })).to.throw(
         '10 recovery',
       );

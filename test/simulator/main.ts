@@ -1,6 +1,6 @@
 import { closeSync, openSync, readFileSync, writeFileSync, writeSync } from 'node:fs';
 import { Command, InvalidArgumentError } from 'commander';
-import { Tape } from '../../src/recording/tape.js';
+import { StepRecorder } from '../../src/recording/step-recorder.js';
 import { RecordingWriter } from '../../src/recording/text.js';
 import { serveLaboratory } from '../../src/server/http/laboratory.js';
 import { VERSION } from '../../src/server/common/version.js';
@@ -56,7 +56,7 @@ async function record(plan: Plan, write: (line: string) => void, print?: typeof 
   const writer = new RecordingWriter(write);
   const why = `seed ${plan.seed} of the simulator`;
   writer.begin({ release: VERSION, made: new Date().toISOString(), why, is_veiled: false });
-  const result = await simulate(plan, print, new Tape(writer));
+  const result = await simulate(plan, print, new StepRecorder(writer));
   writer.end();
   return result;
 }

@@ -1,5 +1,5 @@
 import { indexOf } from '../../src/core/types/membership.js';
-import type { Tape } from '../../src/recording/tape.js';
+import type { StepRecorder } from '../../src/recording/step-recorder.js';
 import { Adversary } from './adversary.js';
 import { Operator } from './operator.js';
 import { Alarms } from './checkers/alarms.js';
@@ -47,7 +47,11 @@ export interface RunResult {
 }
 
 /** Runs a plan from start to end; the same plan gives the same run to the last event. `tape`: where it is recorded. */
-export function simulate(plan: Plan, print?: (line: string) => void, tape?: Tape): Promise<RunResult> {
+export function simulate(
+  plan: Plan,
+  print?: (line: string) => void,
+  tape?: StepRecorder,
+): Promise<RunResult> {
   return new Simulation(plan, print, tape).run();
 }
 
@@ -65,7 +69,7 @@ class Simulation {
   constructor(
     private readonly plan: Plan,
     print?: (line: string) => void,
-    tape?: Tape,
+    tape?: StepRecorder,
   ) {
     const schedule = new Schedule();
     const counters = new Counters();

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 
 import {
-  foldRequest,
+  applyRequest,
   newSessionTable,
   restoreTable,
   saveTable,
@@ -17,7 +17,7 @@ function fullTable(): SessionTable {
   const table = newSessionTable();
   let at = 0;
   const fold = (id: number, no: number): void =>
-    void foldRequest(table, clientId(id), requestNumber(no), entry(at++));
+    void applyRequest(table, clientId(id), requestNumber(no), entry(at++));
   for (let id = 1; id <= MAX_SESSIONS + 1; id++) fold(id + 1, 1);
   for (let no = 2; no <= MAX_NUMBERS_PER_SESSION + 9; no++) fold(3, no);
   return table;
@@ -52,7 +52,7 @@ function verdicts(table: SessionTable): string[] {
   );
   return requests.map(
     ([id, no], i) =>
-      `${id}/${no}: ${foldRequest(table, clientId(id), requestNumber(no), entry(20_000 + i)).kind}`,
+      `${id}/${no}: ${applyRequest(table, clientId(id), requestNumber(no), entry(20_000 + i)).kind}`,
   );
 }
 

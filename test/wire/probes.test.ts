@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { entry, round } from '../../src/core/types/ids.js';
-import { MAX_ROUND, PROBE_ENTRY } from '../../src/core/types/limits.js';
+import { MAX_ROUND, FIRST_CHECK_ENTRY } from '../../src/core/types/limits.js';
 import { MessageType } from '../../src/core/types/message.js';
-import { confirmationOf, isPlainProbe, prepareOf } from '../../src/core/types/probe.js';
+import { confirmationOf, isPlainCheck, prepareOf } from '../../src/core/types/leadership-check.js';
 import { ProbeReader } from '../../src/wire/bytes/probe-reader.js';
 import { decodeMessage, encodeMessage } from '../../src/wire/codec/codec.js';
 import { edited, edits, messagesByType } from './arbitraries.js';
@@ -13,12 +13,12 @@ const reader = new ProbeReader(PEER);
 
 const probes = fc
   .tuple(
-    fc.oneof(fc.nat(), fc.nat({ max: Number.MAX_SAFE_INTEGER - PROBE_ENTRY })),
+    fc.oneof(fc.nat(), fc.nat({ max: Number.MAX_SAFE_INTEGER - FIRST_CHECK_ENTRY })),
     fc.oneof(fc.nat(), fc.nat({ max: MAX_ROUND - 1 })),
     fc.boolean(),
   )
   .map(([n, r, isAsked]) => {
-    const probed = { entry: entry(PROBE_ENTRY + n), round: round(r) };
+    const probed = { entry: entry(FIRST_CHECK_ENTRY + n), round: round(r) };
     return isAsked ? prepareOf(probed) : confirmationOf(probed);
   });
 
@@ -27,7 +27,7 @@ function expectSame(text: string): void {
   const taken = reader.read(Buffer.from(text));
   if (taken === undefined) return;
   expect(decodeMessage(text), text).to.deep.equal({ ok: true, message: taken, from: PEER });
-  expect(isPlainProbe(taken)).to.equal(true);
+  expect(isPlainCheck(taken)).to.equal(true);
 }
 
 describe('wire, probes and their answers', () => {

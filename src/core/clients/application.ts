@@ -1,19 +1,25 @@
 import { entry as entryOf } from '../types/ids.js';
-import { decides, leavesOut, mayBegin, type DecidingVersion, type Skip } from '../types/app-version.js';
+import {
+  isActiveVersion,
+  respectsSkips,
+  mayBegin,
+  type ActiveVersion,
+  type Skip,
+} from '../types/app-version.js';
 import type { Event } from '../types/event.js';
 import type { Outbox } from '../state/outbox.js';
 import type { LearnerState } from '../state/learner-state.js';
 import type { AgentState } from '../state/state.js';
-import { isDeciding, knowsVersion } from '../state/versions.js';
+import { runsActiveVersion, knowsVersion } from '../state/versions.js';
 import { isBehind } from '../liveness/catchup.js';
 import {
   hasExecuted,
   onAppAttached,
   onAppDetached,
   onAppResponse,
-  onPassedOver,
-  takeAnswers,
-} from './answers.js';
+  onSkipped,
+  restoreResponses,
+} from './responses.js';
 import * as reads from './reads.js';
 
 /** The application comes and goes, and another version of it takes over (spec.md, "Applications"). */
@@ -34,13 +40,13 @@ export function handle(agent: AgentState, out: Outbox, event: AppEvent): void {
     case 'app-version':
       agent.clients.answers.version = event.version;
       // One may be here that was taken for another.
-      if (!isDeciding(agent)) dismiss(agent, out);
+      if (!runsActiveVersion(agent)) detachApplication(agent, out);
       return;
     case 'app-busy':
       agent.clients.answers.busy = event.busy;
       return;
     case 'recalled':
-      return takeAnswers(agent, event.answers);
+      return restoreResponses(agent, event.answers);
     case 'app-detached':
       onAppDetached(agent, out, event.expected);
       if (!event.expected) reads.onReaderGone(agent, out);
@@ -55,16 +61,16 @@ export function handle(agent: AgentState, out: Outbox, event: AppEvent): void {
 /** An application is there. Its answers count if it is of the version that decides, and has begun with a state of that version. */
 function onAttached(agent: AgentState, out: Outbox, event: Attached): void {
   const { deciding, skips } = agent.learner;
-  if (deciding !== undefined && !mayAnswer(deciding, event))
+  if (deciding !== undefined && !mayServe(deciding, event))
     return out.ignore('waiting-version', 'an application is of another version than the one that decides');
-  if (!leavesOut(skips, event.state ?? event.first))
+  if (!respectsSkips(skips, event.state ?? event.first))
     return out.ignore('skipped-entry', 'an application has executed an entry that is passed over');
   onAppAttached(agent, out, event.first);
   reads.onReaderAttached(agent, out, event.reads === true);
 }
 
-function mayAnswer(deciding: DecidingVersion, { first, version, state = first }: Attached): boolean {
-  return decides(deciding, version) && mayBegin(deciding, state);
+function mayServe(deciding: ActiveVersion, { first, version, state = first }: Attached): boolean {
+  return isActiveVersion(deciding, version) && mayBegin(deciding, state);
 }
 
 /**
@@ -89,17 +95,17 @@ export function onLogged(
 }
 
 /** The log names another version than before. The application that is here answers nobody from now on, if it isn't of that one. */
-function onVersionNamed(agent: AgentState, out: Outbox, { from, void_from }: DecidingVersion): void {
+function onVersionNamed(agent: AgentState, out: Outbox, { from, void_from }: ActiveVersion): void {
   const { answers } = agent.clients;
   if (void_from !== undefined) answers.given.cut(void_from);
-  if (isDeciding(agent)) return;
+  if (runsActiveVersion(agent)) return;
   // Others ask what clients were told: from there on that isn't what an application here has answered.
   answers.given.cut(from ?? entryOf(0));
-  dismiss(agent, out);
+  detachApplication(agent, out);
 }
 
 /** The application that may be here answers nobody any more. */
-function dismiss(agent: AgentState, out: Outbox): void {
+function detachApplication(agent: AgentState, out: Outbox): void {
   const { answers } = agent.clients;
   if (answers.app === 'attached') onAppDetached(agent, out, true);
   answers.answered = entryOf(0);
@@ -111,7 +117,7 @@ function onSkips(agent: AgentState, out: Outbox, before: readonly Skip[]): void 
   const { answers } = agent.clients;
   for (const { entry } of agent.learner.skips.slice(before.length)) {
     const isPast = answers.app === 'attached' && hasExecuted(agent, entry);
-    onPassedOver(agent, out, entry);
-    if (isPast) dismiss(agent, out);
+    onSkipped(agent, out, entry);
+    if (isPast) detachApplication(agent, out);
   }
 }

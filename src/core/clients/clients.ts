@@ -1,4 +1,4 @@
-import { answerAgain, answerQuery, awaitEntry } from './answers.js';
+import { respondToDuplicate, answerQuery, awaitEntry } from './responses.js';
 import { formatAddress } from '../types/address.js';
 import {
   closeIfDone,
@@ -31,24 +31,24 @@ import {
 } from '../types/message.js';
 import { mutants } from '../types/mutants.js';
 import { unusedNumber } from './numbers.js';
-import { holdsBack, proposeSaid } from './own-entries.js';
-import { answersReads, takeRead } from './reads.js';
-import { awaitsWay, whyTooLarge } from './way.js';
+import { isProposingPaused, drainSystemEntries } from './system-entries.js';
+import { servesReads, admitRead } from './reads.js';
+import { awaitsTransport, whyTooLarge } from './large-values.js';
 import type { Outbox } from '../state/outbox.js';
-import { hasRoom, isSettled, proposeNew } from '../safety/proposer.js';
+import { hasCapacity, isSettled, proposeNew } from '../safety/proposer.js';
 import { outranks } from '../types/round.js';
-import { isForgotten, newNumbers, recall } from '../collections/sessions.js';
+import { isForgotten, newNumbers, lookUpRequest } from '../collections/sessions.js';
 import type { AgentState } from '../state/state.js';
-import { isDeciding } from '../state/versions.js';
+import { runsActiveVersion } from '../state/versions.js';
 import type { Connection, Queued } from '../state/clients-state.js';
-import type { Reign } from '../state/proposer-state.js';
+import type { LeaderState } from '../state/proposer-state.js';
 
 /** Clients: sessions, redirects, and the way of a request into the log (spec.md, "Clients"). */
 
-type Serving = AgentState;
+type ClientContext = AgentState;
 
 export function onClient(
-  agent: Serving,
+  agent: ClientContext,
   out: Outbox,
   { connection: name, message, fresh }: Event & { type: 'client' },
 ): void {
@@ -61,7 +61,8 @@ export function onClient(
     if (message.request.noset) return answerQuery(agent, out, connection, message);
   }
   if (connection.waiting.length > 0) return wait(agent, out, connection, message);
-  if (isFreeRead(connection, message)) return onFreeRead(agent, out, connection, message, fresh);
+  if (isSessionlessRead(connection, message))
+    return onSessionlessRead(agent, out, connection, message, fresh);
   handle(agent, out, connection, message);
 }
 
@@ -70,7 +71,7 @@ export function onClient(
  * answer must rest on. On a connection with a session, and where it would have to be logged, it goes the way of other
  * requests.
  */
-function isFreeRead(
+function isSessionlessRead(
   { session, redirected }: Connection,
   message: ClientConnectRequest | ClientRequest,
 ): message is ClientRequest {
@@ -78,35 +79,36 @@ function isFreeRead(
   return session === NO_CLIENT && message.request.id === NO_CLIENT && !redirected;
 }
 
-function onFreeRead(
-  agent: Serving,
+function onSessionlessRead(
+  agent: ClientContext,
   out: Outbox,
   connection: Connection,
   message: ClientRequest,
   fresh: Entry | undefined,
 ): void {
   const { request, value } = message;
-  if (!answersReads(agent)) {
+  if (!servesReads(agent)) {
     if (agent.proposer.reign === undefined) return redirectRequest(agent, out, connection, message);
     const text =
       'no application here answers reads; connect with {"type":11}, and it is logged like any request';
     return fail(agent, out, connection.name, request, 'not-connected', text);
   }
-  if (connection.outstanding > MAX_REQUESTS_PER_CLIENT) return refuseCrowded(agent, out, connection, request);
+  if (connection.outstanding > MAX_REQUESTS_PER_CLIENT)
+    return refuseTooManyRequests(agent, out, connection, request);
   if (agent.obstacle !== undefined && fresh === undefined)
     return fail(agent, out, connection.name, request, 'no-leader', agent.obstacle.text);
-  takeRead(agent, out, connection, request, value, fresh);
+  admitRead(agent, out, connection, request, value, fresh);
 }
 
 function handle(
-  agent: Serving,
+  agent: ClientContext,
   out: Outbox,
   connection: Connection,
   message: ClientConnectRequest | ClientRequest,
 ): void {
   const { reign } = agent.proposer;
   if (message.type === MessageType.ClientConnectRequest) {
-    const mustWait = reign === undefined ? knownLeader(agent) === undefined : hasSpentIds(reign);
+    const mustWait = reign === undefined ? knownLeader(agent) === undefined : hasExhaustedIds(reign);
     if (mustWait || lacksNumbers(agent, message)) wait(agent, out, connection, message);
     else if (reign !== undefined) connect(agent, out, reign, connection, message);
     else redirect(agent, out, connection);
@@ -117,7 +119,7 @@ function handle(
     const text = 'send a ClientConnectRequest, {"type":11}, first and wait for the ClientConn';
     return fail(agent, out, connection.name, message.request, 'not-connected', text);
   }
-  if (awaitsWay(agent, out, connection, message)) return wait(agent, out, connection, message);
+  if (awaitsTransport(agent, out, connection, message)) return wait(agent, out, connection, message);
   if (reign !== undefined) return onRequest(agent, out, reign, connection, message);
   if (knownLeader(agent) === undefined) return wait(agent, out, connection, message);
   redirectRequest(agent, out, connection, message);
@@ -125,7 +127,12 @@ function handle(
 
 /* --- connecting ------------------------------------------------------------------------------------------------ */
 
-function redirectRequest(agent: Serving, out: Outbox, connection: Connection, message: ClientRequest): void {
+function redirectRequest(
+  agent: ClientContext,
+  out: Outbox,
+  connection: Connection,
+  message: ClientRequest,
+): void {
   connection.redirected = true;
   if (knownLeader(agent) === undefined) return wait(agent, out, connection, message);
   connection.outstanding--;
@@ -133,9 +140,9 @@ function redirectRequest(agent: Serving, out: Outbox, connection: Connection, me
 }
 
 function connect(
-  agent: Serving,
+  agent: ClientContext,
   out: Outbox,
-  reign: Reign,
+  reign: LeaderState,
   connection: Connection,
   message: ClientConnectRequest,
 ): void {
@@ -159,12 +166,15 @@ function connect(
   connection.watches_members = message.watch === true;
   connection.redirected = false;
   agent.clients.bound.set(id, connection.name);
-  out.reply(connection.name, welcome(agent, id));
+  out.reply(connection.name, connectResponse(agent, id));
   closeIfDone(out, connection);
 }
 
 /** What a client is told of its session, and of where the members are; without a session, of the latter. */
-export function welcome(agent: Pick<AgentState, 'learner' | 'clients' | 'config'>, id: ClientId): ClientConn {
+export function connectResponse(
+  agent: Pick<AgentState, 'learner' | 'clients' | 'config'>,
+  id: ClientId,
+): ClientConn {
   const request = id === NO_CLIENT ? NO_REQUEST : { id, no: unusedNumber(agent, id), noset: false };
   const members = newAddresses(agent.learner.membership, agent.config.agents);
   const { shown: cluster } = agent.config;
@@ -176,7 +186,7 @@ export function welcome(agent: Pick<AgentState, 'learner' | 'clients' | 'config'
  * Whether a client wants to go on with a session whose used numbers the leader can't tell yet: entries from before the
  * reign are missing. Nobody would be answered without them. What the reign began with is in `proposed`.
  */
-function lacksNumbers(agent: Serving, message: ClientConnectRequest | ClientRequest): boolean {
+function lacksNumbers(agent: ClientContext, message: ClientConnectRequest | ClientRequest): boolean {
   const { reign } = agent.proposer;
   if (reign === undefined || agent.learner.committed >= reign.gap) return false;
   const { id } = message.request;
@@ -185,7 +195,7 @@ function lacksNumbers(agent: Serving, message: ClientConnectRequest | ClientRequ
 }
 
 /** Round × 2^16 + k: unique for ever without a write, as the round is spent durably and a reign is never resumed. */
-function issueId(reign: Reign): ClientId {
+function issueId(reign: LeaderState): ClientId {
   reign.issued++;
   assertInvariant(reign.issued < CLIENT_IDS_PER_ROUND, 'a leader gives out ids of its own round');
   const round = mutants.sessions_keyed_by_node ? 0 : reign.round;
@@ -193,11 +203,15 @@ function issueId(reign: Reign): ClientId {
 }
 
 /** Whether the leader has to prepare a new round before it can connect anybody else. */
-export function hasSpentIds(reign: Reign): boolean {
+export function hasExhaustedIds(reign: LeaderState): boolean {
   return reign.issued >= CLIENT_IDS_PER_ROUND - 1;
 }
 
-function whyNotResumed(agent: Serving, reign: Reign, id: ClientId): [ErrorCode, string] | undefined {
+function whyNotResumed(
+  agent: ClientContext,
+  reign: LeaderState,
+  id: ClientId,
+): [ErrorCode, string] | undefined {
   const issuer = roundOfClientId(id);
   const k = id % CLIENT_IDS_PER_ROUND;
   const isOurs = k > unusedIds(agent.config.cluster) && k <= reign.issued;
@@ -211,7 +225,7 @@ function whyNotResumed(agent: Serving, reign: Reign, id: ClientId): [ErrorCode, 
 }
 
 /** The newest connection speaks for a session; the one before it is told so and closed. */
-function takeOver(agent: Serving, out: Outbox, id: ClientId, by: Connection): void {
+function takeOver(agent: ClientContext, out: Outbox, id: ClientId, by: Connection): void {
   const { bound } = agent.clients;
   const earlier = bound.get(id);
   if (earlier === undefined || earlier === by.name) return;
@@ -226,9 +240,9 @@ function takeOver(agent: Serving, out: Outbox, id: ClientId, by: Connection): vo
 /* --- requests -------------------------------------------------------------------------------------------------- */
 
 function onRequest(
-  agent: Serving,
+  agent: ClientContext,
   out: Outbox,
-  reign: Reign,
+  reign: LeaderState,
   connection: Connection,
   message: ClientRequest,
 ): void {
@@ -238,13 +252,14 @@ function onRequest(
     return fail(agent, out, connection.name, request, 'foreign-id', text);
   }
   const own: Request = { id: connection.session, no: request.no, noset: false };
-  if (connection.outstanding > MAX_REQUESTS_PER_CLIENT) return refuseCrowded(agent, out, connection, own);
+  if (connection.outstanding > MAX_REQUESTS_PER_CLIENT)
+    return refuseTooManyRequests(agent, out, connection, own);
   const decree = decreeOf(own, message.value);
-  const isRead = message.read === true && answersReads(agent);
-  if (!isRead && isAnswered(agent, out, connection, decree)) return;
+  const isRead = message.read === true && servesReads(agent);
+  if (!isRead && handleDuplicate(agent, out, connection, decree)) return;
   const refusal = whyTooLarge(agent, message, decree);
   if (refusal !== undefined) return fail(agent, out, connection.name, own, 'value-too-large', refusal);
-  if (isRead) takeRead(agent, out, connection, own, decree.value);
+  if (isRead) admitRead(agent, out, connection, own, decree.value);
   else enqueue(agent, out, reign, { connection: connection.name, decree, ticks: 0 });
 }
 
@@ -252,11 +267,11 @@ function onRequest(
  * Sees to a request whose number was executed, or is under way: it gets the answer of the first one, if it is the same.
  * False for any other.
  */
-function isAnswered(agent: Serving, out: Outbox, connection: Connection, decree: Decree): boolean {
+function handleDuplicate(agent: ClientContext, out: Outbox, connection: Connection, decree: Decree): boolean {
   const { id, no } = decree;
-  const known = recall(agent.learner.sessions, id, no);
+  const known = lookUpRequest(agent.learner.sessions, id, no);
   const underWay = agent.clients.proposed.get(id)?.get(no);
-  if (known.kind === 'executed') answerAgain(agent, out, connection.name, decree, known.entry);
+  if (known.kind === 'executed') respondToDuplicate(agent, out, connection.name, decree, known.entry);
   else if (known.kind === 'forgotten') {
     const text = `request ${no} of session ${id} lies too far back to tell whether it was executed`;
     fail(agent, out, connection.name, requestOf(decree), 'session-expired', text);
@@ -265,7 +280,12 @@ function isAnswered(agent: Serving, out: Outbox, connection: Connection, decree:
   return true;
 }
 
-function refuseCrowded(agent: Serving, out: Outbox, connection: Connection, request: Request): void {
+function refuseTooManyRequests(
+  agent: ClientContext,
+  out: Outbox,
+  connection: Connection,
+  request: Request,
+): void {
   const isQueued = agent.clients.queue.some(({ decree }) => sameRequest(decree, request));
   const code = isQueued || mayHaveHappened(agent, request) ? 'timeout' : 'too-many-requests';
   const text = `${MAX_REQUESTS_PER_CLIENT} requests of this connection wait already; read their answers, then ask again`;
@@ -276,14 +296,14 @@ function refuseCrowded(agent: Serving, out: Outbox, connection: Connection, requ
  * Whether a request that is refused now may all the same have been executed, or be yet: its twin is in the table or
  * under way. Then no refusal is definite.
  */
-function mayHaveHappened(agent: Serving, { id, no }: Request): boolean {
-  if (recall(agent.learner.sessions, id, no).kind !== 'new') return true;
+function mayHaveHappened(agent: ClientContext, { id, no }: Request): boolean {
+  if (lookUpRequest(agent.learner.sessions, id, no).kind !== 'new') return true;
   return agent.clients.proposed.get(id)?.has(no) === true;
 }
 
 /** Ends a request that found no place, with the first of two codes if that end is definite. */
 function failQueued(
-  agent: Serving,
+  agent: ClientContext,
   out: Outbox,
   { connection, decree }: Queued,
   [definite, unknown]: [ErrorCode, ErrorCode],
@@ -293,9 +313,9 @@ function failQueued(
   fail(agent, out, connection, requestOf(decree), code, text);
 }
 
-function enqueue(agent: Serving, out: Outbox, reign: Reign, queued: Queued): void {
+function enqueue(agent: ClientContext, out: Outbox, reign: LeaderState, queued: Queued): void {
   const { queue, said } = agent.clients;
-  if (queue.length + said.length === 0 && isSettled(reign) && hasRoom(reign) && !holdsBack(agent))
+  if (queue.length + said.length === 0 && isSettled(reign) && hasCapacity(reign) && !isProposingPaused(agent))
     return proposeRequest(agent, out, reign, queued);
   if (queue.length >= MAX_REQUESTS_QUEUED) {
     const text = `${MAX_REQUESTS_QUEUED} requests wait for a place in the log already; try again later`;
@@ -305,14 +325,19 @@ function enqueue(agent: Serving, out: Outbox, reign: Reign, queued: Queued): voi
   startTicking(agent, out);
 }
 
-function proposeRequest(agent: Serving, out: Outbox, reign: Reign, { connection, decree }: Queued): void {
+function proposeRequest(
+  agent: ClientContext,
+  out: Outbox,
+  reign: LeaderState,
+  { connection, decree }: Queued,
+): void {
   const entry = proposeNew(agent, out, reign, decree);
-  noteProposed(agent, decree, entry);
+  recordProposed(agent, decree, entry);
   awaitEntry(agent, out, connection, decree, entry);
 }
 
 /** Remembers where a request was proposed, so that asking again proposes nothing twice. */
-export function noteProposed(agent: Serving, decree: Decree, entry: Entry): void {
+export function recordProposed(agent: ClientContext, decree: Decree, entry: Entry): void {
   if (decree.id === NO_CLIENT) return;
   const { proposed } = agent.clients;
   let numbers = proposed.get(decree.id);
@@ -321,7 +346,7 @@ export function noteProposed(agent: Serving, decree: Decree, entry: Entry): void
 }
 
 /** A folded entry needs no such memory: the table has it. */
-export function forgetProposed(agent: Serving, decree: Decree): void {
+export function forgetProposed(agent: ClientContext, decree: Decree): void {
   const { proposed, bound } = agent.clients;
   const numbers = proposed.get(decree.id);
   if (numbers === undefined) return;
@@ -330,17 +355,17 @@ export function forgetProposed(agent: Serving, decree: Decree): void {
 }
 
 /** Moves waiting requests into flight as far as there is room. Each is looked at afresh: its twin may have come in. */
-export function drainQueue(agent: Serving, out: Outbox): void {
-  proposeSaid(agent, out);
+export function drainQueue(agent: ClientContext, out: Outbox): void {
+  drainSystemEntries(agent, out);
   const { reign } = agent.proposer;
   const { queue, connections } = agent.clients;
-  if (reign === undefined || !isSettled(reign) || holdsBack(agent)) return;
+  if (reign === undefined || !isSettled(reign) || isProposingPaused(agent)) return;
   let taken = 0;
-  while (taken < queue.length && hasRoom(reign)) {
+  while (taken < queue.length && hasCapacity(reign)) {
     const queued = queue[taken++];
     const connection = queued === undefined ? undefined : connections.get(queued.connection);
     if (queued === undefined || connection === undefined) continue;
-    if (!isAnswered(agent, out, connection, queued.decree)) proposeRequest(agent, out, reign, queued);
+    if (!handleDuplicate(agent, out, connection, queued.decree)) proposeRequest(agent, out, reign, queued);
   }
   if (taken > 0) queue.splice(0, taken);
 }
@@ -348,14 +373,14 @@ export function drainQueue(agent: Serving, out: Outbox): void {
 /* --- waiting for a leader, growing old, leaving ---------------------------------------------------------------- */
 
 /** A leader is known now, or this agent leads: what waited goes on, in its order. */
-export function releaseWaiting(agent: Serving, out: Outbox): void {
+export function releaseWaiting(agent: ClientContext, out: Outbox): void {
   const { patient } = agent.clients;
   if (patient.size === 0 || knownLeader(agent) === undefined) return;
   for (const connection of [...patient]) {
     for (let next = connection.waiting[0]; next !== undefined; next = connection.waiting[0]) {
       const { reign } = agent.proposer;
-      if (reign !== undefined && hasSpentIds(reign)) return; // the next reign goes on from here
-      if (lacksNumbers(agent, next.message) || awaitsWay(agent, out, connection, next.message)) break;
+      if (reign !== undefined && hasExhaustedIds(reign)) return; // the next reign goes on from here
+      if (lacksNumbers(agent, next.message) || awaitsTransport(agent, out, connection, next.message)) break;
       connection.waiting.shift();
       handle(agent, out, connection, next.message);
     }
@@ -364,7 +389,7 @@ export function releaseWaiting(agent: Serving, out: Outbox): void {
 }
 
 /** It is known whether large values can be carried now: those that wait for it go on. */
-export function onWay(agent: Serving, out: Outbox, refusal: string | undefined): void {
+export function onTransportStatus(agent: ClientContext, out: Outbox, refusal: string | undefined): void {
   const { way } = agent.clients;
   way.asked = false;
   way.said = { refusal };
@@ -373,7 +398,7 @@ export function onWay(agent: Serving, out: Outbox, refusal: string | undefined):
 }
 
 /** Ends all that waits for a leader: there will be none for now. */
-export function refuseWaiting(agent: Serving, out: Outbox, text: string): void {
+export function refuseWaiting(agent: ClientContext, out: Outbox, text: string): void {
   const { patient } = agent.clients;
   for (const connection of [...patient]) {
     for (const { message } of connection.waiting.splice(0))
@@ -383,7 +408,7 @@ export function refuseWaiting(agent: Serving, out: Outbox, text: string): void {
 }
 
 /** Grows what waits for a leader or for a place old; neither was proposed, so their end is definite. */
-export function ageUnproposed(agent: Serving, out: Outbox): boolean {
+export function expireUnproposed(agent: ClientContext, out: Outbox): boolean {
   const { patient, queue } = agent.clients;
   const any = queue.length > 0 || patient.size > 0;
   for (const connection of [...patient]) {
@@ -405,9 +430,9 @@ export function ageUnproposed(agent: Serving, out: Outbox): boolean {
 }
 
 /** What the requests in the queue have waited for in vain. */
-function whyQueued({ learner, clients, config }: Serving): [[ErrorCode, ErrorCode], string] {
+function whyQueued({ learner, clients, config }: ClientContext): [[ErrorCode, ErrorCode], string] {
   const { deciding } = learner;
-  if (isDeciding({ learner, clients }) || deciding === undefined)
+  if (runsActiveVersion({ learner, clients }) || deciding === undefined)
     return [
       ['overloaded', 'timeout'],
       `no place in the log within ${config.request_timeout_ms} ms; try again later`,
@@ -417,7 +442,7 @@ function whyQueued({ learner, clients, config }: Serving): [[ErrorCode, ErrorCod
 }
 
 /** What clients that wait in their connections have waited for in vain. */
-function whyUnproposed({ proposer: { reign }, learner }: Serving): [ErrorCode, string] {
+function whyUnproposed({ proposer: { reign }, learner }: ClientContext): [ErrorCode, string] {
   if (reign === undefined) return ['no-leader', 'no leader was elected'];
   if (learner.committed < reign.gap) return ['no-leader', 'the leader did not catch up with the log'];
   return ['overloaded', 'no way for large values to a majority was found'];
@@ -427,7 +452,7 @@ function whyUnproposed({ proposer: { reign }, learner }: Serving): [ErrorCode, s
  * The lead was handed over: what was not proposed goes on waiting, for the next leader to show itself, and is sent there.
  * That is definite for each of them (spec.md, "Leadership transfer").
  */
-export function keepUnproposed(agent: Serving, out: Outbox): void {
+export function keepUnproposed(agent: ClientContext, out: Outbox): void {
   const { queue, reads, answers, said } = agent.clients;
   said.length = 0;
   const asked: Kept[] = queue.splice(0);
@@ -447,7 +472,7 @@ export function keepUnproposed(agent: Serving, out: Outbox): void {
 type Kept = Pick<Queued, 'connection' | 'decree' | 'ticks'>;
 
 /** Its value is of no use any more: all that comes of it here is a redirect, also on a connection without a session. */
-function keep({ clients }: Serving, name: ConnectionId, request: Request, ticks: number): void {
+function keep({ clients }: ClientContext, name: ConnectionId, request: Request, ticks: number): void {
   const connection = clients.connections.get(name);
   if (connection === undefined) return;
   const message = { type: MessageType.ClientRequest, request, entry: entryOf(0), value: '' };
@@ -457,7 +482,7 @@ function keep({ clients }: Serving, name: ConnectionId, request: Request, ticks:
 }
 
 /** The reign is over: what was queued was never proposed, what was proposed may still be chosen. */
-export function dropRequests(agent: Serving, out: Outbox): void {
+export function dropRequests(agent: ClientContext, out: Outbox): void {
   const { clients, config, learner } = agent;
   const here = addressAt(learner.membership, config.self);
   const where = here === undefined ? 'this node' : formatAddress(here);

@@ -32,13 +32,13 @@ export interface Session {
 }
 
 /** What the table knows of a request. `new`: never executed. `executed`: at `entry`. `forgotten`: can't tell. */
-export type Remembered =
+export type RequestLookup =
   | { readonly kind: 'new' }
   | { readonly kind: 'executed'; readonly entry: Entry }
   | { readonly kind: 'forgotten' };
 
-const NEW: Remembered = { kind: 'new' };
-const FORGOTTEN: Remembered = { kind: 'forgotten' };
+const NEW: RequestLookup = { kind: 'new' };
+const FORGOTTEN: RequestLookup = { kind: 'forgotten' };
 
 export function newSessionTable(): SessionTable {
   return { sessions: new Map(), latest: undefined, floor: 0, shared: 0 };
@@ -77,7 +77,7 @@ export function restoreTable({ sessions, floor }: Pick<Snapshot, 'sessions' | 'f
   return table;
 }
 
-export function recall(table: SessionTable, id: ClientId, no: RequestNumber): Remembered {
+export function lookUpRequest(table: SessionTable, id: ClientId, no: RequestNumber): RequestLookup {
   const session = table.sessions.get(id);
   if (session === undefined) return id <= table.floor ? FORGOTTEN : NEW;
   const entry = session.entries.get(no);
@@ -97,8 +97,13 @@ export function isForgotten(table: SessionTable, id: ClientId): boolean {
 }
 
 /** Folds one chosen client entry in; only what was `new` is executed and changes the table. */
-export function foldRequest(table: SessionTable, id: ClientId, no: RequestNumber, entry: Entry): Remembered {
-  const known = recall(table, id, no);
+export function applyRequest(
+  table: SessionTable,
+  id: ClientId,
+  no: RequestNumber,
+  entry: Entry,
+): RequestLookup {
+  const known = lookUpRequest(table, id, no);
   if (known.kind !== 'new' && !mutants.duplicate_executed) return known;
   const session = ownSession(table, id);
   if (table.latest !== id) {

@@ -2,7 +2,7 @@ import { sameDecree, type Decree } from '../types/decree.js';
 import { entry as entryOf, type AgentIndex, type Entry } from '../types/ids.js';
 import { chosenDecree, isKnownChosen, learnChosen } from '../safety/learner.js';
 import type { Outbox } from '../state/outbox.js';
-import { agreesWithReign } from '../safety/proposer.js';
+import { agreesWithProposals } from '../safety/proposer.js';
 import type { AgentState } from '../state/state.js';
 import { isVoter } from './election.js';
 
@@ -10,40 +10,45 @@ import { isVoter } from './election.js';
  * Filling gaps: an agent fetches chosen entries that it lacks from one that knows them (spec.md, "Learning and
  * catch-up").
  */
-type CatchingUp = Pick<AgentState, 'config' | 'learner' | 'acceptor' | 'proposer' | 'catchup' | 'loaded'>;
+type CatchupContext = Pick<AgentState, 'config' | 'learner' | 'acceptor' | 'proposer' | 'catchup' | 'loaded'>;
 
 /** An agent said how far it knows the log chosen. What is missing is waited for, then fetched. */
-export function hear(agent: CatchingUp, out: Outbox, from: AgentIndex, committed: Entry): void {
+export function onPeerCommitted(
+  agent: CatchupContext,
+  out: Outbox,
+  from: AgentIndex,
+  committed: Entry,
+): void {
   const { catchup } = agent;
   if (committed > (catchup.heard.get(from) ?? 0)) catchup.heard.set(from, committed);
-  watch(agent, out);
+  scheduleFetch(agent, out);
 }
 
 /**
  * An agent goes by members that this one hasn't read of: it has more of the log, at least the entry that says so. `committed`: how
  * much, if it has said so.
  */
-export function hearOfMembers(
-  agent: CatchingUp,
+export function onNewerMembership(
+  agent: CatchupContext,
   out: Outbox,
   from: AgentIndex,
   committed: Entry = entryOf(0),
 ): void {
-  hear(agent, out, from, entryOf(Math.max(committed, agent.learner.committed + 1)));
+  onPeerCommitted(agent, out, from, entryOf(Math.max(committed, agent.learner.committed + 1)));
 }
 
 /** The entry up to which the log is known to be chosen somewhere. */
-export function target(agent: CatchingUp): Entry {
+export function target(agent: CatchupContext): Entry {
   let highest: number = agent.proposer.reign?.gap ?? 0;
   for (const committed of agent.catchup.heard.values()) highest = Math.max(highest, committed);
   return entryOf(highest);
 }
 
-export function isBehind(agent: CatchingUp): boolean {
+export function isBehind(agent: CatchupContext): boolean {
   return agent.learner.committed < target(agent);
 }
 
-function watch(agent: CatchingUp, out: Outbox): void {
+function scheduleFetch(agent: CatchupContext, out: Outbox): void {
   const { catchup, config } = agent;
   if (catchup.source !== undefined || catchup.awaited !== undefined || !isBehind(agent)) return;
   catchup.awaited = target(agent);
@@ -51,16 +56,16 @@ function watch(agent: CatchingUp, out: Outbox): void {
 }
 
 /** The wait is over: what came by itself meanwhile is fine; for the rest a stream is opened. */
-export function onCatchUpTimer(agent: CatchingUp, out: Outbox): void {
+export function onCatchUpTimer(agent: CatchupContext, out: Outbox): void {
   const { catchup, learner } = agent;
   const { awaited } = catchup;
   catchup.awaited = undefined;
   if (awaited !== undefined && learner.committed < awaited) startFetch(agent, out);
-  else watch(agent, out);
+  else scheduleFetch(agent, out);
 }
 
 /** Opens a stream from the peer that knows most, those that failed last. */
-export function startFetch(agent: CatchingUp, out: Outbox): void {
+export function startFetch(agent: CatchupContext, out: Outbox): void {
   const { catchup, learner } = agent;
   if (catchup.source !== undefined || !isBehind(agent)) return;
   const peer = bestSource(agent);
@@ -70,7 +75,7 @@ export function startFetch(agent: CatchingUp, out: Outbox): void {
   out.push({ type: 'fetch', peer, first: learner.committed });
 }
 
-function bestSource(agent: CatchingUp): AgentIndex | undefined {
+function bestSource(agent: CatchupContext): AgentIndex | undefined {
   const { catchup, config, learner } = agent;
   // Also members that this agent has yet to read of.
   const candidates = [...catchup.heard.keys()]
@@ -88,7 +93,7 @@ function bestSource(agent: CatchingUp): AgentIndex | undefined {
  * leader, proposed something else at one of them: those behind it are not looked at then.
  */
 export function onFetched(
-  agent: CatchingUp,
+  agent: CatchupContext,
   out: Outbox,
   peer: AgentIndex,
   first: Entry,
@@ -103,7 +108,7 @@ export function onFetched(
 }
 
 function onFetchedEntry(
-  agent: CatchingUp,
+  agent: CatchupContext,
   out: Outbox,
   peer: AgentIndex,
   entry: Entry,
@@ -121,11 +126,11 @@ function onFetchedEntry(
     out.persist({ verdict: 'learnt', entry, peer, decree });
   }
   learnChosen(learner, entry, decree);
-  return agreesWithReign(agent, entry, decree);
+  return agreesWithProposals(agent, entry, decree);
 }
 
 /** After the commit index moved: a stream that has brought everything ends. */
-export function settleFetch(agent: CatchingUp, out: Outbox): void {
+export function settleFetch(agent: CatchupContext, out: Outbox): void {
   const { catchup } = agent;
   if (catchup.source === undefined || isBehind(agent)) return;
   // A member that doesn't vote gets no proposals, but all chosen entries in this way.
@@ -137,7 +142,7 @@ export function settleFetch(agent: CatchingUp, out: Outbox): void {
 }
 
 /** The stream ended by itself or broke; another source is tried after the usual wait. */
-export function onFetchEnded(agent: CatchingUp, out: Outbox, peer: AgentIndex, reason: string): void {
+export function onFetchEnded(agent: CatchupContext, out: Outbox, peer: AgentIndex, reason: string): void {
   const { catchup } = agent;
   if (catchup.source !== peer) return;
   out.note('info', 'catch-up-ended', `the stream of the log ended: ${reason}`, {
@@ -147,5 +152,5 @@ export function onFetchEnded(agent: CatchingUp, out: Outbox, peer: AgentIndex, r
   catchup.source = undefined;
   catchup.installs = false;
   if (catchup.received === 0) catchup.fruitless.add(peer);
-  watch(agent, out);
+  scheduleFetch(agent, out);
 }

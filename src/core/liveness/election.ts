@@ -2,22 +2,22 @@ import type { AgentIndex, Round } from '../types/ids.js';
 import type { Outbox } from '../state/outbox.js';
 import type { AgentState } from '../state/state.js';
 import type { ElectionState } from '../state/election-state.js';
-import { isDeciding } from '../state/versions.js';
+import { runsActiveVersion } from '../state/versions.js';
 
 /**
  * Liveness: which agent leads, and when agents stand (spec.md, "Liveness"). Nothing here is needed for safety, and
  * nothing here can break it: it only decides when a try or a reign begins and ends.
  */
-type Electing = Pick<AgentState, 'config' | 'election' | 'proposer' | 'learner' | 'clients'>;
+type ElectionContext = Pick<AgentState, 'config' | 'election' | 'proposer' | 'learner' | 'clients'>;
 
 /** Ticks without progress after which a leader gives way: two timeouts. */
-const PATIENCE_TICKS = 2;
+const MAX_STALLED_TICKS = 2;
 
 /** The same while large values are in flight: what lies between the agents may take seconds for them. */
-const LARGE_PATIENCE_TICKS = 12;
+const MAX_STALLED_TICKS_LARGE = 12;
 
 /** Start-up: others may lead already, so one leader timeout is waited for a sign of them. Alone, there are none. */
-export function start(agent: Electing, out: Outbox): void {
+export function start(agent: ElectionContext, out: Outbox): void {
   if (isAlone(agent)) out.setTimer('election', 0);
   else out.setTimer('leader', agent.config.leader_timeout_ms);
 }
@@ -40,7 +40,7 @@ export function isOutdated({ proposer, learner }: Pick<AgentState, 'proposer' | 
 }
 
 /** The leader that is alive as far as this agent knows, itself included. */
-export function liveLeader(agent: Electing): AgentIndex | undefined {
+export function liveLeader(agent: ElectionContext): AgentIndex | undefined {
   return agent.proposer.reign === undefined ? agent.election.leader : agent.config.self;
 }
 
@@ -53,13 +53,13 @@ export function ownRound({
 }
 
 /** The leader to which clients are sent: one that has shown itself. */
-export function knownLeader(agent: Electing): AgentIndex | undefined {
+export function knownLeader(agent: ElectionContext): AgentIndex | undefined {
   if (agent.proposer.reign !== undefined) return agent.config.self;
   return agent.election.confirmed ? agent.election.leader : undefined;
 }
 
 /** Whether a Prepare above the promise is refused for now: another leader is alive, and hasn't called this candidate. */
-export function isLoyal(agent: Electing, candidate: AgentIndex): boolean {
+export function hasLiveLeader(agent: ElectionContext, candidate: AgentIndex): boolean {
   const leader = liveLeader(agent);
   return leader !== undefined && leader !== candidate && candidate !== agent.election.successor;
 }
@@ -71,19 +71,19 @@ export function isHandingOver({ election, proposer }: Pick<AgentState, 'election
 }
 
 /** The leader has called its successor: for one leader timeout that one may stand although the leader lives. */
-export function allowSuccessor(agent: Electing, out: Outbox, successor: AgentIndex): void {
+export function allowSuccessor(agent: ElectionContext, out: Outbox, successor: AgentIndex): void {
   agent.election.successor = successor;
   out.setTimer('hand-over', agent.config.leader_timeout_ms);
 }
 
-export function forbidSuccessor(agent: Electing, out: Outbox): void {
+export function forbidSuccessor(agent: ElectionContext, out: Outbox): void {
   if (agent.election.successor === undefined) return;
   agent.election.successor = undefined;
   out.clearTimer('hand-over');
 }
 
 /** A Heartbeat or AcceptRequest at a round not below the promise: its sender leads. */
-export function onSignOfLife(agent: Electing, out: Outbox, from: AgentIndex): void {
+export function onLeaderMessage(agent: ElectionContext, out: Outbox, from: AgentIndex): void {
   const { election, config } = agent;
   const isNews = election.leader !== from || !election.confirmed;
   election.leader = from;
@@ -97,7 +97,7 @@ export function onSignOfLife(agent: Electing, out: Outbox, from: AgentIndex): vo
 }
 
 /** A promise was given: its proposer gets one leader timeout, once per round, to show itself. */
-export function onPromiseGiven(agent: Electing, out: Outbox, to: AgentIndex, round: Round): void {
+export function onPromiseGiven(agent: ElectionContext, out: Outbox, to: AgentIndex, round: Round): void {
   const { election, config } = agent;
   if (election.promised === round) return;
   election.promised = round;
@@ -110,12 +110,12 @@ export function onPromiseGiven(agent: Electing, out: Outbox, to: AgentIndex, rou
 }
 
 /** The leader's time is up: forget it, and stand after a random wait. */
-export function onLeaderSilent(agent: Electing, out: Outbox): void {
+export function onLeaderTimeout(agent: ElectionContext, out: Outbox): void {
   forgetLeader(agent, out);
   scheduleElection(agent, out);
 }
 
-export function forgetLeader(agent: Electing, out: Outbox): void {
+export function forgetLeader(agent: ElectionContext, out: Outbox): void {
   const { election } = agent;
   const wasKnown = election.confirmed;
   election.leader = undefined;
@@ -134,7 +134,7 @@ export function hasReadyApp({
   learner,
 }: Pick<AgentState, 'config' | 'clients' | 'learner'>): boolean {
   const { app, answered, busy } = clients.answers;
-  if (!isDeciding({ learner, clients })) return false;
+  if (!runsActiveVersion({ learner, clients })) return false;
   if (config.app_follows !== true || app === 'none') return true;
   return app === 'attached' && !busy && learner.committed - answered < READY_ENTRIES;
 }
@@ -143,7 +143,7 @@ export function hasReadyApp({
  * A random wait in (0, 200 ms), doubled by every failed try up to 3.2 s. An agent whose application isn't ready waits
  * 200 ms longer, so that one with a ready application comes first.
  */
-export function scheduleElection(agent: Electing, out: Outbox): void {
+export function scheduleElection(agent: ElectionContext, out: Outbox): void {
   const { config, election } = agent;
   if (isAlone(agent)) return out.setTimer('election', 0);
   const longest_ms = Math.min(config.election_wait_ms * backOff(election), config.max_election_wait_ms);
@@ -152,7 +152,7 @@ export function scheduleElection(agent: Electing, out: Outbox): void {
 }
 
 /** How long a try may last without anything new: two timeouts, grown by the back-off. */
-export function scheduleTryEnd(agent: Electing, out: Outbox): void {
+export function scheduleCampaignTimeout(agent: ElectionContext, out: Outbox): void {
   const { config, election } = agent;
   const factor = Math.min(backOff(election), config.max_election_wait_ms / config.election_wait_ms);
   out.setTimer('try', 2 * config.leader_timeout_ms * factor);
@@ -163,17 +163,17 @@ function backOff(election: ElectionState): number {
 }
 
 /** A try failed. It counts towards the back-off unless all that stood in its way was a living leader. */
-export function onTryFailed(agent: Electing, out: Outbox, counts: boolean): void {
+export function onCampaignFailed(agent: ElectionContext, out: Outbox, counts: boolean): void {
   if (counts) agent.election.failures++;
   scheduleElection(agent, out);
 }
 
 /** A try gave way to a higher one, whose time now runs. It has failed, too: two that overtake each other slow down. */
-export function onTryOvertaken(agent: Electing): void {
+export function onCampaignOvertaken(agent: ElectionContext): void {
   agent.election.failures++;
 }
 
-export function startReign(agent: Electing, out: Outbox): void {
+export function onElected(agent: ElectionContext, out: Outbox): void {
   const { election, config } = agent;
   forgetLeader(agent, out);
   forbidSuccessor(agent, out);
@@ -190,11 +190,11 @@ export function hasStalled(agent: AgentState, hasWork: boolean): 'no-progress' |
   const { election, proposer, journal } = agent;
   const gained = proposer.reign?.gained ?? 0;
   const diskWaits = journal.appended > journal.durable && journal.durable === election.durable;
-  const standsStill = hasWork && gained === election.gained;
+  const isStalled = hasWork && gained === election.gained;
   election.gained = gained;
   election.durable = journal.durable;
-  election.idle_ticks = diskWaits || standsStill ? election.idle_ticks + 1 : 0;
+  election.idle_ticks = diskWaits || isStalled ? election.idle_ticks + 1 : 0;
   const carriesLarge = !diskWaits && (proposer.reign?.large_length ?? 0) > 0;
-  if (election.idle_ticks <= (carriesLarge ? LARGE_PATIENCE_TICKS : PATIENCE_TICKS)) return undefined;
+  if (election.idle_ticks <= (carriesLarge ? MAX_STALLED_TICKS_LARGE : MAX_STALLED_TICKS)) return undefined;
   return diskWaits ? 'silent-disk' : 'no-progress';
 }

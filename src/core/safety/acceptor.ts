@@ -3,29 +3,34 @@ import { decreeOf, sameDecree, type Decree } from '../types/decree.js';
 import { entry as entryOf, NO_ROUND, type AgentIndex, type Entry, type Round } from '../types/ids.js';
 import { assertInvariant } from '../state/invariants.js';
 import { chosenDecree, isCompacted, isKnownChosen, learnChosen, markIfNoticed } from './learner.js';
-import { ACCEPT_WINDOW_ENTRIES, isProbe, MAX_PROMISE_BYTES, promiseCost } from '../types/limits.js';
+import { ACCEPT_WINDOW_ENTRIES, isLeadershipCheck, MAX_PROMISE_BYTES, promiseCost } from '../types/limits.js';
 import { MessageType, type AcceptRequest, type Prepare, type RoundValue } from '../types/message.js';
 import { mutants } from '../types/mutants.js';
 import type { Outbox } from '../state/outbox.js';
-import { confirmationOf, NOTHING } from '../types/probe.js';
+import { confirmationOf, NOTHING } from '../types/leadership-check.js';
 import { fitsDatagram, fitsLog, textOf } from '../types/value.js';
-import { justBelow, standing } from '../types/round.js';
+import { justBelow, compareToPromise } from '../types/round.js';
 import type { AcceptorState } from '../state/acceptor-state.js';
 import type { AgentState } from '../state/state.js';
 
-type Accepting = Pick<AgentState, 'acceptor' | 'learner' | 'loaded' | 'journal'>;
+type AcceptorContext = Pick<AgentState, 'acceptor' | 'learner' | 'loaded' | 'journal'>;
 
 /** Why an acceptor refuses, to be told by a Nack; or undefined when it has done as asked, or is silent. */
 export type Refusal = 'promised-away' | 'older-generation' | 'can-not-report' | 'other-value';
 
 /** Prepare: promise, then report (spec.md, "Acceptors"). The entry must be in memory or loaded. */
-export function onPrepare(agent: Accepting, out: Outbox, from: AgentIndex, m: Prepare): Refusal | undefined {
+export function onPrepare(
+  agent: AcceptorContext,
+  out: Outbox,
+  from: AgentIndex,
+  m: Prepare,
+): Refusal | undefined {
   const { acceptor, learner } = agent;
-  const stands = standing(acceptor.promised, m.round, from);
-  if (stands === 'below' || stands === 'taken') return 'promised-away';
-  if (stands === 'above' && isFenced(acceptor, m)) return 'older-generation';
-  if (isProbe(m.entry)) {
-    if (stands === 'above') recordPromise(agent, out, m, from);
+  const comparison = compareToPromise(acceptor.promised, m.round, from);
+  if (comparison === 'below' || comparison === 'taken') return 'promised-away';
+  if (comparison === 'above' && isFenced(acceptor, m)) return 'older-generation';
+  if (isLeadershipCheck(m.entry)) {
+    if (comparison === 'above') recordPromise(agent, out, m, from);
     out.send(from, confirmationOf(m));
     return undefined;
   }
@@ -34,7 +39,7 @@ export function onPrepare(agent: Accepting, out: Outbox, from: AgentIndex, m: Pr
   const first = report(agent, entry, m.round);
   if (first === undefined) return 'can-not-report';
 
-  if (stands === 'above') recordPromise(agent, out, m, from);
+  if (comparison === 'above') recordPromise(agent, out, m, from);
   out.persistCommitted();
   sendPromises(agent, out, from, { ...m, entry }, first);
   return undefined;
@@ -52,10 +57,10 @@ export function isFenced({ fence }: AcceptorState, { generation = 0 }: Pick<Prep
  * A leader proposes what is compacted here, as it knows less. It can't be told whether it proposes what was chosen, so this
  * is no vote: the promise shows how much it lacks.
  */
-function answerCompacted(agent: Accepting, out: Outbox, from: AgentIndex, m: AcceptRequest): void {
+function answerCompacted(agent: AcceptorContext, out: Outbox, from: AgentIndex, m: AcceptRequest): void {
   const { acceptor, learner } = agent;
   const { request, round } = m;
-  if (standing(acceptor.promised, round, from) === 'above') recordPromise(agent, out, m, from);
+  if (compareToPromise(acceptor.promised, round, from) === 'above') recordPromise(agent, out, m, from);
   out.persistCommitted();
   const { length } = acceptor;
   const { committed } = learner;
@@ -69,13 +74,15 @@ function answerCompacted(agent: Accepting, out: Outbox, from: AgentIndex, m: Acc
 
 /** Raises the promise and writes it down. */
 export function recordPromise(
-  agent: Accepting,
+  agent: AcceptorContext,
   out: Outbox,
   { entry, round, generation = 0 }: Pick<Prepare, 'entry' | 'round' | 'generation'>,
   owner: AgentIndex,
 ): number {
   const { acceptor } = agent;
-  assertInvariant(standing(acceptor.promised, round, owner) === 'above', 'a promise only rises', { round });
+  assertInvariant(compareToPromise(acceptor.promised, round, owner) === 'above', 'a promise only rises', {
+    round,
+  });
   acceptor.promised = { round, owner };
   acceptor.fence = Math.max(acceptor.fence, generation);
   const record = { verdict: 'promised', round, owner, entry } as const;
@@ -89,7 +96,7 @@ export function recordPromise(
  * What this acceptor reports of an entry to a proposer at round `r`: its acceptance; or, where it knows another decree
  * chosen or never accepted the chosen one, the chosen decree just below `r`. Undefined if there is no such round.
  */
-export function report(agent: Accepting, entry: Entry, r: Round): RoundValue | undefined {
+export function report(agent: AcceptorContext, entry: Entry, r: Round): RoundValue | undefined {
   const acceptance = acceptanceAt(agent, entry);
   const chosen = chosenDecree(agent, entry);
   if (chosen !== undefined && (acceptance === undefined || !sameDecree(acceptance.decree, chosen))) {
@@ -98,7 +105,7 @@ export function report(agent: Accepting, entry: Entry, r: Round): RoundValue | u
   return acceptance === undefined ? NOTHING : roundValue(acceptance.round, acceptance.decree);
 }
 
-function acceptanceAt(agent: Accepting, entry: Entry): { round: Round; decree: Decree } | undefined {
+function acceptanceAt(agent: AcceptorContext, entry: Entry): { round: Round; decree: Decree } | undefined {
   const { loaded } = agent;
   if (loaded?.entry === entry) return loaded.round === NO_ROUND ? undefined : loaded;
   return agent.acceptor.accepted.get(entry);
@@ -110,7 +117,13 @@ function roundValue(r: Round, decree: Decree): RoundValue {
 }
 
 /** Promises for the asked entry, alone and first, then for every entry up to `length`, holes included. */
-function sendPromises(agent: Accepting, out: Outbox, to: AgentIndex, m: Prepare, first: RoundValue): void {
+function sendPromises(
+  agent: AcceptorContext,
+  out: Outbox,
+  to: AgentIndex,
+  m: Prepare,
+  first: RoundValue,
+): void {
   const { acceptor, learner } = agent;
   const length = mutants.promise_for_one_entry ? 0 : acceptor.length;
   const send = (entry: Entry, roundvalue: RoundValue, alone: boolean): void => {
@@ -133,14 +146,14 @@ function sendPromises(agent: Accepting, out: Outbox, to: AgentIndex, m: Prepare,
 
 /** AcceptRequest: accept and promise in one record, then say so (spec.md, "Acceptors"). */
 export function onAcceptRequest(
-  agent: Accepting,
+  agent: AcceptorContext,
   out: Outbox,
   from: AgentIndex,
   m: AcceptRequest,
 ): Refusal | undefined {
   const { acceptor, learner } = agent;
-  const stands = standing(acceptor.promised, m.round, from);
-  if (stands === 'below' || stands === 'taken') return 'promised-away';
+  const comparison = compareToPromise(acceptor.promised, m.round, from);
+  if (comparison === 'below' || comparison === 'taken') return 'promised-away';
   if (isCompacted(agent, m.entry)) {
     answerCompacted(agent, out, from, m);
     return undefined;
@@ -189,19 +202,19 @@ export function onAcceptRequest(
  * Whether a vote can't be needed yet. What is near may be, but a window full of large values is more than memory can hold: of
  * those only the next to be chosen is taken, and so one after the other.
  */
-function isDeferrable({ learner }: Accepting, entry: Entry, decree: Decree): boolean {
+function isDeferrable({ learner }: AcceptorContext, entry: Entry, decree: Decree): boolean {
   const isFar = entry >= learner.committed + ACCEPT_WINDOW_ENTRIES;
   return isFar || (entry > learner.committed && !fitsDatagram(decree.value));
 }
 
-function isChosen(agent: Accepting, entry: Entry, decree: Decree): boolean {
+function isChosen(agent: AcceptorContext, entry: Entry, decree: Decree): boolean {
   const chosen = chosenDecree(agent, entry);
   return chosen !== undefined && sameDecree(chosen, decree);
 }
 
 /** Writes an acceptance down and keeps it; what the notice covers is chosen at once. */
 export function recordAcceptance(
-  agent: Accepting,
+  agent: AcceptorContext,
   out: Outbox,
   entry: Entry,
   acceptance: Acceptance,
@@ -218,18 +231,20 @@ export function recordAcceptance(
 }
 
 /** Puts an acceptance into the state: the promise rises with it. Also how recovery folds the record. */
-export function keepAcceptance(agent: Accepting, entry: Entry, acceptance: Acceptance): void {
+export function keepAcceptance(agent: AcceptorContext, entry: Entry, acceptance: Acceptance): void {
   const { acceptor, learner } = agent;
-  const stands = standing(acceptor.promised, acceptance.round, acceptance.owner);
-  assertInvariant(stands === 'above' || stands === 'held', 'nothing is accepted below a promise', { entry });
-  if (stands === 'above' && !mutants.accept_without_raising)
+  const comparison = compareToPromise(acceptor.promised, acceptance.round, acceptance.owner);
+  assertInvariant(comparison === 'above' || comparison === 'held', 'nothing is accepted below a promise', {
+    entry,
+  });
+  if (comparison === 'above' && !mutants.accept_without_raising)
     acceptor.promised = { round: acceptance.round, owner: acceptance.owner };
   acceptor.length = Math.max(acceptor.length, entry + 1);
   if (entry >= learner.retained) keep(acceptor, entry, acceptance);
 }
 
 /** What a Nack reports of an entry, for people; "nothing" where there is no acceptance, or its value is large. */
-export function acceptedRoundValue(agent: Accepting, entry: Entry): RoundValue {
+export function acceptedRoundValue(agent: AcceptorContext, entry: Entry): RoundValue {
   const acceptance = acceptanceAt(agent, entry);
   if (acceptance === undefined || !fitsDatagram(acceptance.decree.value)) return NOTHING;
   return roundValue(acceptance.round, acceptance.decree);

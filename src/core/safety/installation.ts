@@ -4,7 +4,7 @@ import { assertInvariant } from '../state/invariants.js';
 import type { AgentState } from '../state/state.js';
 import type { Configuration } from '../types/configuration.js';
 import type { Entry } from '../types/ids.js';
-import type { JournalFacts } from '../types/record.js';
+import type { JournalSummary } from '../types/record.js';
 import { mutants } from '../types/mutants.js';
 import { higher } from '../types/round.js';
 import type { Snapshot } from '../types/snapshot.js';
@@ -63,7 +63,7 @@ export function install(agent: Pick<AgentState, 'learner' | 'acceptor'>, snapsho
  * Puts a new agent where its journal begins: behind what was compacted. `facts` is what the records said that are gone;
  * the others are recovered on top of it.
  */
-export function restore(agent: AgentState, facts: JournalFacts, snapshot: Snapshot): void {
+export function restore(agent: AgentState, facts: JournalSummary, snapshot: Snapshot): void {
   const { acceptor, learner, proposer } = agent;
   assertInvariant(learner.committed === 0 && proposer.used < 0, 'what is restored is new');
   proposer.used = facts.used;

@@ -6,10 +6,10 @@ import { entry as entryOf, type Entry } from '../types/ids.js';
 import { assertInvariant } from '../state/invariants.js';
 import { RETAINED_ENTRIES, RETAINED_VALUE_LENGTH } from '../types/limits.js';
 import { mutants } from '../types/mutants.js';
-import { ownEntryOf } from '../types/own-entry.js';
+import { systemEntryOf } from '../types/system-entry.js';
 import type { Outbox } from '../state/outbox.js';
 import { outranks } from '../types/round.js';
-import { foldRequest, type Remembered } from '../collections/sessions.js';
+import { applyRequest, type RequestLookup } from '../collections/sessions.js';
 import type { AgentState } from '../state/state.js';
 import type { LearnerState, Notice } from '../state/learner-state.js';
 
@@ -18,7 +18,7 @@ export interface Folded {
   readonly entry: Entry;
   readonly decree: Decree;
   /** `new`: executed here. `executed`: a duplicate of that entry. `forgotten`: skipped. `no-op`: nothing to do. */
-  readonly verdict: Remembered | { readonly kind: 'no-op' };
+  readonly verdict: RequestLookup | { readonly kind: 'no-op' };
 }
 
 type Learning = Pick<AgentState, 'learner' | 'acceptor' | 'loaded'>;
@@ -131,7 +131,7 @@ export function advance(learner: LearnerState): Folded[] {
 function fold(learner: LearnerState, entry: Entry, decree: Decree): Folded['verdict'] {
   const verdict = isNoOp(decree)
     ? ({ kind: 'no-op' } as const)
-    : foldRequest(learner.sessions, decree.id, decree.no, entry);
+    : applyRequest(learner.sessions, decree.id, decree.no, entry);
   if (verdict.kind !== 'new') {
     learner.skipped.add(entry);
     foldConfiguration(learner, entry, decree);
@@ -142,7 +142,7 @@ function fold(learner: LearnerState, entry: Entry, decree: Decree): Folded['verd
 
 /** The time never goes back, whatever was logged. */
 function foldTime(learner: LearnerState, decree: Decree): void {
-  const own = ownEntryOf(decree);
+  const own = systemEntryOf(decree);
   if (own === undefined) return;
   const { time_ms, calls_from } = own;
   const begun = { began_ms: time_ms, now_ms: time_ms, ...(calls_from !== undefined && { calls_from }) };

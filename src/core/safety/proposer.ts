@@ -21,7 +21,7 @@ import {
   MAX_VOTED_LENGTH,
   promiseCost,
 } from '../types/limits.js';
-import { prepareOf } from '../types/probe.js';
+import { prepareOf } from '../types/leadership-check.js';
 import { changeMembers } from '../types/membership.js';
 import {
   MessageType,
@@ -36,7 +36,7 @@ import type { Outbox } from '../state/outbox.js';
 import {
   hasVoteOf,
   hasVoter,
-  NOBODY,
+  NO_VOTES,
   othersSuffice,
   outcome,
   withVoteOf,
@@ -45,22 +45,22 @@ import {
   type Voters,
 } from '../types/quorum.js';
 import { fitsDatagram } from '../types/value.js';
-import { higher, nextOwnRound, outranks, standing } from '../types/round.js';
+import { higher, nextOwnRound, outranks, compareToPromise } from '../types/round.js';
 import type { AgentState } from '../state/state.js';
-import type { Report, Candidate, Reign, Flight } from '../state/proposer-state.js';
+import type { Report, Candidate, LeaderState, InflightProposal } from '../state/proposer-state.js';
 
 function newReport(asked: Entry): Report {
   return { values: new Map(), length: 0, committed: entryOf(0), missing: asked, asked, drawn: 0 };
 }
 
 /** The proposer's half of safety (spec.md, "Elections and leadership"). It sees neither time nor other leaders. */
-type Proposing = Pick<
+type ProposerContext = Pick<
   AgentState,
   'config' | 'acceptor' | 'learner' | 'proposer' | 'journal' | 'loaded' | 'seen'
 >;
 
 /** Spends a new round above all seen and asks every other agent for its promise. */
-export function startTry(agent: Proposing, out: Outbox): void {
+export function startCampaign(agent: ProposerContext, out: Outbox): void {
   const { config, acceptor, learner, proposer } = agent;
   assertInvariant(proposer.candidate === undefined, 'one try at a time');
   const { generation, voters } = learner.membership;
@@ -77,8 +77,8 @@ export function startTry(agent: Proposing, out: Outbox): void {
     electorate: { generation, voters },
     first,
     reports: new Map(),
-    complete: isUnasked ? ((2 ** voters.length - 1) as Voters) : NOBODY,
-    against: NOBODY,
+    complete: isUnasked ? ((2 ** voters.length - 1) as Voters) : NO_VOTES,
+    against: NO_VOTES,
     own_promise: undefined,
     progress: false,
   };
@@ -88,7 +88,7 @@ export function startTry(agent: Proposing, out: Outbox): void {
 }
 
 /** Sends Prepare to everyone whose set is not complete, naming the first entry still missing. */
-export function sendPrepares(agent: Proposing, out: Outbox): void {
+export function sendPrepares(agent: ProposerContext, out: Outbox): void {
   const { config, proposer } = agent;
   const { candidate } = proposer;
   if (candidate === undefined) return;
@@ -128,7 +128,7 @@ function isComplete(candidate: Candidate, known: Report): boolean {
 }
 
 /** Promise: only for the outstanding round, from a distinct other agent. True if it brought something new. */
-export function onPromise(agent: Proposing, out: Outbox, from: AgentIndex, m: Promise): boolean {
+export function onPromise(agent: ProposerContext, out: Outbox, from: AgentIndex, m: Promise): boolean {
   const { candidate } = agent.proposer;
   if (candidate === undefined || (candidate.round !== m.round && !mutants.stale_promise_counted)) {
     out.ignore('stale-promise', 'a Promise is for no outstanding round', { from, round: m.round });
@@ -163,13 +163,14 @@ function recountComplete(candidate: Candidate): void {
 }
 
 /** The own acceptor promises when a quorum lacks only it, so that a failed try leaves no trace here. */
-function promiseLast(agent: Proposing, out: Outbox, candidate: Candidate): void {
+function promiseLast(agent: ProposerContext, out: Outbox, candidate: Candidate): void {
   const { config, acceptor, learner } = agent;
   const { electorate, first, round } = candidate;
   if (candidate.own_promise !== undefined || !othersSuffice(electorate.voters.length, candidate.complete))
     return;
   const prepare = prepareOf({ entry: first, round }, electorate);
-  if (standing(acceptor.promised, round, config.self) !== 'above' || isFenced(acceptor, prepare)) return;
+  if (compareToPromise(acceptor.promised, round, config.self) !== 'above' || isFenced(acceptor, prepare))
+    return;
   candidate.own_promise = recordPromise(agent, out, prepare, config.self) as Position;
   candidate.reports.set(config.self, {
     ...newReport(candidate.first),
@@ -179,7 +180,7 @@ function promiseLast(agent: Proposing, out: Outbox, candidate: Candidate): void 
   });
 }
 
-function ownValues(agent: Proposing, candidate: Candidate): Map<Entry, RoundValue> {
+function ownValues(agent: ProposerContext, candidate: Candidate): Map<Entry, RoundValue> {
   const { acceptor } = agent;
   const values = new Map<Entry, RoundValue>();
   for (let e: number = highestCommitted(candidate); e < acceptor.length; e++) {
@@ -195,7 +196,7 @@ export function countAgainst(candidate: Candidate, agent: AgentIndex): void {
 }
 
 /** Whether a quorum of complete sets is there, the own one durable. */
-export function tryOutcome(agent: Proposing): Outcome {
+export function campaignOutcome(agent: ProposerContext): Outcome {
   const { candidate } = agent.proposer;
   if (candidate === undefined) return 'open';
   const own = candidate.own_promise;
@@ -207,10 +208,13 @@ export function tryOutcome(agent: Proposing): Outcome {
 }
 
 /** Turns a won try into a reign: what must be proposed again is settled now, once. */
-export function beginReign(agent: Proposing): Reign {
+export function beginTerm(agent: ProposerContext): LeaderState {
   const { proposer } = agent;
   const { candidate } = proposer;
-  assertInvariant(candidate !== undefined && tryOutcome(agent) === 'won', 'a reign begins with a quorum');
+  assertInvariant(
+    candidate !== undefined && campaignOutcome(agent) === 'won',
+    'a reign begins with a quorum',
+  );
   const gap = highestCommitted(candidate);
   let length: number = gap;
   for (const known of candidate.reports.values()) {
@@ -218,7 +222,7 @@ export function beginReign(agent: Proposing): Reign {
   }
   const inherited: Decree[] = [];
   for (let e: number = gap; e < length; e++) inherited.push(valueToPropose(candidate, entryOf(e)));
-  const reign: Reign = {
+  const reign: LeaderState = {
     round: candidate.round,
     electorate: candidate.electorate,
     gap,
@@ -262,10 +266,10 @@ function mostReported(candidate: Candidate, entry: Entry): Decree {
 }
 
 /** Proposes what was inherited, as far as there is room in flight. Entries known chosen are passed over. */
-export function proposeInherited(agent: Proposing, out: Outbox): void {
+export function proposeInherited(agent: ProposerContext, out: Outbox): void {
   const { reign } = agent.proposer;
   if (reign === undefined) return;
-  while (reign.inherited_next < reign.inherited.length && hasRoom(reign)) {
+  while (reign.inherited_next < reign.inherited.length && hasCapacity(reign)) {
     const entry = entryOf(reign.gap + reign.inherited_next);
     const decree = reign.inherited[reign.inherited_next];
     assertInvariant(decree !== undefined, 'inherited entries have no holes');
@@ -275,17 +279,17 @@ export function proposeInherited(agent: Proposing, out: Outbox): void {
 }
 
 /** Whether every inherited entry has been proposed, so that new values may follow. */
-export function isSettled(reign: Reign): boolean {
+export function isSettled(reign: LeaderState): boolean {
   return reign.inherited_next >= reign.inherited.length;
 }
 
-export function hasRoom(reign: Reign): boolean {
+export function hasCapacity(reign: LeaderState): boolean {
   return reign.in_flight.size < MAX_ENTRIES_IN_FLIGHT && reign.large_length < MAX_LARGE_LENGTH_IN_FLIGHT;
 }
 
 /** Proposes a new value at the next entry and returns that entry. The reign must be settled and have room. */
-export function proposeNew(agent: Proposing, out: Outbox, reign: Reign, decree: Decree): Entry {
-  assertInvariant(isSettled(reign) && hasRoom(reign), 'new values follow the inherited ones');
+export function proposeNew(agent: ProposerContext, out: Outbox, reign: LeaderState, decree: Decree): Entry {
+  assertInvariant(isSettled(reign) && hasCapacity(reign), 'new values follow the inherited ones');
   // Entries that catch-up found chosen ahead are another leader's: nothing is proposed there.
   while (isKnownChosen(agent, reign.next)) reign.next = entryOf(reign.next + 1);
   const entry = reign.next;
@@ -298,41 +302,47 @@ export function proposeNew(agent: Proposing, out: Outbox, reign: Reign, decree: 
  * Logs what the cluster agrees on about itself, if that is the next there is to say. It logs nothing if there is no room
  * now, or if it leads among voters that don't all vote any more: the next leader goes on.
  */
-export function configure(agent: Proposing, out: Outbox, configuration: ConfigurationEntry): void {
+export function configure(agent: ProposerContext, out: Outbox, configuration: ConfigurationEntry): void {
   const { reign } = agent.proposer;
   const { membership, committed } = agent.learner;
   if (reign === undefined || reign.configures >= configuration.no) return;
   const isOutdated = reign.electorate.generation !== membership.generation && !mutants.two_changes_in_reign;
   if (configuration.no !== membership.no + 1 || isOutdated) return;
   // Among what the reign began with there may be one.
-  if (committed < reign.gap + reign.inherited.length || !hasRoom(reign)) return;
+  if (committed < reign.gap + reign.inherited.length || !hasCapacity(reign)) return;
   const { list } = configuration;
   if (list !== undefined && changeMembers(membership, list) === undefined) return;
   reign.configures = configuration.no;
   proposeNew(agent, out, reign, decreeOfConfiguration(configuration));
 }
 
-function propose(agent: Proposing, out: Outbox, reign: Reign, entry: Entry, decree: Decree): void {
+function propose(
+  agent: ProposerContext,
+  out: Outbox,
+  reign: LeaderState,
+  entry: Entry,
+  decree: Decree,
+): void {
   assertInvariant(!reign.in_flight.has(entry), 'one value per entry and round', {
     entry,
     round: reign.round,
   });
   const large_length = fitsDatagram(decree.value) ? 0 : decree.value.length;
-  reign.in_flight.set(entry, { decree, votes: NOBODY, ticks: 0, large_length });
+  reign.in_flight.set(entry, { decree, votes: NO_VOTES, ticks: 0, large_length });
   reign.large_length += large_length;
   const { committed } = agent.learner;
   out.broadcast(reign.electorate.voters, acceptRequest(reign.round, entry, decree, committed));
   const { round } = reign;
   const position = recordAcceptance(agent, out, entry, { round, owner: agent.config.self, decree });
   agent.proposer.own_votes.push({ position: position as Position, round, entry });
-  const flight = reign.in_flight.get(entry);
-  if (mutants.reply_before_fsync && flight) countVote(agent, reign, entry, flight, agent.config.self);
+  const proposal = reign.in_flight.get(entry);
+  if (mutants.reply_before_fsync && proposal) countVote(agent, reign, entry, proposal, agent.config.self);
 }
 
 /** An entry is chosen, and not in flight any more. */
-function land(reign: Reign, entry: Entry, flight: Flight): void {
+function removeInflight(reign: LeaderState, entry: Entry, proposal: InflightProposal): void {
   reign.in_flight.delete(entry);
-  reign.large_length -= flight.large_length;
+  reign.large_length -= proposal.large_length;
 }
 
 function acceptRequest(round: Round, entry: Entry, decree: Decree, committed: Entry): AcceptRequest {
@@ -344,7 +354,7 @@ function acceptRequest(round: Round, entry: Entry, decree: Decree, committed: En
  * Accepted: counts once per agent and entry, for the very value proposed at the very round. Of the entries before the one
  * that it names, it says by its round alone what was accepted there: a reign proposes one value for each.
  */
-export function onAccepted(agent: Proposing, out: Outbox, from: AgentIndex, m: Accepted): void {
+export function onAccepted(agent: ProposerContext, out: Outbox, from: AgentIndex, m: Accepted): void {
   const { reign } = agent.proposer;
   if (reign?.round !== m.round)
     return out.ignore('stale-accepted', 'an Accepted is for no reign of this agent', {
@@ -364,8 +374,8 @@ export function onAccepted(agent: Proposing, out: Outbox, from: AgentIndex, m: A
   const behind = Math.min(m.entry + 1, reign.next);
   for (let e = first; e < behind; e++) {
     const entry = entryOf(e);
-    const flight = reign.in_flight.get(entry);
-    if (flight !== undefined) countVote(agent, reign, entry, flight, from);
+    const proposal = reign.in_flight.get(entry);
+    if (proposal !== undefined) countVote(agent, reign, entry, proposal, from);
   }
 }
 
@@ -373,26 +383,32 @@ export function onAccepted(agent: Proposing, out: Outbox, from: AgentIndex, m: A
 const MOST_PER_CHARACTER = 6;
 
 /** Whether a vote is for this proposal. A long value is left out of it: its round tells what was accepted. */
-function isNamed({ decree }: Flight, { request, value }: Accepted): boolean {
+function isNamed({ decree }: InflightProposal, { request, value }: Accepted): boolean {
   const isLeftOut = value === '' && decree.value.length > MAX_VOTED_LENGTH / MOST_PER_CHARACTER;
   return isLeftOut ? sameRequest(decree, request) : sameDecree(decree, decreeOf(request, value));
 }
 
-function countVote(agent: Proposing, reign: Reign, entry: Entry, flight: Flight, voter: AgentIndex): boolean {
+function countVote(
+  agent: ProposerContext,
+  reign: LeaderState,
+  entry: Entry,
+  proposal: InflightProposal,
+  voter: AgentIndex,
+): boolean {
   const electorate = mutants.new_voters_in_old_reign ? agent.learner.membership : reign.electorate;
-  flight.votes =
-    mutants.duplicates_counted && hasVoteOf(flight.votes, electorate, voter)
-      ? withVoter(flight.votes, nextStranger(flight.votes))
-      : withVoteOf(flight.votes, electorate, voter);
-  if (outcome(electorate.voters.length, flight.votes) !== 'won') return false;
-  land(reign, entry, flight);
+  proposal.votes =
+    mutants.duplicates_counted && hasVoteOf(proposal.votes, electorate, voter)
+      ? withVoter(proposal.votes, nextNonVoter(proposal.votes))
+      : withVoteOf(proposal.votes, electorate, voter);
+  if (outcome(electorate.voters.length, proposal.votes) !== 'won') return false;
+  removeInflight(reign, entry, proposal);
   if (agent.learner.committed >= reign.gap) reign.gained++;
-  learnChosen(agent.learner, entry, flight.decree);
+  learnChosen(agent.learner, entry, proposal.decree);
   return true;
 }
 
 /** A deliberate mistake: the place of a voter that has not voted. */
-export function nextStranger(votes: Voters): number {
+export function nextNonVoter(votes: Voters): number {
   let place = 0;
   // There is no end to duplicates, but to agents.
   while (place < MAX_AGENTS - 1 && hasVoter(votes, place)) place++;
@@ -400,16 +416,16 @@ export function nextStranger(votes: Voters): number {
 }
 
 /** The disk has caught up: own acceptances up to it are votes now. */
-export function onDurable(agent: Proposing): void {
+export function onDurable(agent: ProposerContext): void {
   const { proposer, journal } = agent;
   const { own_votes, reign } = proposer;
   let counted = 0;
   for (const vote of own_votes) {
     if (vote.position > journal.durable) break;
     counted++;
-    const flight = reign?.in_flight.get(vote.entry);
-    if (reign === undefined || flight === undefined || vote.round !== reign.round) continue;
-    countVote(agent, reign, vote.entry, flight, agent.config.self);
+    const proposal = reign?.in_flight.get(vote.entry);
+    if (reign === undefined || proposal === undefined || vote.round !== reign.round) continue;
+    countVote(agent, reign, vote.entry, proposal, agent.config.self);
   }
   if (counted > 0) own_votes.splice(0, counted);
 }
@@ -418,12 +434,17 @@ export function onDurable(agent: Proposing): void {
  * An entry was learnt from elsewhere. False if this reign proposed something else there: then it is over, before any
  * further notice leaves (spec.md, "Elections and leadership").
  */
-export function agreesWithReign(agent: Pick<AgentState, 'proposer'>, entry: Entry, decree: Decree): boolean {
+export function agreesWithProposals(
+  agent: Pick<AgentState, 'proposer'>,
+  entry: Entry,
+  decree: Decree,
+): boolean {
   const { reign } = agent.proposer;
   if (reign === undefined) return true;
-  const flight = reign.in_flight.get(entry);
-  if (flight !== undefined && !sameDecree(flight.decree, decree)) return mutants.notice_after_foreign_learn;
-  if (flight !== undefined) land(reign, entry, flight);
+  const proposal = reign.in_flight.get(entry);
+  if (proposal !== undefined && !sameDecree(proposal.decree, decree))
+    return mutants.notice_after_foreign_learn;
+  if (proposal !== undefined) removeInflight(reign, entry, proposal);
   reign.gained++;
   return true;
 }
@@ -432,28 +453,28 @@ export function agreesWithReign(agent: Pick<AgentState, 'proposer'>, entry: Entr
  * Sends again what was proposed at least one tick ago and is not chosen: oldest first, alone, to agents that have not
  * voted.
  */
-export function retransmit(agent: Proposing, out: Outbox): void {
+export function retransmit(agent: ProposerContext, out: Outbox): void {
   const { reign } = agent.proposer;
   if (reign === undefined) return;
   let sent = 0;
-  for (const [entry, flight] of reign.in_flight) {
+  for (const [entry, proposal] of reign.in_flight) {
     if (sent >= MAX_RETRANSMITTED_ENTRIES) return;
-    flight.ticks++;
-    if (flight.ticks < 2) continue;
-    const message = acceptRequest(reign.round, entry, flight.decree, agent.learner.committed);
+    proposal.ticks++;
+    if (proposal.ticks < 2) continue;
+    const message = acceptRequest(reign.round, entry, proposal.decree, agent.learner.committed);
     const { electorate } = reign;
-    out.broadcast(electorate.voters, message, (to) => !hasVoteOf(flight.votes, electorate, to), true);
+    out.broadcast(electorate.voters, message, (to) => !hasVoteOf(proposal.votes, electorate, to), true);
     sent++;
   }
 }
 
 /** Forgets a try; nothing of it was ever promised here. */
-export function endTry(agent: Pick<AgentState, 'proposer'>): void {
+export function endCampaign(agent: Pick<AgentState, 'proposer'>): void {
   agent.proposer.candidate = undefined;
 }
 
 /** Ends the reign at once. Its round is spent; what was in flight may be proposed again in a later one. */
-export function endReign(agent: Pick<AgentState, 'proposer'>): void {
+export function endTerm(agent: Pick<AgentState, 'proposer'>): void {
   agent.proposer.reign = undefined;
   agent.proposer.own_votes.length = 0;
 }
@@ -464,5 +485,5 @@ export function endReign(agent: Pick<AgentState, 'proposer'>): void {
  */
 export function isOvertaken(agent: Pick<AgentState, 'acceptor' | 'config'>, round: Round): boolean {
   const { promised } = agent.acceptor;
-  return outranks(promised.round, round) || standing(promised, round, agent.config.self) === 'taken';
+  return outranks(promised.round, round) || compareToPromise(promised, round, agent.config.self) === 'taken';
 }

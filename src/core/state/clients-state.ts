@@ -2,7 +2,7 @@ import type { Decree } from '../types/decree.js';
 import type { ClientId, ConnectionId } from '../types/ids.js';
 import type { ClientConnectRequest, ClientRequest } from '../types/message.js';
 import type { Numbers } from '../collections/sessions.js';
-import type { Answers } from './answers-state.js';
+import type { ResponsesState } from './responses-state.js';
 import { newReads, type ReadsState } from './reads-state.js';
 
 /** All that an agent keeps about its clients. None of it is needed for safety; a restart forgets it. */
@@ -18,15 +18,15 @@ export interface ClientsState {
   readonly queue: Queued[];
   /** What the node itself wants logged, ahead of the queue. */
   readonly said: Decree[];
-  readonly answers: Answers;
+  readonly answers: ResponsesState;
   readonly reads: ReadsState;
   /** What is known of the way that large values take. */
-  readonly way: WayState;
+  readonly way: LargeTransportState;
   /** Whether the `requests` timer runs. */
   ticking: boolean;
 }
 
-export interface WayState {
+export interface LargeTransportState {
   /** Whether the way was asked for in this reign, and nothing was said yet. */
   asked: boolean;
   /** Set while `way` is being handled: what it says holds for that moment only. */
@@ -61,7 +61,7 @@ export interface Queued {
   ticks: number;
 }
 
-export function newClients(answers: Answers, first_question = 0): ClientsState {
+export function newClients(answers: ResponsesState, first_question = 0): ClientsState {
   return {
     connections: new Map(),
     bound: new Map(),

@@ -1,7 +1,7 @@
 import type { Effect } from '../types/effect.js';
 import { mustBeDurable } from '../types/durability.js';
 import type { Entry, Position, Round } from '../types/ids.js';
-import type { Candidate, Reign } from './proposer-state.js';
+import type { Candidate, LeaderState } from './proposer-state.js';
 import type { AgentState } from './state.js';
 
 /**
@@ -49,7 +49,7 @@ export function watermarks(agent: AgentState): Watermarks {
 }
 
 /** Whether an agent that leads may stand: among other voters, and as long as it hasn't promised itself the next round. */
-function isSuccessor({ own_promise, electorate }: Candidate, reign: Reign): boolean {
+function isSuccessor({ own_promise, electorate }: Candidate, reign: LeaderState): boolean {
   return own_promise === undefined && electorate.generation > reign.electorate.generation;
 }
 

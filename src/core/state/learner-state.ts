@@ -1,4 +1,4 @@
-import type { DecidingVersion, Skip } from '../types/app-version.js';
+import type { ActiveVersion, Skip } from '../types/app-version.js';
 import { FORMAT, type Configuration } from '../types/configuration.js';
 import type { Decree } from '../types/decree.js';
 import { EntryMap } from '../collections/entry-map.js';
@@ -30,7 +30,7 @@ export interface LearnerState {
   /** What the cluster has agreed on about itself; undefined before. */
   configuration: Configuration | undefined;
   /** Which version of the application decides; undefined: the log names none. */
-  deciding: DecidingVersion | undefined;
+  deciding: ActiveVersion | undefined;
   /** The entries that are passed over as they end the application. */
   skips: readonly Skip[];
   /** The time as the log has it; undefined: it has none yet. */

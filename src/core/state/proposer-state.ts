@@ -10,7 +10,7 @@ export interface ProposerState {
   /** The last round this agent spent, over all its lives; −1 at first. */
   used: Round;
   candidate: Candidate | undefined;
-  reign: Reign | undefined;
+  reign: LeaderState | undefined;
   /** Own acceptances whose votes count once their position is durable, in order. */
   readonly own_votes: OwnVote[];
 }
@@ -45,7 +45,7 @@ export interface Report {
 }
 
 /** A leader's time at one round; never resumed once over. */
-export interface Reign {
+export interface LeaderState {
   readonly round: Round;
   /** Its votes are counted among these, also when others have taken their place in the log. */
   readonly electorate: Electorate;
@@ -56,7 +56,7 @@ export interface Reign {
   inherited_next: number;
   /** The next entry for a new value. */
   next: Entry;
-  readonly in_flight: EntryMap<Flight>;
+  readonly in_flight: EntryMap<InflightProposal>;
   /** Total length of the large values in flight. */
   large_length: number;
   /** The last session id of this round that was issued, counted within the round. */
@@ -71,7 +71,7 @@ export interface Reign {
 }
 
 /** One proposal on its way; its decree never changes within the reign. */
-export interface Flight {
+export interface InflightProposal {
   readonly decree: Decree;
   votes: Voters;
   /** Retransmission ticks it has seen. */

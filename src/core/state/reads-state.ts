@@ -17,13 +17,13 @@ export interface ReadsState {
   /** Those that wait for the next probe, oldest first. */
   waiting: Read[];
   /** The one that is out. */
-  probe: Probe | undefined;
+  probe: LeadershipCheck | undefined;
   /** The agents that have confirmed the last one, and in which reign: the next probe goes to them only, at first. */
   quick: { readonly round: Round; readonly votes: Voters } | undefined;
   /** Of other agents, the number of the latest question that the next probe is to answer. */
   asking: Map<AgentIndex, number>;
   /** What this agent has asked its leader, and how much of the log an answer said that reads must rest on. */
-  question: Question | undefined;
+  question: ReadIndexRequest | undefined;
   told: { readonly question: number; readonly index: Entry } | undefined;
   /** The number of the last question. */
   questions: number;
@@ -46,7 +46,7 @@ export interface Read extends AppRead {
 }
 
 /** The question whether this agent still leads, on behalf of reads that had all arrived when it was first asked. */
-export interface Probe {
+export interface LeadershipCheck {
   /** Its number, in the place of an entry. */
   readonly entry: Entry;
   /** I: all that anybody had seen executed when the probe left lies below this entry. */
@@ -63,7 +63,7 @@ export interface Probe {
 }
 
 /** The same question on behalf of reads at an agent that doesn't lead: it asks its leader. */
-export interface Question {
+export interface ReadIndexRequest {
   readonly no: number;
   reads: readonly Read[];
   /** How often it was sent. */

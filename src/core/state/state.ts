@@ -8,7 +8,7 @@ import type { LearnerState } from './learner-state.js';
 import type { Membership } from '../types/membership.js';
 import type { ProposerState } from './proposer-state.js';
 import type { StoredEntry } from '../types/record.js';
-import type { Obstacle } from '../types/event.js';
+import type { NotReadyReason } from '../types/event.js';
 
 /** What an agent is told about itself and its cluster; the same for its whole life. Times in milliseconds. */
 export interface AgentConfig {
@@ -68,7 +68,7 @@ export interface AgentState {
   /** Set while `loaded` is being handled: the entry that came back from the journal. */
   loaded: StoredEntry | undefined;
   /** Why no request can be answered through this agent now; undefined: nothing is known that stands in the way. */
-  obstacle: Obstacle | undefined;
+  obstacle: NotReadyReason | undefined;
   /** Members whose release knows neither snapshots nor large values; undefined: nobody has said that there are any. */
   older: readonly AgentIndex[] | undefined;
 }

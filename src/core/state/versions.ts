@@ -1,4 +1,4 @@
-import { decides } from '../types/app-version.js';
+import { isActiveVersion } from '../types/app-version.js';
 import { mutants } from '../types/mutants.js';
 import type { AgentState } from './state.js';
 
@@ -6,8 +6,8 @@ import type { AgentState } from './state.js';
  * Whether this node runs the version of the application that decides by now (spec.md, "Application versions"). No other
  * one takes up requests, or answers any. A version that can't be told is taken for that one.
  */
-export function isDeciding({ learner, clients }: Pick<AgentState, 'learner' | 'clients'>): boolean {
-  return decides(learner.deciding, clients.answers.version);
+export function runsActiveVersion({ learner, clients }: Pick<AgentState, 'learner' | 'clients'>): boolean {
+  return isActiveVersion(learner.deciding, clients.answers.version);
 }
 
 /**

@@ -15,13 +15,13 @@ export interface VersionChange {
 }
 
 /** The version of the application that decides, as the log says. */
-export interface DecidingVersion extends VersionChange {
+export interface ActiveVersion extends VersionChange {
   /** The entry that says so. */
   readonly at: Entry;
 }
 
 /** Whether an application of the version `own` decides. One whose version can't be told is taken for one that does. */
-export function decides(
+export function isActiveVersion(
   deciding: Pick<VersionChange, 'version'> | undefined,
   own: string | undefined,
 ): boolean {
@@ -31,7 +31,7 @@ export function decides(
 }
 
 /** Whether that version may begin with the state to which the entries below `state` have led, as another node has saved it. */
-export function mayBegin({ from, at }: DecidingVersion, state: Entry): boolean {
+export function mayBegin({ from, at }: ActiveVersion, state: Entry): boolean {
   return from === undefined || state === from || state > at || mutants.older_state_answers;
 }
 
@@ -46,28 +46,28 @@ export interface Skip {
  * Whether an application may go on from the state to which the entries below `state` have led. One from between the two entries of a skip
  * has executed what nobody is to execute.
  */
-export function leavesOut(skips: readonly Skip[], state: Entry): boolean {
+export function respectsSkips(skips: readonly Skip[], state: Entry): boolean {
   return skips.every(({ entry, at }) => state <= entry || state > at);
 }
 
 /** Of anything else than a list of skips, those that are in it. */
-export function readSkips(said: unknown): Skip[] {
-  if (!Array.isArray(said)) return [];
-  return (said as unknown[]).flatMap((one) => {
+export function readSkips(input: unknown): Skip[] {
+  if (!Array.isArray(input)) return [];
+  return (input as unknown[]).flatMap((one) => {
     const { entry, at } = (one ?? {}) as Readonly<Record<string, unknown>>;
     return isEntry(entry) && isEntry(at) ? [{ entry, at }] : [];
   });
 }
 
 /** The entry that is to be passed over; undefined for what says nothing of that. */
-export function readSkip(said: unknown): Entry | undefined {
-  const { skip } = (said ?? {}) as Readonly<Record<string, unknown>>;
+export function readSkip(input: unknown): Entry | undefined {
+  const { skip } = (input ?? {}) as Readonly<Record<string, unknown>>;
   return isEntry(skip) ? skip : undefined;
 }
 
 /** Undefined for what says nothing of an application. */
-export function readVersionChange(said: unknown): VersionChange | undefined {
-  const { version, from, void_from } = (said ?? {}) as Readonly<Record<string, unknown>>;
+export function readVersionChange(input: unknown): VersionChange | undefined {
+  const { version, from, void_from } = (input ?? {}) as Readonly<Record<string, unknown>>;
   if (typeof version !== 'string' || version === '') return undefined;
   if (![from, void_from].every((entry) => entry === undefined || isEntry(entry))) return undefined;
   return {
@@ -77,13 +77,13 @@ export function readVersionChange(said: unknown): VersionChange | undefined {
   };
 }
 
-function isEntry(said: unknown): said is Entry {
-  return Number.isSafeInteger(said) && Number(said) >= 0;
+function isEntry(input: unknown): input is Entry {
+  return Number.isSafeInteger(input) && Number(input) >= 0;
 }
 
 /** Undefined for anything else. */
-export function readDecidingVersion(said: unknown): DecidingVersion | undefined {
-  const change = readVersionChange(said);
-  const { at } = (said ?? {}) as Readonly<Record<string, unknown>>;
+export function readActiveVersion(input: unknown): ActiveVersion | undefined {
+  const change = readVersionChange(input);
+  const { at } = (input ?? {}) as Readonly<Record<string, unknown>>;
   return change !== undefined && isEntry(at) ? { ...change, at } : undefined;
 }

@@ -1,7 +1,7 @@
 import { readSkip, readVersionChange, type Skip, type VersionChange } from './app-version.js';
 import { NO_REQUEST, type Decree } from './decree.js';
 import { NO_CLIENT, requestNumber, type Entry } from './ids.js';
-import { ownEntryOf } from './own-entry.js';
+import { systemEntryOf } from './system-entry.js';
 import { isId, readMembers, writeMember, type MemberList } from './membership.js';
 import { fitsDatagram, textOf } from './value.js';
 
@@ -30,8 +30,8 @@ export interface ConfigurationEntry extends Configuration {
 export const CLUSTER_NAME_BYTES = 16;
 
 /** Whether that is one that was drawn when a cluster was rebuilt: in hexadecimal digits. */
-export function isClusterName(said: unknown): said is string {
-  return typeof said === 'string' && said.length === 2 * CLUSTER_NAME_BYTES && /^[0-9a-f]+$/.test(said);
+export function isClusterName(input: unknown): input is string {
+  return typeof input === 'string' && input.length === 2 * CLUSTER_NAME_BYTES && /^[0-9a-f]+$/.test(input);
 }
 
 /** What every release of paxosd can read. */
@@ -56,17 +56,17 @@ export function decreeOfConfiguration({ no, list, skip, ...configuration }: Conf
 export function formatFor(decree: Decree): number {
   if (!fitsDatagram(decree.value)) return FORMAT;
   if (decree.id !== NO_CLIENT) return FIRST_FORMAT;
-  if (ownEntryOf(decree) !== undefined) return VERSIONS_FORMAT;
-  const said = configurationOf(decree);
-  if (said?.app?.from !== undefined || said?.skip !== undefined) return VERSIONS_FORMAT;
-  return said?.list === undefined ? FIRST_FORMAT : FORMAT;
+  if (systemEntryOf(decree) !== undefined) return VERSIONS_FORMAT;
+  const input = configurationOf(decree);
+  if (input?.app?.from !== undefined || input?.skip !== undefined) return VERSIONS_FORMAT;
+  return input?.list === undefined ? FIRST_FORMAT : FORMAT;
 }
 
 /**
  * The format of a directory whose log begins behind a snapshot: releases that know only earlier formats don't know which
  * agents decide there.
  */
-export function formatBehind({ deciding, skips = [], time_ms }: AboutApplication): number {
+export function formatAfterSnapshot({ deciding, skips = [], time_ms }: AboutApplication): number {
   return deciding?.from === undefined && skips.length === 0 && time_ms === undefined
     ? FORMAT
     : VERSIONS_FORMAT;
@@ -83,8 +83,8 @@ interface AboutApplication {
 export function configurationOf(decree: Decree): ConfigurationEntry | undefined {
   if (decree.id !== NO_CLIENT || decree.noset || decree.no === 0) return undefined;
   try {
-    const said = JSON.parse(textOf(decree.value)) as Readonly<Record<string, unknown>> | null;
-    const { cluster, format, next, members, app } = said ?? {};
+    const input = JSON.parse(textOf(decree.value)) as Readonly<Record<string, unknown>> | null;
+    const { cluster, format, next, members, app } = input ?? {};
     if (typeof cluster !== 'string' || typeof format !== 'number') return undefined;
     const change = readVersionChange(app);
     const skip = readSkip(app);

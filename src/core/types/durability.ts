@@ -1,4 +1,4 @@
-import { isProbe } from './limits.js';
+import { isLeadershipCheck } from './limits.js';
 import { MessageType, type PeerMessage } from './message.js';
 import { mutants } from './mutants.js';
 
@@ -11,12 +11,12 @@ import { mutants } from './mutants.js';
 export function mustBeDurable(message: PeerMessage): 'everything' | 'promise' | 'nothing' {
   switch (message.type) {
     case MessageType.Prepare: // the round is spent; that of a probe was before its reign began
-      return isProbe(message.entry) ? 'nothing' : 'everything';
+      return isLeadershipCheck(message.entry) ? 'nothing' : 'everything';
     case MessageType.Nack: // the promise and the acceptance that it reports
       return 'everything';
     case MessageType.Promise: // the promise, the acceptances and the commit index that it reports
       if (mutants.promise_not_durable) return 'nothing';
-      return isProbe(message.entry) ? 'promise' : 'everything';
+      return isLeadershipCheck(message.entry) ? 'promise' : 'everything';
     case MessageType.Accepted: // the acceptance
       return mutants.acceptance_not_durable ? 'nothing' : 'everything';
     case MessageType.AcceptRequest: // the own vote counts only once durable
@@ -27,6 +27,6 @@ export function mustBeDurable(message: PeerMessage): 'everything' | 'promise' | 
 
 /** Whether a message asks for a record: it can't be answered while the disk is too far behind. */
 export function wantsWriting(message: PeerMessage): boolean {
-  if (message.type === MessageType.Prepare) return !isProbe(message.entry);
+  if (message.type === MessageType.Prepare) return !isLeadershipCheck(message.entry);
   return message.type === MessageType.AcceptRequest;
 }

@@ -29,7 +29,7 @@ export const TIMER_NAMES = [
 export type TimerName = (typeof TIMER_NAMES)[number];
 
 /** Found outside of the protocol: too few others are heard, or this agent may not take part. */
-export interface Obstacle {
+export interface NotReadyReason {
   /** For people: what is in the way, and where. */
   readonly text: string;
   /** Whether the agent may not stand either. */
@@ -128,7 +128,7 @@ export type Event =
   /** The node runs this version of its application from now on. */
   | { readonly type: 'app-version'; readonly version: string | undefined }
   /** Something is in the way of every request, or (undefined) no longer is. */
-  | { readonly type: 'obstacle'; readonly obstacle: Obstacle | undefined }
+  | { readonly type: 'obstacle'; readonly obstacle: NotReadyReason | undefined }
   /**
    * Events that came at once, in order; for messages of an agent, in one datagram. The work that follows any event is
    * done once, after the last.

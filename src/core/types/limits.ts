@@ -62,14 +62,14 @@ export const MAX_PROMISE_BYTES = 64 * 1024;
  * Numbers from here on name no entry but a probe: a Prepare by which a leader asks whether it still leads (spec.md, "Reads").
  * No log gets that long, and there are as many numbers left for probes.
  */
-export const PROBE_ENTRY = 2 ** 52;
+export const FIRST_CHECK_ENTRY = 2 ** 52;
 
-export function isProbe(entry: number): boolean {
-  return entry >= PROBE_ENTRY;
+export function isLeadershipCheck(entry: number): boolean {
+  return entry >= FIRST_CHECK_ENTRY;
 }
 
 /** Things that an application may wish for in one answer: more than a program needs, and few enough to be folded in a moment. */
-export const MAX_WISHES = 256;
+export const MAX_SCHEDULED_ACTIONS = 256;
 
 /** Agents in a cluster: votes are counted in the bits of a 32-bit integer. */
 export const MAX_AGENTS = 31;
@@ -101,7 +101,7 @@ export const MAX_OPEN_READS = 4096;
  * Reads that the application owes answers to: as many as it may owe to entries. The others wait where those are left out whose
  * clients have gone, to ask again elsewhere.
  */
-export const MAX_READS_ASKED = 256;
+export const MAX_READS_SUBMITTED = 256;
 
 /**
  * Chosen entries kept in memory behind the commit index; older ones are read back from the journal. As many as a leader may have open

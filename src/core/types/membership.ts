@@ -108,8 +108,8 @@ export function writeMember({ address, ...member }: Member): object {
 }
 
 /** Undefined for anything that `writeMember` doesn't write. */
-export function readMember(said: unknown): Member | undefined {
-  const { id, address, journal, role, leaving } = (said ?? {}) as Readonly<Record<string, unknown>>;
+export function readMember(input: unknown): Member | undefined {
+  const { id, address, journal, role, leaving } = (input ?? {}) as Readonly<Record<string, unknown>>;
   const known = ROLES.find((one) => one === role);
   const place = readAddress(address);
   if (!isId(id) || place === undefined || typeof journal !== 'string' || known === undefined)
@@ -124,23 +124,23 @@ export function writeMembership({ no, generation, next, members }: Membership): 
 }
 
 /** Undefined for anything that `writeMembership` doesn't write. */
-export function readMembership(said: unknown): Membership | undefined {
-  const { no, generation, next, members } = (said ?? {}) as Readonly<Record<string, unknown>>;
+export function readMembership(input: unknown): Membership | undefined {
+  const { no, generation, next, members } = (input ?? {}) as Readonly<Record<string, unknown>>;
   const list = readMembers(members);
   if (!isCount(no) || !isCount(generation) || !isId(next) || list === undefined) return undefined;
   return { no, generation, next, members: list, voters: votersOf(list) };
 }
 
 /** All of them, or undefined. */
-export function readMembers(said: unknown): readonly Member[] | undefined {
-  const members = Array.isArray(said) ? said.map(readMember) : [undefined];
+export function readMembers(input: unknown): readonly Member[] | undefined {
+  const members = Array.isArray(input) ? input.map(readMember) : [undefined];
   return members.every((member) => member !== undefined) ? members : undefined;
 }
 
-function isCount(said: unknown): said is number {
-  return said === 0 || isId(said);
+function isCount(input: unknown): input is number {
+  return input === 0 || isId(input);
 }
 
-export function isId(said: unknown): said is number {
-  return Number.isSafeInteger(said) && Number(said) > 0;
+export function isId(input: unknown): input is number {
+  return Number.isSafeInteger(input) && Number(input) > 0;
 }

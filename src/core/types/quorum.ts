@@ -7,7 +7,7 @@ import { mutants } from './mutants.js';
 /** A set of voters, as bits: bit i is the voter at place i among them. */
 export type Voters = number & { readonly voters: unique symbol };
 
-export const NOBODY = 0 as Voters;
+export const NO_VOTES = 0 as Voters;
 
 /** Half of the agents, plus one (spec.md, "Roles"). */
 export function quorumSize(agents: number): number {
@@ -42,7 +42,7 @@ export function countVoters(voters: Voters): number {
 /** `won`: a quorum is for it. `lost`: so many are against that no quorum can be. `open`: neither yet. */
 export type Outcome = 'won' | 'lost' | 'open';
 
-export function outcome(agents: number, inFavour: Voters, against: Voters = NOBODY): Outcome {
+export function outcome(agents: number, inFavour: Voters, against: Voters = NO_VOTES): Outcome {
   if (countVoters(inFavour) >= quorumSize(agents)) return 'won';
   return agents - countVoters(against) < quorumSize(agents) ? 'lost' : 'open';
 }

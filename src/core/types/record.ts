@@ -37,7 +37,7 @@ export type JournalRecord =
   | { readonly verdict: 'committed'; readonly committed: Entry };
 
 /** The facts that records hold about an agent beside the log: all that has to stay of them when they are compacted. */
-export interface JournalFacts {
+export interface JournalSummary {
   /** The last round that it spent. */
   readonly used: Round;
   readonly promised: Promised;

@@ -20,9 +20,9 @@ export const NOTHING_PROMISED: Promised = { round: NO_ROUND, owner: undefined };
  * `above`: free to be promised. `held`: promised to this very sender. `taken`: promised to somebody else.
  * `below`: promised away.
  */
-export type Standing = 'above' | 'held' | 'taken' | 'below';
+export type RoundComparison = 'above' | 'held' | 'taken' | 'below';
 
-export function standing(promised: Promised, r: Round, from: AgentIndex): Standing {
+export function compareToPromise(promised: Promised, r: Round, from: AgentIndex): RoundComparison {
   if (r > promised.round) return 'above';
   if (r < promised.round) return 'below';
   if (promised.owner === from) return mutants.held_taken_for_below ? 'below' : 'held';

@@ -16,7 +16,7 @@ const decoder = new TextDecoder();
 export type Value = string | RawValue;
 
 /** What messages of one kind and sender have in common. */
-export interface MessageFrame {
+export interface MessageOrigin {
   readonly type: number;
   readonly from: Address | undefined;
 }
@@ -34,7 +34,7 @@ export class RawValue {
     readonly message_start = start,
     readonly message_end = end,
     /** What that message is, and says of the value: for whoever passes on only so much. */
-    readonly frame?: MessageFrame,
+    readonly frame?: MessageOrigin,
     readonly entry = 0,
     readonly round = 0,
   ) {}

@@ -1,7 +1,7 @@
 import { connect } from 'node:net';
 
 import type { Address } from '../../core/types/address.js';
-import type { PortAnswer } from '../../driver/ports.js';
+import type { PortStatus } from '../../driver/ports.js';
 import { connectFrom } from './hosts.js';
 import { errorCode } from '../../common/errors.js';
 
@@ -16,7 +16,7 @@ const ANSWER_TIMEOUT_MS = 1_000;
 export function probePort(
   self: Address,
   peer: Address,
-  onAnswer: (answer: PortAnswer) => void,
+  onAnswer: (answer: PortStatus) => void,
   timeout_ms = ANSWER_TIMEOUT_MS,
 ): () => void {
   let over = false;
@@ -25,7 +25,7 @@ export function probePort(
     clearTimeout(timer);
     socket.destroy();
   };
-  const answer = (found: PortAnswer): void => {
+  const answer = (found: PortStatus): void => {
     if (over) return;
     end();
     onAnswer(found);

@@ -1,7 +1,7 @@
 import { NO_REQUEST } from '../../core/types/decree.js';
 import type { Entry } from '../../core/types/ids.js';
 import { MessageType, type AppResponse, type LogResponse } from '../../core/types/message.js';
-import type { OpenWish } from '../../core/types/open-wish.js';
+import type { PendingAction } from '../../core/types/pending-action.js';
 import { textOf } from '../../core/types/value.js';
 
 /** A state that an application can begin with. */
@@ -12,7 +12,7 @@ export interface LoadFile {
   /** The time of the last of them; absent: nobody had logged the time by then. */
   readonly time_ms?: number | undefined;
   /** What the application had wished and not heard of yet; absent: nothing. */
-  readonly open?: Iterable<OpenWish> | undefined;
+  readonly open?: Iterable<PendingAction> | undefined;
 }
 
 interface Save {
@@ -20,8 +20,8 @@ interface Save {
   readonly file: string;
   sent: boolean;
   /** What is open at `entry`. */
-  open: readonly OpenWish[];
-  resolve(open: readonly OpenWish[]): void;
+  open: readonly PendingAction[];
+  resolve(open: readonly PendingAction[]): void;
   reject(error: Error): void;
 }
 
@@ -50,7 +50,7 @@ export class AppFiles {
    * Has it write its state when it has been sent all entries below `entry`. Resolves to what it had wished by then and not heard of;
    * rejects with the reason if it doesn't write.
    */
-  save(entry: Entry, file: string): Promise<readonly OpenWish[]> {
+  save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
     if (this.#save !== undefined) return Promise.reject(new Error('it is writing its state already'));
     return new Promise((resolve, reject) => {
       this.#save = { entry, file, sent: false, open: [], resolve, reject };
@@ -64,7 +64,7 @@ export class AppFiles {
   }
 
   /** What stands in the stream before the entry `next`. `open`: what the application has wished and not heard of there. */
-  due(next: Entry, open: readonly OpenWish[] = []): LogResponse | undefined {
+  due(next: Entry, open: readonly PendingAction[] = []): LogResponse | undefined {
     const save = this.#save;
     if (save === undefined || !this.isDue(next)) return undefined;
     save.sent = true;

@@ -3,7 +3,7 @@ import type { ErrorCode } from '../../core/types/errors.js';
 import type { AppRead } from '../../core/types/effect.js';
 import type { ConnectionId, Entry } from '../../core/types/ids.js';
 import { MessageType, type AppResponse, type ClientApp } from '../../core/types/message.js';
-import type { OpenWish } from '../../core/types/open-wish.js';
+import type { PendingAction } from '../../core/types/pending-action.js';
 import type { LoadFile } from './app-files.js';
 import type { AppSource, Suspects } from './app-stream.js';
 import type { ClientRefusal } from '../clients/client-connection.js';
@@ -101,7 +101,7 @@ export class LogReaders {
    * Has the application write its state after all entries below `entry`. Resolves to what it had wished by then and not heard of;
    * rejects if nothing comes of it.
    */
-  save(entry: Entry, file: string): Promise<readonly OpenWish[]> {
+  save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
     if (this.#app === undefined) return Promise.reject(new Error('no application is there'));
     const saved = this.#app.files.save(entry, file);
     this.#wakeReader(this.#app.id);

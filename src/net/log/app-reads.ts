@@ -1,9 +1,9 @@
 import type { AppRead } from '../../core/types/effect.js';
 import type { Entry, ReadTicket } from '../../core/types/ids.js';
-import { MAX_OPEN_READS, MAX_READS_ASKED } from '../../core/types/limits.js';
+import { MAX_OPEN_READS, MAX_READS_SUBMITTED } from '../../core/types/limits.js';
 import { MessageType, type AppResponse, type LogResponse } from '../../core/types/message.js';
 import type { Value } from '../../core/types/value.js';
-import type { OwnRead } from '../../driver/watch-rounds.js';
+import type { InternalRead } from '../../driver/watch-poller.js';
 import type { LogTime } from './log-time.js';
 
 /** A read that was sent, and where in the log: entries below `entry` before it, those from `next` on behind it. */
@@ -19,7 +19,7 @@ export function passOn(
   answer: Value | undefined,
   onReadAnswered: (ticket: ReadTicket, answer: Value | undefined) => void,
 ): void {
-  if ('answered' in read) (read as OwnRead).answered(answer, next);
+  if ('answered' in read) (read as InternalRead).answered(answer, next);
   else onReadAnswered(read.ticket, answer);
 }
 
@@ -57,7 +57,7 @@ export class AppReads {
   /** Whether a read may be sent where every entry below `next` has been: not to an application that doesn't keep up. */
   isReady(next: Entry): boolean {
     const [first] = this.#waiting;
-    return first !== undefined && first.index <= next && this.#sent.length < MAX_READS_ASKED;
+    return first !== undefined && first.index <= next && this.#sent.length < MAX_READS_SUBMITTED;
   }
 
   /** Takes the next one, which must be ready, and returns what the application is sent. */

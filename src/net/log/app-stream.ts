@@ -4,8 +4,8 @@ import { isNoOp, NO_REQUEST, type Decree, type Request } from '../../core/types/
 import { NO_CLIENT, entry as toEntry, type Entry } from '../../core/types/ids.js';
 import { MessageType, type AppResponse, type LogResponse } from '../../core/types/message.js';
 import { mutants } from '../../core/types/mutants.js';
-import type { OpenWish } from '../../core/types/open-wish.js';
-import { ownEntryOf, type OwnEntry } from '../../core/types/own-entry.js';
+import type { PendingAction } from '../../core/types/pending-action.js';
+import { systemEntryOf, type SystemEntry } from '../../core/types/system-entry.js';
 import type { StoredEntry } from '../../core/types/record.js';
 import type { LogTime, TimeSource } from './log-time.js';
 import type { OpenSnapshot } from './snapshot-stream.js';
@@ -83,7 +83,7 @@ type StreamSource = Pick<AppSource, 'isExecuted' | 'isRemembered' | 'isPassedOve
 
 /** What an entry of the agents' own says of the application. */
 interface OfAgents {
-  readonly own: OwnEntry | undefined;
+  readonly own: SystemEntry | undefined;
   /** What clients were told about this entry and later ones doesn't hold any more. */
   readonly void_from: Entry | undefined;
 }
@@ -125,7 +125,7 @@ export class AppStream {
     source: StreamSource,
     window = MAX_UNANSWERED_ENTRIES,
     time?: LogTime,
-    open?: Iterable<OpenWish>,
+    open?: Iterable<PendingAction>,
     suspects?: Suspects,
   ) {
     this.#suspects = suspects;
@@ -171,7 +171,7 @@ export class AppStream {
   }
 
   /** What is open at `next`, to be saved with the state of the application. */
-  get open(): readonly OpenWish[] {
+  get open(): readonly PendingAction[] {
     return mutants.wishes_not_saved ? [] : [...this.wishes.open.values()];
   }
 
@@ -187,7 +187,7 @@ export class AppStream {
     if (this.#seen?.entry !== entry)
       this.#seen = {
         entry,
-        says: { own: ownEntryOf(decree), void_from: configurationOf(decree)?.app?.void_from },
+        says: { own: systemEntryOf(decree), void_from: configurationOf(decree)?.app?.void_from },
       };
     return this.#seen.says;
   }
@@ -218,7 +218,7 @@ export class AppStream {
   }
 
   /** The time, or what comes of a wish. */
-  #offerOwn(entry: Entry, own: OwnEntry): LogResponse | undefined {
+  #offerOwn(entry: Entry, own: SystemEntry): LogResponse | undefined {
     this.#time?.pass(own);
     const heard = this.#time && this.wishes.hear(own, this.#time.entry_ms);
     if (heard === undefined || this.#source.isPassedOver?.(entry) === true) {

@@ -6,7 +6,7 @@ import { entry, type Entry } from '../../core/types/ids.js';
 import { MAX_MESSAGE_BYTES } from '../../core/types/limits.js';
 import { MESSAGE_NAMES, MessageType, type LogResponse, type Message } from '../../core/types/message.js';
 import { textOf } from '../../core/types/value.js';
-import type { LogFetch, LogTaker } from '../../driver/ports.js';
+import type { LogFetch, LogSink } from '../../driver/ports.js';
 import type { Credentials } from '../../keys/credentials.js';
 import { encodeMessage, type Decoded } from '../../wire/codec/codec.js';
 import { frameOf } from '../../wire/bytes/frame.js';
@@ -61,7 +61,7 @@ class ReadRoom {
   }
 }
 
-export interface FetchOptions extends LogTaker {
+export interface FetchOptions extends LogSink {
   /** Stands as sender in the request, and is the address connected from: a peer keeps places for its peers. Absent: no peer. */
   readonly self?: LocalEndpoint;
   readonly peer: Address;

@@ -1,7 +1,7 @@
 import type { LoggedTime } from '../../core/state/learner-state.js';
 import type { Entry } from '../../core/types/ids.js';
 import { mutants } from '../../core/types/mutants.js';
-import type { OwnEntry } from '../../core/types/own-entry.js';
+import type { SystemEntry } from '../../core/types/system-entry.js';
 
 /** Tells the time on which the cluster agrees. */
 export interface TimeSource {
@@ -35,7 +35,7 @@ export class LogTime {
   }
 
   /** An entry of the agents' own is passed. */
-  pass({ time_ms }: OwnEntry): void {
+  pass({ time_ms }: SystemEntry): void {
     this.#latest_ms = mutants.time_goes_back ? time_ms : Math.max(this.entry_ms, time_ms);
   }
 

@@ -2,11 +2,16 @@ import { createHash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import { Heap } from '../../core/collections/heap.js';
 import type { Entry } from '../../core/types/ids.js';
-import { MAX_WISHES } from '../../core/types/limits.js';
+import { MAX_SCHEDULED_ACTIONS } from '../../core/types/limits.js';
 import type { AppResponse, LogResponse } from '../../core/types/message.js';
 import { mutants } from '../../core/types/mutants.js';
-import { BEGUN_BEFORE, isAlarm, type OpenCall, type OpenWish } from '../../core/types/open-wish.js';
-import type { OwnEntry } from '../../core/types/own-entry.js';
+import {
+  BEGUN_BEFORE,
+  isAlarm,
+  type PendingCall,
+  type PendingAction,
+} from '../../core/types/pending-action.js';
+import type { SystemEntry } from '../../core/types/system-entry.js';
 import { fitsLog } from '../../core/types/value.js';
 
 /** What an answer wishes. */
@@ -22,7 +27,7 @@ interface Deadline {
   readonly at_ms: number;
   /** Of those at the same time, the one that was wished first comes first. */
   readonly order: number;
-  readonly wish: OpenWish;
+  readonly wish: PendingAction;
 }
 
 /**
@@ -31,10 +36,10 @@ interface Deadline {
  */
 export class PendingActions {
   /** By key, in the order in which they were wished. */
-  readonly #open = new Map<string, OpenWish>();
+  readonly #open = new Map<string, PendingAction>();
   /** The key of each alarm by its value: there is one of each. */
   readonly #alarms = new Map<string, string>();
-  readonly #calls = new Map<string, OpenCall>();
+  readonly #calls = new Map<string, PendingCall>();
   /** Also has those that were closed or moved meanwhile. */
   #deadlines = newDeadlines();
   #wished = 0;
@@ -44,13 +49,13 @@ export class PendingActions {
    * for another version.
    */
   constructor(
-    open: Iterable<OpenWish> = [],
+    open: Iterable<PendingAction> = [],
     readonly is_heard = true,
   ) {
     for (const wish of open) this.#add(wish);
   }
 
-  get open(): ReadonlyMap<string, OpenWish> {
+  get open(): ReadonlyMap<string, PendingAction> {
     return this.#open;
   }
 
@@ -79,7 +84,7 @@ export class PendingActions {
   }
 
   /** Those that are calls, by key. */
-  get calls(): ReadonlyMap<string, OpenCall> {
+  get calls(): ReadonlyMap<string, PendingCall> {
     return this.#calls;
   }
 
@@ -89,7 +94,7 @@ export class PendingActions {
   }
 
   /** The first ones whose time has come, in the order of their times; and when the next one's time comes, unless there are more. */
-  due(now_ms: number, most: number): { readonly due: readonly OpenWish[]; readonly next_ms?: number } {
+  due(now_ms: number, most: number): { readonly due: readonly PendingAction[]; readonly next_ms?: number } {
     const found: Deadline[] = [];
     while (found.length < most && (this.next_ms ?? Infinity) <= now_ms) {
       const first = this.#deadlines.pop();
@@ -117,7 +122,7 @@ export class PendingActions {
    * An entry of the log is about a wish, and the program has answered all entries before. `time_ms`: the greatest time that is logged up to
    * there. Returns what the program hears; undefined: the entry doesn't count, or says only that a call begins.
    */
-  hear({ of = '', outcome, answer, begins }: OwnEntry, time_ms: number): Heard | undefined {
+  hear({ of = '', outcome, answer, begins }: SystemEntry, time_ms: number): Heard | undefined {
     const wish = this.#open.get(of);
     if (wish === undefined) return undefined;
     if (begins !== undefined) {
@@ -147,13 +152,13 @@ export class PendingActions {
       if (entryOf(call.key) >= from) this.#add({ ...call, begun: BEGUN_BEFORE });
   }
 
-  #begin(wish: OpenWish, begun: number): void {
+  #begin(wish: PendingAction, begun: number): void {
     // The round that said so first may have made the call.
     if (isAlarm(wish) || wish.begun !== undefined) return;
     this.#add({ ...wish, begun });
   }
 
-  #add(wish: OpenWish): void {
+  #add(wish: PendingAction): void {
     this.#open.set(wish.key, wish);
     if (isAlarm(wish)) this.#alarms.set(wish.value, wish.key);
     else this.#calls.set(wish.key, wish);
@@ -196,7 +201,7 @@ function newDeadlines(): Heap<Deadline> {
 }
 
 /** When an alarm is to be heard, or a call is taken for `unknown`; Infinity: never. */
-export function deadlineOf(wish: OpenWish): number {
+export function deadlineOf(wish: PendingAction): number {
   return isAlarm(wish) ? wish.at_ms : (wish.until_ms ?? Infinity);
 }
 
@@ -218,7 +223,8 @@ export function countActions({ later = [], call = [] }: RequestedActions): numbe
 /** Why an answer can't be taken for what it wishes, as in "the answer …"; undefined: it can. */
 export function validateActions(wishing: RequestedActions): string | undefined {
   const count = countActions(wishing);
-  if (count > MAX_WISHES) return `wishes for ${count} things, and may wish for ${MAX_WISHES}`;
+  if (count > MAX_SCHEDULED_ACTIONS)
+    return `wishes for ${count} things, and may wish for ${MAX_SCHEDULED_ACTIONS}`;
   const { later = [], call = [] } = wishing;
   const isTooLarge = [...later, ...call].some(({ value }) => !fitsLog(value));
   return isTooLarge ? 'wishes for something whose value is too large' : undefined;

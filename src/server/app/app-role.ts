@@ -1,8 +1,8 @@
 import {
-  decides,
-  leavesOut,
+  isActiveVersion,
+  respectsSkips,
   mayBegin,
-  type DecidingVersion,
+  type ActiveVersion,
   type Skip,
 } from '../../core/types/app-version.js';
 import type { Event } from '../../core/types/event.js';
@@ -15,7 +15,7 @@ export interface AppRoleOptions {
   /** The version of the application here; undefined: that can't be told. */
   readonly version: () => string | undefined;
   /** The version that decides, as the log says; undefined: the log names none. */
-  readonly deciding: () => DecidingVersion | undefined;
+  readonly deciding: () => ActiveVersion | undefined;
   /** The entries that are passed over, as the log says. */
   readonly skips: () => readonly Skip[];
   readonly doubts: AppDoubts;
@@ -46,7 +46,7 @@ export class AppRole {
   /** The application that is there; undefined: none is. */
   #life: Life | undefined;
   /** The version that decided when this was looked at last. */
-  #deciding: DecidingVersion | undefined;
+  #deciding: ActiveVersion | undefined;
   /** Whether the one here was that one: of a large program that is known only after it has begun. */
   #decided = true;
   /** The same of the entries that are passed over. */
@@ -66,12 +66,12 @@ export class AppRole {
   /** Whether the version that runs here decides, or would if it ran. */
   get decides(): boolean {
     const { deciding, version } = this.#options;
-    return decides(deciding(), version());
+    return isActiveVersion(deciding(), version());
   }
 
   /** Whether an application that begins now may begin with the state of this entry. One that waits tries any. */
   mayBeginWith = (state: Entry): boolean => {
-    if (!leavesOut(this.#options.skips(), state)) return false;
+    if (!respectsSkips(this.#options.skips(), state)) return false;
     const current = this.#options.deciding();
     return current === undefined || !this.decides || mayBegin(current, state);
   };

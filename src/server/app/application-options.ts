@@ -1,6 +1,6 @@
 import type { Entry } from '../../core/types/ids.js';
 import type { After } from '../../driver/ports.js';
-import type { ApplicationNote } from '../../journal/application-note.js';
+import type { ApplicationMetadata } from '../../journal/application-metadata.js';
 import type { AppProcess, AppProcessOptions } from './runner/app-process.js';
 import type { AppPlace } from '../common/options.js';
 import type { AppStates } from '../snapshots/snapshot-selector.js';
@@ -30,7 +30,7 @@ export interface ApplicationOptions extends AppProgramOptions {
   readonly told?: Told & { cut(entry: Entry): void };
   readonly path?: string;
   /** What the last life of the node says of it. */
-  readonly note?: Pick<ApplicationNote, 'is_foreign' | 'keep'>;
+  readonly note?: Pick<ApplicationMetadata, 'is_foreign' | 'keep'>;
   /** Where files change hands with it, if it is another user's. */
   readonly exchange?: Pick<AppExchange, 'receive' | 'takeBack' | 'close'> | undefined;
   /** What runs the program, and waits: a simulation has its own. */

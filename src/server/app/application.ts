@@ -2,7 +2,7 @@ import type { LearnerState } from '../../core/state/learner-state.js';
 import type { AppRead } from '../../core/types/effect.js';
 import { entry, type Entry } from '../../core/types/ids.js';
 import type { AppResponse, ClientApp } from '../../core/types/message.js';
-import type { OpenWish } from '../../core/types/open-wish.js';
+import type { PendingAction } from '../../core/types/pending-action.js';
 import { mutants } from '../../core/types/mutants.js';
 import type { CommandOptions } from '../../process/app-command.js';
 import { AppProcess, type AppProcessCallbacks, type AppProcessOptions } from './runner/app-process.js';
@@ -398,8 +398,8 @@ export class Application {
    * Has it write its state after all entries below `entry`, which is as much as is committed. Resolves to what it had wished by then and
    * not heard of.
    */
-  save(entry: Entry, file: string): Promise<readonly OpenWish[]> {
-    const saves = (path: string): Promise<readonly OpenWish[]> =>
+  save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
+    const saves = (path: string): Promise<readonly PendingAction[]> =>
       this.#process?.save(entry, path) ?? Promise.reject(new Error('no application is run here'));
     const { exchange } = this.#options;
     const saved = exchange === undefined ? saves(file) : exchange.receive(file, saves);

@@ -1,5 +1,5 @@
-import { AnswerRecord } from '../../journal/answer-record.js';
-import type { ApplicationNote } from '../../journal/application-note.js';
+import { ResponseDigests } from '../../journal/response-digests.js';
+import type { ApplicationMetadata } from '../../journal/application-metadata.js';
 import type { Identity } from '../../journal/identity.js';
 import { answersPath } from '../../journal/segment.js';
 import { disk } from '../../journal/storage.js';
@@ -13,10 +13,14 @@ import { appPlace, parseAppVersion, timesFrom, type AgentOptions } from '../comm
 export async function openApplication(
   identity: Identity,
   options: AgentOptions,
-  { states, note, log }: { readonly states: AppStates; readonly note: ApplicationNote; readonly log: Log },
-): Promise<{ readonly application: Application; readonly record: AnswerRecord }> {
+  {
+    states,
+    note,
+    log,
+  }: { readonly states: AppStates; readonly note: ApplicationMetadata; readonly log: Log },
+): Promise<{ readonly application: Application; readonly record: ResponseDigests }> {
   const { data_dir, app: command, app_version: version, key, app_user: user } = options;
-  const record = await AnswerRecord.open(disk, data_dir, log);
+  const record = await ResponseDigests.open(disk, data_dir, log);
   const exchange = await AppExchange.for(data_dir, user);
   const application = new Application({
     command,

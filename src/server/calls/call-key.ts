@@ -1,4 +1,4 @@
-import type { OpenCall } from '../../core/types/open-wish.js';
+import type { PendingCall } from '../../core/types/pending-action.js';
 import type { Predecessor } from '../../journal/identity.js';
 
 /**
@@ -6,7 +6,7 @@ import type { Predecessor } from '../../journal/identity.js';
  * wished in the log of an earlier cluster keeps the name of that one, as it may have been made there.
  */
 export function callKey(
-  { key }: Pick<OpenCall, 'key'>,
+  { key }: Pick<PendingCall, 'key'>,
   cluster: string,
   before: readonly Predecessor[] = [],
 ): string {

@@ -1,7 +1,7 @@
 import { Heap } from '../../core/collections/heap.js';
-import type { OpenCall } from '../../core/types/open-wish.js';
+import type { PendingCall } from '../../core/types/pending-action.js';
 import type { CallProgram, CallRun } from './call-run.js';
-import type { OwnEntry } from '../../core/types/own-entry.js';
+import type { SystemEntry } from '../../core/types/system-entry.js';
 
 /** Calls of one name at a time: fewer than of all, so that a service that hangs doesn't hold up the others. */
 const MAX_BUSY = 12;
@@ -11,11 +11,11 @@ const FIRST_PAUSE_MS = 1000;
 const MAX_PAUSE_MS = 300_000;
 
 /** What the log is to say of a call. */
-export type Said = Omit<OwnEntry, 'time_ms'>;
+export type Said = Omit<SystemEntry, 'time_ms'>;
 
 /** An open call, and how it goes. */
 export interface Attempt {
-  call: OpenCall;
+  call: PendingCall;
   readonly line: Line;
   /** How often it was tried. */
   tries: number;
@@ -63,7 +63,7 @@ export class Line {
     return waiting.first?.at_ms ?? Infinity;
   }
 
-  open(call: OpenCall, now_ms: number): Attempt {
+  open(call: PendingCall, now_ms: number): Attempt {
     const about = {
       tries: 0,
       reason: '',

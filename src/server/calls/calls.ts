@@ -1,6 +1,6 @@
 import { fitsDatagram } from '../../core/types/value.js';
-import { BEGUN_BEFORE, type OpenCall } from '../../core/types/open-wish.js';
-import { decreeOfOwn, type CallOutcome } from '../../core/types/own-entry.js';
+import { BEGUN_BEFORE, type PendingCall } from '../../core/types/pending-action.js';
+import { decreeOfSystemEntry, type CallOutcome } from '../../core/types/system-entry.js';
 import type { After } from '../../driver/ports.js';
 import { CallRun, type CallEnd, type CallProgram, type CallRunOptions } from './call-run.js';
 import { Counters } from '../../common/counters.js';
@@ -29,13 +29,13 @@ export interface CallsOptions {
   /** By name. */
   readonly programs: ReadonlyMap<string, CallProgram>;
   /** The calls that are open, by key; undefined: that isn't known, as the application is given the log again. */
-  readonly open: () => ReadonlyMap<string, OpenCall> | undefined;
+  readonly open: () => ReadonlyMap<string, PendingCall> | undefined;
   /** Has something logged about a call; it may get lost. */
   readonly say: (said: Said) => void;
   /** In which this node leads; undefined: it doesn't. */
   readonly round: () => number | undefined;
   /** By which whoever is called knows a call: no other one of any cluster has the same. */
-  readonly keyOf: (call: OpenCall) => string;
+  readonly keyOf: (call: PendingCall) => string;
   readonly now_ms: () => number;
   readonly after: After;
   readonly log: Log;
@@ -149,7 +149,7 @@ export class Calls {
     this.#beginDue(open);
   }
 
-  #compare(open: ReadonlyMap<string, OpenCall>): void {
+  #compare(open: ReadonlyMap<string, PendingCall>): void {
     const now_ms = this.#options.now_ms();
     this.#compare_ms = now_ms + Math.floor(open.size / OPEN_PER_MS);
     for (const [key, attempt] of this.#attempts) if (!open.has(key)) this.#close(attempt);
@@ -175,7 +175,7 @@ export class Calls {
     return line;
   }
 
-  #beginDue(open: ReadonlyMap<string, OpenCall>): void {
+  #beginDue(open: ReadonlyMap<string, PendingCall>): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
     const now_ms = this.#options.now_ms();
@@ -228,7 +228,7 @@ export class Calls {
   }
 
   /** The log may say more of a call than before; undefined: it is closed. */
-  #follow(attempt: Attempt, call: OpenCall | undefined): void {
+  #follow(attempt: Attempt, call: PendingCall | undefined): void {
     if (call === undefined) return this.#close(attempt);
     if (call === attempt.call) return;
     attempt.call = call;
@@ -278,7 +278,7 @@ export class Calls {
       this.#log(level, `call-${outcome}`, `${line.name}: ${outcome}: ${reason}`, { call: call.key, tries });
     }
     const said = { of: call.key, outcome, ...(answer !== '' && { answer }) };
-    const isShort = fitsDatagram(decreeOfOwn({ ...said, time_ms: Number.MAX_SAFE_INTEGER }).value);
+    const isShort = fitsDatagram(decreeOfSystemEntry({ ...said, time_ms: Number.MAX_SAFE_INTEGER }).value);
     if (!isShort) this.#leaveOut(line.name);
     this.#say(attempt, isShort ? said : { of: call.key, outcome });
   }

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { formatAddress, sameAddress, type Address } from '../../core/types/address.js';
-import { FORMAT, formatBehind } from '../../core/types/configuration.js';
+import { FORMAT, formatAfterSnapshot } from '../../core/types/configuration.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import type { Event } from '../../core/types/event.js';
 import { MAX_AGENTS } from '../../core/types/limits.js';
@@ -102,7 +102,7 @@ export class Changes {
   #whyNotTake(index: AgentIndex): string | undefined {
     const { state, peers } = this.#options;
     const { deciding, skips, time } = state.learner;
-    const format = formatBehind({ deciding, skips, time_ms: time?.now_ms });
+    const format = formatAfterSnapshot({ deciding, skips, time_ms: time?.now_ms });
     return format > FORMAT ? peers.whyNotAll(format, (peer) => peer !== index) : undefined;
   }
 

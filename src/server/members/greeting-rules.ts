@@ -2,7 +2,7 @@ import { formatAddress } from '../../core/types/address.js';
 import { agentIndex, type AgentIndex } from '../../core/types/ids.js';
 import type { Member } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
-import type { MemberNotes } from '../../journal/member-notes.js';
+import type { MemberMetadataMap } from '../../journal/member-metadata.js';
 import type { CommandLine } from './commands.js';
 import { areApart, differences, listOf, otherCluster, type Origin } from '../common/member-lists.js';
 
@@ -15,7 +15,7 @@ export interface Knowledge extends Origin {
   readonly journal: string;
   readonly life: string;
   readonly began: number;
-  readonly notes: MemberNotes;
+  readonly notes: MemberMetadataMap;
   /** How what an operator is to type is written. */
   readonly command: CommandLine;
 }

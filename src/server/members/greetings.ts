@@ -2,7 +2,7 @@ import type { Address } from '../../core/types/address.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import { VERSIONS_FORMAT } from '../../core/types/configuration.js';
 import type { Greeting } from '../../core/types/message.js';
-import type { MemberNote, MemberNotes } from '../../journal/member-notes.js';
+import type { MemberMetadata, MemberMetadataMap } from '../../journal/member-metadata.js';
 import type { Log } from '../../common/logging.js';
 import { TokenBucket } from '../../common/token-bucket.js';
 import type { AboutApp } from './peer-state.js';
@@ -41,7 +41,7 @@ export interface GreetingsOptions extends Omit<Knowledge, 'notes'> {
   /** The other members. */
   readonly others: readonly AgentIndex[];
   /** What was noted in earlier lives. */
-  readonly notes: MemberNotes;
+  readonly notes: MemberMetadataMap;
   readonly heartbeat_ms: number;
   /** How long a peer may take to note this life before it is taken for one that can't. */
   readonly patience_ms: number;
@@ -55,7 +55,7 @@ export interface GreetingsOptions extends Omit<Knowledge, 'notes'> {
   standing(): Pick<Greeting, 'committed' | 'changes' | 'release' | 'unfit'> & AboutApp;
   greet(to: AgentIndex, greeting: Greeting): void;
   /** Resolves when the notes are durable. */
-  keep(notes: MemberNotes): Promise<void>;
+  keep(notes: MemberMetadataMap): Promise<void>;
   /** When anything came from a peer last; undefined: nothing has. */
   heardAt?(peer: AgentIndex): number | undefined;
   /** Called on every beat. */
@@ -97,7 +97,7 @@ interface Peer {
  */
 export class Greetings {
   readonly #options: GreetingsOptions;
-  readonly #notes: Map<AgentIndex, MemberNote>;
+  readonly #notes: Map<AgentIndex, MemberMetadata>;
   #peers: readonly Peer[];
   readonly #strangers: Strangers;
   readonly #members: string;
@@ -418,7 +418,7 @@ export class Greetings {
       });
   }
 
-  #onKept(notes: MemberNotes): void {
+  #onKept(notes: MemberMetadataMap): void {
     this.#kept_ms = this.#options.now_ms();
     for (const peer of this.#peers) {
       const { life = '', reached = 0 } = notes.get(peer.index) ?? {};

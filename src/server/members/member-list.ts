@@ -1,6 +1,6 @@
 import { target } from '../../core/liveness/catchup.js';
 import { hasReadyApp, knownLeader } from '../../core/liveness/election.js';
-import { isDeciding } from '../../core/state/versions.js';
+import { runsActiveVersion } from '../../core/state/versions.js';
 import { formatAddress } from '../../core/types/address.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import { indexOf, type Role } from '../../core/types/membership.js';
@@ -202,7 +202,7 @@ export function whyUnfit(
   if (state.catchup.installs) return 'it is getting a snapshot';
   if (state.proposer.reign === undefined && no_substitute !== undefined)
     return no_substitute.replace(/^the /, 'its ');
-  if (!isDeciding(state)) return `version ${state.clients.answers.version ?? ''} waits`;
+  if (!runsActiveVersion(state)) return `version ${state.clients.answers.version ?? ''} waits`;
   return hasReadyApp(state) ? undefined : "its application isn't ready";
 }
 

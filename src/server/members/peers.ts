@@ -3,7 +3,7 @@ import { isBehind, target } from '../../core/liveness/catchup.js';
 import { formatAddress, indexOfName, sameAddress, type Address } from '../../core/types/address.js';
 import { FORMAT } from '../../core/types/configuration.js';
 import type { AgentIndex, Entry } from '../../core/types/ids.js';
-import { isProbe } from '../../core/types/limits.js';
+import { isLeadershipCheck } from '../../core/types/limits.js';
 import {
   addressAt,
   indexOf,
@@ -18,7 +18,7 @@ import { knownLeader } from '../../core/liveness/election.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { Identity } from '../../journal/identity.js';
 import type { Journal } from '../../journal/journal.js';
-import { writeMemberNotes, type MemberNotes } from '../../journal/member-notes.js';
+import { writeMemberMetadata, type MemberMetadataMap } from '../../journal/member-metadata.js';
 import type { AgentSocket } from '../../net/agents/agent-socket.js';
 import type { Route } from '../../net/agents/peer-table.js';
 import type { UnknownSender } from '../../net/agents/unknown-senders.js';
@@ -35,7 +35,7 @@ import { NOTHING_TOLD, toldBy, type AboutApp, type Standing, type Told } from '.
 import { listOf } from '../common/member-lists.js';
 import { VERSION } from '../common/version.js';
 import { afterTimeout } from '../common/platform.js';
-import type { Obstacle } from '../../core/types/event.js';
+import type { NotReadyReason } from '../../core/types/event.js';
 
 /** The longest time that a peer gets to note this life before it is taken for one that can't. */
 const MAX_PATIENCE_MS = 400;
@@ -59,7 +59,7 @@ export interface PeersOptions {
   /** Groups that the journal had before this life. */
   readonly began: number;
   /** What was noted of the others in earlier lives. */
-  readonly notes: MemberNotes;
+  readonly notes: MemberMetadataMap;
   readonly socket: AgentSocket;
   /** Where this node listens, by number. */
   readonly here: LocalEndpoint;
@@ -74,7 +74,7 @@ export interface PeersOptions {
   /** What the others are told of the application here. */
   application(): AboutApp;
   /** Something is in the way of all requests, or (undefined) no longer is. */
-  onObstacle(obstacle: Obstacle | undefined): void;
+  onObstacle(obstacle: NotReadyReason | undefined): void;
   readonly trust: Pick<PeerAuth, 'renew' | 'refusalOf' | 'keyring'> | undefined;
   readonly lookup: Lookup | undefined;
   /** Members were found, or found elsewhere. */
@@ -102,7 +102,7 @@ export class Peers {
   #news: Membership | undefined;
   readonly #started_ms: number;
   readonly #inquiries: Inquiries;
-  #obstacle: Obstacle | undefined;
+  #obstacle: NotReadyReason | undefined;
   #looking = false;
   #stopped = false;
 
@@ -140,7 +140,7 @@ export class Peers {
       obstacle: () => options.whyNotReady() ?? '',
       standing: () => this.#ownStanding(),
       greet: (to, greeting) => socket.greet(to, greeting),
-      keep: (kept) => writeMemberNotes(directory, agents, kept),
+      keep: (kept) => writeMemberMetadata(directory, agents, kept),
       heardAt: (peer) => this.#heard.get(peer)?.at_ms,
       onBeat: () => {
         this.#lookAtReleases();
@@ -283,7 +283,7 @@ export class Peers {
     this.#note(from, MESSAGE_NAMES[type] ?? '');
     // This may be the first message of a member that has gone back to an older release: the core has to know that before it
     // answers.
-    if (type === MessageType.Prepare && !isProbe(message.entry)) this.#lookAtReleases();
+    if (type === MessageType.Prepare && !isLeadershipCheck(message.entry)) this.#lookAtReleases();
     return this.#greetings.mayHear(from);
   }
 
@@ -439,7 +439,7 @@ export class Peers {
     return this.#stopped;
   }
 
-  #found(): Obstacle | undefined {
+  #found(): NotReadyReason | undefined {
     const text = this.#greetings.obstacle ?? this.#options.whyBarred();
     if (text !== undefined) return { text, bars: true };
     const { config, learner } = this.#options.state;

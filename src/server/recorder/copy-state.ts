@@ -1,7 +1,7 @@
 import { shareTable } from '../../core/collections/sessions.js';
 import type { ReadTicket } from '../../core/types/ids.js';
 import type { Connection, ClientsState } from '../../core/state/clients-state.js';
-import type { Candidate, Reign } from '../../core/state/proposer-state.js';
+import type { Candidate, LeaderState } from '../../core/state/proposer-state.js';
 import type { Read, ReadsState } from '../../core/state/reads-state.js';
 import type { AgentState } from '../../core/state/state.js';
 
@@ -43,7 +43,7 @@ function copyCandidate(candidate: Candidate): Candidate {
   return { ...candidate, reports: new Map(reports) };
 }
 
-function copyReign(reign: Reign): Reign {
+function copyReign(reign: LeaderState): LeaderState {
   const in_flight = reign.in_flight.copy();
   for (const [entry, flight] of in_flight) in_flight.set(entry, { ...flight });
   return { ...reign, in_flight };

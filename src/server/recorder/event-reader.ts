@@ -10,7 +10,7 @@ import {
   round,
 } from '../../core/types/ids.js';
 import { requestNumber } from '../../core/types/ids.js';
-import { PROBE_ENTRY } from '../../core/types/limits.js';
+import { FIRST_CHECK_ENTRY } from '../../core/types/limits.js';
 import {
   MessageType,
   type AcceptRequest,
@@ -19,7 +19,7 @@ import {
   type Message,
   type PeerMessage,
 } from '../../core/types/message.js';
-import { confirmationOf, prepareOf } from '../../core/types/probe.js';
+import { confirmationOf, prepareOf } from '../../core/types/leadership-check.js';
 import { RawValue, type Value } from '../../core/types/value.js';
 import type { Digest } from '../../recording/digest.js';
 import type { Packed } from '../../recording/pack.js';
@@ -83,7 +83,7 @@ export class NoteReader {
       }
       case NoteKind.Probe: {
         const [from, type] = [agentIndex(this.number()), this.#byte()];
-        const probed = { entry: entry(PROBE_ENTRY + this.number()), round: round(this.number()) };
+        const probed = { entry: entry(FIRST_CHECK_ENTRY + this.number()), round: round(this.number()) };
         const message = type === MessageType.Prepare ? prepareOf(probed) : confirmationOf(probed);
         return [{ type: 'message', from, message }];
       }

@@ -2,9 +2,9 @@ import { TIMER_NAMES, type Event } from '../../core/types/event.js';
 import type { Decree } from '../../core/types/decree.js';
 import type { Effect } from '../../core/types/effect.js';
 import type { AgentIndex } from '../../core/types/ids.js';
-import { PROBE_ENTRY } from '../../core/types/limits.js';
+import { FIRST_CHECK_ENTRY } from '../../core/types/limits.js';
 import { MessageType, type Prepare, type Promise } from '../../core/types/message.js';
-import { isPlainProbe } from '../../core/types/probe.js';
+import { isPlainCheck } from '../../core/types/leadership-check.js';
 import { copy, type RawValue, type Value } from '../../core/types/value.js';
 import { digestOf } from '../../recording/digest.js';
 import { pack } from '../../recording/pack.js';
@@ -143,7 +143,7 @@ export class NoteWriter {
         this.number(TIMER_NAMES.indexOf(event.timer));
         return true;
       case 'message':
-        return isPlainProbe(event.message) ? this.#probe(event.from, event.message) : this.#json(event);
+        return isPlainCheck(event.message) ? this.#probe(event.from, event.message) : this.#json(event);
       case 'client':
         return this.#request(event);
       case 'app-response':
@@ -170,7 +170,7 @@ export class NoteWriter {
     this.#byte(NoteKind.Probe);
     this.number(from);
     this.#byte(type);
-    this.number(entry - PROBE_ENTRY);
+    this.number(entry - FIRST_CHECK_ENTRY);
     this.number(round);
     return true;
   }

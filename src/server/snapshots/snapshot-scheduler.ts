@@ -5,7 +5,7 @@ import type { Event } from '../../core/types/event.js';
 import { saveTable } from '../../core/collections/sessions.js';
 import type { Entry, Position } from '../../core/types/ids.js';
 import { mutants } from '../../core/types/mutants.js';
-import type { OpenWish } from '../../core/types/open-wish.js';
+import type { PendingAction } from '../../core/types/pending-action.js';
 import { describeError } from '../../common/errors.js';
 import type { Journal } from '../../journal/journal.js';
 import type { Log } from '../../common/logging.js';
@@ -36,7 +36,7 @@ export interface SavingApp {
    * Has it write its state after all entries below `entry` to a file. Has to be called while nothing behind them is
    * committed. Resolves to what it had wished by then and not heard of. Rejects with the reason if nothing comes of it.
    */
-  save(entry: Entry, file: string): Promise<readonly OpenWish[]>;
+  save(entry: Entry, file: string): Promise<readonly PendingAction[]>;
 }
 
 export interface KeeperOptions {

@@ -3,8 +3,8 @@ import type { Snapshot } from '../../core/types/snapshot.js';
 import { JournalError } from '../../journal/journal-error.js';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
-import type { SnapshotPart, SnapshotTaker } from '../../driver/ports.js';
-import type { Arrival } from '../../snapshots/arrival.js';
+import type { SnapshotPart, SnapshotSink } from '../../driver/ports.js';
+import type { IncomingSnapshot } from '../../snapshots/incoming-snapshot.js';
 import type { Snapshots } from '../../snapshots/snapshots.js';
 
 /** How far a snapshot is that comes from another node. */
@@ -21,7 +21,7 @@ function isRefusal(error: unknown): boolean {
 
 /** Receives a snapshot, over as many streams as it takes, and puts it in its place (spec.md, "Installing a snapshot"). */
 export class SnapshotTransfer {
-  #arrival: Arrival | undefined;
+  #arrival: IncomingSnapshot | undefined;
   /** From which entry on each peer was last asked for the log. */
   readonly #asked = new Map<AgentIndex, Entry>();
   /** Whether another snapshot may take the place of the one that has begun to come. */
@@ -39,7 +39,7 @@ export class SnapshotTransfer {
   ) {}
 
   /** The part that earlier streams have brought. The next stream goes on there, if its sender has the same snapshot. */
-  get begun(): SnapshotTaker['begun'] {
+  get begun(): SnapshotSink['begun'] {
     const { name: snapshot, app_bytes: offset = 0 } = this.#arrival ?? {};
     return snapshot === undefined || offset === 0 ? undefined : { snapshot, offset };
   }
@@ -51,7 +51,7 @@ export class SnapshotTransfer {
   }
 
   /** Goes on with what an earlier life of the node has received. */
-  resume(arrival: Arrival): void {
+  resume(arrival: IncomingSnapshot): void {
     this.#arrival = arrival;
     const { entry, app_bytes: bytes, total_bytes = 0 } = arrival;
     const text = 'goes on with a snapshot that had begun to come';
@@ -63,7 +63,7 @@ export class SnapshotTransfer {
    * begun to come, if any: another peer may still have the log. Peers are asked in turn. So if a peer is asked for the same
    * entry again, no peer had the log or the rest of the snapshot, and any snapshot will do.
    */
-  ask(peer: AgentIndex, first: Entry): Pick<SnapshotTaker, 'begun'> | undefined {
+  ask(peer: AgentIndex, first: Entry): Pick<SnapshotSink, 'begun'> | undefined {
     const { begun } = this;
     this.#may_begin_anew = this.#asked.get(peer) === first;
     this.#asked.set(peer, first);
@@ -111,7 +111,7 @@ export class SnapshotTransfer {
     }
   }
 
-  async #arrivalOf(name: string): Promise<Arrival> {
+  async #arrivalOf(name: string): Promise<IncomingSnapshot> {
     if (this.#arrival?.name === name) return this.#arrival;
     await this.#giveUp();
     const arrival = await this.snapshots.receive(name);

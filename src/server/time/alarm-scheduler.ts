@@ -1,8 +1,8 @@
-import type { Reign } from '../../core/state/proposer-state.js';
+import type { LeaderState } from '../../core/state/proposer-state.js';
 import type { Event } from '../../core/types/event.js';
 import type { Entry } from '../../core/types/ids.js';
-import { isAlarm } from '../../core/types/open-wish.js';
-import { decreeOfOwn, type OwnEntry } from '../../core/types/own-entry.js';
+import { isAlarm } from '../../core/types/pending-action.js';
+import { decreeOfSystemEntry, type SystemEntry } from '../../core/types/system-entry.js';
 import type { After } from '../../driver/ports.js';
 import { deadlineOf, type PendingActions } from '../../net/log/pending-actions.js';
 import { Durations } from '../../common/durations.js';
@@ -28,7 +28,7 @@ const MAX_WAIT_MS = 10_000;
 
 export interface DueOptions {
   /** In which this node leads; undefined: it doesn't. */
-  readonly reign: () => Pick<Reign, 'round' | 'gap' | 'inherited'> | undefined;
+  readonly reign: () => Pick<LeaderState, 'round' | 'gap' | 'inherited'> | undefined;
   /** The application here. */
   readonly app: {
     /** What it has wished and not heard of yet; undefined: none is there that answers clients. */
@@ -101,12 +101,12 @@ export class Due {
   }
 
   /** Has something logged about a wish. It may get lost. */
-  say(own: Omit<OwnEntry, 'time_ms'>): void {
+  say(own: Omit<SystemEntry, 'time_ms'>): void {
     this.#options.dispatch(this.#eventOf(own));
   }
 
-  #eventOf(own: Omit<OwnEntry, 'time_ms'>): Event {
-    return { type: 'say', decree: decreeOfOwn({ ...own, time_ms: this.#options.time_ms() }) };
+  #eventOf(own: Omit<SystemEntry, 'time_ms'>): Event {
+    return { type: 'say', decree: decreeOfSystemEntry({ ...own, time_ms: this.#options.time_ms() }) };
   }
 
   /** To be called when events were handled: something may be due that wasn't. */

@@ -1,4 +1,4 @@
-import { MAX_TIME_MS } from '../../core/types/own-entry.js';
+import { MAX_TIME_MS } from '../../core/types/system-entry.js';
 
 /** How the alarms of an application are, at the node that has them ring. Never what they say. */
 export interface AlarmsStatus {

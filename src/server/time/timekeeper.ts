@@ -1,5 +1,5 @@
-import { answersReads } from '../../core/clients/reads.js';
-import type { Reign } from '../../core/state/proposer-state.js';
+import { servesReads } from '../../core/clients/reads.js';
+import type { LeaderState } from '../../core/state/proposer-state.js';
 import type { AgentState } from '../../core/state/state.js';
 import { VERSIONS_FORMAT } from '../../core/types/configuration.js';
 import type { Decree } from '../../core/types/decree.js';
@@ -11,7 +11,7 @@ import {
   type ClientRequest,
   type Greeting,
 } from '../../core/types/message.js';
-import { decreeOfOwn, type OwnEntry } from '../../core/types/own-entry.js';
+import { decreeOfSystemEntry, type SystemEntry } from '../../core/types/system-entry.js';
 import type { Log } from '../../common/logging.js';
 import type { TimeSource } from '../../net/log/log-time.js';
 import { ClusterClock, VALID_MS } from './cluster-clock.js';
@@ -116,16 +116,16 @@ export class Timekeeper implements TimeSource {
     if (this.#options.isWanted() !== undefined && !this.#isWanted) return undefined;
     if (message.type !== MessageType.ClientRequest || message.request.noset) return undefined;
     // An application that answers no reads gets them as it gets all else: from the log.
-    if (message.read === true && answersReads(this.#options.state)) return undefined;
+    if (message.read === true && servesReads(this.#options.state)) return undefined;
     this.#owes ||= !this.clock.is_set;
     return this.#say(FRESH_MS);
   };
 
-  #say(after_ms: number, more: Pick<OwnEntry, 'calls_from'> = {}): Decree | undefined {
+  #say(after_ms: number, more: Pick<SystemEntry, 'calls_from'> = {}): Decree | undefined {
     const now_ms = this.#options.now_ms();
     if (now_ms - this.#said_ms < after_ms || !this.clock.is_set) return undefined;
     this.#said_ms = now_ms;
-    return decreeOfOwn({ time_ms: this.time_ms, ...more });
+    return decreeOfSystemEntry({ time_ms: this.time_ms, ...more });
   }
 
   /** To be called now and then: the leader begins to log the time as soon as all members know how. */
@@ -143,7 +143,7 @@ export class Timekeeper implements TimeSource {
   }
 
   /** Clients may have been answered the entries below this one. All others wait for an application that is told the time. */
-  #callsFrom({ gap, inherited }: Reign): number {
+  #callsFrom({ gap, inherited }: LeaderState): number {
     const { state, answered } = this.#options;
     const { membership } = state.learner;
     let elsewhere = 0;

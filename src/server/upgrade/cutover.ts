@@ -1,6 +1,6 @@
-import { isResting } from '../../core/handover.js';
+import { isQuiesced } from '../../core/handover.js';
 import type { AgentState } from '../../core/state/state.js';
-import { isDeciding } from '../../core/state/versions.js';
+import { runsActiveVersion } from '../../core/state/versions.js';
 import type { VersionChange } from '../../core/types/app-version.js';
 import { VERSIONS_FORMAT } from '../../core/types/configuration.js';
 import type { Event } from '../../core/types/event.js';
@@ -153,7 +153,7 @@ export class Takeover {
    */
   #mayBegin(version: string): boolean {
     const { state, saves } = this.#options;
-    if (!isDeciding(state)) return this.#isReady;
+    if (!runsActiveVersion(state)) return this.#isReady;
     const isAlike = ({ state: from, is_alike, is_fresh }: StandbyReport): boolean =>
       from === 0 && is_alike && !is_fresh;
     return saves() || this.#isMajority(this.#able(version).filter(isAlike).length);
@@ -175,7 +175,7 @@ export class Takeover {
       })
       .catch((error: unknown) => {
         const again_ms = (): number => Math.min(AGAIN_MAX_MS, AGAIN_MIN_MS * 2 ** this.#failures++);
-        this.#rests_until_ms = now_ms() + (isDeciding(state) ? again_ms() : AGAIN_UNANSWERED_MS);
+        this.#rests_until_ms = now_ms() + (runsActiveVersion(state) ? again_ms() : AGAIN_UNANSWERED_MS);
         // A node that stops takes up nothing new any more.
         if (!this.#is_stopped) driver.dispatch({ type: 'lead-on' });
         const text = `version ${version} of the application has not taken over: ${describeError(error)}`;
@@ -205,7 +205,7 @@ export class Takeover {
     const { state, allKnow, log, now_ms } = this.#options;
     if (!allKnow(VERSIONS_FORMAT)) throw new Error(OLD_MEMBER);
     const began_ms = now_ms();
-    const from = isDeciding(state) ? await this.#handOn(version) : await this.#goOn(version);
+    const from = runsActiveVersion(state) ? await this.#handOn(version) : await this.#goOn(version);
     const ms = Math.round(now_ms() - began_ms);
     const text = `version ${version} of the application answers from now on`;
     log('info', 'version', text, { ms, ...(from !== undefined && { from }) });
@@ -354,10 +354,10 @@ export class Takeover {
     const { state } = this.#options;
     await this.#attempt;
     const { step } = this;
-    if (!isDeciding(state) || step?.kind !== 'take-over' || !this.#mayBegin(step.version)) return;
+    if (!runsActiveVersion(state) || step?.kind !== 'take-over' || !this.#mayBegin(step.version)) return;
     this.#begin(step.version);
     await this.#attempt;
-    if (!isDeciding(state))
+    if (!runsActiveVersion(state))
       await this.#until.holds(() => state.proposer.reign === undefined, state.config.leader_timeout_ms);
   }
 
@@ -365,7 +365,7 @@ export class Takeover {
   async rest(timeout_ms: number): Promise<void> {
     const { state, driver } = this.#options;
     driver.dispatch({ type: 'hand-over' });
-    await this.#until.holds(() => state.proposer.reign === undefined || isResting(state), timeout_ms);
+    await this.#until.holds(() => state.proposer.reign === undefined || isQuiesced(state), timeout_ms);
   }
 
   /** Nothing is taken over any more. */

@@ -1,4 +1,4 @@
-import { hasExecuted } from '../../core/clients/answers.js';
+import { hasExecuted } from '../../core/clients/responses.js';
 import { isPassedOver } from '../../core/safety/learner.js';
 import type { AgentState } from '../../core/state/state.js';
 import { VERSIONS_FORMAT } from '../../core/types/configuration.js';

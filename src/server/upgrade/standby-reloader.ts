@@ -1,4 +1,4 @@
-import { leavesOut, mayBegin, type DecidingVersion, type Skip } from '../../core/types/app-version.js';
+import { respectsSkips, mayBegin, type ActiveVersion, type Skip } from '../../core/types/app-version.js';
 import type { AgentIndex, Entry } from '../../core/types/ids.js';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
@@ -25,7 +25,7 @@ export interface Situation {
   /** The application can't begin with any state that is here. */
   readonly lacks_state: boolean;
   readonly kept: readonly Entry[];
-  readonly deciding: DecidingVersion | undefined;
+  readonly deciding: ActiveVersion | undefined;
   /** Whether the version here is the one that decides. */
   readonly decides: boolean;
   readonly skips: readonly Skip[];
@@ -36,7 +36,7 @@ export function wantedStates(situation: Situation): Wanted {
   const { is_fresh, next, life, lacks_state, kept, deciding, decides, skips } = situation;
   if (is_fresh) return next === undefined ? undefined : (saved) => saved >= next;
   const isRight = (saved: Entry): boolean =>
-    leavesOut(skips, saved) && (!decides || deciding === undefined || mayBegin(deciding, saved));
+    respectsSkips(skips, saved) && (!decides || deciding === undefined || mayBegin(deciding, saved));
   if (life === undefined) return lacks_state ? (saved) => isRight(saved) && !kept.includes(saved) : undefined;
   // If it is of the version that decides by now, it has begun with a state of the one before, or with what is passed over.
   return decides ? isRight : (saved) => saved > life && isRight(saved);

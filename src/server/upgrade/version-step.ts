@@ -1,5 +1,5 @@
 import type { AgentIndex, Entry } from '../../core/types/ids.js';
-import type { DecidingVersion } from '../../core/types/app-version.js';
+import type { ActiveVersion } from '../../core/types/app-version.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import { list } from '../members/plan.js';
 
@@ -53,7 +53,7 @@ function canFollow({ state, loads, is_alike }: StandbyReport): boolean {
 
 /** Decides it from what the voters say of themselves (spec.md, "Application versions"). */
 export function nextVersionStep(
-  deciding: DecidingVersion | undefined,
+  deciding: ActiveVersion | undefined,
   self: AgentIndex,
   voters: readonly VoterVersion[],
 ): VersionStep {

@@ -1,5 +1,5 @@
-import { isDeciding } from '../../core/state/versions.js';
-import { decides, type DecidingVersion } from '../../core/types/app-version.js';
+import { runsActiveVersion } from '../../core/state/versions.js';
+import { isActiveVersion, type ActiveVersion } from '../../core/types/app-version.js';
 import type { AgentState } from '../../core/state/state.js';
 import { entry as entryOf, type AgentIndex, type Entry } from '../../core/types/ids.js';
 import type { Event } from '../../core/types/event.js';
@@ -135,7 +135,7 @@ export class Versions {
   start(): void {
     const { state, application, after } = this.#options;
     const isSoon = this.#takeover.is_under_way || this.#next !== undefined;
-    const isCalm = isDeciding(state) && !application.waits;
+    const isCalm = runsActiveVersion(state) && !application.waits;
     this.#cancel = after(isSoon ? QUICK_LOOK_MS : isCalm ? CALM_LOOK_MS : LOOK_MS, () => {
       this.#look();
       this.start();
@@ -181,7 +181,7 @@ export class Versions {
       const { is_present, unfit } = peers.standing(voter);
       return voter !== state.config.self && is_present && unfit !== STOPPING;
     });
-    const isLast = !staying.some((voter) => decides(deciding, peers.standing(voter).version));
+    const isLast = !staying.some((voter) => isActiveVersion(deciding, peers.standing(voter).version));
     return voters.includes(state.config.self) && (isLast || staying.length < quorumSize(voters.length));
   }
 
@@ -212,7 +212,7 @@ export class Versions {
     const { version, standby } = application;
     const { life } = standby;
     const differs_from = this.#differs_from;
-    if (isDeciding(state)) return 'the version that has answered clients is here, and answers them';
+    if (runsActiveVersion(state)) return 'the version that has answered clients is here, and answers them';
     if (life === undefined || version === undefined || differs_from === undefined)
       return 'the application here has not answered all entries yet; try again when it has';
     if (entry !== differs_from)
@@ -230,7 +230,8 @@ export class Versions {
   get obstacle(): string | undefined {
     const { state, application } = this.#options;
     const { deciding } = state.learner;
-    if (deciding === undefined || isDeciding(state) || state.proposer.reign === undefined) return undefined;
+    if (deciding === undefined || runsActiveVersion(state) || state.proposer.reign === undefined)
+      return undefined;
     const { version = '' } = application;
     const found = this.#impasse(deciding);
     if (found !== undefined && this.#lasted_ms(found) >= found.after_ms) return found.why;
@@ -241,7 +242,7 @@ export class Versions {
     return why === this.#impeded?.why ? this.#options.now_ms() - this.#impeded.since_ms : 0;
   }
 
-  #impasse(deciding: DecidingVersion): Impasse | undefined {
+  #impasse(deciding: ActiveVersion): Impasse | undefined {
     const { version = '', standby } = this.#options.application;
     const { step } = this.#takeover;
     const voters = this.#voters;
@@ -436,7 +437,7 @@ export class Versions {
     const { deciding, skips } = state.learner;
     return wantedStates({
       ...{ is_fresh, lacks_state, skips, next: this.#next?.state, life: standby.life?.state },
-      ...{ deciding, decides: isDeciding(state), kept: snapshots.kept },
+      ...{ deciding, decides: runsActiveVersion(state), kept: snapshots.kept },
     });
   }
 }

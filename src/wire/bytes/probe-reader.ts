@@ -1,8 +1,8 @@
 import type { Address } from '../../core/types/address.js';
 import { entry as entryOf, round } from '../../core/types/ids.js';
-import { isProbe, MAX_ROUND } from '../../core/types/limits.js';
+import { isLeadershipCheck, MAX_ROUND } from '../../core/types/limits.js';
 import { MessageType, type Prepare, type Promise } from '../../core/types/message.js';
-import { confirmationOf, prepareOf } from '../../core/types/probe.js';
+import { confirmationOf, prepareOf } from '../../core/types/leadership-check.js';
 import { openingOf } from '../codec/encode.js';
 import { Cursor } from './cursor.js';
 import { OUTSIDE, ROUND } from './frame.js';
@@ -33,7 +33,7 @@ export class ProbeReader {
     const isPrepare = cursor.stands(datagram, this.#prepare);
     if (!isPrepare && !cursor.stands(datagram, this.#promise)) return undefined;
     const entry = this.#number(datagram);
-    if (!isProbe(entry) || !cursor.stands(datagram, OUTSIDE) || this.#number(datagram) !== entry)
+    if (!isLeadershipCheck(entry) || !cursor.stands(datagram, OUTSIDE) || this.#number(datagram) !== entry)
       return undefined;
     const r = cursor.field(datagram, ROUND);
     if (r < 0 || r >= MAX_ROUND) return undefined;

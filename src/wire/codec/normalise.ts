@@ -3,7 +3,7 @@ import { NO_REQUEST, type Request } from '../../core/types/decree.js';
 import type { Field, Fields } from '../../core/types/field.js';
 import { clientId, NO_ROUND, requestNumber } from '../../core/types/ids.js';
 import { MESSAGE_NAMES, MESSAGES, MessageType, type Message } from '../../core/types/message.js';
-import { NOTHING } from '../../core/types/probe.js';
+import { NOTHING } from '../../core/types/leadership-check.js';
 
 /**
  * From a validated message of the wire to the flat, complete one of the core (spec.md, "Encoding"). Every object is

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { DecidingVersion } from '../../../src/core/types/app-version.js';
+import type { ActiveVersion } from '../../../src/core/types/app-version.js';
 import { entry } from '../../../src/core/types/ids.js';
 import { AnswerCheck } from '../../../src/server/app/divergence/response-check.js';
 import { AppDoubts } from '../../../src/server/app/divergence/divergence-handler.js';
@@ -10,7 +10,7 @@ import { MemoryRecord } from './memory-record.js';
 /** A node that runs version `old` of its application until a test says otherwise, and what it does about it. */
 class Harness {
   readonly done: string[] = [];
-  deciding: DecidingVersion | undefined;
+  deciding: ActiveVersion | undefined;
   version: string | undefined = 'old';
   readonly role: AppRole;
 
@@ -34,7 +34,7 @@ class Harness {
   }
 
   /** The log names versions, one after the other, before the node looks again. Returns what it does. */
-  read(...named: readonly DecidingVersion[]): string[] {
+  read(...named: readonly ActiveVersion[]): string[] {
     this.done.length = 0;
     for (const one of named) this.deciding = one;
     this.role.look();

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { BEGUN_BEFORE, type OpenCall } from '../../../src/core/types/open-wish.js';
+import { BEGUN_BEFORE, type PendingCall } from '../../../src/core/types/pending-action.js';
 import type { CallEnd, CallProgram, CallRunOptions } from '../../../src/server/calls/call-run.js';
 import { Calls } from '../../../src/server/calls/calls.js';
 import type { Said } from '../../../src/server/calls/call-queue.js';
@@ -10,7 +10,7 @@ interface Run extends CallRunOptions {
 
 /** A leader's node whose programs, clock and log are the test's. */
 class Leader {
-  readonly open = new Map<string, OpenCall>();
+  readonly open = new Map<string, PendingCall>();
   readonly runs: Run[] = [];
   readonly said: Said[] = [];
   readonly lines: string[] = [];
@@ -44,7 +44,7 @@ class Leader {
   }
 
   /** The application has wished it. */
-  wish(key: string, name = 'pay', more: Partial<OpenCall> = {}): void {
+  wish(key: string, name = 'pay', more: Partial<PendingCall> = {}): void {
     this.open.set(key, { key, name, value: `value of ${key}`, ...more });
     this.calls.look();
   }

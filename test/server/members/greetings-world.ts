@@ -2,7 +2,7 @@ import { compareAddresses, formatAddress, type Address } from '../../../src/core
 import { agentIndex, entry, type AgentIndex } from '../../../src/core/types/ids.js';
 import { firstMembers, memberAt } from '../../../src/core/types/membership.js';
 import type { Greeting } from '../../../src/core/types/message.js';
-import type { MemberNotes } from '../../../src/journal/member-notes.js';
+import type { MemberMetadataMap } from '../../../src/journal/member-metadata.js';
 import { Greetings } from '../../../src/server/members/greetings.js';
 
 export const ADDRESSES: readonly Address[] = ['7001', '7002', '7003', '7004', '7005'].map((port) => ({
@@ -16,7 +16,7 @@ export const PATIENCE_MS = 400;
 export interface Disk {
   readonly journal: string;
   readonly groups: number;
-  readonly notes: MemberNotes;
+  readonly notes: MemberMetadataMap;
 }
 
 interface Due {
@@ -81,7 +81,7 @@ export class Member {
   readonly greetings: Greetings;
   readonly log: string[] = [];
   groups: number;
-  kept: MemberNotes;
+  kept: MemberMetadataMap;
   heard_ms: number | undefined;
 
   constructor(

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import type { Event } from '../../../src/core/types/event.js';
 import { agentIndex, entry, round } from '../../../src/core/types/ids.js';
-import { PROBE_ENTRY } from '../../../src/core/types/limits.js';
+import { FIRST_CHECK_ENTRY } from '../../../src/core/types/limits.js';
 import type { PeerMessage } from '../../../src/core/types/message.js';
-import { confirmationOf, prepareOf } from '../../../src/core/types/probe.js';
+import { confirmationOf, prepareOf } from '../../../src/core/types/leadership-check.js';
 import { NoteReader } from '../../../src/server/recorder/event-reader.js';
 import { NoteWriter } from '../../../src/server/recorder/event-writer.js';
 
@@ -23,7 +23,7 @@ function noted(event: Event): { event: Event; bytes: number } {
 const said = (message: PeerMessage): Event => ({ type: 'message', from: agentIndex(2), message });
 
 describe('server: notes of events', () => {
-  const probed = { entry: entry(PROBE_ENTRY + 300), round: round(7) };
+  const probed = { entry: entry(FIRST_CHECK_ENTRY + 300), round: round(7) };
 
   it('hold probes and their answers in a few bytes', () => {
     for (const message of [prepareOf(probed), confirmationOf(probed)])

@@ -3,7 +3,7 @@ import { newAgent, step } from '../../../src/core/agent.js';
 import { learnChosen } from '../../../src/core/safety/learner.js';
 import type { AgentState } from '../../../src/core/state/state.js';
 import { entry, position, type Entry } from '../../../src/core/types/ids.js';
-import type { OpenWish } from '../../../src/core/types/open-wish.js';
+import type { PendingAction } from '../../../src/core/types/pending-action.js';
 import { readBase } from '../../../src/journal/base.js';
 import type { Journal } from '../../../src/journal/journal.js';
 import { ANY_SNAPSHOT } from '../../../src/net/log/snapshot-stream.js';
@@ -68,7 +68,7 @@ class Follower {
       this.installed.push(at);
       return Promise.resolve();
     };
-    const save = (_at: Entry, path: string): Promise<readonly OpenWish[]> => {
+    const save = (_at: Entry, path: string): Promise<readonly PendingAction[]> => {
       this.storage.put(path, Buffer.from('state'));
       return Promise.resolve([]);
     };

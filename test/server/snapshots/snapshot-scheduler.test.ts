@@ -4,7 +4,7 @@ import type { AgentState } from '../../../src/core/state/state.js';
 import { learnChosen } from '../../../src/core/safety/learner.js';
 import type { Event } from '../../../src/core/types/event.js';
 import { entry, position, type Entry } from '../../../src/core/types/ids.js';
-import type { OpenWish } from '../../../src/core/types/open-wish.js';
+import type { PendingAction } from '../../../src/core/types/pending-action.js';
 import type { Journal } from '../../../src/journal/journal.js';
 import { SnapshotKeeper } from '../../../src/server/snapshots/snapshot-scheduler.js';
 import { Snapshots } from '../../../src/snapshots/snapshots.js';
@@ -90,7 +90,7 @@ class World {
     step(this.state, event);
   }
 
-  async #save(at: Entry, path: string): Promise<readonly OpenWish[]> {
+  async #save(at: Entry, path: string): Promise<readonly PendingAction[]> {
     if (this.failure !== undefined) throw new Error(this.failure);
     this.saves.push(at);
     const file = await this.storage.open(path, 'create');

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { entry, type Entry } from '../../../src/core/types/ids.js';
-import type { Whole } from '../../../src/snapshots/snapshots.js';
+import type { StoredSnapshot } from '../../../src/snapshots/snapshots.js';
 import { AppStates } from '../../../src/server/snapshots/snapshot-selector.js';
 
 /** Two saved states, and what was chosen of them. */
@@ -9,7 +9,7 @@ function saved(): { readonly states: AppStates; readonly chosen: Entry[] } {
     return { name: `s${at}`, entry: entry(at), app_file: `s${at}.app`, app_bytes: 1, answers: [] };
   });
   const chosen: Entry[] = [];
-  const newestLoadable = (isWanted: (whole: Whole) => boolean = () => true) =>
+  const newestLoadable = (isWanted: (whole: StoredSnapshot) => boolean = () => true) =>
     Promise.resolve(all.findLast(isWanted));
   const states = new AppStates(
     { newestLoadable } as never,

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 
 import { entry, round, type Entry } from '../../../src/core/types/ids.js';
-import { ownEntryOf } from '../../../src/core/types/own-entry.js';
+import { systemEntryOf } from '../../../src/core/types/system-entry.js';
 import { PendingActions } from '../../../src/net/log/pending-actions.js';
 import { Due } from '../../../src/server/time/alarm-scheduler.js';
 import { Schedule } from '../../simulator/world/schedule.js';
@@ -31,7 +31,7 @@ class Leader {
       },
       dispatch: (event) => {
         for (const one of event.type === 'several' ? event.events : [event]) {
-          const { of = '', time_ms = 0 } = (one.type === 'say' && ownEntryOf(one.decree)) || {};
+          const { of = '', time_ms = 0 } = (one.type === 'say' && systemEntryOf(one.decree)) || {};
           expect(time_ms).to.equal(now_ms());
           this.logged.push(this.wishes.open.get(of)?.value ?? of);
         }

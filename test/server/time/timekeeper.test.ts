@@ -4,7 +4,7 @@ import type { AgentState } from '../../../src/core/state/state.js';
 import type { Decree } from '../../../src/core/types/decree.js';
 import { agentIndex, entry } from '../../../src/core/types/ids.js';
 import type { Greeting } from '../../../src/core/types/message.js';
-import { ownEntryOf } from '../../../src/core/types/own-entry.js';
+import { systemEntryOf } from '../../../src/core/types/system-entry.js';
 import { Timekeeper } from '../../../src/server/time/timekeeper.js';
 import { ask, hello } from '../../support/make.js';
 import { OneAgent } from '../../support/one-agent.js';
@@ -34,7 +34,7 @@ class Fixture {
       dispatch: (event) => {
         if (event.type !== 'say') return;
         this.last = event.decree;
-        this.said.push(ownEntryOf(event.decree)?.time_ms);
+        this.said.push(systemEntryOf(event.decree)?.time_ms);
       },
       now_ms: () => this.now_ms,
       wall_ms: () => 1_000_000 + this.now_ms,
@@ -46,7 +46,7 @@ class Fixture {
   /** The time that is to be logged ahead of a request. */
   ahead(message = ask(1, 'x')): number | undefined {
     const decree = this.keeper.ahead(message);
-    return decree && ownEntryOf(decree)?.time_ms;
+    return decree && systemEntryOf(decree)?.time_ms;
   }
 
   know(time: LoggedTime): this {
@@ -59,11 +59,11 @@ describe('the time in the log (spec.md, "Time")', () => {
   it('says at first for which entries nobody is to be called, as clients were answered them before', () => {
     const one = new Fixture();
     one.keeper.look();
-    expect(one.last && ownEntryOf(one.last)).to.deep.equal({ time_ms: 1_000_000 });
+    expect(one.last && systemEntryOf(one.last)).to.deep.equal({ time_ms: 1_000_000 });
     one.answered = 7;
     one.now_ms = 1_000;
     one.keeper.look();
-    expect(one.last && ownEntryOf(one.last)).to.deep.equal({ time_ms: 1_001_000, calls_from: 7 });
+    expect(one.last && systemEntryOf(one.last)).to.deep.equal({ time_ms: 1_001_000, calls_from: 7 });
   });
 
   it('says so too of entries that other members have answered, and no leader since', () => {
@@ -78,7 +78,7 @@ describe('the time in the log (spec.md, "Time")', () => {
         one.keeper.heard(agentIndex(i + 1), { time_ms: 1_000_000, ...greeting });
       one.lacking = undefined;
       one.keeper.look();
-      return one.last && ownEntryOf(one.last)?.calls_from;
+      return one.last && systemEntryOf(one.last)?.calls_from;
     };
     expect(callsFrom(9, { answered: entry(5) }, { answered: entry(3) })).to.equal(5);
     expect(callsFrom(4, { answered: entry(5) }, {}), 'it had proposed more than it told').to.equal(4);

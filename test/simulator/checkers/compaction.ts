@@ -1,5 +1,5 @@
 import { sameDecree } from '../../../src/core/types/decree.js';
-import type { JournalFacts, JournalRecord } from '../../../src/core/types/record.js';
+import type { JournalSummary, JournalRecord } from '../../../src/core/types/record.js';
 import type { SessionTable } from '../../../src/core/collections/sessions.js';
 import { mustHold } from '../report/failure.js';
 import { LogModel } from './model.js';
@@ -8,7 +8,7 @@ import type { Chosen } from './votes.js';
 /** Where a journal begins, and what it says of the records that are gone. */
 export interface Beginning {
   readonly first: number;
-  readonly before: JournalFacts;
+  readonly before: JournalSummary;
 }
 
 /** The facts of the records that a journal has given up, worked out apart from it. */
@@ -28,7 +28,7 @@ class Past {
     this.owner = record.owner;
   }
 
-  is({ used, promised, length, committed }: JournalFacts): boolean {
+  is({ used, promised, length, committed }: JournalSummary): boolean {
     const known = [promised.round, promised.owner, used, length, committed];
     return [this.promised, this.owner, this.used, this.length, this.committed].every(
       (n, i) => n === known[i],

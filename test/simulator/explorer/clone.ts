@@ -1,11 +1,11 @@
 import { EntryMap } from '../../../src/core/collections/entry-map.js';
-import { AnswerCache } from '../../../src/core/collections/answer-cache.js';
+import { ResponseCache } from '../../../src/core/collections/response-cache.js';
 import { newNumbers, type Session, type SessionTable } from '../../../src/core/collections/sessions.js';
 import type { AgentState } from '../../../src/core/state/state.js';
-import { newAnswers } from '../../../src/core/state/answers-state.js';
+import { newResponses } from '../../../src/core/state/responses-state.js';
 import { newClients, type ClientsState } from '../../../src/core/state/clients-state.js';
 import type { LearnerState } from '../../../src/core/state/learner-state.js';
-import type { Candidate, ProposerState, Reign } from '../../../src/core/state/proposer-state.js';
+import type { Candidate, ProposerState, LeaderState } from '../../../src/core/state/proposer-state.js';
 
 /** Copies an agent so that a step on the copy leaves the original as it was. What never changes in place is shared. */
 export function cloneAgent(agent: AgentState): AgentState {
@@ -58,8 +58,8 @@ function cloneCandidate(candidate: Candidate): Candidate {
   return { ...candidate, reports };
 }
 
-function cloneReign(reign: Reign): Reign {
-  const in_flight: Reign['in_flight'] = new EntryMap();
+function cloneReign(reign: LeaderState): LeaderState {
+  const in_flight: LeaderState['in_flight'] = new EntryMap();
   for (const [entry, flight] of reign.in_flight) in_flight.set(entry, { ...flight });
   return { ...reign, in_flight };
 }
@@ -74,7 +74,7 @@ function copyOf(clients: ClientsState): ClientsState {
   return {
     ...copy,
     proposed,
-    answers: { ...copy.answers, given: new AnswerCache(given), waiters: new EntryMap(waiters) },
+    answers: { ...copy.answers, given: new ResponseCache(given), waiters: new EntryMap(waiters) },
   };
 }
 
@@ -84,7 +84,7 @@ function cloneClients(clients: ClientsState): ClientsState {
   const held = bound.size + proposed.size + queue.length + patient.size + reads.asked.size;
   const owed = answers.waiters.size + answers.given.size + answers.answered;
   if (held + owed > 0) return copyOf(clients);
-  const copy = newClients(newAnswers(false));
+  const copy = newClients(newResponses(false));
   copy.answers.app = answers.app;
   copy.ticking = ticking;
   for (const [name, connection] of connections) copy.connections.set(name, { ...connection, waiting: [] });

@@ -3,7 +3,7 @@ import type { Event } from '../../../src/core/types/event.js';
 import { sameDecree } from '../../../src/core/types/decree.js';
 import type { Entry } from '../../../src/core/types/ids.js';
 import { mutants } from '../../../src/core/types/mutants.js';
-import type { JournalFacts, JournalRecord } from '../../../src/core/types/record.js';
+import type { JournalSummary, JournalRecord } from '../../../src/core/types/record.js';
 import { NOTHING_PROMISED } from '../../../src/core/types/round.js';
 import type { Snapshot } from '../../../src/core/types/snapshot.js';
 import type { LearnerState } from '../../../src/core/state/learner-state.js';
@@ -61,7 +61,7 @@ export function beginBehind(protocol: Protocol, disk: AgentState, snapshot: Snap
   const { acceptor, learner, proposer } = disk;
   const stays = ([entry]: readonly [Entry, unknown]): boolean => entry >= snapshot.entry;
   const accepted = [...acceptor.accepted].filter(stays).sort(([, a], [, b]) => a.round - b.round);
-  const facts: JournalFacts = {
+  const facts: JournalSummary = {
     used: proposer.used,
     promised: accepted.length === 0 ? acceptor.promised : NOTHING_PROMISED,
     fence: acceptor.fence,

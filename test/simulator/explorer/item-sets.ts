@@ -1,5 +1,5 @@
 import type { AgentIndex } from '../../../src/core/types/ids.js';
-import { isProbe } from '../../../src/core/types/limits.js';
+import { isLeadershipCheck } from '../../../src/core/types/limits.js';
 import { MessageType } from '../../../src/core/types/message.js';
 import { isAddressed, replyRound, type ItemTable } from './items.js';
 import { PairMap } from './pair-map.js';
@@ -146,7 +146,7 @@ export class ItemSets {
     const result = this.#select(set, (id) => {
       const item = this.table.get(id);
       if (item.kind !== 'message' || item.message.type !== MessageType.Prepare) return true;
-      return !isProbe(item.message.entry);
+      return !isLeadershipCheck(item.message.entry);
     });
     this.#unprobed.set(set, result);
     return result;
@@ -159,7 +159,7 @@ export class ItemSets {
     if (outstanding % ROUNDS === round + 1) return item.message.type === MessageType.Accepted;
     if (Math.floor(outstanding / ROUNDS) % ROUNDS !== round + 1) return true;
     if (item.message.type !== MessageType.Promise) return false;
-    return outstanding < ROUNDS ** 2 || !isProbe(item.message.entry);
+    return outstanding < ROUNDS ** 2 || !isLeadershipCheck(item.message.entry);
   }
 
   #hasReplies(set: number, to: AgentIndex): boolean {

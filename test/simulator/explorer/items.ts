@@ -8,7 +8,7 @@ import {
   type Entry,
   type Round,
 } from '../../../src/core/types/ids.js';
-import { isProbe } from '../../../src/core/types/limits.js';
+import { isLeadershipCheck } from '../../../src/core/types/limits.js';
 import type { Electorate } from '../../../src/core/types/membership.js';
 import { MessageType, type Nack, type PeerMessage } from '../../../src/core/types/message.js';
 import { mutants } from '../../../src/core/types/mutants.js';
@@ -146,7 +146,7 @@ export function readPart(message: PeerMessage, { learners, voters }: Bounds): Pe
 
 /** Only a deliberate mistake looks at what was refused. */
 function readsNacks({ entry }: Nack): boolean {
-  return mutants.nack_confirms_probe && isProbe(entry);
+  return mutants.nack_confirms_probe && isLeadershipCheck(entry);
 }
 
 /** The round at which a receiver must be a candidate or reign to look at a reply; −1 for what isn't a reply. */

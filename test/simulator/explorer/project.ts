@@ -8,11 +8,11 @@ import { compactedKey } from './compaction.js';
 import { decreeKey } from './items.js';
 import { membersKey } from './members.js';
 import { readsKey, settleReads } from './reading.js';
-import { newAnswers } from '../../../src/core/state/answers-state.js';
+import { newResponses } from '../../../src/core/state/responses-state.js';
 import { newCatchup } from '../../../src/core/state/catchup-state.js';
 import { newClients } from '../../../src/core/state/clients-state.js';
 import { newElection } from '../../../src/core/state/election-state.js';
-import type { Candidate, Reign } from '../../../src/core/state/proposer-state.js';
+import type { Candidate, LeaderState } from '../../../src/core/state/proposer-state.js';
 
 /** Progress ticks without progress at which a leader is about to give way (spec.md, "Liveness"). */
 const ABOUT_TO_GIVE_WAY = 2;
@@ -73,7 +73,7 @@ export function settle(agent: AgentState, bounds: Bounds, sees_disk: boolean): A
     catchup: newCatchup(),
     clients: bounds.reads
       ? settleReads(agent.clients, proposer.reign !== undefined, bounds.reads_anywhere === true)
-      : newClients(newAnswers(false)),
+      : newClients(newResponses(false)),
     journal: agent.journal,
     seen: settleSeen(agent, bounds),
     loaded: undefined,
@@ -87,9 +87,9 @@ function settleCandidate(candidate: Candidate): Candidate {
 }
 
 /** What was inherited has been proposed at once, as there is room; below the gap only the learner's index matters. */
-function settleReign(agent: AgentState, reign: Reign, bounds: Bounds): Reign {
+function settleReign(agent: AgentState, reign: LeaderState, bounds: Bounds): LeaderState {
   const { learner } = agent;
-  const in_flight: Reign['in_flight'] = new EntryMap();
+  const in_flight: LeaderState['in_flight'] = new EntryMap();
   for (const [entry, { decree, votes }] of reign.in_flight)
     in_flight.set(entry, {
       decree,
@@ -171,7 +171,7 @@ function candidateKey(candidate: Candidate | undefined): string {
   return `${round}/${first}/${complete}/${against}/${own_promise ?? ''}/${shown.join()}`;
 }
 
-function reignKey(reign: Reign | undefined): string {
+function reignKey(reign: LeaderState | undefined): string {
   if (reign === undefined) return '';
   const { round, gap, next, in_flight, issued, inherited } = reign;
   const flights = byEntry(in_flight, ({ decree, votes }) => `${decreeKey(decree)}/${votes}`);

@@ -13,7 +13,7 @@ import { MessageType } from '../../../src/core/types/message.js';
 import { textOf } from '../../../src/core/types/value.js';
 import { openReads } from '../../../src/core/clients/reads.js';
 import { TICKS_PER_TIMEOUT } from '../../../src/core/clients/connections.js';
-import { newAnswers } from '../../../src/core/state/answers-state.js';
+import { newResponses } from '../../../src/core/state/responses-state.js';
 import { newClients, type ClientsState } from '../../../src/core/state/clients-state.js';
 import type { AgentState } from '../../../src/core/state/state.js';
 import type { Action } from './local.js';
@@ -75,7 +75,7 @@ export function isReadSeen(self: AgentIndex, effect: Effect): boolean {
  * only differ within a reign, so each begins anew. Only with `anywhere` reads are taken in by agents that don't lead.
  */
 export function settleReads({ reads }: ClientsState, reigns: boolean, anywhere: boolean): ClientsState {
-  const clients = newClients(newAnswers(false));
+  const clients = newClients(newResponses(false));
   clients.answers.app = 'attached';
   const { waiting, probe, question, questions, asking, tickets } = reigns || anywhere ? reads : newReads(0);
   const probes = reigns ? reads.probes : 0;

@@ -2,7 +2,7 @@ import { openReads } from '../../../src/core/clients/reads.js';
 import type { AppRead, Effect } from '../../../src/core/types/effect.js';
 import type { Event, TimerName } from '../../../src/core/types/event.js';
 import { connectionId, entry as entryOf, position, type AgentIndex } from '../../../src/core/types/ids.js';
-import { isProbe, PROBE_ENTRY } from '../../../src/core/types/limits.js';
+import { isLeadershipCheck, FIRST_CHECK_ENTRY } from '../../../src/core/types/limits.js';
 import { indexOf } from '../../../src/core/types/membership.js';
 import { MESSAGE_NAMES, MessageType, type PeerMessage } from '../../../src/core/types/message.js';
 import type { JournalRecord } from '../../../src/core/types/record.js';
@@ -329,14 +329,14 @@ export class ScenarioWriter {
 
   /** In the explorer each reign numbers its probes from 1 on; an agent goes on counting. */
   #renumbered(message: PeerMessage): PeerMessage {
-    if (message.type === MessageType.Heartbeat || !isProbe(message.entry)) return message;
+    if (message.type === MessageType.Heartbeat || !isLeadershipCheck(message.entry)) return message;
     const probes = this.#sent.flatMap(({ message: sent }) =>
-      sent.type === MessageType.Prepare && sent.round === message.round && isProbe(sent.entry)
+      sent.type === MessageType.Prepare && sent.round === message.round && isLeadershipCheck(sent.entry)
         ? [sent.entry]
         : [],
     );
     const nth = [...new Set(probes)].indexOf(message.entry) + 1;
-    return { ...message, entry: entryOf(PROBE_ENTRY + nth) };
+    return { ...message, entry: entryOf(FIRST_CHECK_ENTRY + nth) };
   }
 
   #copy({ from, to, message }: Sent): string {

@@ -1,5 +1,5 @@
 import type { AppRead } from '../../../src/core/types/effect.js';
-import type { OpenWish } from '../../../src/core/types/open-wish.js';
+import type { PendingAction } from '../../../src/core/types/pending-action.js';
 import { entry as entryOf, type Entry, type ReadTicket } from '../../../src/core/types/ids.js';
 import { MessageType, type LogResponse } from '../../../src/core/types/message.js';
 import { textOf } from '../../../src/core/types/value.js';
@@ -155,7 +155,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
   }
 
   /** Has it write its state after all entries below `entry`, which is as much as is committed. */
-  save(entry: Entry, file: string): Promise<readonly OpenWish[]> {
+  save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
     if (this.#stream === undefined) return Promise.reject(new Error('no application is there'));
     const saved = this.#files.save(entry, file);
     this.process.world.enter(() => this.feed());

@@ -1,5 +1,5 @@
 import type { AppRead } from '../../../src/core/types/effect.js';
-import type { OpenWish } from '../../../src/core/types/open-wish.js';
+import type { PendingAction } from '../../../src/core/types/pending-action.js';
 import type { Entry } from '../../../src/core/types/ids.js';
 import {
   FAILING_DEATHS,
@@ -117,7 +117,7 @@ export class AppRun implements AppRunner {
     this.app?.feed();
   }
 
-  save(entry: Entry, file: string): Promise<readonly OpenWish[]> {
+  save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
     return this.app?.save(entry, file) ?? Promise.reject(new Error('no application is there'));
   }
 

@@ -12,9 +12,9 @@ import type { Snapshot } from '../../../src/core/types/snapshot.js';
 import type { AgentState } from '../../../src/core/state/state.js';
 import type { DriverCallbacks } from '../../../src/driver/callbacks.js';
 import { Driver } from '../../../src/driver/driver.js';
-import { LargeWay } from '../../../src/driver/large-way.js';
+import { LargeValueTransport } from '../../../src/driver/large-value-transport.js';
 import { Watches } from '../../../src/driver/watches.js';
-import type { LogFetch, SnapshotArrivals } from '../../../src/driver/ports.js';
+import type { LogFetch, SnapshotReceiver } from '../../../src/driver/ports.js';
 import type { Journal } from '../../../src/journal/journal.js';
 import type { Log } from '../../../src/journal/log.js';
 import type { FetchOptions } from '../../../src/net/log/fetch-log.js';
@@ -69,7 +69,7 @@ export class Life implements Core {
   readonly #ports: SimulatedPorts;
   readonly #records: Records;
   readonly #connections: Connections;
-  readonly #way: LargeWay;
+  readonly #way: LargeValueTransport;
   readonly #snapshots: ProcessSnapshots | undefined;
   readonly #app: NodeApp;
   /** The same, where versions of the application take turns. */
@@ -151,10 +151,10 @@ export class Life implements Core {
     });
   }
 
-  #newWay(): LargeWay {
+  #newWay(): LargeValueTransport {
     const { machine } = this;
     const { agents, random } = machine.world;
-    return new LargeWay({
+    return new LargeValueTransport({
       state: this.state,
       whyNotAll: () =>
         machine.agents.length === agents.length && !this.#isMixed() ? undefined : 'not all members know this',
@@ -472,7 +472,7 @@ export class Life implements Core {
 }
 
 /** Where no application saves, there is nothing to take over. */
-const NO_SNAPSHOTS: SnapshotArrivals = {
+const NO_SNAPSHOTS: SnapshotReceiver = {
   ask: () => undefined,
   take: () => Promise.reject(new Error('nothing was asked for')),
 };

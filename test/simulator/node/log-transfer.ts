@@ -6,7 +6,7 @@ import { fitsDatagram } from '../../../src/core/types/value.js';
 import type { StoredEntry } from '../../../src/core/types/record.js';
 import { textOf } from '../../../src/core/types/value.js';
 import type { AgentState } from '../../../src/core/state/state.js';
-import type { LogFetch, LogTaker } from '../../../src/driver/ports.js';
+import type { LogFetch, LogSink } from '../../../src/driver/ports.js';
 import { ANY_SNAPSHOT, NEWEST_SNAPSHOT } from '../../../src/net/log/snapshot-stream.js';
 import { decodeMessage, encodeMessage } from '../../../src/wire/codec/codec.js';
 import { frameOf } from '../../../src/wire/bytes/frame.js';
@@ -95,7 +95,7 @@ export class LogStream implements LogFetch {
   constructor(
     private readonly process: Process,
     private readonly peer: AgentIndex,
-    private readonly taker: LogTaker,
+    private readonly taker: LogSink,
     private readonly track: (end: StreamEnd) => void,
   ) {
     const { first } = taker;

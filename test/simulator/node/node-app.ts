@@ -1,7 +1,7 @@
-import { recall } from '../../../src/core/collections/sessions.js';
+import { lookUpRequest } from '../../../src/core/collections/sessions.js';
 import { wasExecuted } from '../../../src/core/safety/learner.js';
 import type { AppRead } from '../../../src/core/types/effect.js';
-import type { OpenWish } from '../../../src/core/types/open-wish.js';
+import type { PendingAction } from '../../../src/core/types/pending-action.js';
 import type { Entry } from '../../../src/core/types/ids.js';
 import { JournalError } from '../../../src/journal/journal-error.js';
 import type { NodeSnapshots } from '../../../src/server/snapshots/node-snapshots.js';
@@ -69,7 +69,7 @@ export class SteadyApp implements NodeApp {
       source: {
         committed: () => learner.committed,
         isExecuted: (entry) => wasExecuted(learner, entry),
-        isRemembered: (_entry, { id, no }) => recall(learner.sessions, id, no).kind === 'executed',
+        isRemembered: (_entry, { id, no }) => lookUpRequest(learner.sessions, id, no).kind === 'executed',
       },
       counts: () => true,
       choose: states && (() => states.choose()),
@@ -129,7 +129,7 @@ export class SteadyApp implements NodeApp {
     return this.#app?.can_save === true;
   }
 
-  save(entry: Entry, file: string): Promise<readonly OpenWish[]> {
+  save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
     return this.#app?.save(entry, file) ?? Promise.reject(new Error('there is no application'));
   }
 

@@ -7,7 +7,7 @@ import { readBase } from '../../../src/journal/base.js';
 import { membersOf, RAISED_VERSION, writeNewJournal, type Identity } from '../../../src/journal/identity.js';
 import { JournalError } from '../../../src/journal/journal-error.js';
 import { openJournal, type Journal } from '../../../src/journal/journal.js';
-import { writeWhole } from '../../../src/journal/storage.js';
+import { writeFully } from '../../../src/journal/storage.js';
 import type { LogFetch } from '../../../src/driver/ports.js';
 import type { FetchOptions } from '../../../src/net/log/fetch-log.js';
 import { snapshotsPath } from '../../../src/snapshots/files.js';
@@ -278,7 +278,7 @@ export class Node implements Listener, Machine, Watched {
 
   async writeFile(path: string, text: string): Promise<void> {
     const file = await this.#storage.open(path, 'create');
-    await writeWhole(file, Buffer.from(text), 0);
+    await writeFully(file, Buffer.from(text), 0);
     await file.close();
   }
 

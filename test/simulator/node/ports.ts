@@ -1,8 +1,8 @@
 import type { AgentIndex } from '../../../src/core/types/ids.js';
-import { isProbe, MAX_DATAGRAM_BYTES } from '../../../src/core/types/limits.js';
+import { isLeadershipCheck, MAX_DATAGRAM_BYTES } from '../../../src/core/types/limits.js';
 import { MESSAGE_NAMES, MessageType, type PeerMessage } from '../../../src/core/types/message.js';
 import { Clock } from '../../../src/driver/clock.js';
-import type { LogFetch, LogTaker, PortAnswer, Ports } from '../../../src/driver/ports.js';
+import type { LogFetch, LogSink, PortStatus, Ports } from '../../../src/driver/ports.js';
 import { encodeMessage } from '../../../src/wire/codec/codec.js';
 import { DatagramPacker } from '../../../src/wire/bytes/datagram.js';
 import { joined, MessageWriter, sizeOf } from '../../../src/wire/bytes/message-writer.js';
@@ -51,7 +51,7 @@ export class SimulatedPorts implements Ports {
   }
 
   /** As a TCP connection would: a process that has read its journal listens, even while it is paused. */
-  askPort(agent: AgentIndex, onAnswer: (answer: PortAnswer) => void): () => void {
+  askPort(agent: AgentIndex, onAnswer: (answer: PortStatus) => void): () => void {
     const { network, random } = this.process.world;
     const here = this.process.machine.index;
     const reaches = !network.isCut(here, agent) && !network.isCut(agent, here);
@@ -60,7 +60,7 @@ export class SimulatedPorts implements Ports {
     return this.process.after(2 * network.delay_ms(), () => onAnswer(reaches ? answer : 'unknown'));
   }
 
-  fetchLog(peer: AgentIndex, taker: LogTaker): LogFetch {
+  fetchLog(peer: AgentIndex, taker: LogSink): LogFetch {
     return new LogStream(this.process, peer, taker, this.track);
   }
 
@@ -68,7 +68,7 @@ export class SimulatedPorts implements Ports {
   send(to: AgentIndex, message: PeerMessage, alone: boolean): void {
     const { machine, world } = this.process;
     world.checker.onSend(machine.index, to, message);
-    const isQuestion = message.type === MessageType.Prepare && isProbe(message.entry);
+    const isQuestion = message.type === MessageType.Prepare && isLeadershipCheck(message.entry);
     // A read may be under way whose client has left long ago; an election never is.
     world.counters.add(`sent: ${isQuestion ? 'probe' : (MESSAGE_NAMES[message.type] ?? '')}`);
     const raw = this.#writer.writeRaw(message);

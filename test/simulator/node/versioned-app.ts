@@ -1,11 +1,11 @@
 import type { AppRead } from '../../../src/core/types/effect.js';
-import type { OpenWish } from '../../../src/core/types/open-wish.js';
+import type { PendingAction } from '../../../src/core/types/pending-action.js';
 import type { AgentIndex, Entry } from '../../../src/core/types/ids.js';
 import { isBehind, target } from '../../../src/core/liveness/catchup.js';
 import { indexOfAddress } from '../../../src/core/types/address.js';
 import type { After } from '../../../src/driver/ports.js';
-import { AnswerRecord } from '../../../src/journal/answer-record.js';
-import { ApplicationNote } from '../../../src/journal/application-note.js';
+import { ResponseDigests } from '../../../src/journal/response-digests.js';
+import { ApplicationMetadata } from '../../../src/journal/application-metadata.js';
 import type { Journal } from '../../../src/journal/journal.js';
 import type { Log } from '../../../src/journal/log.js';
 import type { Storage } from '../../../src/journal/storage.js';
@@ -38,18 +38,18 @@ const SEARCH_MS = 10;
 
 /** What a node has on its disk about answers, from one life to the next. */
 export interface StoredAnswers {
-  readonly record: AnswerRecord;
-  readonly note: ApplicationNote;
+  readonly record: ResponseDigests;
+  readonly note: ApplicationMetadata;
   readonly silence: Silence;
 }
 
 /** Reads it before the journal, as a node does. */
 export async function openAnswers(storage: Storage, state: AgentState, log: Log): Promise<StoredAnswers> {
-  const note = await ApplicationNote.open(storage, DIRECTORY);
+  const note = await ApplicationMetadata.open(storage, DIRECTORY);
   const silence = new Silence(state, note.silent_from);
   // It holds for as long as the node is off.
   await note.keep({ silent_from: undefined });
-  return { record: await AnswerRecord.open(storage, DIRECTORY, log), note, silence };
+  return { record: await ResponseDigests.open(storage, DIRECTORY, log), note, silence };
 }
 
 interface Surroundings {
@@ -246,7 +246,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
     return this.#application.can_save;
   }
 
-  save(entry: Entry, file: string): Promise<readonly OpenWish[]> {
+  save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
     return this.#application.save(entry, file);
   }
 

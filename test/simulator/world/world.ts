@@ -3,7 +3,7 @@ import type { AgentState } from '../../../src/core/state/state.js';
 import { compareAddresses, type Address } from '../../../src/core/types/address.js';
 import type { Effect } from '../../../src/core/types/effect.js';
 import type { Event } from '../../../src/core/types/event.js';
-import type { Tape } from '../../../src/recording/tape.js';
+import type { StepRecorder } from '../../../src/recording/step-recorder.js';
 import type { Checker } from '../checkers/checker.js';
 import type { Counters } from '../report/counters.js';
 import type { Trace } from '../report/trace.js';
@@ -42,7 +42,7 @@ export class World {
     /** Draws of the nodes' drivers: timers, crashes, delays inside a host. */
     readonly random: Random,
     /** Where all that the nodes do is recorded; nowhere, if there is none. */
-    private readonly tape?: Tape,
+    private readonly tape?: StepRecorder,
   ) {
     this.older = plan.older;
   }

@@ -1,6 +1,6 @@
 import type { AgentState } from '../../../core/state/state.js';
 import { entry as entryOf, type AgentIndex, type Entry } from '../../../core/types/ids.js';
-import type { AnswerRecord } from '../../../journal/answer-record.js';
+import type { ResponseDigests } from '../../../journal/response-digests.js';
 import type { queryDigests } from '../../../net/agents/queries.js';
 import type { LocalEndpoint } from '../../../net/common/hosts.js';
 import type { AnswerKeeper } from './response-recorder.js';
@@ -41,7 +41,7 @@ export interface ComparisonOptions {
   readonly app: ComparedApp;
   readonly check: Pick<AnswerCheck, 'difference' | 'verdict' | 'clear'>;
   /** What clients were answered: what the leader says is that. */
-  readonly record: Pick<AnswerRecord, 'end' | 'set' | 'cut'>;
+  readonly record: Pick<ResponseDigests, 'end' | 'set' | 'cut'>;
   /** All entries below this one have led to the newest state with which the application can begin. */
   readonly newestState: () => Entry;
   readonly ask: typeof queryDigests;

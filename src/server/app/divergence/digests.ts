@@ -1,8 +1,8 @@
 import { crc32 } from 'node:zlib';
-import { AnswerCache } from '../../../core/collections/answer-cache.js';
+import { ResponseCache } from '../../../core/collections/response-cache.js';
 import { hasReadVersion } from '../../../core/clients/application.js';
 import type { AgentState } from '../../../core/state/state.js';
-import type { Answers } from '../../../core/state/answers-state.js';
+import type { ResponsesState } from '../../../core/state/responses-state.js';
 import { entry as entryOf, type Entry } from '../../../core/types/ids.js';
 import { textOf, type Value } from '../../../core/types/value.js';
 import { NOTHING_TOLD, type Told } from './sent-responses.js';
@@ -26,7 +26,7 @@ const BACKSLASH = 0x5c;
  * them all. None is kept of an entry that it wasn't to answer, or long ago. `told`: what clients were told in earlier lives of the node.
  */
 export function digestsOf(
-  { given, answered }: Pick<Answers, 'given' | 'answered'>,
+  { given, answered }: Pick<ResponsesState, 'given' | 'answered'>,
   first: Entry,
   count: number,
   told: Told = NOTHING_TOLD,
@@ -55,7 +55,7 @@ export function asksForAnswer(message: Message): message is ClientRequest {
 }
 
 /** Tells what the application has answered to an entry, as far as that is kept; empty: it isn't. */
-export function answerFor({ request, entry }: ClientRequest, { given }: Answers): ClientResponse {
+export function answerFor({ request, entry }: ClientRequest, { given }: ResponsesState): ClientResponse {
   return { type: MessageType.ClientResponse, request, entry, value: given.get(entry) ?? '', answer: true };
 }
 
@@ -63,7 +63,7 @@ export function answerFor({ request, entry }: ClientRequest, { given }: Answers)
 export function toldDigests(state: AgentState, first: Entry, count: number, told: Told): string {
   const answers = hasReadVersion(state)
     ? state.clients.answers
-    : { given: new AnswerCache(), answered: first };
+    : { given: new ResponseCache(), answered: first };
   return digestsOf(answers, first, count, told);
 }
 
@@ -99,7 +99,7 @@ const QUOTE = 0x22;
 const SLASH = 0x2f;
 
 /** Of the answer that is kept to an entry; 0 if none is. */
-export function digestAt(given: AnswerCache, entry: Entry): number {
+export function digestAt(given: ResponseCache, entry: Entry): number {
   const wishes = given.wishesOf(entry);
   const sum = wishes === 0 ? rawSum(given.textOf(entry)) : undefined;
   if (sum !== undefined) return sum || EMPTY;

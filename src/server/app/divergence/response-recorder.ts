@@ -1,7 +1,7 @@
 import { hasReadVersion } from '../../../core/clients/application.js';
 import type { AgentState } from '../../../core/state/state.js';
 import { entry as entryOf } from '../../../core/types/ids.js';
-import type { AnswerRecord } from '../../../journal/answer-record.js';
+import type { ResponseDigests } from '../../../journal/response-digests.js';
 import type { After } from '../../../driver/ports.js';
 import { afterTimeout } from '../../common/platform.js';
 import { digestAt } from './digests.js';
@@ -28,7 +28,7 @@ export class AnswerKeeper {
   constructor(
     private readonly state: AgentState,
     private readonly record: Pick<
-      AnswerRecord,
+      ResponseDigests,
       'get' | 'set' | 'prepare' | 'write' | 'writeNow' | 'close' | 'onChange'
     >,
     private readonly now_ms = (): number => performance.now(),

@@ -1,4 +1,4 @@
-import { AnswerCache } from '../../../core/collections/answer-cache.js';
+import { ResponseCache } from '../../../core/collections/response-cache.js';
 import { entry as entryOf, type Entry } from '../../../core/types/ids.js';
 import type { Value } from '../../../core/types/value.js';
 import { mutants } from '../../../core/types/mutants.js';
@@ -40,7 +40,7 @@ interface Life {
   readonly state: Entry;
   readonly reads: boolean;
   /** Its latest answers, for clients that ask again once it decides. */
-  readonly answers: AnswerCache;
+  readonly answers: ResponseCache;
   /** Answers of which this node doesn't know yet what clients were told, in the order of their entries. */
   readonly waiting: Map<Entry, Difference>;
   /** Whether some answer can never be compared any more. */
@@ -65,7 +65,7 @@ export class Standby {
   /** An application is there that has begun with the state of this entry. `reads`: it answers reads. */
   begin(state: Entry, reads: boolean): void {
     const figures = { is_incomplete: false, compared: 0, different: 0, first: undefined };
-    this.#life = { state, reads, answers: new AnswerCache(), waiting: new Map(), ...figures };
+    this.#life = { state, reads, answers: new ResponseCache(), waiting: new Map(), ...figures };
   }
 
   end(): void {

@@ -1,6 +1,6 @@
 import type { AppRead } from '../../../core/types/effect.js';
 import type { Entry, ReadTicket } from '../../../core/types/ids.js';
-import type { OpenWish } from '../../../core/types/open-wish.js';
+import type { PendingAction } from '../../../core/types/pending-action.js';
 import { STOP_GRACE_MS } from '../../../process/app-child.js';
 import type { CommandOptions } from '../../../process/app-command.js';
 import {
@@ -203,7 +203,7 @@ export class AppProcess {
    * Has it write its state after all entries below `entry`. Resolves to what it had wished by then and not heard of; rejects if nothing
    * comes of it.
    */
-  save(entry: Entry, file: string): Promise<readonly OpenWish[]> {
+  save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
     return this.#life?.save(entry, file) ?? Promise.reject(new Error('no application is there'));
   }
 

@@ -2,7 +2,7 @@ import type { Address } from '../../../core/types/address.js';
 import type { AppRead } from '../../../core/types/effect.js';
 import type { Entry } from '../../../core/types/ids.js';
 import { MessageType } from '../../../core/types/message.js';
-import type { OpenWish } from '../../../core/types/open-wish.js';
+import type { PendingAction } from '../../../core/types/pending-action.js';
 import { AppChild } from '../../../process/app-child.js';
 import { AppPipes } from '../../../process/app-pipes.js';
 import {
@@ -191,7 +191,7 @@ export class AppLife {
    * Has the application write its state after all entries below `entry`. Resolves to what it had wished by then and not heard of;
    * rejects if nothing comes of it.
    */
-  save(entry: Entry, file: string): Promise<readonly OpenWish[]> {
+  save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
     return this.#readers.save(entry, file);
   }
 

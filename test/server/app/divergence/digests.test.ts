@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { crc32 } from 'node:zlib';
-import { AnswerCache } from '../../../../src/core/collections/answer-cache.js';
+import { ResponseCache } from '../../../../src/core/collections/response-cache.js';
 import { entry } from '../../../../src/core/types/ids.js';
 import { RawValue } from '../../../../src/core/types/value.js';
 import {
@@ -19,8 +19,8 @@ describe('server, digests of answers (spec.md, "Response digests")', () => {
     const object = '"{\\"ok\\":true,\\"value\\":\\"a\\\\\\\\b\\/\\"}"';
     const texts = [object, '"ann has 900"', '"\\u00e4"', '"ä"', `"${long}"`, `"${long}\\n"`, `"\\"${long}"`];
     const values = texts.map((text) => JSON.parse(text) as string);
-    const came = new AnswerCache(texts.map((text, i) => [entry(i), new RawValue(Buffer.from(text))]));
-    const read = new AnswerCache(values.map((value, i) => [entry(i), value]));
+    const came = new ResponseCache(texts.map((text, i) => [entry(i), new RawValue(Buffer.from(text))]));
+    const read = new ResponseCache(values.map((value, i) => [entry(i), value]));
     for (const given of [came, read])
       expect(values.map((_, i) => digestAt(given, entry(i)))).to.deep.equal(
         values.map((value) => crc32(value)),
@@ -40,7 +40,7 @@ describe('server, digests of answers (spec.md, "Response digests")', () => {
   });
 
   it('tell an empty answer from none, and from one that is too large', () => {
-    const given = new AnswerCache([
+    const given = new ResponseCache([
       [entry(0), ''],
       [entry(1), new RawValue(Buffer.from('""'))],
       [entry(2), undefined],
@@ -50,7 +50,7 @@ describe('server, digests of answers (spec.md, "Response digests")', () => {
   });
 
   it('are others if an answer wishes something else', () => {
-    const given = new AnswerCache([
+    const given = new ResponseCache([
       [entry(0), 'ok'],
       [entry(1), 'ok', 7],
       [entry(2), new RawValue(Buffer.from('"ok"')), 7],
@@ -59,7 +59,7 @@ describe('server, digests of answers (spec.md, "Response digests")', () => {
     const digests = [0, 1, 2, 3].map((at) => digestAt(given, entry(at)));
     expect(digests[1]).to.equal(digests[2]).and.equal(digestOf('ok', 7));
     expect(new Set(digests).size).to.equal(3);
-    const copy = new AnswerCache(given);
+    const copy = new ResponseCache(given);
     expect([0, 1, 2, 3].map((at) => digestAt(copy, entry(at)))).to.deep.equal(digests);
     given.cut(entry(1));
     given.keep(entry(1), 'ok');

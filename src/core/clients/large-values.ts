@@ -3,8 +3,8 @@ import type { AgentState } from '../state/state.js';
 import { MAX_LARGE_VALUE_COST, MAX_VALUE_COST } from '../types/limits.js';
 import type { Decree } from '../types/decree.js';
 import { fitsDatagram, fitsLog } from '../types/value.js';
-import { answersReads } from './reads.js';
-import { recall } from '../collections/sessions.js';
+import { servesReads } from './reads.js';
+import { lookUpRequest } from '../collections/sessions.js';
 import type { Connection } from '../state/clients-state.js';
 import { MessageType, type ClientConnectRequest, type ClientRequest } from '../types/message.js';
 
@@ -13,11 +13,11 @@ import { MessageType, type ClientConnectRequest, type ClientRequest } from '../t
  * majority has to be reached by TCP: if a large value were proposed before, nothing behind it could be answered until
  * then. So requests with large values wait, and all others go on.
  */
-type Serving = Pick<AgentState, 'clients' | 'learner' | 'proposer'>;
+type ClientContext = Pick<AgentState, 'clients' | 'learner' | 'proposer'>;
 
 /** Whether a request can't be proposed yet because its value is large. The way is asked for then, once in a reign. */
-export function awaitsWay(
-  agent: Serving,
+export function awaitsTransport(
+  agent: ClientContext,
   out: Outbox,
   { session }: Connection,
   message: ClientConnectRequest | ClientRequest,
@@ -25,9 +25,9 @@ export function awaitsWay(
   const { way } = agent.clients;
   if (agent.proposer.reign === undefined || way.said !== undefined || !isLargeRequest(message)) return false;
   // A read goes to no other agent.
-  if (message.read === true && answersReads(agent)) return false;
+  if (message.read === true && servesReads(agent)) return false;
   // Nor does one that was executed: it is answered, perhaps as soon as its entry is read back.
-  if (recall(agent.learner.sessions, session, message.request.no).kind !== 'new') return false;
+  if (lookUpRequest(agent.learner.sessions, session, message.request.no).kind !== 'new') return false;
   if (!way.asked) out.push({ type: 'open-way' });
   way.asked = true;
   return true;
@@ -40,7 +40,7 @@ function isLargeRequest(message: ClientConnectRequest | ClientRequest): message 
 
 /** Why a value isn't taken; undefined: it is. */
 export function whyTooLarge(
-  { clients }: Serving,
+  { clients }: ClientContext,
   message: ClientRequest,
   decree: Decree,
 ): string | undefined {

@@ -1,14 +1,14 @@
 import type { Decree } from '../types/decree.js';
 import { EntryMap } from '../collections/entry-map.js';
-import { AnswerCache } from '../collections/answer-cache.js';
+import { ResponseCache } from '../collections/response-cache.js';
 import { entry as entryOf, type ConnectionId, type Entry } from '../types/ids.js';
 
 /** Answers on their way out (spec.md, "Clients" and "Applications"). A cache, which a restart of the node clears. */
-export interface Answers {
+export interface ResponsesState {
   /** Clients that wait for the answer of an entry: first until it is folded, then until the application has answered. */
   readonly waiters: EntryMap<Waiter[]>;
   /** The application's latest answers. */
-  readonly given: AnswerCache;
+  readonly given: ResponseCache;
   /**
    * Entries below this have been answered by the application that is attached now, or was the last to be, or it asked
    * for the log only from behind them on and never answers them.
@@ -29,10 +29,10 @@ export interface Waiter {
   ticks: number;
 }
 
-export function newAnswers(has_app: boolean): Answers {
+export function newResponses(has_app: boolean): ResponsesState {
   return {
     waiters: new EntryMap(),
-    given: new AnswerCache(),
+    given: new ResponseCache(),
     answered: entryOf(0),
     busy: false,
     version: undefined,

@@ -3,7 +3,7 @@ import type { Entry } from '../core/types/ids.js';
 import { describeError, hasCode } from '../common/errors.js';
 import type { Log } from './log.js';
 import { answersPath } from './segment.js';
-import { writeWhole, type Storage, type StorageFile } from './storage.js';
+import { writeFully, type Storage, type StorageFile } from './storage.js';
 
 /** As much as a disk writes at a time, so that a power cut leaves a block as it was, or as it should be, or damaged. */
 const BLOCK_BYTES = 4096;
@@ -23,7 +23,7 @@ const MAX_BLOCKS = 1024;
  * A digest of the answer to each entry, kept over restarts: the application has to answer alike when it gets the log
  * again. Nobody waits for this file. Answers that a crash has taken from it, or that are damaged, are unknown.
  */
-export class AnswerRecord {
+export class ResponseDigests {
   readonly #blocks = new Map<number, Buffer>();
   readonly #changed = new Set<number>();
   /** Once anything is to be written. */
@@ -43,8 +43,8 @@ export class AnswerRecord {
   ) {}
 
   /** Reads the record in a data directory; it is empty if there is none. */
-  static async open(storage: Storage, directory: string, log: Log): Promise<AnswerRecord> {
-    const record = new AnswerRecord(storage, directory, log);
+  static async open(storage: Storage, directory: string, log: Log): Promise<ResponseDigests> {
+    const record = new ResponseDigests(storage, directory, log);
     try {
       const file = await storage.open(answersPath(directory), 'read');
       await record.#read(file).finally(() => file.close());
@@ -170,7 +170,7 @@ export class AnswerRecord {
       const copy = Buffer.from(block);
       copy.writeUInt32BE(sumOf(copy), SUM_AT);
       this.#changed.delete(slot);
-      await writeWhole(file, copy, slot * BLOCK_BYTES).catch((error: unknown) => {
+      await writeFully(file, copy, slot * BLOCK_BYTES).catch((error: unknown) => {
         this.#changed.add(slot);
         throw error;
       });

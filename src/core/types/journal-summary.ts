@@ -1,16 +1,16 @@
 import { entry as entryOf, NO_ROUND } from './ids.js';
-import type { JournalFacts, JournalRecord } from './record.js';
+import type { JournalSummary, JournalRecord } from './record.js';
 import { higher, NOTHING_PROMISED, type Promised } from './round.js';
 
 /** Facts that records add to: what a journal would say of its agent if the entries were gone. */
-export class Facts implements JournalFacts {
+export class JournalSummaryBuilder implements JournalSummary {
   used = NO_ROUND;
   promised: Promised = NOTHING_PROMISED;
   fence = 0;
   length = 0;
   committed = entryOf(0);
 
-  constructor(facts?: JournalFacts) {
+  constructor(facts?: JournalSummary) {
     if (facts !== undefined) Object.assign(this, facts);
   }
 

@@ -3,15 +3,15 @@ import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { entry } from '../../src/core/types/ids.js';
-import { AnswerRecord } from '../../src/journal/answer-record.js';
+import { ResponseDigests } from '../../src/journal/response-digests.js';
 import { disk } from '../../src/journal/storage.js';
 import { MemoryStorage } from './memory-storage.js';
 
 describe('journal, what clients were answered', () => {
   let folder = '';
   const notes: string[] = [];
-  const open = (): Promise<AnswerRecord> =>
-    AnswerRecord.open(disk, folder, (_level, code) => void notes.push(code));
+  const open = (): Promise<ResponseDigests> =>
+    ResponseDigests.open(disk, folder, (_level, code) => void notes.push(code));
 
   beforeEach(async () => {
     notes.length = 0;
@@ -56,7 +56,7 @@ describe('journal, what clients were answered', () => {
 
   it('leaves no file open, though it is closed while that is being opened', async () => {
     const storage = new MemoryStorage();
-    const record = await AnswerRecord.open(storage, folder, () => undefined);
+    const record = await ResponseDigests.open(storage, folder, () => undefined);
     const prepared = record.prepare();
     await record.close();
     await prepared;

@@ -1,11 +1,11 @@
 import { round, type AgentIndex } from '../types/ids.js';
-import { MAX_READS_ASKED } from '../types/limits.js';
+import { MAX_READS_SUBMITTED } from '../types/limits.js';
 import { nameOf } from '../types/address.js';
 import { mutants } from '../types/mutants.js';
 import { heartbeatOf } from '../types/heartbeat.js';
 import { knownLeader } from '../liveness/election.js';
 import type { Outbox } from '../state/outbox.js';
-import type { Probe, Question } from '../state/reads-state.js';
+import type { LeadershipCheck, ReadIndexRequest } from '../state/reads-state.js';
 import type { AgentState } from '../state/state.js';
 import { redirect } from './connections.js';
 
@@ -14,33 +14,33 @@ import { redirect } from './connections.js';
  * must know of, and its own application gives them when it has got that far. All reads that come while a question is out
  * share the next one, as they share probes at a leader.
  */
-type Asking = AgentState;
+type ReadIndexContext = AgentState;
 
 /** A question is sent so often at most; then the leader is one that doesn't know questions, or can't be heard. */
-const MAX_QUESTIONS_SENT = 5;
+const MAX_READ_INDEX_ATTEMPTS = 5;
 
 /** Asks on behalf of the reads that wait, if nothing is asked already and a leader is known. */
-export function askLeader(agent: Asking, out: Outbox): void {
+export function requestReadIndex(agent: ReadIndexContext, out: Outbox): void {
   const { reads } = agent.clients;
-  if (reads.question !== undefined || reads.waiting.length === 0 || reads.asked.size >= MAX_READS_ASKED)
+  if (reads.question !== undefined || reads.waiting.length === 0 || reads.asked.size >= MAX_READS_SUBMITTED)
     return;
   if (knownLeader(agent) === undefined) return;
   if (!mutants.question_number_reused) reads.questions++;
-  const ready = reads.waiting.splice(0, MAX_READS_ASKED - reads.asked.size);
+  const ready = reads.waiting.splice(0, MAX_READS_SUBMITTED - reads.asked.size);
   reads.question = { no: reads.questions, reads: ready, sent: 0 };
-  sendQuestion(agent, out, reads.question);
+  sendReadIndexRequest(agent, out, reads.question);
 }
 
 /**
  * The question or its answer may have been lost. The same number goes out again: an answer to it was given after the
  * reads had come.
  */
-export function onQuestionTimer(agent: Asking, out: Outbox): void {
+export function onReadIndexTimer(agent: ReadIndexContext, out: Outbox): void {
   const { reads } = agent.clients;
   const { question } = reads;
   if (question === undefined) return;
-  if (question.sent < MAX_QUESTIONS_SENT || knownLeader(agent) === undefined)
-    return sendQuestion(agent, out, question);
+  if (question.sent < MAX_READ_INDEX_ATTEMPTS || knownLeader(agent) === undefined)
+    return sendReadIndexRequest(agent, out, question);
   reads.question = undefined;
   for (const { connection: name } of question.reads) {
     const connection = agent.clients.connections.get(name);
@@ -50,7 +50,7 @@ export function onQuestionTimer(agent: Asking, out: Outbox): void {
   }
 }
 
-function sendQuestion(agent: Asking, out: Outbox, question: Question): void {
+function sendReadIndexRequest(agent: ReadIndexContext, out: Outbox, question: ReadIndexRequest): void {
   const leader = knownLeader(agent);
   const { agents, retransmit_ms } = agent.config;
   out.setTimer('probe', retransmit_ms);
@@ -61,7 +61,7 @@ function sendQuestion(agent: Asking, out: Outbox, question: Question): void {
 }
 
 /** This agent leads now, and finds out by itself what it has asked another. */
-export function takeBackQuestion({ clients }: Asking): void {
+export function cancelReadIndexRequest({ clients }: ReadIndexContext): void {
   const { reads } = clients;
   if (reads.question === undefined) return;
   reads.waiting.unshift(...reads.question.reads);
@@ -69,21 +69,25 @@ export function takeBackQuestion({ clients }: Asking): void {
 }
 
 /** Another agent asks. It is answered with the next probe, as reads are that come here. */
-export function onQuestion(agent: Asking, out: Outbox, from: AgentIndex, no: number): void {
+export function onReadIndexRequest(agent: ReadIndexContext, out: Outbox, from: AgentIndex, no: number): void {
   const { reign } = agent.proposer;
   if (reign === undefined) return out.ignore('not-leading', 'a question is for the leader', { from });
-  if (mutants.question_unprobed) return answer(agent, out, from, no);
+  if (mutants.question_unprobed) return sendReadIndex(agent, out, from, no);
   agent.clients.reads.asking.set(from, no);
 }
 
 /** This agent still leads, and knew chosen all that anybody had been answered when these questions had come. */
-export function answerQuestions(agent: Asking, out: Outbox, { asking }: Probe): void {
-  for (const [to, no] of asking) answer(agent, out, to, no);
+export function sendReadIndexResponses(
+  agent: ReadIndexContext,
+  out: Outbox,
+  { asking }: LeadershipCheck,
+): void {
+  for (const [to, no] of asking) sendReadIndex(agent, out, to, no);
 }
 
-function answer(agent: Asking, out: Outbox, to: AgentIndex, question: number): void {
+function sendReadIndex(agent: ReadIndexContext, out: Outbox, to: AgentIndex, question: number): void {
   const { config, proposer, learner } = agent;
   if (proposer.reign === undefined) return;
-  const told = heartbeatOf(nameOf(config.agents, config.self), proposer.reign.round);
-  out.send(to, { ...told, committed: learner.committed, question });
+  const heartbeat = heartbeatOf(nameOf(config.agents, config.self), proposer.reign.round);
+  out.send(to, { ...heartbeat, committed: learner.committed, question });
 }

@@ -1,5 +1,5 @@
-import { dropWaiters } from './clients/answers.js';
-import { dropRequests, keepUnproposed, noteProposed } from './clients/clients.js';
+import { dropWaiters } from './clients/responses.js';
+import { dropRequests, keepUnproposed, recordProposed } from './clients/clients.js';
 import * as reads from './clients/reads.js';
 import * as catchup from './liveness/catchup.js';
 import * as election from './liveness/election.js';
@@ -25,25 +25,25 @@ export function onLeaderAlive(
 ): void {
   leaderSeen(agent, out, from);
   onNotice(agent, out, { round: m.round, from, committed: m.committed });
-  if (m.committed > 0) catchup.hear(agent, out, from, m.committed);
+  if (m.committed > 0) catchup.onPeerCommitted(agent, out, from, m.committed);
 }
 
 export function leaderSeen(agent: AgentState, out: Outbox, from: AgentIndex): void {
-  abdicate(agent, out, 'another agent leads at a higher round');
-  if (agent.proposer.candidate !== undefined) dropTry(agent, out);
-  election.onSignOfLife(agent, out, from);
+  stepDown(agent, out, 'another agent leads at a higher round');
+  if (agent.proposer.candidate !== undefined) dropCampaign(agent, out);
+  election.onLeaderMessage(agent, out, from);
 }
 
-export function stand(agent: AgentState, out: Outbox): void {
+export function startElection(agent: AgentState, out: Outbox): void {
   if (agent.obstacle?.bars === true) return;
   if (agent.proposer.reign !== undefined || agent.proposer.candidate !== undefined) return;
   if (!election.isVoter(agent)) return election.scheduleElection(agent, out);
-  proposer.startTry(agent, out);
-  election.scheduleTryEnd(agent, out);
-  goOnAsking(agent, out, 'asks for promises');
+  proposer.startCampaign(agent, out);
+  election.scheduleCampaignTimeout(agent, out);
+  announceCampaign(agent, out, 'asks for promises');
 }
 
-function goOnAsking(agent: AgentState, out: Outbox, text: string): void {
+function announceCampaign(agent: AgentState, out: Outbox, text: string): void {
   if (!election.isAlone(agent)) out.setTimer('prepare', agent.config.retransmit_ms);
   out.note('info', 'standing', text, { round: agent.proposer.used });
 }
@@ -53,42 +53,42 @@ function goOnAsking(agent: AgentState, out: Outbox, text: string): void {
  * First it says what is chosen, since an agent promises nothing among voters that it hasn't read of (spec.md, "Completing
  * a change").
  */
-export function renew(agent: AgentState, out: Outbox): void {
+export function renewLeadership(agent: AgentState, out: Outbox): void {
   if (!election.isOutdated(agent) || agent.proposer.candidate !== undefined) return;
   if (!election.isVoter(agent) || election.isHandingOver(agent)) return;
-  beat(agent, out);
-  proposer.startTry(agent, out);
-  goOnAsking(agent, out, 'the voters have changed: asks those of today for promises');
+  sendHeartbeat(agent, out);
+  proposer.startCampaign(agent, out);
+  announceCampaign(agent, out, 'the voters have changed: asks those of today for promises');
   // It may be the only one, and has promised already.
-  if (election.isAlone(agent)) passOver(agent, out);
+  if (election.isAlone(agent)) endTermForRenewal(agent, out);
 }
 
 /**
  * The own acceptor has promised the round that follows: this reign is over. What clients wait for goes on in the next one, which
  * begins as soon as that promise is durable.
  */
-export function passOver(agent: AgentState, out: Outbox): void {
+export function endTermForRenewal(agent: AgentState, out: Outbox): void {
   agent.election.renews = agent.proposer.reign?.round;
-  proposer.endReign(agent);
-  reads.probeAnew(agent);
+  proposer.endTerm(agent);
+  reads.restartCheck(agent);
   agent.clients.way.asked = false;
-  election.scheduleTryEnd(agent, out);
+  election.scheduleCampaignTimeout(agent, out);
 }
 
-export function dropTry(agent: AgentState, out: Outbox): void {
-  proposer.endTry(agent);
+export function dropCampaign(agent: AgentState, out: Outbox): void {
+  proposer.endCampaign(agent);
   out.clearTimer('try');
   out.clearTimer('prepare');
-  if (agent.election.renews !== undefined) abdicate(agent, out, 'it was not elected again');
+  if (agent.election.renews !== undefined) stepDown(agent, out, 'it was not elected again');
 }
 
-export function failTry(agent: AgentState, out: Outbox, counts: boolean): void {
-  dropTry(agent, out);
-  election.onTryFailed(agent, out, counts);
+export function failCampaign(agent: AgentState, out: Outbox, counts: boolean): void {
+  dropCampaign(agent, out);
+  election.onCampaignFailed(agent, out, counts);
 }
 
-export function beginReign(agent: AgentState, out: Outbox): void {
-  const reign = proposer.beginReign(agent);
+export function becomeLeader(agent: AgentState, out: Outbox): void {
+  const reign = proposer.beginTerm(agent);
   agent.election.renews = undefined;
   out.clearTimer('try');
   out.clearTimer('prepare');
@@ -99,29 +99,29 @@ export function beginReign(agent: AgentState, out: Outbox): void {
     gap: reign.gap,
     inherited: reign.inherited.length,
   });
-  election.startReign(agent, out);
-  beat(agent, out);
-  reign.inherited.forEach((decree, i) => noteProposed(agent, decree, (reign.gap + i) as typeof reign.gap));
+  election.onElected(agent, out);
+  sendHeartbeat(agent, out);
+  reign.inherited.forEach((decree, i) => recordProposed(agent, decree, (reign.gap + i) as typeof reign.gap));
   if (!election.isAlone(agent)) out.setTimer('accept', agent.config.retransmit_ms);
   catchup.startFetch(agent, out);
 }
 
-export function giveWay(agent: AgentState, out: Outbox, reason: string): void {
+export function stepDownAndWait(agent: AgentState, out: Outbox, reason: string): void {
   const { reign, candidate } = agent.proposer;
   if ((reign === undefined && candidate === undefined) || mutants.leader_installs) return;
-  abdicate(agent, out, reason);
-  if (candidate !== undefined) dropTry(agent, out);
+  stepDown(agent, out, reason);
+  if (candidate !== undefined) dropCampaign(agent, out);
   out.setTimer('leader', agent.config.leader_timeout_ms);
 }
 
-export function abdicate(agent: AgentState, out: Outbox, reason: string): void {
+export function stepDown(agent: AgentState, out: Outbox, reason: string): void {
   const { candidate } = agent.proposer;
   const round = election.ownRound(agent);
   if (round === undefined) return;
   const isHandingOver = election.isHandingOver(agent);
   agent.election.renews = undefined;
-  proposer.endReign(agent);
-  if (candidate !== undefined) dropTry(agent, out);
+  proposer.endTerm(agent);
+  if (candidate !== undefined) dropCampaign(agent, out);
   for (const timer of ['heartbeat', 'accept', 'progress'] as const) out.clearTimer(timer);
   const why = isHandingOver ? `it hands over: ${reason}` : reason;
   out.push({ type: 'abdicate', round, reason: why });
@@ -132,7 +132,7 @@ export function abdicate(agent: AgentState, out: Outbox, reason: string): void {
   reads.dropReads(agent, out);
 }
 
-export function beat(agent: AgentState, out: Outbox): void {
+export function sendHeartbeat(agent: AgentState, out: Outbox): void {
   const { config, proposer: state, learner } = agent;
   const { members } = learner.membership;
   if (state.reign === undefined || members.length === 1) return;
@@ -153,12 +153,12 @@ export function beat(agent: AgentState, out: Outbox): void {
   );
 }
 
-export function onTryTimer(agent: AgentState, out: Outbox): void {
+export function onCampaignTimer(agent: AgentState, out: Outbox): void {
   const { candidate } = agent.proposer;
   if (candidate === undefined) return;
-  if (!candidate.progress) return failTry(agent, out, true);
+  if (!candidate.progress) return failCampaign(agent, out, true);
   candidate.progress = false;
-  election.scheduleTryEnd(agent, out);
+  election.scheduleCampaignTimeout(agent, out);
 }
 
 /** The leader looks at itself: standing still for two timeouts, it gives way; lacking only old entries, it asks anew. */
@@ -170,7 +170,7 @@ export function onProgressTimer(agent: AgentState, out: Outbox): void {
   const stalled = election.hasStalled(agent, hasWork);
   if (stalled === undefined) return out.setTimer('progress', agent.config.leader_timeout_ms);
   const onlyLacks = lacks && stalled === 'no-progress' && reign.in_flight.size === 0;
-  abdicate(agent, out, stalled === 'silent-disk' ? 'its disk is silent' : 'nothing it proposed was chosen');
-  if (onlyLacks) stand(agent, out);
+  stepDown(agent, out, stalled === 'silent-disk' ? 'its disk is silent' : 'nothing it proposed was chosen');
+  if (onlyLacks) startElection(agent, out);
   else out.setTimer('leader', agent.config.leader_timeout_ms);
 }

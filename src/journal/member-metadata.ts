@@ -2,11 +2,11 @@ import { crc32 } from 'node:zlib';
 import { formatAddress, indexOfName, nameOf, readAddress, type Address } from '../core/types/address.js';
 import type { AgentIndex } from '../core/types/ids.js';
 import { JournalError } from './journal-error.js';
-import { memberNotesPath } from './segment.js';
+import { memberMetadataPath } from './segment.js';
 import { disk, readSmallFile, type Storage } from './storage.js';
 
 /** What a node remembers of another member, over restarts (spec.md, "Greetings"). */
-export interface MemberNote {
+export interface MemberMetadata {
   /** The name of the member's journal. */
   readonly journal: string;
   /** The member's last known life; empty if it was only told of by others. */
@@ -15,19 +15,19 @@ export interface MemberNote {
   readonly reached: number;
 }
 
-export type MemberNotes = ReadonlyMap<AgentIndex, MemberNote>;
+export type MemberMetadataMap = ReadonlyMap<AgentIndex, MemberMetadata>;
 
 /** 31 notes have less than five thousand. */
 const MAX_BYTES = 64 * 1024;
 
 /** The notes in a data directory, by the members' names; none if nothing was ever noted. Refuses a damaged file. */
-export async function readMemberNotes(
+export async function readMemberMetadata(
   directory: string,
   agents: readonly Address[],
   storage: Storage = disk,
-): Promise<Map<AgentIndex, MemberNote>> {
-  const path = memberNotesPath(directory);
-  const notes = new Map<AgentIndex, MemberNote>();
+): Promise<Map<AgentIndex, MemberMetadata>> {
+  const path = memberMetadataPath(directory);
+  const notes = new Map<AgentIndex, MemberMetadata>();
   const text = await readSmallFile(storage, path, MAX_BYTES);
   if (text === undefined) return notes;
   for (const [name, note] of Object.entries(parse(text, path))) {
@@ -39,17 +39,17 @@ export async function readMemberNotes(
 }
 
 /** Replaces the notes; they are durable when this resolves. */
-export async function writeMemberNotes(
+export async function writeMemberMetadata(
   directory: string,
   agents: readonly Address[],
-  notes: MemberNotes,
+  notes: MemberMetadataMap,
   storage: Storage = disk,
 ): Promise<void> {
   const members = Object.fromEntries(
     [...notes].map(([index, note]) => [formatAddress(nameOf(agents, index)), note]),
   );
   const text = JSON.stringify({ checksum: checksumOf(members), members }, undefined, 2);
-  await storage.replace(memberNotesPath(directory), `${text}\n`);
+  await storage.replace(memberMetadataPath(directory), `${text}\n`);
   await storage.syncDirectory(directory);
 }
 
@@ -57,9 +57,9 @@ function checksumOf(members: unknown): string {
   return crc32(JSON.stringify(members)).toString(16).padStart(8, '0');
 }
 
-function parse(text: string, path: string): Readonly<Record<string, MemberNote | undefined>> {
+function parse(text: string, path: string): Readonly<Record<string, MemberMetadata | undefined>> {
   try {
-    const file = JSON.parse(text) as { checksum?: unknown; members?: Record<string, MemberNote> } | null;
+    const file = JSON.parse(text) as { checksum?: unknown; members?: Record<string, MemberMetadata> } | null;
     if (file?.members !== undefined && file.checksum === checksumOf(file.members)) return file.members;
   } catch {
     // Refused below, like any other text that this program doesn't write.

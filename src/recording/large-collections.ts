@@ -1,5 +1,5 @@
 import { EntryMap } from '../core/collections/entry-map.js';
-import { AnswerCache } from '../core/collections/answer-cache.js';
+import { ResponseCache } from '../core/collections/response-cache.js';
 import type { Session } from '../core/collections/sessions.js';
 import type { AgentState } from '../core/state/state.js';
 import type { Acceptance } from '../core/collections/acceptances.js';
@@ -21,13 +21,13 @@ export interface Large {
 export type LargeName = keyof Large;
 
 /** So many are packed at once, and fewer stand with the rest. */
-const MAX_AT_ONCE = 500;
+const MAX_PART_ITEMS = 500;
 
 /** A state without what is large in it; and that, in parts. */
-export function takeApart(state: AgentState): { rest: AgentState; parts: Iterable<[LargeName, unknown[]]> } {
+export function splitState(state: AgentState): { rest: AgentState; parts: Iterable<[LargeName, unknown[]]> } {
   const { acceptor, learner, clients } = state;
   const { given } = clients.answers;
-  const isLarge = ({ size }: { readonly size: number }): boolean => size > MAX_AT_ONCE;
+  const isLarge = ({ size }: { readonly size: number }): boolean => size > MAX_PART_ITEMS;
   const accepted = isLarge(acceptor.accepted) ? acceptor.accepted : undefined;
   const chosen = isLarge(learner.chosen) ? learner.chosen : undefined;
   const sessions = isLarge(learner.sessions.sessions) ? learner.sessions.sessions : undefined;
@@ -42,7 +42,7 @@ export function takeApart(state: AgentState): { rest: AgentState; parts: Iterabl
     },
     clients: {
       ...clients,
-      answers: { ...clients.answers, ...(answers && { given: new AnswerCache() }) },
+      answers: { ...clients.answers, ...(answers && { given: new ResponseCache() }) },
     },
   };
   function* parts(): Generator<[LargeName, unknown[]], void> {
@@ -61,7 +61,7 @@ function* inParts<Name extends LargeName>(
   let part: Large[Name][] = [];
   for (const thing of things) {
     part.push(thing);
-    if (part.length < MAX_AT_ONCE) continue;
+    if (part.length < MAX_PART_ITEMS) continue;
     yield [name, part];
     part = [];
   }
@@ -69,14 +69,14 @@ function* inParts<Name extends LargeName>(
 }
 
 /** The answers to entries below `end`, each as it is kept. */
-export function* answersIn(given: AnswerCache, end: Entry): Generator<Large['answers'], void> {
+export function* answersIn(given: ResponseCache, end: Entry): Generator<Large['answers'], void> {
   for (const [entry, value] of given.below(end)) {
     yield { entry, value: value !== undefined && given.isRaw(entry) ? rawValue(value) : value };
   }
 }
 
 /** Puts a part back where it belongs. */
-export function putBack({ acceptor, learner, clients }: AgentState, name: string, part: unknown): void {
+export function restorePart({ acceptor, learner, clients }: AgentState, name: string, part: unknown): void {
   const things = part as never[];
   switch (name) {
     case 'accepted':

@@ -1,7 +1,7 @@
 import { EntryMap } from './entry-map.js';
 import { entry as entryOf, type Entry } from '../types/ids.js';
 import { ANSWER_OVERHEAD_LENGTH, RETAINED_ANSWER_LENGTH } from '../types/limits.js';
-import type { KeptAnswer } from '../types/snapshot.js';
+import type { CachedResponse } from '../types/snapshot.js';
 import type { RawValue, Value } from '../types/value.js';
 
 /**
@@ -9,7 +9,7 @@ import type { RawValue, Value } from '../types/value.js';
  * may be a hundred thousand, of which hardly one is looked at again: what came as bytes stays bytes, which the platform
  * needn't look through again and again to find out that they are still wanted.
  */
-export class AnswerCache {
+export class ResponseCache {
   /** By entry: a text, where one stands in `#texts`, or null for an answer that was too large to be passed on. */
   #answers = new EntryMap<string | number | null>();
   #texts = new TextPages();
@@ -82,8 +82,8 @@ export class AnswerCache {
    * What is kept now, to be read later without having been copied: it lacks those answers that are forgotten by then, and has none
    * that have come since.
    */
-  view(): AnswerCache {
-    const view = new AnswerCache();
+  view(): ResponseCache {
+    const view = new ResponseCache();
     view.#answers = this.#answers;
     view.#texts = this.#texts;
     view.#wishes = this.#wishes;
@@ -104,16 +104,16 @@ export class AnswerCache {
     this.#to = entryOf(Math.min(this.#to, entry));
   }
 
-  *[Symbol.iterator](): IterableIterator<KeptAnswer> {
+  *[Symbol.iterator](): IterableIterator<CachedResponse> {
     for (const entry of this.#answers.keys()) if (entry < this.#to) yield this.#at(entry);
   }
 
   /** The answers to entries below this, and from `first` on, that are kept when they are come to. */
-  below(entry: Entry, first = entryOf(0)): Iterable<KeptAnswer> {
+  below(entry: Entry, first = entryOf(0)): Iterable<CachedResponse> {
     return { [Symbol.iterator]: () => this.#between(first, entry) };
   }
 
-  *#between(first: Entry, end: Entry): Generator<KeptAnswer, void> {
+  *#between(first: Entry, end: Entry): Generator<CachedResponse, void> {
     for (
       let entry = entryOf(Math.max(this.#from, first));
       entry < Math.min(end, this.#to);
@@ -123,7 +123,7 @@ export class AnswerCache {
     }
   }
 
-  #at(entry: Entry): KeptAnswer {
+  #at(entry: Entry): CachedResponse {
     const wishes = this.#wishes.get(entry);
     return wishes === undefined ? [entry, this.get(entry)] : [entry, this.get(entry), wishes];
   }

@@ -1,8 +1,8 @@
 /** What a program has wished and hasn't heard of yet (spec.md, "Alarms"). */
-export type OpenWish = OpenAlarm | OpenCall;
+export type PendingAction = PendingAlarm | PendingCall;
 
 /** A value that the program wants to hear at a time. */
-export interface OpenAlarm {
+export interface PendingAlarm {
   /** Entries of the log that are about it name it so. */
   readonly key: string;
   readonly value: string;
@@ -10,7 +10,7 @@ export interface OpenAlarm {
 }
 
 /** Something that the program wants to have done. */
-export interface OpenCall {
+export interface PendingCall {
   readonly key: string;
   readonly value: string;
   /** What is to be called. */
@@ -24,6 +24,6 @@ export interface OpenCall {
 /** In `begun`: nobody knows whether the version of the program that decided before has had this done. No leader has that round. */
 export const BEGUN_BEFORE = 0;
 
-export function isAlarm(wish: OpenWish): wish is OpenAlarm {
-  return 'at_ms' in wish;
+export function isAlarm(action: PendingAction): action is PendingAlarm {
+  return 'at_ms' in action;
 }

@@ -7,9 +7,9 @@ import { quorumSize } from '../core/types/quorum.js';
 import type { After } from './ports.js';
 
 /** How often the node looks whether the missing connections are there: a peer connects within a few milliseconds. */
-const LOOK_MS = 10;
+const POLL_INTERVAL_MS = 10;
 
-export interface LargeWayOptions {
+export interface LargeValueTransportOptions {
   readonly state: Pick<AgentState, 'config' | 'learner' | 'proposer'>;
   /** Why not every other member can read this format, as far as is known now; undefined: all can. */
   readonly whyNotAll: (format: number) => string | undefined;
@@ -25,17 +25,17 @@ export interface LargeWayOptions {
  * members know them, and a majority has to be connected by TCP. It reports as soon as the way is open, or why it won't
  * be.
  */
-export class LargeWay {
-  readonly #options: LargeWayOptions;
+export class LargeValueTransport {
+  readonly #options: LargeValueTransportOptions;
   #cancel: (() => void) | undefined;
 
-  constructor(options: LargeWayOptions) {
+  constructor(options: LargeValueTransportOptions) {
     this.#options = options;
   }
 
   /** The leader here has a large value to log. */
   open(): void {
-    if (this.#cancel === undefined) this.#look();
+    if (this.#cancel === undefined) this.#poll();
   }
 
   /** Stops looking. */
@@ -44,7 +44,7 @@ export class LargeWay {
     this.#cancel = undefined;
   }
 
-  #look(): void {
+  #poll(): void {
     this.#cancel = undefined;
     const { state, whyNotAll, drawConfiguration, dispatch, after } = this.#options;
     // A later reign asks for itself.
@@ -53,7 +53,7 @@ export class LargeWay {
     const refusal = isAgreed || mutants.releases_unasked ? undefined : whyNotAll(FORMAT);
     const reached = this.#reached();
     if (refusal !== undefined || (isAgreed && reached)) return dispatch({ type: 'way', refusal });
-    this.#cancel = after(LOOK_MS, () => this.#look());
+    this.#cancel = after(POLL_INTERVAL_MS, () => this.#poll());
     if (!isAgreed) dispatch({ type: 'configure', configuration: drawConfiguration() });
   }
 

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { entry } from '../../src/core/types/ids.js';
-import { Arrival } from '../../src/snapshots/arrival.js';
+import { IncomingSnapshot } from '../../src/snapshots/incoming-snapshot.js';
 import { appPath, nodePath, snapshotsPath } from '../../src/snapshots/files.js';
 import { Snapshots } from '../../src/snapshots/snapshots.js';
 import { PART_BYTES } from '../../src/snapshots/text.js';
@@ -34,11 +34,11 @@ async function sent(): Promise<Sent> {
   return { name: draft.name, node: storage.bytes(nodePath(DIRECTORY, draft.name)) };
 }
 
-const arrivalOn = (storage: MemoryStorage, name: string): Arrival =>
-  new Arrival(storage, DIRECTORY, name, UNFLUSHED_BYTES);
+const arrivalOn = (storage: MemoryStorage, name: string): IncomingSnapshot =>
+  new IncomingSnapshot(storage, DIRECTORY, name, UNFLUSHED_BYTES);
 
 /** Sends the rest of it, part by part. */
-async function receive(arrival: Arrival, { node }: Sent): Promise<void> {
+async function receive(arrival: IncomingSnapshot, { node }: Sent): Promise<void> {
   if (arrival.app_bytes === 0) {
     await arrival.take('node', 0, node);
     await arrival.take('node', node.length, Buffer.alloc(0));

@@ -3,7 +3,7 @@ import { decreeOfConfiguration } from '../../src/core/types/configuration.js';
 import type { Event } from '../../src/core/types/event.js';
 import type { AgentIndex } from '../../src/core/types/ids.js';
 import { textOf } from '../../src/core/types/value.js';
-import { LargeWay } from '../../src/driver/large-way.js';
+import { LargeValueTransport } from '../../src/driver/large-value-transport.js';
 import { agent } from '../support/make.js';
 import { OneAgent } from '../support/one-agent.js';
 
@@ -17,7 +17,7 @@ function setUp(agents = 3) {
   const around = { refusal: undefined as string | undefined, reached: new Set<AgentIndex>() };
   const events: Event[] = [];
   let due: (() => void) | undefined;
-  const way = new LargeWay({
+  const way = new LargeValueTransport({
     state: one.state,
     whyNotAll: () => around.refusal,
     reaches: (peer) => around.reached.has(peer),

@@ -1,8 +1,8 @@
-import { MAX_RIDE_MS } from './bounds.js';
+import { MAX_BATCH_DELAY_MS } from './bounds.js';
 import type { After } from './ports.js';
 
 /** The waits of the next group of records: for what rides with it, and for clients that come back. */
-export class Waits {
+export class BatchTimers {
   readonly #after: After;
   readonly #begin: () => void;
   readonly #cancels = new Map<'ride' | 'gathering', () => void>();
@@ -15,7 +15,7 @@ export class Waits {
 
   /** The group begins within this time. */
   within(wait_ms: number): void {
-    const name = wait_ms >= MAX_RIDE_MS ? 'ride' : 'gathering';
+    const name = wait_ms >= MAX_BATCH_DELAY_MS ? 'ride' : 'gathering';
     if (this.#cancels.has(name)) return;
     const cancel = this.#after(wait_ms, () => {
       if (this.#cancels.get(name) !== cancel) return;

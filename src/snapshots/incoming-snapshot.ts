@@ -1,15 +1,15 @@
 import type { Entry } from '../core/types/ids.js';
 import { JournalError } from '../journal/journal-error.js';
 import { describeError } from '../common/errors.js';
-import { removeIfThere } from '../journal/segment.js';
-import { unreadable, writeWhole, type Storage, type StorageFile } from '../journal/storage.js';
+import { removeIfExists } from '../journal/segment.js';
+import { unreadable, writeFully, type Storage, type StorageFile } from '../journal/storage.js';
 import {
   allOf,
   appPath,
   entryOfName,
   readNodePart,
   snapshotsPath,
-  soundBytes,
+  validPrefixBytes,
   unfinishedPath,
 } from './files.js';
 
@@ -20,16 +20,16 @@ import {
 export const UNFLUSHED_BYTES = 64 * 1024 * 1024;
 
 /** How far a snapshot has come: everything before this place is there. */
-interface Place {
+interface ReceivePosition {
   readonly file: 'node' | 'app';
   readonly offset: number;
 }
 
 /** The files of a snapshot that comes from another node, as far as they are there. */
-export class Arrival {
+export class IncomingSnapshot {
   /** Of the part that is being received. */
   #file: StorageFile | undefined;
-  #at: Place = { file: 'node', offset: 0 };
+  #at: ReceivePosition = { file: 'node', offset: 0 };
   /** How much of the application's file is known to be on the disk. */
   #flushed = 0;
   #total_bytes: number | undefined;
@@ -66,7 +66,7 @@ export class Arrival {
   async find(): Promise<boolean> {
     const contents = await readNodePart(this.storage, unfinishedPath(this.directory, this.name));
     if (typeof contents === 'string') return false;
-    const offset = await soundBytes(this.storage, this.app_file, contents, this.unflushed_bytes);
+    const offset = await validPrefixBytes(this.storage, this.app_file, contents, this.unflushed_bytes);
     this.#at = { file: 'app', offset };
     this.#flushed = Math.max(0, offset - this.unflushed_bytes);
     this.#total_bytes = contents.app_bytes;
@@ -106,7 +106,7 @@ export class Arrival {
       await this.storage.syncDirectory(snapshotsPath(this.directory));
       this.#flushed = offset;
     }
-    await writeWhole(this.#file, bytes, offset).catch((error: unknown) => {
+    await writeFully(this.#file, bytes, offset).catch((error: unknown) => {
       throw new Error(`${this.#path} can't be written: ${describeError(error)}`, { cause: error });
     });
     this.#at = { file, offset: end };
@@ -143,7 +143,7 @@ export class Arrival {
         throw error instanceof JournalError ? error : unreadable(path, error);
       });
     }
-    await removeIfThere(this.storage, path);
+    await removeIfExists(this.storage, path);
     return this.storage.open(path, 'create');
   }
 

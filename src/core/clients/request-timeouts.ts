@@ -1,15 +1,15 @@
 import type { Outbox } from '../state/outbox.js';
 import type { AgentState } from '../state/state.js';
-import { ageWaiters } from './answers.js';
-import { ageUnproposed } from './clients.js';
+import { expireWaiters } from './responses.js';
+import { expireUnproposed } from './clients.js';
 import { startTicking } from './connections.js';
-import { ageReads } from './reads.js';
+import { expireReads } from './reads.js';
 
 /** A part of the request time-out is over: all that clients wait for grows older, and ends when its time is up. */
-export function growOlder(agent: AgentState, out: Outbox): void {
+export function expireRequests(agent: AgentState, out: Outbox): void {
   agent.clients.ticking = false;
-  const unproposed = ageUnproposed(agent, out);
-  const waiters = ageWaiters(agent, out);
-  const open = ageReads(agent, out);
+  const unproposed = expireUnproposed(agent, out);
+  const waiters = expireWaiters(agent, out);
+  const open = expireReads(agent, out);
   if (unproposed || waiters || open) startTicking(agent, out);
 }

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { AnswerCache } from '../../src/core/collections/answer-cache.js';
+import { ResponseCache } from '../../src/core/collections/response-cache.js';
 import { entry } from '../../src/core/types/ids.js';
 import { ANSWER_OVERHEAD_LENGTH, RETAINED_ANSWER_LENGTH } from '../../src/core/types/limits.js';
 import { RawValue, textOf, type Value } from '../../src/core/types/value.js';
@@ -20,17 +20,17 @@ describe('core, the answers given (spec.md, "Responses")', () => {
     const answers = fc.oneof(texts, texts.map(raw), fc.constant(undefined));
     fc.assert(
       fc.property(fc.array(answers, { maxLength: 300 }), (said) => {
-        const given = new AnswerCache(said.map((answer, i) => [entry(3 * i), answer]));
+        const given = new ResponseCache(said.map((answer, i) => [entry(3 * i), answer]));
         const expected = said.map((answer, i) => [3 * i, answer && textOf(answer)]);
         expect([...given]).to.deep.equal(expected);
-        expect([...new AnswerCache(given)], 'of a copy').to.deep.equal(expected);
+        expect([...new ResponseCache(given)], 'of a copy').to.deep.equal(expected);
         expect(given.has(entry(1))).to.equal(false);
       }),
     );
   });
 
   it('are the latest ones, in as much memory as for the first of them', () => {
-    const given = new AnswerCache();
+    const given = new ResponseCache();
     const length = 10_000;
     const kept = Math.floor(RETAINED_ANSWER_LENGTH / (length + 2 + ANSWER_OVERHEAD_LENGTH));
     const value = (e: number): string => String(e).padEnd(length, 'x');
@@ -51,7 +51,7 @@ describe('core, the answers given (spec.md, "Responses")', () => {
   });
 
   it('are forgotten together', () => {
-    const given = new AnswerCache([[entry(5), raw('x')]]);
+    const given = new ResponseCache([[entry(5), raw('x')]]);
     given.cut(entry(0));
     expect([given.size, given.length, given.has(entry(5))]).to.deep.equal([0, 0, false]);
     given.keep(entry(2), raw('y'));

@@ -11,7 +11,7 @@ export type CallOutcome = (typeof OUTCOMES)[number];
  * What agents log on behalf of an application: the time, and what the application says to itself (spec.md, "Time"). Such an entry
  * belongs to no session and has no number, so that no client can write one, and agents that don't know it pass it over.
  */
-export interface OwnEntry {
+export interface SystemEntry {
   /** When the entry was logged, in milliseconds since 1970, UTC. */
   readonly time_ms: number;
   /** The name of the wish that this is about: the entry whose answer had it, and 16 digits of a hash. */
@@ -29,20 +29,27 @@ export interface OwnEntry {
 /** The last moment that a calendar knows. */
 export const MAX_TIME_MS = 8.64e15;
 
-export function decreeOfOwn({ time_ms, of, outcome, answer, begins, calls_from }: OwnEntry): Decree {
+export function decreeOfSystemEntry({
+  time_ms,
+  of,
+  outcome,
+  answer,
+  begins,
+  calls_from,
+}: SystemEntry): Decree {
   return { ...NO_REQUEST, value: JSON.stringify({ time_ms, of, outcome, answer, begins, calls_from }) };
 }
 
 /** What a decree says of the time; undefined for any other. */
-export function ownEntryOf(decree: Decree): OwnEntry | undefined {
+export function systemEntryOf(decree: Decree): SystemEntry | undefined {
   if (decree.id !== NO_CLIENT || decree.no !== 0 || decree.noset) return undefined;
-  let said: unknown;
+  let input: unknown;
   try {
-    said = JSON.parse(textOf(decree.value));
+    input = JSON.parse(textOf(decree.value));
   } catch {
     return undefined;
   }
-  const { time_ms, of, outcome, answer, begins, calls_from } = (said ?? {}) as Readonly<
+  const { time_ms, of, outcome, answer, begins, calls_from } = (input ?? {}) as Readonly<
     Record<string, unknown>
   >;
   if (
@@ -64,18 +71,18 @@ export function ownEntryOf(decree: Decree): OwnEntry | undefined {
   };
 }
 
-function isAbsentOr<Of>(is: (said: unknown) => said is Of, said: unknown): said is Of | undefined {
-  return said === undefined || is(said);
+function isAbsentOr<Of>(is: (input: unknown) => input is Of, input: unknown): input is Of | undefined {
+  return input === undefined || is(input);
 }
 
-function isCount(said: unknown): said is number {
-  return Number.isSafeInteger(said) && Number(said) >= 0;
+function isCount(input: unknown): input is number {
+  return Number.isSafeInteger(input) && Number(input) >= 0;
 }
 
-function isText(said: unknown): said is string {
-  return typeof said === 'string';
+function isText(input: unknown): input is string {
+  return typeof input === 'string';
 }
 
-function isOutcome(said: unknown): said is CallOutcome {
-  return OUTCOMES.some((outcome) => outcome === said);
+function isOutcome(input: unknown): input is CallOutcome {
+  return OUTCOMES.some((outcome) => outcome === input);
 }

@@ -18,14 +18,14 @@ import { unusedNumber } from './numbers.js';
 import type { Outbox } from '../state/outbox.js';
 import type { AgentState } from '../state/state.js';
 import type { Connection } from '../state/clients-state.js';
-import type { Waiter } from '../state/answers-state.js';
+import type { Waiter } from '../state/responses-state.js';
 import { textOf, type Value } from '../types/value.js';
 import type { Snapshot } from '../types/snapshot.js';
 
-type Answering = AgentState;
+type ResponseContext = AgentState;
 
 function respond(
-  agent: Answering,
+  agent: ResponseContext,
   out: Outbox,
   name: ConnectionId,
   request: Request,
@@ -39,7 +39,7 @@ function respond(
 
 /** Waits for an entry to be chosen, folded and answered. */
 export function awaitEntry(
-  agent: Answering,
+  agent: ResponseContext,
   out: Outbox,
   connection: ConnectionId,
   asked: Decree,
@@ -55,7 +55,7 @@ export function awaitEntry(
 
 /** A query: one chosen entry's value, from the log, by any node, leader or not. Nothing accepted-only is ever told. */
 export function answerQuery(
-  agent: Answering,
+  agent: ResponseContext,
   out: Outbox,
   connection: Connection,
   message: ClientRequest,
@@ -92,8 +92,8 @@ function load(out: Outbox, entry: Entry, connection: ConnectionId, message: Clie
  * A request whose number was executed at `entry`. A client that asks for the same as then gets the first answer;
  * anything else has had no effect, and never will (spec.md, "Exactly-once execution").
  */
-export function answerAgain(
-  agent: Answering,
+export function respondToDuplicate(
+  agent: ResponseContext,
   out: Outbox,
   connection: ConnectionId,
   asked: Decree,
@@ -101,7 +101,7 @@ export function answerAgain(
 ): void {
   // Whatever was asked, nothing came of it.
   if (isPassedOver(agent.learner, entry)) return failSkipped(agent, out, connection, requestOf(asked), entry);
-  if (isCompacted(agent, entry)) return answerCompacted(agent, out, connection, requestOf(asked), entry);
+  if (isCompacted(agent, entry)) return respondFromCache(agent, out, connection, requestOf(asked), entry);
   if (mustBeLoaded(agent, entry)) {
     const value = textOf(asked.value);
     return load(out, entry, connection, {
@@ -113,12 +113,12 @@ export function answerAgain(
   }
   const executed = chosenDecree(agent, entry);
   assertInvariant(executed !== undefined, 'an executed entry is in memory, or was loaded', { entry });
-  if (isSame(asked, executed)) answerFromEntry(agent, out, connection, executed, entry);
+  if (isSame(asked, executed)) respondFromEntry(agent, out, connection, executed, entry);
   else refuseReused(agent, out, connection, asked, entry);
 }
 
 function failSkipped(
-  agent: Answering,
+  agent: ResponseContext,
   out: Outbox,
   connection: ConnectionId,
   request: Request,
@@ -129,7 +129,7 @@ function failSkipped(
 }
 
 /** The log says that an entry is passed over: whoever waits for its answer gets none, and no answer holds that rests on it. */
-export function onPassedOver(agent: Answering, out: Outbox, entry: Entry): void {
+export function onSkipped(agent: ResponseContext, out: Outbox, entry: Entry): void {
   const { answers } = agent.clients;
   answers.given.cut(entry);
   const waiters = answers.waiters.get(entry) ?? [];
@@ -143,20 +143,20 @@ export function hasExecuted({ clients: { answers } }: Pick<AgentState, 'clients'
 }
 
 /** The value that was asked for then isn't known any more; its answer may be. */
-function answerCompacted(
-  agent: Answering,
+function respondFromCache(
+  agent: ResponseContext,
   out: Outbox,
   connection: ConnectionId,
   request: Request,
   entry: Entry,
 ): void {
   const { given } = agent.clients.answers;
-  if (given.has(entry)) return tellAnswer(agent, out, connection, request, entry, given.get(entry));
-  forgetful(agent, out, connection, request, entry);
+  if (given.has(entry)) return sendResponse(agent, out, connection, request, entry, given.get(entry));
+  failEvicted(agent, out, connection, request, entry);
 }
 
-function forgetful(
-  agent: Answering,
+function failEvicted(
+  agent: ResponseContext,
   out: Outbox,
   connection: ConnectionId,
   request: Request,
@@ -170,7 +170,7 @@ function forgetful(
  * The answers that a snapshot has to requests below it, for clients that ask again. They are the same as those given
  * here.
  */
-export function takeAnswers(agent: Answering, answers: Snapshot['answers']): void {
+export function restoreResponses(agent: ResponseContext, answers: Snapshot['answers']): void {
   const { given } = agent.clients.answers;
   for (const [entry, answer, wishes] of answers) if (!given.has(entry)) given.keep(entry, answer, wishes);
 }
@@ -180,7 +180,7 @@ function isSame(asked: Decree, executed: Decree): boolean {
 }
 
 function refuseReused(
-  agent: Answering,
+  agent: ResponseContext,
   out: Outbox,
   connection: ConnectionId,
   asked: Decree,
@@ -194,8 +194,8 @@ function refuseReused(
 }
 
 /** The answer to the request that was executed at `entry`, for the client that asked for it. */
-function answerFromEntry(
-  agent: Answering,
+function respondFromEntry(
+  agent: ResponseContext,
   out: Outbox,
   connection: ConnectionId,
   executed: Decree,
@@ -204,15 +204,15 @@ function answerFromEntry(
   const { answers } = agent.clients;
   const request = requestOf(executed);
   if (answers.given.has(entry)) {
-    return tellAnswer(agent, out, connection, request, entry, answers.given.get(entry));
+    return sendResponse(agent, out, connection, request, entry, answers.given.get(entry));
   }
-  if (entry < answers.answered) return forgetful(agent, out, connection, request, entry);
+  if (entry < answers.answered) return failEvicted(agent, out, connection, request, entry);
   if (answers.app === 'none') respond(agent, out, connection, request, entry, executed.value);
   else awaitEntry(agent, out, connection, executed, entry);
 }
 
-function tellAnswer(
-  agent: Answering,
+function sendResponse(
+  agent: ResponseContext,
   out: Outbox,
   connection: ConnectionId,
   request: Request,
@@ -225,7 +225,7 @@ function tellAnswer(
 }
 
 /** A deliberate mistake: a client that waits for a chosen entry is answered though an earlier one is missing. */
-export function answerTooEarly(agent: Answering, out: Outbox): void {
+export function respondTooEarly(agent: ResponseContext, out: Outbox): void {
   for (const [entry, waiters] of [...agent.clients.answers.waiters]) {
     const decree = chosenDecree(agent, entry);
     if (decree === undefined) continue;
@@ -236,7 +236,7 @@ export function answerTooEarly(agent: Answering, out: Outbox): void {
 }
 
 /** An entry is folded: clients that wait for it get the value, or go on waiting for the application. */
-export function onFolded(agent: Answering, out: Outbox, folded: Folded): void {
+export function onApplied(agent: ResponseContext, out: Outbox, folded: Folded): void {
   const { entry, decree, verdict } = folded;
   const { answers } = agent.clients;
   const all = answers.waiters.get(entry);
@@ -244,7 +244,7 @@ export function onFolded(agent: Answering, out: Outbox, folded: Folded): void {
   // The client whose request was proposed there nearly always waits for the very decree that is chosen.
   const waiters = all.every(({ asked }) => asked === decree)
     ? all
-    : all.filter((waiter) => isMeant(agent, out, folded, waiter));
+    : all.filter((waiter) => matchesWaiter(agent, out, folded, waiter));
   if (verdict.kind === 'new' && answers.app !== 'none' && entry >= answers.answered) {
     if (waiters.length === 0) answers.waiters.delete(entry);
     else if (waiters !== all) answers.waiters.set(entry, waiters);
@@ -255,10 +255,10 @@ export function onFolded(agent: Answering, out: Outbox, folded: Folded): void {
     switch (verdict.kind) {
       case 'new':
         if (answers.app === 'none') respond(agent, out, connection, requestOf(decree), entry, decree.value);
-        else answerFromEntry(agent, out, connection, decree, entry);
+        else respondFromEntry(agent, out, connection, decree, entry);
         break;
       case 'executed':
-        answerAgain(agent, out, connection, asked, verdict.entry);
+        respondToDuplicate(agent, out, connection, asked, verdict.entry);
         break;
       case 'forgotten':
       case 'no-op': {
@@ -273,7 +273,12 @@ export function onFolded(agent: Answering, out: Outbox, folded: Folded): void {
  * Whether an entry holds what a client waits for. If it doesn't, the client is told so, and what may have become of its
  * request.
  */
-function isMeant(agent: Answering, out: Outbox, folded: Folded, { connection, asked }: Waiter): boolean {
+function matchesWaiter(
+  agent: ResponseContext,
+  out: Outbox,
+  folded: Folded,
+  { connection, asked }: Waiter,
+): boolean {
   const { entry, decree, verdict } = folded;
   if (!sameRequest(asked, decree)) {
     const text = `another leader has filled entry ${entry} otherwise; ask again with the same id and no`;
@@ -287,7 +292,7 @@ function isMeant(agent: Answering, out: Outbox, folded: Folded, { connection, as
 
 /** The application answered an entry. Answers are kept for clients that ask again, up to a bound. */
 export function onAppResponse(
-  agent: Answering,
+  agent: ResponseContext,
   out: Outbox,
   { entry, value, wishes }: Event & { readonly type: 'app-response' },
 ): void {
@@ -299,18 +304,18 @@ export function onAppResponse(
   const waiters = answers.waiters.get(entry) ?? [];
   answers.waiters.delete(entry);
   for (const { connection, asked } of waiters)
-    tellAnswer(agent, out, connection, requestOf(asked), entry, value);
+    sendResponse(agent, out, connection, requestOf(asked), entry, value);
 }
 
 /** An application will answer from `first` on. Clients that wait for an entry before that are told that nobody answers it. */
-export function onAppAttached(agent: Answering, out: Outbox, first: Entry): void {
+export function onAppAttached(agent: ResponseContext, out: Outbox, first: Entry): void {
   const { answers } = agent.clients;
   answers.app = 'attached';
   answers.answered = first;
   for (const [entry, waiters] of [...answers.waiters]) {
     if (entry >= first || !isCommitted(agent, entry)) continue;
     answers.waiters.delete(entry);
-    for (const { connection, asked } of waiters) answerFromEntry(agent, out, connection, asked, entry);
+    for (const { connection, asked } of waiters) respondFromEntry(agent, out, connection, asked, entry);
   }
 }
 
@@ -318,7 +323,7 @@ export function onAppAttached(agent: Answering, out: Outbox, first: Entry): void
  * The application left. If none is coming back, nobody can say what the waiting clients would have been answered; but
  * what it has answered stays the answer, since a request's value would be a second one.
  */
-export function onAppDetached(agent: Answering, out: Outbox, expected: boolean): void {
+export function onAppDetached(agent: ResponseContext, out: Outbox, expected: boolean): void {
   const { answers } = agent.clients;
   answers.app = expected ? 'expected' : 'none';
   answers.busy = false;
@@ -337,7 +342,7 @@ export function onAppDetached(agent: Answering, out: Outbox, expected: boolean):
 }
 
 /** The reign is over: what was proposed may still be chosen, here or by another leader. */
-export function dropWaiters(agent: Answering, out: Outbox): void {
+export function dropWaiters(agent: ResponseContext, out: Outbox): void {
   const { answers } = agent.clients;
   const all = [...answers.waiters.values()].flat();
   answers.waiters.clear();
@@ -347,7 +352,7 @@ export function dropWaiters(agent: Answering, out: Outbox): void {
 }
 
 /** Grows waiting requests old. What was proposed may still happen, so their end is unknown. */
-export function ageWaiters(agent: Answering, out: Outbox): boolean {
+export function expireWaiters(agent: ResponseContext, out: Outbox): boolean {
   const { waiters } = agent.clients.answers;
   const any = waiters.size > 0;
   for (const [entry, list] of [...waiters]) {

@@ -8,7 +8,7 @@ import { digestOf } from './digest.js';
 import type { RecordingWriter } from './text.js';
 
 /** Records what is done with `step`, for those who run several nodes at once and have time for it. */
-export class Tape {
+export class StepRecorder {
   /** The nodes by their addresses, each with the state that it had last: another one is that of a new life. */
   readonly #nodes = new Map<string, { readonly node: number; state: AgentState }>();
 
