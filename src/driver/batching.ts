@@ -1,4 +1,5 @@
 import type { ClientId } from '../core/types/ids.js';
+import type { After } from './ports.js';
 
 /** A group waits no longer than this for clients that come back. In one data centre an answer and the next request take less. */
 export const MAX_GATHER_MS = 2;
@@ -56,5 +57,44 @@ export class Batching {
     const wanted = Math.round(this.#share * (this.#returned + this.#answered.size));
     if (this.#returned >= wanted) return 0;
     return Math.max(0, this.#chosen_ms + MAX_GATHER_MS - now_ms);
+  }
+}
+
+/**
+ * How long proposals wait at most: for the leader's own disk to take the group that they ride with, and for what has left
+ * before them to be chosen. Longer than good disks and a good network take, and short enough that a quorum of others decides
+ * without a disk that is slow, and that a far network is kept full. Learnt entries wait as long for the next vote, to be
+ * flushed along with it.
+ */
+export const MAX_BATCH_DELAY_MS = 5;
+
+/** The waits of the next group of records: for what rides with it, and for clients that come back. */
+export class BatchTimers {
+  readonly #after: After;
+  readonly #begin: () => void;
+  readonly #cancels = new Map<'ride' | 'gathering', () => void>();
+
+  /** `begin` is told once, when the first of them is over. */
+  constructor(after: After, begin: () => void) {
+    this.#after = after;
+    this.#begin = begin;
+  }
+
+  /** The group begins within this time. */
+  within(wait_ms: number): void {
+    const name = wait_ms >= MAX_BATCH_DELAY_MS ? 'ride' : 'gathering';
+    if (this.#cancels.has(name)) return;
+    const cancel = this.#after(wait_ms, () => {
+      if (this.#cancels.get(name) !== cancel) return;
+      this.clear();
+      this.#begin();
+    });
+    this.#cancels.set(name, cancel);
+  }
+
+  clear(): void {
+    if (this.#cancels.size === 0) return;
+    for (const cancel of this.#cancels.values()) cancel();
+    this.#cancels.clear();
   }
 }

@@ -5,7 +5,7 @@ import { connectResponse } from '../core/clients/clients.js';
 import { openReads } from '../core/clients/reads.js';
 import { NO_OP, type Decree } from '../core/types/decree.js';
 import { wantsWriting } from '../core/types/durability.js';
-import type { ClientReply, Effect } from '../core/types/effect.js';
+import type { AppRead, ClientReply, Effect } from '../core/types/effect.js';
 import type { Event } from '../core/types/event.js';
 import {
   NO_ROUND,
@@ -20,22 +20,59 @@ import type { AgentState } from '../core/state/state.js';
 import type { Snapshot } from '../core/types/snapshot.js';
 import type { Journal } from '../journal/journal.js';
 import type { Log } from '../journal/log.js';
-import {
-  MAX_EVENTS_PER_STEP,
-  MAX_FETCHED_PER_STEP,
-  MAX_BATCH_DELAY_MS,
-  MAX_UNFLUSHED_RECORDS,
-  MAX_WAITING_BYTES,
-} from './bounds.js';
-import type { DriverCallbacks } from './callbacks.js';
 import { Staleness } from './staleness.js';
+import { BatchTimers, MAX_BATCH_DELAY_MS } from './batching.js';
 import { Gate } from './gate.js';
 import { installSnapshot } from './install-snapshot.js';
 import { LeaderProbe } from './leader-probe.js';
 import type { ClientPort, LogFetch, Ports, SnapshotReceiver, SnapshotPart } from './ports.js';
 import { Timers } from './timers.js';
 import { traceEffect, traceEvent } from './trace.js';
-import { BatchTimers } from './batch-timers.js';
+
+/** The core gets this many entries of a stream of the log at once: a millisecond's work. */
+export const MAX_FETCHED_PER_STEP = 256;
+
+/** Events that are one step of the core at most: so many that what follows a step costs little beside them. */
+export const MAX_EVENTS_PER_STEP = 64;
+
+/** Records that may wait for the disk before a stream of the log is held up: a few groups' worth. */
+export const MAX_UNFLUSHED_RECORDS = 8192;
+
+/**
+ * Bytes of records that may wait for a disk that hangs or can't keep up: a good disk writes them in seconds. Beyond this bound
+ * the node pauses streams of the log, leaves clients' requests in their sockets, and drops messages of peers that need the
+ * disk. UDP may lose any message: peers send it again, or the node fetches the entries once the disk is back. Without a bound a
+ * node's memory would fill at the speed of the cluster.
+ */
+export const MAX_WAITING_BYTES = 32 * 1024 * 1024;
+
+/** The driver tells these to the node around it. The core knows nothing of them. */
+export interface DriverCallbacks {
+  onReign(): void;
+  onAbdicate(reason: string): void;
+  onFollow(leader: AgentIndex | undefined): void;
+  /** A leader that takes up nothing new has answered all that it had taken up. */
+  onFinished(): void;
+  /** A `hand-over` has ended. `leader` leads now, which may be this agent still. */
+  onHandedOver(leader: AgentIndex | undefined): void;
+  onCommitted(committed: Entry): void;
+  /** Reads are confirmed: the application answers them when it has been given every entry below `index`. */
+  onRead(index: Entry, reads: readonly AppRead[]): void;
+  /** The program or the disk is at fault: nothing may leave any more. */
+  onFatal(error: Error): void;
+  /** A leader wants to send large values: the node hands in `way` when it can, or can't. */
+  onOpenWay(): void;
+  /** A snapshot of another node has taken the place of the log's beginning. */
+  onInstalled(snapshot: Snapshot): void;
+  /** The members have changed, or are found elsewhere. */
+  onMembers(): void;
+  /** The cluster has removed this node, and the others do without it. */
+  onRemoved(): void;
+  /** Events were handled: requests may have been answered. */
+  onHandled(): void;
+  /** Input was ignored or refused; for counting. */
+  onNote(code: string): void;
+}
 
 /** Counts what clients ask and are told, and how long it takes. */
 export interface RequestObserver {

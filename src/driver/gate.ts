@@ -2,8 +2,7 @@ import type { Effect } from '../core/types/effect.js';
 import type { Position } from '../core/types/ids.js';
 import { MessageType, type AcceptRequest } from '../core/types/message.js';
 import type { AgentState } from '../core/state/state.js';
-import { MAX_BATCH_DELAY_MS } from './bounds.js';
-import { Batching } from './batching.js';
+import { Batching, MAX_BATCH_DELAY_MS } from './batching.js';
 
 /**
  * This many messages may wait for a disk that hangs. The gate drops the newest beyond that, as UDP may lose any message. A disk

@@ -3,10 +3,9 @@ import { newAgent } from '../../src/core/agent.js';
 import { position } from '../../src/core/types/ids.js';
 import { MessageType, type PeerMessage } from '../../src/core/types/message.js';
 import type { Journal } from '../../src/journal/journal.js';
-import { MAX_EVENTS_PER_STEP } from '../../src/driver/bounds.js';
 import { limitedLog } from '../../src/common/logging.js';
 import { Clock } from '../../src/driver/clock.js';
-import { Driver } from '../../src/driver/driver.js';
+import { Driver, MAX_EVENTS_PER_STEP } from '../../src/driver/driver.js';
 import { afterTimeout } from '../../src/server/common/platform.js';
 import { acceptRequest, agent, config, decree, heartbeat, prepare } from '../support/make.js';
 

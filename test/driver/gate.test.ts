@@ -12,9 +12,8 @@ import {
 } from '../../src/core/types/ids.js';
 import { newAgent } from '../../src/core/agent.js';
 import { MessageType } from '../../src/core/types/message.js';
-import { MAX_BATCH_DELAY_MS } from '../../src/driver/bounds.js';
 import { Gate } from '../../src/driver/gate.js';
-import { MAX_GATHER_MS } from '../../src/driver/batching.js';
+import { MAX_GATHER_MS, MAX_BATCH_DELAY_MS } from '../../src/driver/batching.js';
 import { config } from '../support/make.js';
 
 type Send = Effect & { readonly type: 'send' };

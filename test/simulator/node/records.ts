@@ -2,8 +2,7 @@ import { sameDecree } from '../../../src/core/types/decree.js';
 import type { Entry, Position } from '../../../src/core/types/ids.js';
 import type { JournalRecord, StoredEntry } from '../../../src/core/types/record.js';
 import type { Journal } from '../../../src/journal/journal.js';
-import { MAX_WAITING_BYTES } from '../../../src/driver/bounds.js';
-import type { DriverOptions } from '../../../src/driver/driver.js';
+import { MAX_WAITING_BYTES, type DriverOptions } from '../../../src/driver/driver.js';
 import { mustHold, SimulationFailure } from '../report/failure.js';
 import type { Process } from './process.js';
 
