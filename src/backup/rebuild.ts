@@ -15,7 +15,7 @@ import { quorumSize } from '../core/types/quorum.js';
 import type { Predecessor } from '../journal/identity.js';
 import { JournalError } from '../journal/journal-error.js';
 import { disk } from '../journal/storage.js';
-import { needsKey, noteKey } from '../server/common/security.js';
+import { needsKey, writeKeyMarker } from '../server/common/security.js';
 import { copySnapshotFiles, entryOfName } from '../snapshots/files.js';
 import { NewDirectory } from './new-directory.js';
 import type { Survivor } from './survivor.js';
@@ -140,7 +140,7 @@ export async function rebuild(
     if (made.next < known) throw new Error(`entry ${made.next} is missing in ${best.directory}`);
     for (const decree of accepted) made.put(decree);
     await made.finish(roundBeyond(survivors));
-    if (has_key) await noteKey(made.part);
+    if (has_key) await writeKeyMarker(made.part);
     await made.keep();
     return { member, entries: made.next };
   } catch (error) {

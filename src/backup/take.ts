@@ -5,7 +5,7 @@ import { indexOf, type Membership } from '../core/types/membership.js';
 import type { Predecessor } from '../journal/identity.js';
 import { fetchLog, type FetchOptions } from '../net/log/fetch-log.js';
 import { listOf } from '../server/common/member-lists.js';
-import { noteKey } from '../server/common/security.js';
+import { writeKeyMarker } from '../server/common/security.js';
 import { SnapshotTransfer } from '../server/snapshots/snapshot-transfer.js';
 import { NewDirectory } from './new-directory.js';
 import { readSurvivor } from './survivor.js';
@@ -61,7 +61,7 @@ export async function takeBackup(
     const found = copy.state.learner.committed;
     if (found !== made.next) throw new Error(`of ${made.next} entries only ${found} can be read back`);
     // Who had to show something has copied a cluster with a key.
-    if (source.credentials !== undefined) await noteKey(made.part);
+    if (source.credentials !== undefined) await writeKeyMarker(made.part);
     await made.keep();
     return found;
   } catch (error) {

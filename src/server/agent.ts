@@ -5,8 +5,8 @@ import type { Keepers } from './members/keepers.js';
 import type { RemovedError } from './members/commands.js';
 import { Node } from './node.js';
 import type { AgentOptions } from './common/options.js';
-import { Releases } from './common/cleanup-stack.js';
-import { recover, type Described } from './recovery.js';
+import { CleanupStack } from './common/cleanup-stack.js';
+import { recover, type StatusSource } from './recovery.js';
 import type { AgentStatus } from './monitoring/status.js';
 
 /** What can be watched of an agent. */
@@ -30,9 +30,9 @@ const silent: Log = () => undefined;
 export class Agent extends EventEmitter<AgentEvents> {
   readonly #options: AgentOptions;
   readonly #log: Log;
-  readonly #releases: Releases;
+  readonly #cleanup: CleanupStack;
   /** Known as soon as the data directory has said which node this is. */
-  #described: Described | undefined;
+  #described: StatusSource | undefined;
   /** Made when all is recovered. */
   #node: Node | undefined;
   #opening: Promise<Node> | undefined;
@@ -44,7 +44,7 @@ export class Agent extends EventEmitter<AgentEvents> {
     super();
     this.#options = options;
     this.#log = options.log ?? silent;
-    this.#releases = new Releases(this.#log);
+    this.#cleanup = new CleanupStack(this.#log);
   }
 
   /** Where the agent listens, over UDP and TCP alike. Known once it has started. */
@@ -62,7 +62,7 @@ export class Agent extends EventEmitter<AgentEvents> {
     return this.#node?.keepers;
   }
 
-  get #description(): Described {
+  get #description(): StatusSource {
     if (this.#described === undefined) throw new Error('the agent has not been started');
     return this.#described;
   }
@@ -81,7 +81,7 @@ export class Agent extends EventEmitter<AgentEvents> {
       node = await opening;
     } catch (error) {
       this.#phase = 'over';
-      await this.#releases.all();
+      await this.#cleanup.all();
       throw error;
     }
     if (this.#hasEnded()) {
@@ -100,18 +100,18 @@ export class Agent extends EventEmitter<AgentEvents> {
   async #open(): Promise<Node> {
     const onFatal = (error: Error): void => this.#fail(error);
     const recovered = await recover({
-      ...{ options: this.#options, log: this.#log, releases: this.#releases, onFatal },
+      ...{ options: this.#options, log: this.#log, cleanup: this.#cleanup, onFatal },
       onIdentified: (described) => (this.#described = described),
     });
     const node = new Node(recovered, {
       onLeader: (address) => this.emit('leader', address),
       onCommitted: (committed) => this.emit('committed', committed),
       onDone: (who) => this.#onDone(who),
-      onRemoved: (error) => this.#retire(error),
+      onRemoved: (error) => this.#onRemoved(error),
       onFatal,
     });
     this.#described = this.#node = node;
-    await node.open(this.#releases);
+    await node.open(this.#cleanup);
     return node;
   }
 
@@ -154,7 +154,7 @@ export class Agent extends EventEmitter<AgentEvents> {
     this.#node?.endChanges();
     await this.#opened();
     this.#node?.failOpenRequests();
-    await this.#releases.all();
+    await this.#cleanup.all();
     this.#log('info', 'stopped', 'has stopped');
   }
 
@@ -169,7 +169,7 @@ export class Agent extends EventEmitter<AgentEvents> {
   }
 
   /** The cluster does without this node: it would only be in the way. */
-  #retire(error: RemovedError): void {
+  #onRemoved(error: RemovedError): void {
     this.#log('warn', 'removed', error.message);
     this.#stopping ??= this.#stop().then(() => {
       this.emit('failed', error);
@@ -183,7 +183,7 @@ export class Agent extends EventEmitter<AgentEvents> {
     this.#node?.halt();
     this.#log('error', 'failed', `stops, since it can't go on safely: ${error.message}`);
     this.#stopping ??= this.#opened()
-      .then(() => this.#releases.all())
+      .then(() => this.#cleanup.all())
       .finally(() => this.emit('failed', error));
   }
 }

@@ -16,16 +16,16 @@ import {
 import type { Counters } from '../common/counters.js';
 import type { Log } from '../common/logging.js';
 import type { Application } from './app/application.js';
-import type { Told } from './app/divergence/sent-responses.js';
+import type { SentResponses } from './app/divergence/sent-responses.js';
 import { answerFor, asksForAnswer, asksForDigests, digestsFor } from './app/divergence/digests.js';
 import type { Driver } from '../driver/driver.js';
 import type { Watches } from '../driver/watches.js';
-import { placeOf } from './common/listening.js';
+import { peerAddress } from './common/listening.js';
 import { listOf } from './common/member-lists.js';
-import { obeysDone, type AgentOptions } from './common/options.js';
+import { acceptsDone, type AgentOptions } from './common/options.js';
 import type { Keepers } from './members/keepers.js';
 import type { Members } from './members/members.js';
-import { isAboutMembers, MemberRequests, type EntryDecisions } from './members/member-requests.js';
+import { isMembersRequest, MemberRequests, type EntryDecisions } from './members/member-requests.js';
 import type { Peers } from './members/peers.js';
 import { MessageWriter, type Encoded } from '../wire/bytes/message-writer.js';
 import type { Security } from './common/security.js';
@@ -36,7 +36,7 @@ export interface ClientPortOptions {
   readonly limits: ListenerLimits;
   readonly application: Application;
   /** What clients were told. */
-  readonly told: Told;
+  readonly told: SentResponses;
   readonly driver: Driver;
   readonly watches: Watches;
   readonly members: Members;
@@ -72,7 +72,7 @@ export function newClientPort(parts: ClientPortOptions): ClientListener {
       new ClientWriter(from, {
         leader: () => {
           const leader = knownLeader(state);
-          return leader === undefined ? undefined : placeOf(state, security.here, leader);
+          return leader === undefined ? undefined : peerAddress(state, security.here, leader);
         },
         members: () => state.learner.membership,
         agents: state.config.agents,
@@ -141,7 +141,7 @@ class ClientRequests {
           connection.send(answerFor(message, state.clients.answers));
           return;
         }
-        if (isAboutMembers(message)) return this.#members.handle(connection, message);
+        if (isMembersRequest(message)) return this.#members.handle(connection, message);
         if (watches.take(connection, message)) return;
         driver.dispatchClient(connection, { type: 'client', connection: connection.id, message });
         return;
@@ -155,7 +155,7 @@ class ClientRequests {
         application.handle(connection, message);
         return;
       case MessageType.Done:
-        if (obeysDone(connection, options)) return onDone(connection.remote);
+        if (acceptsDone(connection, options)) return onDone(connection.remote);
         connection.refuse(
           'not-allowed',
           "Done is obeyed from the node's own machine only; start the node with --allow-remote-done to change that",
@@ -181,7 +181,7 @@ export class ClientWriter extends MessageWriter {
   readonly #options: ClientWriterOptions;
   #membership: Membership | undefined;
   /** Where those members are; undefined: where the cluster began. */
-  #places: string | undefined;
+  #addresses: string | undefined;
 
   constructor(self: Address, options: ClientWriterOptions) {
     super(self);
@@ -190,9 +190,9 @@ export class ClientWriter extends MessageWriter {
 
   get #members(): string | undefined {
     const membership = this.#options.members();
-    if (membership !== this.#membership) this.#places = newAddresses(membership, this.#options.agents);
+    if (membership !== this.#membership) this.#addresses = newAddresses(membership, this.#options.agents);
     this.#membership = membership;
-    return this.#places;
+    return this.#addresses;
   }
 
   override write(message: Message): Encoded {

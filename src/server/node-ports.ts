@@ -8,7 +8,7 @@ import { probePort } from '../net/common/probe-port.js';
 import type { LocalEndpoint } from '../net/common/hosts.js';
 import { fetchLog } from '../net/log/fetch-log.js';
 import { afterTimeout } from './common/platform.js';
-import { placeOf } from './common/listening.js';
+import { peerAddress } from './common/listening.js';
 import { listOf } from './common/member-lists.js';
 
 /** Nobody answers there. */
@@ -26,7 +26,7 @@ export interface NodePortsOptions {
 /** The world of a node's driver: the platform's timers and the network. */
 export function nodePorts({ state, here, clock, socket, peers }: NodePortsOptions): Ports {
   /** Where an agent is to be found; nowhere, if it has left the cluster. */
-  const place = (agent: AgentIndex): Address => placeOf(state, here, agent) ?? NOWHERE;
+  const place = (agent: AgentIndex): Address => peerAddress(state, here, agent) ?? NOWHERE;
   return {
     clock,
     after: afterTimeout,

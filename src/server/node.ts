@@ -15,34 +15,34 @@ import type { ClientListener } from '../net/clients/client-listener.js';
 import { Counters } from '../common/counters.js';
 import { isLoopback } from '../net/common/hosts.js';
 import { limitedLog } from '../common/logging.js';
-import { AnswerKeeper } from './app/divergence/response-recorder.js';
+import { ResponseRecorder } from './app/divergence/response-recorder.js';
 import { Comparison } from './app/divergence/comparison.js';
 import { Skips } from './upgrade/skips.js';
 import { Versions } from './upgrade/versions.js';
 import { newClientPort } from './client-port.js';
 import { logSource } from './log-source.js';
-import { clientServers, placeOf } from './common/listening.js';
+import { clientServers, peerAddress } from './common/listening.js';
 import { afterTimeout, drawHex } from './common/platform.js';
 import { shareDescriptors } from './common/descriptors.js';
-import { lendFew } from './snapshots/snapshot-transfer-limit.js';
-import { obeysDone } from './common/options.js';
-import type { Releases } from './common/cleanup-stack.js';
+import { limitSnapshotTransfers } from './snapshots/snapshot-transfer-limit.js';
+import { acceptsDone } from './common/options.js';
+import type { CleanupStack } from './common/cleanup-stack.js';
 import { openHttp } from './http/open.js';
-import { ClientPass } from './http/requests/node-credentials.js';
+import { NodeCredentials } from './http/requests/node-credentials.js';
 import { Keepers } from './members/keepers.js';
 import { removalOf, type RemovedError } from './members/commands.js';
 import type { EntryDecisions } from './members/member-requests.js';
 import { Members } from './members/members.js';
 import { Peers } from './members/peers.js';
-import { drawConfiguration } from './members/plan.js';
-import { Later } from './scheduler.js';
+import { nextConfiguration } from './members/plan.js';
+import { Scheduler } from './scheduler.js';
 import { nodePorts } from './node-ports.js';
-import type { Described, Recovered } from './recovery.js';
+import type { StatusSource, Recovered } from './recovery.js';
 import { SNAPSHOT_LOG_BYTES } from './snapshots/snapshot-scheduler.js';
-import { circumstancesOf, nodeStatus, type NodeSources } from './monitoring/node-status.js';
+import { readinessInputsOf, nodeStatus, type NodeSources } from './monitoring/node-status.js';
 import { whyNotReady } from './monitoring/readiness.js';
 import type { AgentStatus } from './monitoring/status.js';
-import { Vitals } from './monitoring/monitor.js';
+import { Monitor } from './monitoring/monitor.js';
 
 /** A node tells these to the `Agent` that runs it. */
 export interface NodeCallbacks {
@@ -58,21 +58,21 @@ export interface NodeCallbacks {
 }
 
 /** A node that takes part: the parts that talk to others, around what was recovered. */
-export class Node implements Described {
+export class Node implements StatusSource {
   readonly #recovered: Recovered;
   readonly #callbacks: NodeCallbacks;
   readonly #refused = new Counters<string>();
   readonly #socket: AgentSocket;
   readonly #peers: Peers;
-  readonly #vitals: Vitals;
+  readonly #monitor: Monitor;
   readonly #driver: Driver;
   readonly #watches: Watches;
-  readonly #way: LargeValueTransport;
+  readonly #large_values: LargeValueTransport;
   readonly #members: Members;
-  readonly #keeper: AnswerKeeper;
+  readonly #responses: ResponseRecorder;
   readonly #comparison: Comparison;
   readonly #versions: Versions;
-  readonly #later: Later;
+  readonly #scheduler: Scheduler;
   /** What the members tell one another of the program that they keep. */
   readonly keepers: Keepers;
   readonly #listener: ClientListener;
@@ -84,17 +84,17 @@ export class Node implements Described {
     this.#callbacks = callbacks;
     this.#socket = this.#newSocket();
     this.#peers = this.#newPeers();
-    this.#vitals = this.#newVitals();
-    this.#later = new Later(
+    this.#monitor = this.#newMonitor();
+    this.#scheduler = new Scheduler(
       recovered,
       () => this.#peers,
       (event) => this.#driver.dispatch(event),
     );
     this.#driver = this.#newDriver();
     this.#watches = this.#newWatches();
-    this.#way = this.#newWay();
+    this.#large_values = this.#newLargeValues();
     this.#members = this.#newMembers();
-    this.#keeper = new AnswerKeeper(recovered.state, recovered.record);
+    this.#responses = new ResponseRecorder(recovered.state, recovered.record);
     this.#comparison = this.#newComparison();
     this.#versions = this.#newVersions();
     this.keepers = this.#newKeepers();
@@ -103,7 +103,7 @@ export class Node implements Described {
       () => this.#peers.routes,
       () => this.#listener.recheck(),
     );
-    flushes.watch(this.#vitals.stopwatch);
+    flushes.watch(this.#monitor.stopwatch);
     flushes.watch(this.#driver);
     flushes.watch(recovered.snapshots);
   }
@@ -131,23 +131,23 @@ export class Node implements Described {
       listener: this.#listener,
       watches: this.#watches,
       keepers: this.keepers,
-      due: this.#later.due,
-      calls: this.#later.calls,
+      due: this.#scheduler.due,
+      calls: this.#scheduler.calls,
       refused: this.#refused,
     };
   }
 
   /** Binds the ports, and lets the log reach the application. What is opened is given back by `releases`. */
-  async open(releases: Releases): Promise<void> {
-    const { options, log, state, application, snapshots, security, black_box } = this.#recovered;
-    releases.add(() => this.#socket.close());
+  async open(cleanup: CleanupStack): Promise<void> {
+    const { options, log, state, application, snapshots, security, flight_recorder } = this.#recovered;
+    cleanup.add(() => this.#socket.close());
     await this.#socket.bind();
-    releases.add(() => this.#peers.stop());
-    releases.add(() => this.#listener.close());
-    releases.add(() => snapshots.stop());
-    releases.add(() => this.#comparison.stop());
-    releases.add(() => this.#versions.stop());
-    releases.add(() => application.end());
+    cleanup.add(() => this.#peers.stop());
+    cleanup.add(() => this.#listener.close());
+    cleanup.add(() => snapshots.stop());
+    cleanup.add(() => this.#comparison.stop());
+    cleanup.add(() => this.#versions.stop());
+    cleanup.add(() => application.end());
     await this.#attachApplication();
     const { http_connections: max_connections, warning } = shareDescriptors(options);
     if (warning !== undefined) log('warn', 'few-descriptors', warning);
@@ -155,13 +155,13 @@ export class Node implements Described {
     this.#members.reservePlaces();
     if (options.listen !== undefined) await saveListenAddress(disk, options.data_dir, options.listen);
     const http = await openHttp({
-      ...{ options, state, security, max_connections, log, vitals: this.#vitals },
+      ...{ options, state, security, max_connections, log, monitor: this.#monitor },
       status: () => this.status,
       own: this.#listener.address,
-      routes: black_box.routes,
+      routes: flight_recorder.routes,
     });
-    releases.add(() => http?.close());
-    releases.add(() => this.#vitals.stop());
+    cleanup.add(() => http?.close());
+    cleanup.add(() => this.#monitor.stop());
   }
 
   /** What is logged goes to the application, whose state is saved. */
@@ -172,9 +172,9 @@ export class Node implements Described {
       log_bytes: options.snapshot_log_bytes ?? SNAPSHOT_LOG_BYTES,
       allKnow: (format) => this.#peers.whyNotAll(format) === undefined,
     });
-    const lend = lendFew((name, entry) => snapshots.lend(name, entry));
+    const lend = limitSnapshotTransfers((name, entry) => snapshots.lend(name, entry));
     application.attach(
-      { ...logSource(state, journal, lend), time: this.#later.time },
+      { ...logSource(state, journal, lend), time: this.#scheduler.time },
       this.#driver,
       () => (isBehind(state) ? target(state) : state.learner.committed),
       state.learner,
@@ -189,7 +189,7 @@ export class Node implements Described {
     this.#recovered.application.start();
     this.#comparison.start();
     this.#versions.start();
-    this.#vitals.start();
+    this.#monitor.start();
   }
 
   /** Gives the lead to another node if this one has it; `hasEnded` says whether the node had to stop meanwhile. */
@@ -212,18 +212,18 @@ export class Node implements Described {
     this.#watches.stop();
     this.#driver.failOpenRequests();
     this.halt();
-    this.#way.stop();
+    this.#large_values.stop();
   }
 
   /** Nothing is handled or sent any more. */
   halt(): void {
-    this.#later.stop();
+    this.#scheduler.stop();
     this.#driver.stop();
   }
 
   /** Writes down what the node has done lately, within the caller's turn. */
   record(why: string): void {
-    this.#recovered.black_box.save(why);
+    this.#recovered.flight_recorder.save(why);
   }
 
   #newSocket(): AgentSocket {
@@ -239,7 +239,7 @@ export class Node implements Described {
       },
       onGreeting: (from, greeting) => {
         this.#peers.greeted(from, greeting);
-        if (this.#peers.refusal(from) === undefined) this.#later.time.heard(from, greeting);
+        if (this.#peers.refusal(from) === undefined) this.#scheduler.time.heard(from, greeting);
         this.#members.heard(from);
         this.#versions.heard(from);
       },
@@ -263,12 +263,12 @@ export class Node implements Described {
       trust: security.trust,
       lookup: options.lookup,
       onMoved: () => this.#members.reservePlaces(),
-      whyNotReady: () => whyNotReady(state, circumstancesOf(this.#sources)),
+      whyNotReady: () => whyNotReady(state, readinessInputsOf(this.#sources)),
       whyUnfit: () => this.#members.handover.unfit,
       whyBarred: () => application.obstacle,
       application: () => ({
-        ...this.#versions.standing,
-        ...this.#later.time.greeting,
+        ...this.#versions.appReport,
+        ...this.#scheduler.time.greeting,
         keeps: this.keepers.own,
       }),
       onObstacle: (obstacle) => this.#driver.dispatch({ type: 'obstacle', obstacle }),
@@ -278,9 +278,9 @@ export class Node implements Described {
     });
   }
 
-  #newVitals(): Vitals {
+  #newMonitor(): Monitor {
     const { options, state, security, clock } = this.#recovered;
-    return new Vitals({
+    return new Monitor({
       data_dir: options.data_dir,
       now_ms: clock.now_ms,
       state,
@@ -289,20 +289,20 @@ export class Node implements Described {
       peers: this.#peers,
       list: () => this.#members.list(),
       kept: () => this.keepers.report,
-      alarmDelay: () => this.#later.due.delay,
+      alarmDelay: () => this.#scheduler.due.delay,
     });
   }
 
   #newDriver(): Driver {
-    const { options, state, journal, snapshots, security, clock, black_box, log } = this.#recovered;
-    const recorder = black_box.attach(state, clock.now_ms);
+    const { options, state, journal, snapshots, security, clock, flight_recorder, log } = this.#recovered;
+    const recorder = flight_recorder.attach(state, clock.now_ms);
     return new Driver({
       state,
       journal,
       transfer: snapshots.transfer,
       ports: nodePorts({ state, here: security.here, clock, socket: this.#socket, peers: this.#peers }),
-      watch: this.#vitals.stopwatch,
-      ahead: this.#later.time.ahead,
+      watch: this.#monitor.stopwatch,
+      ahead: this.#scheduler.time.ahead,
       step: recorder && ((event) => recorder.step(event)),
       log,
       limited_log: limitedLog(log, clock.now_ms),
@@ -315,14 +315,14 @@ export class Node implements Described {
     const { options, identity, state, application, snapshots, log } = this.#recovered;
     return {
       onReign: () => {
-        this.#recovered.silence.lead();
+        this.#recovered.unanswered_index.lead();
         application.lead();
       },
       onAbdicate: (reason) => {
         const level = this.#members.handover.is_under_way ? 'info' : 'warn';
         log(level, 'abdicated', `leads no longer: ${reason}`);
-        this.#vitals.giveWay(reason);
-        this.#recovered.silence.follow();
+        this.#monitor.giveWay(reason);
+        this.#recovered.unanswered_index.follow();
         application.follow();
       },
       onFollow: (leader) => this.#onFollow(leader),
@@ -333,17 +333,17 @@ export class Node implements Described {
       onCommitted: (committed) => {
         application.wake();
         this.#versions.committed();
-        snapshots.look();
+        snapshots.poll();
         this.#callbacks.onCommitted(committed);
       },
-      onOpenWay: () => this.#way.open(),
+      onOpenWay: () => this.#large_values.open(),
       onInstalled: () => application.reload(),
       onRead: (index, reads) => application.read(index, reads),
       onHandled: () => {
         this.#watches.look();
-        this.#recovered.silence.handled();
-        this.#keeper.soon();
-        this.#later.look();
+        this.#recovered.unanswered_index.handled();
+        this.#responses.soon();
+        this.#scheduler.poll();
         this.#listener.wake();
       },
       onFatal: (error) => this.#fail(error),
@@ -360,13 +360,13 @@ export class Node implements Described {
     });
   }
 
-  #newWay(): LargeValueTransport {
+  #newLargeValues(): LargeValueTransport {
     const { state } = this.#recovered;
     return new LargeValueTransport({
       state,
       whyNotAll: (format) => this.#peers.whyNotAll(format),
       reaches: (peer) => this.#socket.reaches(peer),
-      drawConfiguration: () => drawConfiguration(state.learner, drawHex),
+      drawConfiguration: () => nextConfiguration(state.learner, drawHex),
       dispatch: (event) => this.#driver.dispatch(event),
       after: afterTimeout,
     });
@@ -377,12 +377,12 @@ export class Node implements Described {
     return new Members({
       ...{ state, journal: identity.journal, peers: this.#peers, driver: this.#driver, log },
       reserve: (hosts, places) => this.#listener.reserve(hosts, places),
-      tellClients: () => {
+      notifyClients: () => {
         this.#driver.tellMembers();
         this.#watches.tellMembers();
       },
-      noSubstitute: () => circumstancesOf(this.#sources).no_substitute,
-      clockAhead_ms: (member) => this.#later.time.ahead_ms(member),
+      noSubstitute: () => readinessInputsOf(this.#sources).no_substitute,
+      clockAhead_ms: (member) => this.#scheduler.time.ahead_ms(member),
     });
   }
 
@@ -392,18 +392,18 @@ export class Node implements Described {
     return new Comparison({
       ...{ state, here: security.here, app: application, check: application.answers, record },
       ask: queryDigests,
-      keeper: this.#keeper,
+      keeper: this.#responses,
       newestState: () => snapshots.newest,
     });
   }
 
   /** Sees to it which version of the application decides. */
   #newVersions(): Versions {
-    const { state, journal, application, snapshots, silence, security, log } = this.#recovered;
+    const { state, journal, application, snapshots, unanswered_index, security, log } = this.#recovered;
     const { handover } = this.#members;
     const explain = async (entry: Entry): Promise<{ asked: string; told: string | undefined }> => {
       const { leader } = state.election;
-      const peer = leader === undefined ? undefined : placeOf(state, security.here, leader);
+      const peer = leader === undefined ? undefined : peerAddress(state, security.here, leader);
       const told = peer && (await queryResponse(security.here, peer, entry));
       return { asked: textOf((await journal.read(entry)).decree.value), told };
     };
@@ -414,7 +414,7 @@ export class Node implements Described {
         snapshots,
         peers: this.#peers,
         handover,
-        silence,
+        unanswered_index,
         explain,
         driver: this.#driver,
         log,
@@ -427,12 +427,12 @@ export class Node implements Described {
     const { options, state, security, clock } = this.#recovered;
     const { guard } = security;
     const pass =
-      guard && new ClientPass(options.data_dir, state.config.self + 1, 'operate', () => guard.keyring);
+      guard && new NodeCredentials(options.data_dir, state.config.self + 1, 'operate', () => guard.keyring);
     return new Keepers({
       ...{ state, driver: this.#driver, peers: this.#peers, handover: this.#members.handover },
       servers: () => clientServers(this.#listener.address, state),
       credentials: async () => (await pass?.path()) ?? '',
-      onRuns: (moved) => this.#vitals.programRuns(moved),
+      onRuns: (moved) => this.#monitor.programRuns(moved),
       now_ms: clock.now_ms,
     });
   }
@@ -441,7 +441,7 @@ export class Node implements Described {
   #newDecisions(): EntryDecisions {
     const { state, application, record: told, security } = this.#recovered;
     const hasGotPast = async (member: AgentIndex, entry: Entry): Promise<boolean | undefined> => {
-      const peer = placeOf(state, security.here, member);
+      const peer = peerAddress(state, security.here, member);
       return peer && hasAnswered(security.here, peer, entry);
     };
     const skips = new Skips({
@@ -465,7 +465,7 @@ export class Node implements Described {
       limits: shareDescriptors(options).listener,
       self: nameOf(identity.agents, state.config.self),
       refused: this.#refused,
-      report: () => this.#vitals.report,
+      report: () => this.#monitor.report,
       onDone: (who) => this.#callbacks.onDone(who),
     });
   }
@@ -475,7 +475,7 @@ export class Node implements Described {
     const address = leader === undefined ? undefined : addressAt(state.learner.membership, leader);
     const name = address && formatAddress(address);
     const isSelf = leader === state.config.self;
-    this.#vitals.follow(leader);
+    this.#monitor.follow(leader);
     if (!isSelf) log('info', 'follow', name === undefined ? 'knows no leader' : `follows ${name}`);
     this.#callbacks.onLeader(name);
   }
@@ -484,12 +484,12 @@ export class Node implements Described {
   #onPeerDone(from: AgentIndex): void {
     const { state, options } = this.#recovered;
     const peer = addressAt(state.learner.membership, from);
-    if (peer !== undefined && obeysDone({ is_local: isLoopback(peer) }, options))
+    if (peer !== undefined && acceptsDone({ is_local: isLoopback(peer) }, options))
       this.#callbacks.onDone(formatAddress(peer));
   }
 
   #fail(error: Error): void {
-    this.#recovered.black_box.failed(error);
+    this.#recovered.flight_recorder.failed(error);
     this.#callbacks.onFatal(error);
   }
 }

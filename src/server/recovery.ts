@@ -16,16 +16,16 @@ import type { Log } from '../common/logging.js';
 import type { Application } from './app/application.js';
 import { openApplication } from './app/open-application.js';
 import { callPrograms } from './calls/programs.js';
-import { Silence } from './upgrade/unanswered-index.js';
+import { UnansweredIndex } from './upgrade/unanswered-index.js';
 import { Flushes } from './common/flushes.js';
-import { ownPlace, whereToListen } from './common/listening.js';
-import { shownName } from './common/member-lists.js';
+import { advertisedAddress, resolveListenAddress } from './common/listening.js';
+import { publicClusterName } from './common/member-lists.js';
 import { appPlace, OptionError, timesFrom, type AgentOptions } from './common/options.js';
 import { drawHex } from './common/platform.js';
-import type { Releases } from './common/cleanup-stack.js';
+import type { CleanupStack } from './common/cleanup-stack.js';
 import { Security } from './common/security.js';
 import { removalOf } from './members/commands.js';
-import { BlackBox } from './recorder/flight-recorder.js';
+import { FlightRecorder } from './recorder/flight-recorder.js';
 import { NodeSnapshots } from './snapshots/node-snapshots.js';
 import { copySnapshot } from './snapshots/snapshot-copy.js';
 import { DiskWatch } from './monitoring/disk-watch.js';
@@ -33,7 +33,7 @@ import { statusInRecovery } from './monitoring/node-status.js';
 import type { AgentStatus } from './monitoring/status.js';
 
 /** What can be told of a node at any time. */
-export interface Described {
+export interface StatusSource {
   /** Where the node listens, over UDP and TCP alike, or is to. */
   readonly address: Address;
   readonly status: AgentStatus;
@@ -43,9 +43,9 @@ export interface RecoveryOptions {
   readonly options: AgentOptions;
   readonly log: Log;
   /** Takes note of everything that is opened. */
-  readonly releases: Releases;
+  readonly cleanup: CleanupStack;
   /** The data directory has said which node this is. The journal is read next, which may take long. */
-  readonly onIdentified: (node: Described) => void;
+  readonly onIdentified: (node: StatusSource) => void;
   /** The disk is at fault: no message, vote or answer may leave any more. */
   readonly onFatal: (error: Error) => void;
 }
@@ -65,14 +65,14 @@ export interface Recovered {
   /** What clients were answered. */
   readonly record: ResponseDigests;
   /** From which entry on they were told nothing here. */
-  readonly silence: Silence;
+  readonly unanswered_index: UnansweredIndex;
   /** Entries below this one were here when this release, or one like it, was started first. */
   readonly earlier: Entry;
   readonly journal: Journal;
   /** Groups that the journal had before this life. */
   readonly began: number;
   readonly flushes: Flushes;
-  readonly black_box: BlackBox;
+  readonly flight_recorder: FlightRecorder;
   /** What was noted of the other members in earlier lives. */
   readonly notes: MemberMetadataMap;
   /** Where the node is to listen, by number. */
@@ -87,7 +87,7 @@ const MAX_FIRST_QUESTION = 2 ** 48 - 1;
 export async function recover({
   options,
   log,
-  releases,
+  cleanup,
   onIdentified,
   onFatal,
 }: RecoveryOptions): Promise<Recovered> {
@@ -95,7 +95,7 @@ export async function recover({
   const clock = new Clock();
   const started_ms = performance.now();
   const lock = await lockDirectory(data_dir);
-  releases.add(() => lock.release());
+  cleanup.add(() => lock.release());
   const identity = await readIdentity(data_dir);
   const state = firstState(identity, options);
   const snapshots = await NodeSnapshots.open({
@@ -108,10 +108,10 @@ export async function recover({
     log,
   });
   const note = await ApplicationMetadata.open(disk, data_dir);
-  const silence = new Silence(state, note.silent_from);
+  const unanswered_index = new UnansweredIndex(state, note.silent_from);
   // It holds for as long as the node is off.
   await note.keep({ silent_from: undefined });
-  releases.add(() => note.keep({ silent_from: silence.from }));
+  cleanup.add(() => note.keep({ silent_from: unanswered_index.from }));
   const programs = await callPrograms(options, log);
   const { application, record } = await openApplication(identity, options, {
     ...{ states: snapshots.states, note, log },
@@ -123,28 +123,40 @@ export async function recover({
     },
   });
   await snapshots.restore(state, identity);
-  const black_box = new BlackBox({ ...options, log });
-  releases.add(() => black_box.saveIfFailed());
+  const flight_recorder = new FlightRecorder({ ...options, log });
+  cleanup.add(() => flight_recorder.saveIfFailed());
   const flushes = new Flushes();
   const journal = await readJournal(state, identity, flushes, { options, log, onFatal });
   const earlier = await note.begin(entryOf(Math.max(state.learner.committed, state.acceptor.length)));
   const { leader_timeout_ms } = state.config;
   const disk_watch = new DiskWatch({ leader_timeout_ms, log });
   flushes.watch(disk_watch);
-  releases.add(() => journal.close().finally(() => disk_watch.stop()));
+  cleanup.add(() => journal.close().finally(() => disk_watch.stop()));
   if (isForgotten(state)) throw removalOf(state, identity, options);
   const began = journal.groups;
   await journal.writeStartRecord(state.learner.committed);
   const notes = await readMemberMetadata(data_dir, identity.agents);
-  const address = await whereToListen(identity, options);
+  const address = await resolveListenAddress(identity, options);
   const security = await Security.open(options, {
-    ...{ state, here: address, place: ownPlace(state, identity) },
+    ...{ state, here: address, place: advertisedAddress(state, identity) },
     ...{ now_ms: clock.now_ms, log },
   });
-  releases.add(() => security.stop());
+  cleanup.add(() => security.stop());
   return {
-    ...{ options, log, clock, started_ms, identity, state, snapshots, application, record, silence, earlier },
-    ...{ programs, journal, began, flushes, black_box, notes, address, security },
+    ...{
+      options,
+      log,
+      clock,
+      started_ms,
+      identity,
+      state,
+      snapshots,
+      application,
+      record,
+      unanswered_index,
+      earlier,
+    },
+    ...{ programs, journal, began, flushes, flight_recorder, notes, address, security },
   };
 }
 
@@ -164,7 +176,7 @@ function firstState(identity: Identity, options: AgentOptions): AgentState {
     self: membersOf(identity).self,
     agents,
     cluster,
-    shown: shownName({ agents, cluster }),
+    shown: publicClusterName({ agents, cluster }),
     ...(joined && { joined: joined.membership }),
     has_app,
     app_follows: has_app && appPlace(identity, options) === 'all',

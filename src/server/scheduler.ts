@@ -1,7 +1,7 @@
 import { ownRound } from '../core/liveness/election.js';
 import type { Event } from '../core/types/event.js';
 import { entry as entryOf } from '../core/types/ids.js';
-import { Due } from './time/alarm-scheduler.js';
+import { AlarmScheduler } from './time/alarm-scheduler.js';
 import { callKey } from './calls/call-key.js';
 import { Calls } from './calls/calls.js';
 import { afterTimeout, drawHex } from './common/platform.js';
@@ -11,9 +11,9 @@ import type { Recovered } from './recovery.js';
 import { Timekeeper } from './time/timekeeper.js';
 
 /** What a node does for an application that is told the time, and hears later what it has wished (spec.md, "Time" and "Alarms"). */
-export class Later {
+export class Scheduler {
   readonly time: Timekeeper;
-  readonly due: Due;
+  readonly due: AlarmScheduler;
   readonly calls: Calls;
 
   constructor(
@@ -28,7 +28,7 @@ export class Later {
       whyNotAll: (format) => peers().whyNotAll(format),
       answered: () => entryOf(Math.max(earlier, record.end)),
     });
-    this.due = new Due({
+    this.due = new AlarmScheduler({
       ...{ app: application, now_ms, after: afterTimeout, dispatch },
       reign: () => state.proposer.reign,
       time_ms: () => this.time.time_ms,
@@ -48,12 +48,12 @@ export class Later {
   }
 
   /** To be called when events were handled. */
-  look(): void {
-    this.time.look();
+  poll(): void {
+    this.time.poll();
     // An application that isn't told the time wishes nothing.
     if (this.time.logged === undefined) return;
-    this.due.look();
-    this.calls.look();
+    this.due.poll();
+    this.calls.poll();
   }
 
   /** Nothing is logged any more. */

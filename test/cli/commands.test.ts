@@ -5,7 +5,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { expect } from 'chai';
 import { initialise, VERSION, type AgentStatus } from '../../src/index.js';
-import { noteKey } from '../../src/server/common/security.js';
+import { writeKeyMarker } from '../../src/server/common/security.js';
 import { freePorts, LOOPBACK } from '../support/cluster-ports.js';
 import { paxosd, Program, runToEnd } from '../support/process.js';
 import { run, useWorkshop } from './support.js';
@@ -65,7 +65,7 @@ describe('paxosd', function () {
 
   it('recover of a node that had a key says how to start the new one with it, which refuses to start without', async () => {
     await run('init', '--listen', address, '--data-dir', path('a'));
-    await noteKey(path('a'));
+    await writeKeyMarker(path('a'));
     const recovered = await run('recover', path('a'), '--listen', address, '--data-dir', path('b'));
     expect(recovered.stderr).to.equal('');
     expect(recovered.stdout).to.match(/ start --data-dir \S+ --key KEY\n$/);

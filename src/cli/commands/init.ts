@@ -12,7 +12,7 @@ import { ownCredentials, readCredentials, type Credentials } from '../../keys/cr
 import { readKeyring } from '../../keys/key-file.js';
 import { isLoopback } from '../../net/common/hosts.js';
 import { standardError } from '../../server/common/output.js';
-import { warningFor } from '../../server/common/security.js';
+import { noKeyWarning } from '../../server/common/security.js';
 import { print } from '../terminal/print.js';
 import { asTyped, commandLine, ownCommand } from '../terminal/shell.js';
 import { addFolderFlags } from '../arguments/node-flags.js';
@@ -141,7 +141,7 @@ function whatNext(
   const secured = key === undefined ? [] : ['--key', key];
   const start = [...ownCommand(), 'start', '--data-dir', dataDir, ...secured];
   if (key === undefined && insecure === undefined && !isLoopback(listen))
-    standardError.write(`paxosd: ${warningFor(address)}\n`);
+    standardError.write(`paxosd: ${noKeyWarning(address)}\n`);
   return (
     `${dataDir} is now the data directory of node ${formatAddress(address)} in ${cluster}.\n` +
     note +

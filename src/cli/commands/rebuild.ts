@@ -8,7 +8,7 @@ import { readKeyring } from '../../keys/key-file.js';
 import { isLoopback } from '../../net/common/hosts.js';
 import { standardError } from '../../server/common/output.js';
 import { list } from '../../server/members/plan.js';
-import { needsKey, warningFor } from '../../server/common/security.js';
+import { needsKey, noKeyWarning } from '../../server/common/security.js';
 import { addFolderFlags } from '../arguments/node-flags.js';
 import { addressOf, reachableMembers, wholeNumber } from '../arguments/values.js';
 import { CommandFailure } from '../terminal/failure.js';
@@ -126,7 +126,7 @@ async function make(
   const secured = had_key || key !== undefined ? ['--key', key ?? UNKNOWN_KEY] : [];
   const next = commandLine([...ownCommand(), 'start', '--data-dir', dataDir, ...secured]);
   if (secured.length === 0 && insecure === undefined && !isLoopback(listen))
-    standardError.write(`paxosd: ${warningFor(listen)}\n`);
+    standardError.write(`paxosd: ${noKeyWarning(listen)}\n`);
   const note = had_key && key === undefined ? `; ${UNKNOWN_KEY} is the file with the cluster's key` : '';
   print(
     `${dataDir} is now the data directory of member ${member}, a cluster of its own, with all entries below ` +

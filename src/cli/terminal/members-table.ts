@@ -1,4 +1,4 @@
-import { clustersAround, type MemberList, type MemberStatus } from '../../server/members/member-list.js';
+import { foreignClusters, type MemberList, type MemberStatus } from '../../server/members/member-list.js';
 import { list as listed } from '../../server/members/plan.js';
 import { commandsVia } from '../../server/members/commands.js';
 import { versionLines } from '../../server/members/version-lines.js';
@@ -41,7 +41,7 @@ function outlook(list: MemberList, has_key: boolean): string {
     ...members.flatMap(({ id, refusal }) =>
       refusal === undefined ? [] : [`The votes of member ${id} don't count: ${refusal}.`],
     ),
-    ...clustersAround(list).map(
+    ...foreignClusters(list).map(
       ([cluster, addresses]) =>
         `${listed(addresses)} ${addresses.length > 1 ? 'take' : 'takes'} member ${self} for one of ${cluster}. Both clusters go on; have that one go on without this address: ` +
         `"${commandsVia(addresses[0] ?? '', has_key)(`remove ${own}`)}".`,

@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Client } from 'paxosd/client';
-import { OwnClient, type Session } from '../../server/common/in-process-client.js';
+import { InProcessClient, type Session } from '../../server/common/in-process-client.js';
 import { openSession } from '../../server/http/requests/request-forwarder.js';
 import type { Keepers } from '../../server/members/keepers.js';
 
@@ -20,7 +20,7 @@ export class LogClient {
   readonly #node: Node;
   readonly #newClient: (session?: Session) => Client;
   readonly #onSession: (session: number) => void;
-  #client: Client | OwnClient;
+  #client: Client | InProcessClient;
   /** Requests that the usual client has to end yet. */
   #open = 0;
   #session = 0;
@@ -81,7 +81,7 @@ export class LogClient {
 
   #ask(text: string, read: boolean): Promise<string | undefined> {
     const client = this.#client;
-    if (!(client instanceof OwnClient)) return this.#askUsually(client, text, read);
+    if (!(client instanceof InProcessClient)) return this.#askUsually(client, text, read);
     if (this.#closed || (client.is_open && this.#node.leads)) return client.ask(text, read);
     client.close();
     try {

@@ -8,7 +8,7 @@ import {
 import type { Event } from '../../core/types/event.js';
 import { entry as entryOf, type Entry } from '../../core/types/ids.js';
 import type { Value } from '../../core/types/value.js';
-import type { AppDoubts } from './divergence/divergence-handler.js';
+import type { DivergenceHandler } from './divergence/divergence-handler.js';
 import type { Standby } from './divergence/standby.js';
 
 export interface AppRoleOptions {
@@ -18,7 +18,7 @@ export interface AppRoleOptions {
   readonly deciding: () => ActiveVersion | undefined;
   /** The entries that are passed over, as the log says. */
   readonly skips: () => readonly Skip[];
-  readonly doubts: AppDoubts;
+  readonly divergence: DivergenceHandler;
   readonly standby: Standby;
   readonly driver: { dispatch(event: Event): void };
   /** Every entry below this is dealt with by the application that is there. */
@@ -32,7 +32,7 @@ export interface AppRoleOptions {
 }
 
 /** An application that is there: it has begun with the state of that entry. */
-interface Life {
+interface Run {
   readonly state: Entry;
   readonly reads: boolean;
 }
@@ -44,7 +44,7 @@ interface Life {
 export class AppRole {
   readonly #options: AppRoleOptions;
   /** The application that is there; undefined: none is. */
-  #life: Life | undefined;
+  #run: Run | undefined;
   /** The version that decided when this was looked at last. */
   #deciding: ActiveVersion | undefined;
   /** Whether the one here was that one: of a large program that is known only after it has begun. */
@@ -80,28 +80,28 @@ export class AppRole {
   attached(first: Entry, reads: boolean): void {
     this.#deciding = this.#options.deciding();
     this.#decided = this.decides;
-    this.#life = { state: first, reads };
-    if (this.decides && this.mayBeginWith(first)) this.#options.doubts.attached(first, reads, first);
+    this.#run = { state: first, reads };
+    if (this.decides && this.mayBeginWith(first)) this.#options.divergence.attached(first, reads, first);
     else this.#options.standby.begin(first, reads);
   }
 
   detached(): void {
-    this.#life = undefined;
+    this.#run = undefined;
     this.#options.standby.end();
-    this.#options.doubts.detached();
+    this.#options.divergence.detached();
   }
 
   /** Whether an answer may be passed on. `wishes`: a digest of what it wishes. */
   passes(entry: Entry, answer: Value | undefined, wishes = 0): boolean {
-    const { standby, doubts } = this.#options;
-    if (!this.waits) return doubts.passes(entry, answer, wishes);
+    const { standby, divergence } = this.#options;
+    if (!this.waits) return divergence.passes(entry, answer, wishes);
     standby.take(entry, answer, wishes);
     return false;
   }
 
   /** To be called when the log has grown, and when another version is known to run here. Returns whether anything follows from that. */
-  look(): boolean {
-    this.#lookAtSkips();
+  poll(): boolean {
+    this.#applySkips();
     const current = this.#options.deciding();
     const isNamed = current !== this.#deciding;
     if (!isNamed && this.decides === this.#decided) return false;
@@ -109,26 +109,26 @@ export class AppRole {
     this.#decided = this.decides;
     this.#options.standby.forget();
     if (isNamed && current?.void_from !== undefined) this.#options.forget(current.void_from);
-    if (this.#life !== undefined) this.#change(this.#life);
+    if (this.#run !== undefined) this.#change(this.#run);
     return true;
   }
 
   /** An application that was sent what is passed over by now begins anew; and one that waits to be started again waits no longer. */
-  #lookAtSkips(): void {
+  #applySkips(): void {
     const { skips, next, forget, reload } = this.#options;
     const before = this.#skips.length;
     this.#skips = skips();
     const added = this.#skips.slice(before);
     for (const { entry } of added) forget(entry);
-    if (added.some(({ entry }) => this.#life === undefined || (next() ?? 0) > entry)) reload();
+    if (added.some(({ entry }) => this.#run === undefined || (next() ?? 0) > entry)) reload();
   }
 
-  #change(life: Life): void {
-    const { standby, doubts, driver, done, reload } = this.#options;
+  #change(life: Run): void {
+    const { standby, divergence, driver, done, reload } = this.#options;
     if (!this.decides) {
       // It goes on beside the new one, as long as nobody starts another.
       if (this.waits) return;
-      doubts.detached();
+      divergence.detached();
       const state = done() ?? life.state;
       const { from = 0 } = this.#deciding ?? {};
       // What it has executed behind that, the other one decides: its state is no longer what the log has led to.
@@ -146,6 +146,6 @@ export class AppRole {
     const { answers } = standby.life ?? {};
     if (answers !== undefined) driver.dispatch({ type: 'recalled', answers });
     standby.end();
-    doubts.attached(done() ?? entryOf(0), life.reads, life.state);
+    divergence.attached(done() ?? entryOf(0), life.reads, life.state);
   }
 }

@@ -39,7 +39,7 @@ type AppWork =
     });
 
 /** What a node knows of any application. */
-interface About {
+interface CommonInputs {
   readonly version: string | undefined;
   readonly standby: Comparisons | undefined;
   /** How much of the log there was when it asked for it. */
@@ -48,7 +48,7 @@ interface About {
   readonly obstacle: string | undefined;
 }
 
-function versionOf({ version, standby }: About): Pick<AppSummary, 'version' | 'standby'> {
+function versionOf({ version, standby }: CommonInputs): Pick<AppSummary, 'version' | 'standby'> {
   const { compared = 0, different = 0, first } = standby ?? {};
   const comparisons = standby && { standby: { compared, different, ...(first && { first }) } };
   return { ...(version !== undefined && { version }), ...comparisons };
@@ -57,7 +57,7 @@ function versionOf({ version, standby }: About): Pick<AppSummary, 'version' | 's
 /** Of the process that `--app` runs. */
 export function summaryOfProcess(
   status: AppStatus,
-  about: About & {
+  about: CommonInputs & {
     readonly differs_at: Entry | undefined;
     readonly state_bytes: number;
     readonly is_other: boolean;
@@ -76,7 +76,7 @@ export function summaryOfProcess(
 }
 
 /** Of an application that has connected by itself; `app` is undefined if none has. */
-export function summaryOfConnection(app: LogReaders['app'], about: About): AppSummary {
+export function summaryOfConnection(app: LogReaders['app'], about: CommonInputs): AppSummary {
   if (app === undefined) return { state: 'none', ...versionOf(about) };
   const { next, done, unanswered, hanging } = app;
   const state = 'connected';

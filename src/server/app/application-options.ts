@@ -3,10 +3,10 @@ import type { After } from '../../driver/ports.js';
 import type { ApplicationMetadata } from '../../journal/application-metadata.js';
 import type { AppProcess, AppProcessOptions } from './runner/app-process.js';
 import type { AppPlace } from '../common/options.js';
-import type { AppStates } from '../snapshots/snapshot-selector.js';
+import type { SnapshotSelector } from '../snapshots/snapshot-selector.js';
 import type { AppExchange } from './runner/app-exchange.js';
 import type { AppProgramOptions } from './runner/app-program.js';
-import type { Told } from './divergence/sent-responses.js';
+import type { SentResponses } from './divergence/sent-responses.js';
 
 /** Runs the program that `--app` names. */
 export type AppRunner = Pick<
@@ -25,9 +25,9 @@ export interface ApplicationOptions extends AppProgramOptions {
   /** How long an answer may be due before the application is reported hanging: as long as clients wait for it. */
   readonly hang_ms: number;
   /** What it can begin with. */
-  readonly states?: Pick<AppStates, 'choose' | 'failed'>;
+  readonly states?: Pick<SnapshotSelector, 'choose' | 'failed'>;
   /** The answers that clients got, with which the application has to agree, and the file that keeps them. */
-  readonly told?: Told & { cut(entry: Entry): void };
+  readonly told?: SentResponses & { cut(entry: Entry): void };
   readonly path?: string;
   /** What the last life of the node says of it. */
   readonly note?: Pick<ApplicationMetadata, 'is_foreign' | 'keep'>;

@@ -12,9 +12,9 @@ import type { AppSource } from '../../net/log/app-stream.js';
 import type { TimeSource } from '../../net/log/log-time.js';
 import type { PendingActions } from '../../net/log/pending-actions.js';
 import type { ClientConnection, ClientRefusal } from '../../net/clients/client-connection.js';
-import { AnswerCheck, type Difference } from './divergence/response-check.js';
-import { NOTHING_TOLD } from './divergence/sent-responses.js';
-import { AppDoubts } from './divergence/divergence-handler.js';
+import { ResponseCheck, type Difference } from './divergence/response-check.js';
+import { NO_SENT_RESPONSES } from './divergence/sent-responses.js';
+import { DivergenceHandler } from './divergence/divergence-handler.js';
 import { AppFailures } from './app-failures.js';
 import { AppProgram } from './runner/app-program.js';
 import type { ApplicationOptions, AppRunner } from './application-options.js';
@@ -22,12 +22,12 @@ import { AppRole } from './app-role.js';
 import { answerEvent, clientCallbacks, newPace, readerCallbacks, type Dispatcher } from './dispatcher.js';
 import { Standby } from './divergence/standby.js';
 import { summaryOfConnection, summaryOfProcess, type AppSummary } from './app-summary.js';
-import { Feed } from './apply-batcher.js';
+import { ApplyBatcher } from './apply-batcher.js';
 import { Latch } from '../common/latch.js';
-import { openOwnListener } from './runner/owner-checked-listener.js';
+import { openOwnerCheckedListener } from './runner/owner-checked-listener.js';
 
 /** What the log says of the application. */
-type AboutApplication = Pick<LearnerState, 'deciding' | 'skips'>;
+type LoggedAppState = Pick<LearnerState, 'deciding' | 'skips'>;
 
 /** An application that is further behind is still being given the log again. */
 const MAX_LACKING_ENTRIES = 4096;
@@ -39,11 +39,11 @@ const MAX_LACKING_ENTRIES = 4096;
 export class Application {
   readonly #options: ApplicationOptions;
   /** Holds the application against what clients were answered. */
-  readonly answers: AnswerCheck;
+  readonly answers: ResponseCheck;
   readonly #program: AppProgram;
   /** Its answers, while another version decides. */
   readonly standby: Standby;
-  #doubts: AppDoubts | undefined;
+  #divergence: DivergenceHandler | undefined;
   #role: AppRole | undefined;
   #process: AppRunner | undefined;
   #driver: Dispatcher | undefined;
@@ -52,7 +52,7 @@ export class Application {
   #readers: LogReaders | undefined;
   #source: AppSource | undefined;
   /** How many applications have asked for the log so far. */
-  #lives = 0;
+  #runs = 0;
   /** How much of the log there was when the application asked for it. */
   #replay_to = entry(0);
   /** The first entry that it asked for: its own state covers the entries before. */
@@ -66,16 +66,16 @@ export class Application {
   #isHeld = false;
   #wants_time: boolean | undefined;
   #time: TimeSource | undefined;
-  #said: AboutApplication = { deciding: undefined, skips: [] };
-  readonly #feed: Feed;
+  #logged: LoggedAppState = { deciding: undefined, skips: [] };
+  readonly #batcher: ApplyBatcher;
   readonly #failures = new AppFailures();
 
   constructor(options: ApplicationOptions) {
     this.#options = options;
-    const { told = NOTHING_TOLD } = options;
-    this.answers = new AnswerCheck(told);
+    const { told = NO_SENT_RESPONSES } = options;
+    this.answers = new ResponseCheck(told);
     this.standby = new Standby(told);
-    this.#feed = new Feed(
+    this.#batcher = new ApplyBatcher(
       () => this.#source?.committed() ?? entry(0),
       () => this.#process?.wake(),
       options.after,
@@ -83,7 +83,7 @@ export class Application {
     this.#program = new AppProgram(options, (version) => {
       this.standby.forget();
       this.#driver?.dispatch({ type: 'app-version', version });
-      if (this.#role?.look() === true) this.#run();
+      if (this.#role?.poll() === true) this.#run();
     });
   }
 
@@ -113,15 +113,15 @@ export class Application {
     source: AppSource,
     driver: Dispatcher,
     known: () => Entry,
-    said: AboutApplication = this.#said,
+    said: LoggedAppState = this.#logged,
   ): void {
     const { hang_ms } = this.#options;
     this.#known = known;
     this.#driver = driver;
     this.#time = source.time;
-    this.#said = said;
+    this.#logged = said;
     const begin = (first: Entry): void => {
-      this.#lives++;
+      this.#runs++;
       this.#replay_to = known();
       this.#first = first;
       if (this.#leads) this.#checkState();
@@ -145,17 +145,26 @@ export class Application {
     this.#process = this.#newProcess(command, source, driver, begin, this.#role);
   }
 
-  #newRole(driver: Dispatcher, said: AboutApplication): AppRole {
+  #newRole(driver: Dispatcher, said: LoggedAppState): AppRole {
     const { path = '', log } = this.#options;
     const version = (): string | undefined => this.version;
     const done = (): Entry | undefined => this.#process?.status.done;
     const reload = (): void => this.reload();
     const leads = (): boolean => this.#leads;
     const forget = (entry: Entry): void => this.#options.told?.cut(entry);
-    const doubts = new AppDoubts({ check: this.answers, driver, leads, version, done, reload, path, log });
-    this.#doubts = doubts;
+    const divergence = new DivergenceHandler({
+      check: this.answers,
+      driver,
+      leads,
+      version,
+      done,
+      reload,
+      path,
+      log,
+    });
+    this.#divergence = divergence;
     return new AppRole({
-      ...{ version, doubts, standby: this.standby, driver, done, forget, reload },
+      ...{ version, divergence, standby: this.standby, driver, done, forget, reload },
       deciding: () => said.deciding,
       skips: () => said.skips,
       next: () => this.#process?.status.next,
@@ -169,7 +178,7 @@ export class Application {
     begin: (first: Entry) => void,
     role: AppRole,
   ): AppRunner {
-    const { told = NOTHING_TOLD, note, log, hang_ms } = this.#options;
+    const { told = NO_SENT_RESPONSES, note, log, hang_ms } = this.#options;
     const { run = (options: AppProcessOptions) => new AppProcess(options) } = this.#options;
     return run({
       command,
@@ -180,7 +189,7 @@ export class Application {
         committed: () => {
           if (this.#isWithheld) return this.#first;
           // Otherwise each answer would fetch the newly chosen entries, a few at a time.
-          return this.#leads ? source.committed() : this.#feed.end;
+          return this.#leads ? source.committed() : this.#batcher.end;
         },
         // Answers are compared with what clients were told, also those that nobody may ask for any more.
         isRemembered: (entry, decree) =>
@@ -190,7 +199,7 @@ export class Application {
       watch: this.#program.versions,
       log,
       timing: { hang_ms },
-      ...(this.#options.is_guarded && { openListener: openOwnListener(this.#options.user) }),
+      ...(this.#options.is_guarded && { openListener: openOwnerCheckedListener(this.#options.user) }),
     });
   }
 
@@ -262,14 +271,14 @@ export class Application {
   /** Every entry below this is dealt with by the application; undefined: none is there, or it is still being given the log again. */
   get done(): Entry | undefined {
     const done = this.#process === undefined ? this.#readers?.app?.done : this.#process.status.done;
-    const { void_from, at } = this.#said.deciding ?? {};
+    const { void_from, at } = this.#logged.deciding ?? {};
     // Where an operator has had another version decide, that entry says for what nobody is called any more.
     const known = Math.max(this.#replay_to, void_from === undefined || at === undefined ? 0 : at + 1);
     return done === undefined || done < known ? undefined : done;
   }
 
   get lives(): number {
-    return this.#lives;
+    return this.#runs;
   }
 
   /** Whether another version decides, and the application here only waits to take over. */
@@ -295,7 +304,7 @@ export class Application {
 
   /** What is in the way of all requests as long as this application is here; undefined: nothing. */
   get obstacle(): string | undefined {
-    return this.#doubts?.obstacle;
+    return this.#divergence?.obstacle;
   }
 
   /** The first answer of a version that waits of which this node doesn't know what clients were told; undefined: there is none. */
@@ -305,7 +314,7 @@ export class Application {
 
   /** It has answered an entry otherwise than the leader's. */
   differ(difference: Difference): void {
-    this.#doubts?.differ(difference);
+    this.#divergence?.differ(difference);
   }
 
   get summary(): AppSummary {
@@ -328,7 +337,7 @@ export class Application {
   /** The node takes part from now on. */
   start(): void {
     this.#run();
-    this.#feed.now();
+    this.#batcher.now();
   }
 
   /** Where applications run on leaders only, one whose version waits to take over has to show itself all the same. */
@@ -353,9 +362,9 @@ export class Application {
     this.#leads = true;
     this.#run();
     this.#process?.hurry();
-    this.#doubts?.turn();
+    this.#divergence?.turn();
     this.#checkState();
-    this.#feed.now();
+    this.#batcher.now();
   }
 
   /** An application that has the state of an older cluster takes new entries for done. */
@@ -371,16 +380,16 @@ export class Application {
   /** Leadership is lost. What the application has seen was chosen, so there is nothing that it would have to undo. */
   follow(): void {
     this.#leads = false;
-    this.#doubts?.turn();
-    this.#feed.now();
+    this.#divergence?.turn();
+    this.#batcher.now();
     this.#run();
   }
 
   /** The commit index has moved. */
   wake(): void {
-    if (this.#role?.look() === true) this.#run();
+    if (this.#role?.poll() === true) this.#run();
     if (this.#leads) this.#process?.wake();
-    else this.#feed.soon();
+    else this.#batcher.soon();
     this.#readers?.wake();
   }
 
@@ -403,7 +412,7 @@ export class Application {
       this.#process?.save(entry, path) ?? Promise.reject(new Error('no application is run here'));
     const { exchange } = this.#options;
     const saved = exchange === undefined ? saves(file) : exchange.receive(file, saves);
-    this.#feed.now();
+    this.#batcher.now();
     return saved;
   }
 
@@ -437,7 +446,7 @@ export class Application {
   read(index: Entry, reads: readonly AppRead[]): void {
     if (this.#process === undefined) return this.#readers?.read(index, reads);
     this.#process.read(index, reads);
-    if (!this.#leads) this.#feed.want(index);
+    if (!this.#leads) this.#batcher.want(index);
   }
 
   reads(connection: ClientConnection): boolean {
@@ -468,7 +477,7 @@ export class Application {
 
   /** The node stops: streams end, and the process is gone when this resolves. */
   async end(): Promise<void> {
-    this.#feed.stop();
+    this.#batcher.stop();
     this.#readers?.stop();
     await this.#process?.stop();
     await this.#options.exchange?.close();

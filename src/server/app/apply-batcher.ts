@@ -6,10 +6,10 @@ import { afterTimeout } from '../common/platform.js';
  * A follower gives chosen entries to its application after this time, in groups, which cost less. Nobody waits for them, and
  * the application is never further behind when its node begins to lead.
  */
-const FOLLOWER_FEED_MS = 20;
+const FOLLOWER_BATCH_MS = 20;
 
 /** How much of the log the application of a follower may get by now. */
-export class Feed {
+export class ApplyBatcher {
   #cancel: (() => void) | undefined;
   #end = entryOf(0);
   /** Reads wait for the entries below this one. */
@@ -37,7 +37,7 @@ export class Feed {
   /** The log has grown: the application gets it soon, or at once if clients wait for that. */
   soon(): void {
     if (this.#isWanted) this.now();
-    else this.#cancel ??= this.after(FOLLOWER_FEED_MS, () => this.now());
+    else this.#cancel ??= this.after(FOLLOWER_BATCH_MS, () => this.now());
   }
 
   /** Reads wait for the entries below this one. */

@@ -4,7 +4,7 @@ import type { Identity } from '../../journal/identity.js';
 import { answersPath } from '../../journal/segment.js';
 import { disk } from '../../journal/storage.js';
 import type { Log } from '../../common/logging.js';
-import type { AppStates } from '../snapshots/snapshot-selector.js';
+import type { SnapshotSelector } from '../snapshots/snapshot-selector.js';
 import { AppExchange } from './runner/app-exchange.js';
 import { Application } from './application.js';
 import { appPlace, parseAppVersion, timesFrom, type AgentOptions } from '../common/options.js';
@@ -17,7 +17,7 @@ export async function openApplication(
     states,
     note,
     log,
-  }: { readonly states: AppStates; readonly note: ApplicationMetadata; readonly log: Log },
+  }: { readonly states: SnapshotSelector; readonly note: ApplicationMetadata; readonly log: Log },
 ): Promise<{ readonly application: Application; readonly record: ResponseDigests }> {
   const { data_dir, app: command, app_version: version, key, app_user: user } = options;
   const record = await ResponseDigests.open(disk, data_dir, log);

@@ -11,12 +11,12 @@ const FIRST_PAUSE_MS = 1000;
 const MAX_PAUSE_MS = 300_000;
 
 /** What the log is to say of a call. */
-export type Said = Omit<SystemEntry, 'time_ms'>;
+export type CallEntry = Omit<SystemEntry, 'time_ms'>;
 
 /** An open call, and how it goes. */
 export interface Attempt {
   call: PendingCall;
-  readonly line: Line;
+  readonly queue: CallQueue;
   /** How often it was tried. */
   tries: number;
   /** When it is tried next. */
@@ -29,12 +29,12 @@ export interface Attempt {
   /** Of what may be done once only: the round in which this node has said that it begins. */
   begins: number | undefined;
   /** What this node says of it until the log has that. */
-  said: Said | undefined;
+  proposed: CallEntry | undefined;
   state: 'waiting' | 'busy' | 'closed';
 }
 
 /** The open calls of one name. */
-export class Line {
+export class CallQueue {
   #busy = 0;
   #open = 0;
   #limit = MAX_BUSY;
@@ -70,9 +70,9 @@ export class Line {
       failing_ms: undefined,
       begins: undefined,
       run: undefined,
-      said: undefined,
+      proposed: undefined,
     };
-    const attempt: Attempt = { call, line: this, at_ms: now_ms, state: 'waiting', ...about };
+    const attempt: Attempt = { call, queue: this, at_ms: now_ms, state: 'waiting', ...about };
     this.#open++;
     // Where nobody can be called, nothing would take it out again.
     if (this.program !== undefined) this.#waiting.push(attempt);

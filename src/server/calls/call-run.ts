@@ -76,7 +76,7 @@ export class CallRun {
   readonly #options: CallRunOptions;
   readonly #answer: Uint8Array[] = [];
   #answer_bytes = 0;
-  #said = '';
+  #stderr = '';
   #child: AppChild | undefined;
   #timer: NodeJS.Timeout | undefined;
   #isLate = false;
@@ -146,13 +146,13 @@ export class CallRun {
     const { program, log } = this.#options;
     stream.once('close', () => {
       this.#open--;
-      this.#look();
+      this.#finishIfDone();
     });
     if (name === 'stderr' && !program.is_post) return showOutput(stream, name, log, program.name);
     stream.on('error', () => undefined);
     stream.on('data', (part: Uint8Array) => {
       if (name === 'stderr') {
-        this.#said = `${this.#said}${Buffer.from(part).toString()}`.slice(-MAX_REASON_LENGTH);
+        this.#stderr = `${this.#stderr}${Buffer.from(part).toString()}`.slice(-MAX_REASON_LENGTH);
         return;
       }
       this.#answer_bytes += part.length;
@@ -163,17 +163,17 @@ export class CallRun {
   #onGone(reason: string, code: number | undefined): void {
     clearTimeout(this.#timer);
     this.#gone = { reason, code };
-    this.#look();
+    this.#finishIfDone();
   }
 
   /** It is over when its last words have been read, too. */
-  #look(): void {
+  #finishIfDone(): void {
     if (this.#gone === undefined || this.#open > 0 || this.#isOver) return;
     this.#isOver = true;
     const { timeout_ms = CALL_TIMEOUT_MS, onOver } = this.#options;
     const { reason, code } = this.#gone;
     const last =
-      this.#said
+      this.#stderr
         .trimEnd()
         .split('\n')
         .at(-1)

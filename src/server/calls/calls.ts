@@ -5,13 +5,13 @@ import type { After } from '../../driver/ports.js';
 import { CallRun, type CallEnd, type CallProgram, type CallRunOptions } from './call-run.js';
 import { Counters } from '../../common/counters.js';
 import { limitedLog, type Log } from '../../common/logging.js';
-import { Line, type Attempt, type Said } from './call-queue.js';
+import { CallQueue, type Attempt, type CallEntry } from './call-queue.js';
 
 /** Calls at a time: each is a process at least. */
 const MAX_BUSY = 16;
 
 /** What is under way here is compared with the table of what is open so often at most. */
-const LOOK_MS = 20;
+const POLL_MS = 20;
 
 /**
  * All that is open is gone through less often the more there is. While a service is down, a hundred thousand calls may wait, and to go through
@@ -31,7 +31,7 @@ export interface CallsOptions {
   /** The calls that are open, by key; undefined: that isn't known, as the application is given the log again. */
   readonly open: () => ReadonlyMap<string, PendingCall> | undefined;
   /** Has something logged about a call; it may get lost. */
-  readonly say: (said: Said) => void;
+  readonly say: (proposed: CallEntry) => void;
   /** In which this node leads; undefined: it doesn't. */
   readonly round: () => number | undefined;
   /** By which whoever is called knows a call: no other one of any cluster has the same. */
@@ -73,14 +73,14 @@ export interface CallsStatus {
 export class Calls {
   readonly #options: CallsOptions;
   readonly #log: Log;
-  readonly #lines = new Map<string, Line>();
+  readonly #queues = new Map<string, CallQueue>();
   readonly #attempts = new Map<string, Attempt>();
   /** Those that are being made, or whose outcome the log doesn't have yet. */
   readonly #busy = new Set<Attempt>();
   /** When all that is open is gone through next. */
   #compare_ms = -Infinity;
   readonly #ended = new Counters<string>();
-  #cancelLook: (() => void) | undefined;
+  #cancelPoll: (() => void) | undefined;
   #cancelTimer: (() => void) | undefined;
 
   constructor(options: CallsOptions) {
@@ -89,41 +89,41 @@ export class Calls {
   }
 
   /** To be called when events were handled: more or less may be open, and another node may lead. */
-  look(): void {
+  poll(): void {
     const { round, open } = this.#options;
     if (this.#attempts.size === 0 && !open()?.size) return;
     if (round() === undefined) return this.stop();
-    this.#cancelLook ??= this.#options.after(LOOK_MS, () => {
-      this.#cancelLook = undefined;
-      this.#goOn();
+    this.#cancelPoll ??= this.#options.after(POLL_MS, () => {
+      this.#cancelPoll = undefined;
+      this.#advance();
     });
   }
 
   /** The next leader makes the calls. */
   stop(): void {
     for (const attempt of this.#attempts.values()) this.#close(attempt);
-    this.#cancelLook?.();
+    this.#cancelPoll?.();
     this.#cancelTimer?.();
-    this.#cancelLook = this.#cancelTimer = undefined;
+    this.#cancelPoll = this.#cancelTimer = undefined;
     this.#compare_ms = -Infinity;
-    this.#lines.clear();
+    this.#queues.clear();
   }
 
   /** How many names are kept. */
   get names(): number {
-    return this.#lines.size;
+    return this.#queues.size;
   }
 
   get summary(): CallsSummary[] {
     const first = new Map<string, { readonly attempt: Attempt; open: number }>();
     for (const attempt of this.#attempts.values()) {
-      const found = first.get(attempt.line.name);
+      const found = first.get(attempt.queue.name);
       if (found !== undefined) found.open++;
-      else if (first.size < MAX_SHOWN) first.set(attempt.line.name, { attempt, open: 1 });
+      else if (first.size < MAX_SHOWN) first.set(attempt.queue.name, { attempt, open: 1 });
     }
     const now_ms = this.#options.now_ms();
     return [...first].map(([name, { attempt, open }]) => ({
-      ...{ name, open, is_named: attempt.line.program !== undefined },
+      ...{ name, open, is_named: attempt.queue.program !== undefined },
       ...{ tries: attempt.tries, reason: attempt.reason },
       next_in_ms: attempt.state === 'busy' ? null : Math.max(0, attempt.at_ms - now_ms),
       failing_ms: attempt.failing_ms === undefined ? 0 : now_ms - attempt.failing_ms,
@@ -140,7 +140,7 @@ export class Calls {
     return { count: this.#attempts.size, open: this.summary, ended };
   }
 
-  #goOn(): void {
+  #advance(): void {
     const open = this.#options.open();
     // What runs goes on: an application that is given the log again opens and closes what is long past.
     if (open === undefined) return;
@@ -155,40 +155,40 @@ export class Calls {
     for (const [key, attempt] of this.#attempts) if (!open.has(key)) this.#close(attempt);
     for (const [key, call] of open) {
       const known = this.#attempts.get(key);
-      if (known === undefined) this.#attempts.set(key, this.#lineOf(call.name).open(call, now_ms));
+      if (known === undefined) this.#attempts.set(key, this.#queueOf(call.name).open(call, now_ms));
       else this.#follow(known, call);
     }
   }
 
-  #lineOf(name: string): Line {
-    let line = this.#lines.get(name);
-    if (line !== undefined) return line;
+  #queueOf(name: string): CallQueue {
+    let queue = this.#queues.get(name);
+    if (queue !== undefined) return queue;
     const program = this.#options.programs.get(name);
-    line = new Line(name, program);
-    this.#lines.set(name, line);
+    queue = new CallQueue(name, program);
+    this.#queues.set(name, queue);
     if (program === undefined)
       this.#log(
         'warn',
         'call-unnamed',
         `the application calls ${name}, which stays open: start this node with --call ${name}=…`,
       );
-    return line;
+    return queue;
   }
 
   #beginDue(open: ReadonlyMap<string, PendingCall>): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
     const now_ms = this.#options.now_ms();
-    const lines = [...this.#lines.values()];
-    let busy = lines.reduce((sum, line) => sum + line.busy, 0);
+    const queues = [...this.#queues.values()];
+    let busy = queues.reduce((sum, queue) => sum + queue.busy, 0);
     while (busy < MAX_BUSY) {
-      const due = lines.filter(({ next_ms }) => next_ms <= now_ms);
+      const due = queues.filter(({ next_ms }) => next_ms <= now_ms);
       // No name waits for the others to have none.
-      const line = due.reduce<Line | undefined>(
+      const queue = due.reduce<CallQueue | undefined>(
         (best, one) => (best && best.busy <= one.busy ? best : one),
         undefined,
       );
-      const attempt = line?.take();
+      const attempt = queue?.take();
       if (attempt === undefined) break;
       const call = open.get(attempt.call.key);
       if (call === undefined) {
@@ -200,9 +200,9 @@ export class Calls {
       busy++;
       this.#begin(attempt);
     }
-    const next_ms = Math.min(...lines.map((line) => line.next_ms));
+    const next_ms = Math.min(...queues.map((queue) => queue.next_ms));
     if (busy < MAX_BUSY && next_ms < Infinity)
-      this.#cancelTimer = this.#options.after(Math.max(next_ms - now_ms, 0), () => this.#goOn());
+      this.#cancelTimer = this.#options.after(Math.max(next_ms - now_ms, 0), () => this.#advance());
   }
 
   /**
@@ -210,7 +210,7 @@ export class Calls {
    * came.
    */
   #begin(attempt: Attempt): void {
-    const { call, line, begins } = attempt;
+    const { call, queue, begins } = attempt;
     if (call.begun === BEGUN_BEFORE)
       return this.#settle(
         attempt,
@@ -218,10 +218,10 @@ export class Calls {
         '',
         'another version of the application may have called for it',
       );
-    if (line.program?.is_once !== true) return this.#run(attempt);
+    if (queue.program?.is_once !== true) return this.#run(attempt);
     if (call.begun === undefined) {
       attempt.begins ??= this.#options.round();
-      return this.#say(attempt, { of: call.key, begins: attempt.begins });
+      return this.#propose(attempt, { of: call.key, begins: attempt.begins });
     }
     if (call.begun === begins) return this.#run(attempt);
     this.#settle(attempt, 'unknown', '', 'another leader has begun it, and nobody knows how far that came');
@@ -232,78 +232,80 @@ export class Calls {
     if (call === undefined) return this.#close(attempt);
     if (call === attempt.call) return;
     attempt.call = call;
-    if (attempt.said?.begins === undefined || call.begun === undefined) return;
-    attempt.said = undefined;
+    if (attempt.proposed?.begins === undefined || call.begun === undefined) return;
+    attempt.proposed = undefined;
     this.#begin(attempt);
   }
 
   #run(attempt: Attempt): void {
-    const { call, line } = attempt;
+    const { call, queue } = attempt;
     const { run = (options) => new CallRun(options), keyOf, log } = this.#options;
-    if (line.program === undefined) return;
+    if (queue.program === undefined) return;
     attempt.tries++;
     attempt.run = run({
-      ...{ program: line.program, value: call.value, log },
+      ...{ program: queue.program, value: call.value, log },
       key: keyOf(call),
       onOver: (end) => this.#over(attempt, end),
     });
   }
 
   #over(attempt: Attempt, { outcome, answer, reason, has_begun }: CallEnd): void {
-    const { line, state } = attempt;
+    const { queue, state } = attempt;
     if (state === 'closed') return;
     attempt.run = undefined;
     if (outcome !== 'again') {
-      line.answered();
-      if (answer === undefined) this.#leaveOut(line.name);
+      queue.answered();
+      if (answer === undefined) this.#warnResponseDropped(queue.name);
       this.#settle(attempt, outcome, answer ?? '', reason);
-    } else if (line.program?.is_once === true && has_begun) {
+    } else if (queue.program?.is_once === true && has_begun) {
       this.#settle(attempt, 'unknown', '', reason);
     } else {
-      this.#ended.count(`${line.name} again`);
+      this.#ended.count(`${queue.name} again`);
       this.#busy.delete(attempt);
-      const pause_ms = line.putBack(attempt, reason, this.#options.now_ms());
-      const text = `${line.name}: ${reason}; it is called again in ${pause_ms / 1000} s`;
+      const pause_ms = queue.putBack(attempt, reason, this.#options.now_ms());
+      const text = `${queue.name}: ${reason}; it is called again in ${pause_ms / 1000} s`;
       this.#log('warn', 'call-again', text, { call: attempt.call.key, tries: attempt.tries });
-      this.#goOn();
+      this.#advance();
     }
   }
 
   /** The application is to hear what came of it. */
   #settle(attempt: Attempt, outcome: CallOutcome, answer: string, reason: string): void {
-    const { call, line, tries } = attempt;
-    this.#ended.count(`${line.name} ${outcome}`);
+    const { call, queue, tries } = attempt;
+    this.#ended.count(`${queue.name} ${outcome}`);
     if (outcome !== 'done') {
       const level = outcome === 'unknown' ? 'warn' : 'info';
-      this.#log(level, `call-${outcome}`, `${line.name}: ${outcome}: ${reason}`, { call: call.key, tries });
+      this.#log(level, `call-${outcome}`, `${queue.name}: ${outcome}: ${reason}`, { call: call.key, tries });
     }
-    const said = { of: call.key, outcome, ...(answer !== '' && { answer }) };
-    const isShort = fitsDatagram(decreeOfSystemEntry({ ...said, time_ms: Number.MAX_SAFE_INTEGER }).value);
-    if (!isShort) this.#leaveOut(line.name);
-    this.#say(attempt, isShort ? said : { of: call.key, outcome });
+    const proposed = { of: call.key, outcome, ...(answer !== '' && { answer }) };
+    const isShort = fitsDatagram(
+      decreeOfSystemEntry({ ...proposed, time_ms: Number.MAX_SAFE_INTEGER }).value,
+    );
+    if (!isShort) this.#warnResponseDropped(queue.name);
+    this.#propose(attempt, isShort ? proposed : { of: call.key, outcome });
   }
 
-  #leaveOut(name: string): void {
+  #warnResponseDropped(name: string): void {
     const text = `${name}: the answer is no text, or too long for the log: the application gets none`;
     this.#log('warn', 'call-answer', text);
   }
 
   /** Says it until the log has it. */
-  #say(attempt: Attempt, said: Said): void {
-    attempt.said = said;
-    this.#options.say(said);
+  #propose(attempt: Attempt, proposed: CallEntry): void {
+    attempt.proposed = proposed;
+    this.#options.say(proposed);
     this.#options.after(REPEAT_MS, () => {
-      if (attempt.state === 'busy' && attempt.said === said) this.#say(attempt, said);
+      if (attempt.state === 'busy' && attempt.proposed === proposed) this.#propose(attempt, proposed);
     });
   }
 
   /** It is decided, or somebody else's. */
   #close(attempt: Attempt): void {
-    attempt.line.close(attempt);
+    attempt.queue.close(attempt);
     attempt.run?.end();
     attempt.run = undefined;
     this.#busy.delete(attempt);
     this.#attempts.delete(attempt.call.key);
-    if (this.#lines.size > MAX_SHOWN && attempt.line.is_idle) this.#lines.delete(attempt.line.name);
+    if (this.#queues.size > MAX_SHOWN && attempt.queue.is_idle) this.#queues.delete(attempt.queue.name);
   }
 }

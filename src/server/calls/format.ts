@@ -24,7 +24,7 @@ function stateOf({ is_named, tries, next_in_ms, reason }: CallsSummary): string 
 }
 
 /** What is wrong with calls, and what an operator can do. */
-export function callTroubles(
+export function callProblems(
   calls: readonly CallsSummary[],
 ): { readonly text: string; readonly advice: string; readonly command?: string }[] {
   return calls.flatMap(({ name, is_named, reason, failing_ms }) => {

@@ -2,10 +2,10 @@ import { BlockList, isIPv4, isIPv6 } from 'node:net';
 import { addressBytes } from '../../keys/address-bytes.js';
 
 /** What an address is for that isn't everybody's; `reserved`: nobody is to be found there. */
-export type Inside = 'loopback' | 'metadata' | 'link-local' | 'private' | 'reserved';
+export type InternalKind = 'loopback' | 'metadata' | 'link-local' | 'private' | 'reserved';
 
 /** The first list that has an address names it. */
-const LISTS: readonly (readonly [Inside, BlockList])[] = [
+const LISTS: readonly (readonly [InternalKind, BlockList])[] = [
   // Systems take "no address" for their own machine.
   ['loopback', listOf('0.0.0.0/8', '127.0.0.0/8', '::/127')],
   // There machines of a cloud get secrets without showing any. One of these addresses is of a public network.
@@ -35,7 +35,7 @@ const LISTS: readonly (readonly [Inside, BlockList])[] = [
 const PUBLIC = listOf('2000::/3');
 
 /** IPv6 addresses that lead to an IPv4 address, and where that stands in them, in bytes. */
-const LEADS_ON: readonly (readonly [BlockList, number])[] = [
+const EMBEDDED_IPV4: readonly (readonly [BlockList, number])[] = [
   [listOf('::ffff:0:0/96', '64:ff9b::/96'), 12],
   [listOf('2002::/16'), 2],
 ];
@@ -44,13 +44,13 @@ const LEADS_ON: readonly (readonly [BlockList, number])[] = [
  * What speaks against calling an address that a name has led to: the name may be somebody else's, and the address one of this
  * machine, of its network or of its cloud, where much is open to neighbours. Undefined: it is a public one.
  */
-export function insideOf(address: string): Inside | undefined {
+export function internalKindOf(address: string): InternalKind | undefined {
   const [host = ''] = address.split('%');
   if (isIPv4(host)) return LISTS.find(([, list]) => list.check(host, 'ipv4'))?.[0];
   if (!isIPv6(host)) return 'reserved';
-  const place = LEADS_ON.find(([list]) => list.check(host, 'ipv6'))?.[1];
+  const place = EMBEDDED_IPV4.find(([list]) => list.check(host, 'ipv6'))?.[1];
   if (place !== undefined)
-    return insideOf(
+    return internalKindOf(
       addressBytes(host)
         .subarray(place, place + 4)
         .join('.'),

@@ -6,7 +6,7 @@ import type { LookupFunction } from 'node:net';
 import { reasonOf } from '../../net/common/dial.js';
 import { printable } from '../../common/logging.js';
 import type { Headers } from './headers.js';
-import { insideOf } from './internal-address.js';
+import { internalKindOf } from './internal-address.js';
 import type { Service } from './service.js';
 
 /** Longer answers are left out: no value of a log is longer. */
@@ -113,10 +113,10 @@ export async function addressesOf(
     ];
   const addresses = await resolve(name);
   if (addresses.length === 0) throw new Error(`${name} has no address`);
-  const bad = inside ? undefined : addresses.find(({ address }) => insideOf(address) !== undefined);
+  const bad = inside ? undefined : addresses.find(({ address }) => internalKindOf(address) !== undefined);
   if (bad === undefined) return addresses;
   throw new Error(
-    `${name} leads to ${bad.address}, a ${insideOf(bad.address)} address, and isn't called; if that is meant, add --inside`,
+    `${name} leads to ${bad.address}, a ${internalKindOf(bad.address)} address, and isn't called; if that is meant, add --inside`,
   );
 }
 

@@ -1,26 +1,26 @@
 import type { Log } from '../../common/logging.js';
 
-type Release = () => Promise<void> | void;
+type Cleanup = () => Promise<void> | void;
 
 /** All that a node has taken, such as locks, files and ports, and how each is given back. */
-export class Releases {
-  readonly #steps: Release[] = [];
-  #released: Promise<void> | undefined;
+export class CleanupStack {
+  readonly #steps: Cleanup[] = [];
+  #finished: Promise<void> | undefined;
 
   constructor(private readonly log: Log) {}
 
   /** Something was taken, or is about to be: `release` gives it back, whatever has come of it. */
-  add(release: Release): void {
+  add(release: Cleanup): void {
     this.#steps.push(release);
   }
 
   /** Gives everything back, what was taken last first, and goes on past what fails. */
   all(): Promise<void> {
-    this.#released ??= this.#releaseAll();
-    return this.#released;
+    this.#finished ??= this.#runAll();
+    return this.#finished;
   }
 
-  async #releaseAll(): Promise<void> {
+  async #runAll(): Promise<void> {
     for (const release of this.#steps.reverse()) {
       try {
         await release();

@@ -6,7 +6,7 @@ interface Wait {
 }
 
 /** Waits until something holds. Whoever changes what is waited for calls `look`. */
-export class Until {
+export class ConditionWaiter {
   readonly #waits = new Set<Wait>();
 
   constructor(private readonly after: After) {}
@@ -26,7 +26,7 @@ export class Until {
     });
   }
 
-  look(): void {
+  poll(): void {
     for (const wait of [...this.#waits]) if (wait.isOver()) wait.end(true);
   }
 

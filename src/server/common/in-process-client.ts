@@ -7,7 +7,7 @@ import type { Driver } from '../../driver/driver.js';
 import type { ClientPort } from '../../driver/ports.js';
 import { newConnectionId } from '../../net/clients/client-listener.js';
 
-export type OwnDriver = Pick<Driver, 'dispatchClient' | 'clientClosed' | 'disk_is_behind'>;
+export type InProcessDriver = Pick<Driver, 'dispatchClient' | 'clientClosed' | 'disk_is_behind'>;
 
 /** A session, and the number of its next request. */
 export interface Session {
@@ -19,8 +19,8 @@ export interface Session {
  * A client within the node that leads: its requests pass no socket, and nobody parses them. It goes on with a session that a usual client
  * has begun, and serves as long as all goes well. It ends at the first reply that is no answer, and leaves the rest to a usual client.
  */
-export class OwnClient {
-  readonly #driver: OwnDriver;
+export class InProcessClient {
+  readonly #driver: InProcessDriver;
   readonly #port: ClientPort;
   readonly #id: number;
   #no: number;
@@ -28,13 +28,13 @@ export class OwnClient {
   readonly #waiting = new Map<number, (answer: string | undefined) => void>();
   #is_open = true;
 
-  constructor(driver: OwnDriver, { id, no }: Session) {
+  constructor(driver: InProcessDriver, { id, no }: Session) {
     this.#driver = driver;
     this.#id = id;
     this.#no = no;
     const close = (): void => this.close();
-    this.#port = { id: newConnectionId(), send: (reply) => this.#take(reply), refuse: close, close };
-    this.#say({ type: MessageType.ClientConnectRequest, request: { ...NO_REQUEST, id: clientId(id) } });
+    this.#port = { id: newConnectionId(), send: (reply) => this.#onReply(reply), refuse: close, close };
+    this.#send({ type: MessageType.ClientConnectRequest, request: { ...NO_REQUEST, id: clientId(id) } });
   }
 
   get session(): Session {
@@ -54,7 +54,7 @@ export class OwnClient {
     const message = { type: MessageType.ClientRequest, request, entry: entry(0), value: rawValue(text) };
     return new Promise((resolve) => {
       this.#waiting.set(request.no, resolve);
-      this.#say(read ? { ...message, read } : message);
+      this.#send(read ? { ...message, read } : message);
     });
   }
 
@@ -66,11 +66,11 @@ export class OwnClient {
     this.#waiting.clear();
   }
 
-  #say(message: ClientConnectRequest | ClientRequest): void {
+  #send(message: ClientConnectRequest | ClientRequest): void {
     this.#driver.dispatchClient(this.#port, { type: 'client', connection: this.#port.id, message });
   }
 
-  #take(reply: ClientReply): void {
+  #onReply(reply: ClientReply): void {
     if (reply.type === MessageType.ClientConn) return;
     if (reply.type !== MessageType.ClientResponse) return this.close();
     const { no } = reply.request;

@@ -11,7 +11,7 @@ import { errorCode } from '../../common/errors.js';
 import type { AgentOptions } from './options.js';
 
 /** Where others expect a node. */
-export function ownPlace({ learner, config }: AgentState, { self }: Identity): Address {
+export function advertisedAddress({ learner, config }: AgentState, { self }: Identity): Address {
   return addressAt(learner.membership, config.self) ?? self;
 }
 
@@ -22,7 +22,7 @@ export function clientServers(own: Address, { learner }: AgentState): string[] {
 }
 
 /** Where another member is to be reached; undefined: it is none, or was found nowhere yet. */
-export function placeOf(
+export function peerAddress(
   { learner }: AgentState,
   here: LocalEndpoint,
   agent: AgentIndex,
@@ -31,7 +31,7 @@ export function placeOf(
 }
 
 /** How likely it is that the others reach an address of this machine: not on the loopback, and as theirs are. */
-function reachFrom({ agents, self }: Identity): (host: string) => number {
+function reachabilityScore({ agents, self }: Identity): (host: string) => number {
   const others = agents.filter((other) => isNumeric(other) && !sameAddress(other, self));
   const isLikeTheirs = (host: string): boolean =>
     others.every(({ address }) => isIPv6(address) === isIPv6(host));
@@ -39,13 +39,13 @@ function reachFrom({ agents, self }: Identity): (host: string) => number {
 }
 
 /** Where a node listens, by number: as it is told now, or was before. */
-export async function whereToListen(
+export async function resolveListenAddress(
   identity: Identity,
   { listen, lookup, log }: Pick<AgentOptions, 'listen' | 'lookup' | 'log'>,
 ): Promise<Address> {
   const wanted = listen ?? identity.listen ?? identity.self;
   try {
-    const found = await numericAddress(wanted, lookup, reachFrom(identity));
+    const found = await numericAddress(wanted, lookup, reachabilityScore(identity));
     if (isLoopback(found) && !isLoopback(wanted))
       log?.(
         'warn',

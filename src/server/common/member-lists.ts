@@ -19,7 +19,7 @@ export function listOf({ agents, cluster }: Origin): string {
 }
 
 /** The name by which clients know a cluster: a digest of its list, which tells them no addresses. */
-export function shownName(origin: Origin): string {
+export function publicClusterName(origin: Origin): string {
   return createHash('sha256').update(listOf(origin)).digest('hex').slice(0, 16);
 }
 
@@ -36,12 +36,12 @@ function clusterIn(list: string): string | undefined {
  * Whether two lists are those of two clusters of which at least one was rebuilt: each goes its own way. Where they differ in
  * addresses only, somebody has made a mistake.
  */
-export function areApart(theirs: string, ours: string): boolean {
+export function areSeparateClusters(theirs: string, ours: string): boolean {
   return clusterIn(theirs) !== clusterIn(ours);
 }
 
 /** Which cluster that is, for people, whose list is `theirs`: it and this one are apart. */
-export function otherCluster(theirs: string, ours: string): string {
+export function describeOtherCluster(theirs: string, ours: string): string {
   if (namesIn(theirs).join() !== namesIn(ours).join()) return 'another cluster';
   if (clusterIn(theirs) === undefined) return 'the cluster from which this one was rebuilt';
   if (clusterIn(ours) === undefined) return 'a cluster that was rebuilt from this one';

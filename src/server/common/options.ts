@@ -163,13 +163,13 @@ export function timesFrom(options: AgentOptions): Times {
 const MAX_TIME_MS = 24 * 3600 * 1000;
 
 /** The sender of a command. A sender has a role if the node has a key. */
-type Wisher = Pick<ClientConnection, 'is_local'> & Partial<Pick<ClientConnection, 'role'>>;
+type CommandSender = Pick<ClientConnection, 'is_local'> & Partial<Pick<ClientConnection, 'role'>>;
 
 /**
  * Whether the node obeys this sender's Done: always from this machine, and from elsewhere if that is allowed. A node with a key
  * obeys operators on any machine, and nobody else.
  */
-export function obeysDone(from: Wisher, options: Pick<AgentOptions, 'allow_remote_done'>): boolean {
+export function acceptsDone(from: CommandSender, options: Pick<AgentOptions, 'allow_remote_done'>): boolean {
   if (from.role !== undefined) return from.role === 'operate';
   return from.is_local || options.allow_remote_done === true;
 }
@@ -179,8 +179,8 @@ export function obeysDone(from: Wisher, options: Pick<AgentOptions, 'allow_remot
  * from one to the other, and from elsewhere if that is allowed. A node with a key obeys operators only. `members`: where they
  * were found, by number.
  */
-export function obeysMembers(
-  from: Wisher & Pick<ClientConnection, 'remote'>,
+export function acceptsMemberChange(
+  from: CommandSender & Pick<ClientConnection, 'remote'>,
   members: readonly string[],
   options: Pick<AgentOptions, 'allow_remote_members'>,
 ): boolean {

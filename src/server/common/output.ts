@@ -19,15 +19,15 @@ const RETRY_MIN_MS = 1;
 const RETRY_MAX_MS = 100;
 
 /** How long the end of the process waits for a reader that takes nothing, and for one that takes a little at a time. */
-const LAST_IDLE_MS = 1_000;
-const LAST_WORDS_MS = 5_000;
-const LAST_RETRY_MS = 5;
+const EXIT_IDLE_MS = 1_000;
+const EXIT_FLUSH_MS = 5_000;
+const EXIT_RETRY_MS = 5;
 
 /** Back to the beginning of the line, and nothing is left of it. */
 const ERASE_LINE = '\r\u001b[K';
 
 /** Why a text isn't taken. */
-interface Obstacle {
+interface WriteFailure {
   /** Whether it may be taken as soon as somebody reads on; everything else is an error. */
   readonly is_full: boolean;
   readonly error: unknown;
@@ -47,11 +47,11 @@ export class Output {
   /** The descriptor that is written to; see `withoutWaiting`. */
   #fd: number | undefined;
   /** What was begun is written to its end, so that lines stay whole. */
-  #begun: Uint8Array = new Uint8Array();
+  #partial: Uint8Array = new Uint8Array();
   #waiting: string[] = [];
   #waiting_length = 0;
   #dropped = 0;
-  #obstacle: Obstacle | undefined;
+  #failure: WriteFailure | undefined;
   #retry_ms = RETRY_MIN_MS;
   #retry: NodeJS.Timeout | undefined;
   readonly #onExit = (): void => this.#finish();
@@ -74,7 +74,7 @@ export class Output {
     this.#had_footer = true;
     this.#footer = text;
     // A terminal that takes nothing gets the latest with the next text.
-    if (this.#obstacle === undefined) this.write('');
+    if (this.#failure === undefined) this.write('');
   }
 
   write(text: string): void {
@@ -87,7 +87,7 @@ export class Output {
   #put(text: string): void {
     this.#waiting.push(text);
     this.#waiting_length += text.length;
-    if (this.#obstacle === undefined) this.#handOver();
+    if (this.#failure === undefined) this.#flush();
     else if (this.#waiting_length > MAX_WAITING_LENGTH) this.#drop(LEFT_LENGTH);
   }
 
@@ -96,61 +96,61 @@ export class Output {
    * is no matter of waiting; what waited is forgotten then.
    */
   async settled(): Promise<void> {
-    while (this.#obstacle !== undefined) {
-      const { is_full, error } = this.#obstacle;
+    while (this.#failure !== undefined) {
+      const { is_full, error } = this.#failure;
       if (!is_full) {
-        this.#forget();
+        this.#discard();
         throw error;
       }
       await new Promise((resolve) => setTimeout(resolve, this.#retry_ms));
-      this.#handOver();
+      this.#flush();
     }
   }
 
   /** The last chance of what waits: the process stands still for it, as long as somebody reads, and not for long. */
   #finish(): void {
-    if (this.#insist(LAST_WORDS_MS) !== 'too-slow') return;
+    if (this.#flushBlocking(EXIT_FLUSH_MS) !== 'too-slow') return;
     // So slow a reader gets the end at least, which says why.
     this.#drop(PART_LENGTH);
-    this.#insist(LAST_IDLE_MS);
+    this.#flushBlocking(EXIT_IDLE_MS);
   }
 
-  #insist(most_ms: number): 'written' | 'refused' | 'too-slow' {
+  #flushBlocking(most_ms: number): 'written' | 'refused' | 'too-slow' {
     const sleeper = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
     const end_ms = performance.now() + most_ms;
-    let idle_end_ms = performance.now() + LAST_IDLE_MS;
+    let idle_end_ms = performance.now() + EXIT_IDLE_MS;
     for (;;) {
-      if (this.#handOver()) idle_end_ms = performance.now() + LAST_IDLE_MS;
-      if (this.#obstacle === undefined) return 'written';
-      if (!this.#obstacle.is_full || performance.now() > idle_end_ms) return 'refused';
+      if (this.#flush()) idle_end_ms = performance.now() + EXIT_IDLE_MS;
+      if (this.#failure === undefined) return 'written';
+      if (!this.#failure.is_full || performance.now() > idle_end_ms) return 'refused';
       if (performance.now() > end_ms) return 'too-slow';
-      Atomics.wait(sleeper, 0, 0, LAST_RETRY_MS);
+      Atomics.wait(sleeper, 0, 0, EXIT_RETRY_MS);
     }
   }
 
   /** Writes what waits, as far as it is taken; returns whether any of it was. */
-  #handOver(): boolean {
-    this.#fd ??= withoutWaiting(this.#descriptor);
+  #flush(): boolean {
+    this.#fd ??= openNonBlocking(this.#descriptor);
     let any = false;
     for (;;) {
-      if (this.#begun.length === 0) this.#begun = Buffer.from(this.#nextPart());
-      if (this.#begun.length === 0) break;
+      if (this.#partial.length === 0) this.#partial = Buffer.from(this.#nextPart());
+      if (this.#partial.length === 0) break;
       try {
-        this.#begun = this.#begun.subarray(writeSync(this.#fd, this.#begun));
+        this.#partial = this.#partial.subarray(writeSync(this.#fd, this.#partial));
         any = true;
       } catch (error) {
-        this.#holdUp({ is_full: hasCode(error, 'EAGAIN'), error }, any);
+        this.#scheduleRetry({ is_full: hasCode(error, 'EAGAIN'), error }, any);
         return any;
       }
     }
-    this.#goOn();
+    this.#clearFailure();
     return any;
   }
 
   #nextPart(): string {
     let part = '';
     if (this.#dropped > 0) {
-      const { is_full = true, error } = this.#obstacle ?? {};
+      const { is_full = true, error } = this.#failure ?? {};
       part = this.describeGap(this.#dropped, is_full ? 'nobody read on' : describeError(error));
       this.#dropped = 0;
     }
@@ -174,27 +174,27 @@ export class Output {
     for (const text of this.#waiting.splice(0, count)) this.#waiting_length -= text.length;
   }
 
-  #holdUp(obstacle: Obstacle, any: boolean): void {
-    if (this.#obstacle === undefined) process.once('exit', this.#onExit);
-    this.#obstacle = obstacle;
+  #scheduleRetry(obstacle: WriteFailure, any: boolean): void {
+    if (this.#failure === undefined) process.once('exit', this.#onExit);
+    this.#failure = obstacle;
     this.#retry_ms = any ? RETRY_MIN_MS : Math.min(2 * this.#retry_ms, RETRY_MAX_MS);
     clearTimeout(this.#retry);
-    this.#retry = setTimeout(() => this.#handOver(), this.#retry_ms).unref();
+    this.#retry = setTimeout(() => this.#flush(), this.#retry_ms).unref();
   }
 
-  #goOn(): void {
-    if (this.#obstacle === undefined) return;
-    this.#obstacle = undefined;
+  #clearFailure(): void {
+    if (this.#failure === undefined) return;
+    this.#failure = undefined;
     this.#retry_ms = RETRY_MIN_MS;
     clearTimeout(this.#retry);
     process.off('exit', this.#onExit);
   }
 
-  #forget(): void {
-    this.#begun = new Uint8Array();
+  #discard(): void {
+    this.#partial = new Uint8Array();
     this.#take(this.#waiting.length);
     this.#dropped = 0;
-    this.#goOn();
+    this.#clearFailure();
   }
 }
 
@@ -211,7 +211,7 @@ type StandardDescriptor = 1 | 2;
  * any time: so a pipe or a terminal is opened anew. Anything else is written to as it is: disks and devices don't wait
  * for readers, and of a socket the platform itself makes one that doesn't.
  */
-function withoutWaiting(descriptor: StandardDescriptor): number {
+function openNonBlocking(descriptor: StandardDescriptor): number {
   if (isatty(descriptor) || fstatSync(descriptor).isFIFO()) {
     // A user who didn't open the terminal can open it by its general name only.
     for (const path of [`/proc/self/fd/${descriptor}`, ...(isOwnTerminal(descriptor) ? ['/dev/tty'] : [])]) {

@@ -24,21 +24,21 @@ import type { Log } from '../../common/logging.js';
 import { OptionError, type AgentOptions } from './options.js';
 
 /** This file marks a data directory whose node had a key: without one the node would serve everybody. */
-const MARK = 'needs-key';
+const KEY_MARKER = 'needs-key';
 
 /** Whether the node of a data directory has had a key. Throws if the system doesn't say: that is no "no". */
 export function needsKey(directory: string): boolean {
-  return statSync(join(directory, MARK), { throwIfNoEntry: false }) !== undefined;
+  return statSync(join(directory, KEY_MARKER), { throwIfNoEntry: false }) !== undefined;
 }
 
 /** From now on the node of this directory isn't started without a key. */
-export async function noteKey(directory: string): Promise<void> {
-  await disk.replace(join(directory, MARK), 'This node is started with --key.\n');
+export async function writeKeyMarker(directory: string): Promise<void> {
+  await disk.replace(join(directory, KEY_MARKER), 'This node is started with --key.\n');
   await disk.syncDirectory(directory);
 }
 
 /** What everybody who can reach an open node may do, and how that ends. */
-export function warningFor(place: Address): string {
+export function noKeyWarning(place: Address): string {
   return (
     `${place.address} can be reached from other machines, and without a key anybody there can read, change and stop this cluster. ` +
     'Make a key once ("paxosd key new cluster.key") and name it on every node: --key cluster.key. ' +
@@ -52,7 +52,7 @@ interface Watches {
   readonly given?: CertificateWatch | undefined;
 }
 
-export interface Surroundings {
+export interface SecurityDeps {
   readonly state: AgentState;
   /** Where this node listens, by number, and where others find it. */
   readonly here: Address;
@@ -76,7 +76,7 @@ export class Security {
 
   private constructor(
     options: AgentOptions,
-    { state, here, place }: Surroundings,
+    { state, here, place }: SecurityDeps,
     trust?: PeerAuth,
     { keys, given }: Watches = {},
   ) {
@@ -91,7 +91,7 @@ export class Security {
   }
 
   /** Reads the key that the node was given. Refuses to start without one where it had one before. */
-  static async open(options: AgentOptions, surroundings: Surroundings): Promise<Security> {
+  static async open(options: AgentOptions, surroundings: SecurityDeps): Promise<Security> {
     const { key, data_dir, plain = 'local' } = options;
     const { state, here, place, now_ms, log } = surroundings;
     const files = certificateFiles(options);
@@ -100,16 +100,16 @@ export class Security {
       if (needsKey(data_dir))
         throw new OptionError(
           `--key: the node of ${data_dir} has had a key, and would serve everybody without one. Name the file again; to go on ` +
-            `without a key all the same, remove ${join(data_dir, MARK)}`,
+            `without a key all the same, remove ${join(data_dir, KEY_MARKER)}`,
         );
       const security = new Security(options, surroundings);
-      if (security.is_open) log('warn', 'no-key', warningFor(place));
+      if (security.is_open) log('warn', 'no-key', noKeyWarning(place));
       return security;
     }
     let security: Security | undefined = undefined;
     await readKeyring(key);
-    await noteKey(data_dir);
-    const given = files && (await watchGiven(files, log));
+    await writeKeyMarker(data_dir);
+    const given = files && (await watchCustomCertificate(files, log));
     const watch = await watchKeyring(key, {
       every: everyTenSeconds,
       onTaken: (keyring) => {
@@ -186,7 +186,7 @@ function certificateFiles({ key, tls_cert, tls_key, tls_names }: AgentOptions): 
   return { cert: tls_cert, key: tls_key };
 }
 
-function watchGiven(files: CertificateFiles, log: Log): Promise<CertificateWatch> {
+function watchCustomCertificate(files: CertificateFiles, log: Log): Promise<CertificateWatch> {
   return watchCertificate(files, {
     every: everyTenSeconds,
     now_ms: Date.now,

@@ -9,11 +9,11 @@ import { clientServers } from '../common/listening.js';
 import { HttpAddressError, OptionError, type AgentOptions } from '../common/options.js';
 import type { Security } from '../common/security.js';
 import type { AgentStatus } from '../monitoring/status.js';
-import type { Vitals } from '../monitoring/monitor.js';
+import type { Monitor } from '../monitoring/monitor.js';
 import { PAGE_ROUTES, stateRoutes, viewRoutes } from './node-routes.js';
-import { ClientPass, type Right } from './requests/node-credentials.js';
+import { NodeCredentials, type Right } from './requests/node-credentials.js';
 import { RequestHandler } from './requests/handler.js';
-import { ClusterMessenger } from './requests/request-forwarder.js';
+import { ClusterForwarder } from './requests/request-forwarder.js';
 import type { Routes } from './routes.js';
 import { serveHttp, type HttpServer } from './server.js';
 
@@ -21,7 +21,7 @@ export interface HttpParts {
   readonly options: AgentOptions;
   readonly state: AgentState;
   readonly security: Security;
-  readonly vitals: Vitals;
+  readonly monitor: Monitor;
   readonly status: () => AgentStatus;
   /** What else is served. */
   readonly routes: Routes;
@@ -37,7 +37,7 @@ export interface HttpParts {
  * HttpAddressError if it can't be had now.
  */
 export async function openHttp(parts: HttpParts): Promise<HttpServer | undefined> {
-  const { options, security, vitals, status, max_connections, log } = parts;
+  const { options, security, monitor, status, max_connections, log } = parts;
   if (options.http === undefined) {
     const { http_requests = false, http_names } = options;
     if (!http_requests && http_names === undefined) return undefined;
@@ -47,7 +47,7 @@ export async function openHttp(parts: HttpParts): Promise<HttpServer | undefined
   const routes = {
     ...PAGE_ROUTES,
     ...stateRoutes(status, security.guard !== undefined),
-    ...viewRoutes(vitals),
+    ...viewRoutes(monitor),
     ...parts.routes,
   };
   const { http_names: names = [], http_idle_ms: idle_ms } = options;
@@ -73,17 +73,17 @@ function newRequests(
 ): RequestHandler {
   const { guard } = security;
   const members = (): Address[] => state.learner.membership.members.map(({ address }) => address);
-  const passFor = (right: Right): ClientPass | undefined =>
-    guard && new ClientPass(options.data_dir, state.config.self + 1, right, () => guard.keyring);
+  const passFor = (right: Right): NodeCredentials | undefined =>
+    guard && new NodeCredentials(options.data_dir, state.config.self + 1, right, () => guard.keyring);
   const passes = { read: passFor('read'), write: passFor('write') };
-  const messenger = new ClusterMessenger({
+  const forwarder = new ClusterForwarder({
     servers: () => clientServers(own, state),
     credentials: async (right) => (await passes[right]?.path()) ?? '',
   });
   const { http_names = [] } = options;
   return new RequestHandler({
     max_open: max_connections,
-    messenger: options.http_requests === true ? messenger : undefined,
+    forwarder: options.http_requests === true ? forwarder : undefined,
     names: () => [
       ...[http, ...members()].map(({ address }) => address),
       ...[hostname(), ...http_names, ...(guard?.names ?? [])],

@@ -2,7 +2,7 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:
 import type { Role } from '../../keys/roles.js';
 
 /** What somebody wants, as far as a route has to know. */
-export interface Question {
+export interface RouteRequest {
   readonly method: string;
   readonly path: string;
   /** What stands behind the question mark. */
@@ -27,7 +27,7 @@ export interface Route {
   readonly methods: readonly string[];
   /** The role that a token must have if the node has a key. `everybody`: no token is needed. */
   readonly open_to: Role | 'everybody';
-  readonly answer: (question: Question) => Answer | Promise<Answer>;
+  readonly answer: (question: RouteRequest) => Answer | Promise<Answer>;
 }
 
 export type Routes = Readonly<Record<string, Route>>;

@@ -16,10 +16,10 @@ import { allowed, json, type Answer, type RequestRoutes, type Route, type Routes
 const CLOSE_GRACE_MS = 500;
 
 /** After that clients that still wait are told that no answer will come from here. Their connections have so long to carry it. */
-const LAST_WORDS_MS = 200;
+const FINAL_RESPONSE_MS = 200;
 
 /** How long somebody may take nothing of an answer. */
-const PATIENCE_MS = 30_000;
+const SEND_TIMEOUT_MS = 30_000;
 
 /**
  * How long a connection stays open without a request. Balancers keep theirs for one to ten minutes, and must be the first to end
@@ -111,7 +111,7 @@ async function answerTo(
   // A client without the role isn't told which paths there are.
   const open_to = route?.open_to ?? 'read';
   const refusal =
-    check === undefined ? refusalOnTrust(request, open_to, names) : check.refusalTo(request, open_to);
+    check === undefined ? refusalWithoutKey(request, open_to, names) : check.refusalTo(request, open_to);
   if (refusal !== undefined) return refusal;
   if (route === undefined) return notFound(path, [...Object.keys(routes), ...(requests?.paths ?? [])]);
   const asked = method === 'HEAD' ? 'GET' : method;
@@ -131,7 +131,7 @@ async function answerTo(
  * A node without a key can't tell operators from others. So it serves their routes to its own machine only, and to no page of
  * another site.
  */
-function refusalOnTrust(
+function refusalWithoutKey(
   { socket, headers }: IncomingMessage,
   open_to: Route['open_to'],
   names: readonly string[],
@@ -149,14 +149,14 @@ function notFound(path: string, known: readonly string[]): Answer {
 }
 
 function send(response: ServerResponse, answer: Answer): void {
-  const { code, type, body, patience_ms = PATIENCE_MS } = answer;
+  const { code, type, body, patience_ms = SEND_TIMEOUT_MS } = answer;
   // Each answer is true for a moment only, and meant for one client.
   const headers = { 'cache-control': 'no-store', ...answer.headers, 'content-type': type };
   response.setTimeout(patience_ms, () => response.destroy());
   if (typeof body !== 'string') {
     response.writeHead(code, headers);
     // The client may have gone.
-    pipeline(byTurns(body), response).catch(() => undefined);
+    pipeline(yieldingBetween(body), response).catch(() => undefined);
     return;
   }
   const length = Buffer.byteLength(body);
@@ -164,7 +164,9 @@ function send(response: ServerResponse, answer: Answer): void {
 }
 
 /** The node goes on between two parts. */
-async function* byTurns(parts: Iterable<string> | AsyncIterable<string>): AsyncGenerator<string, void> {
+async function* yieldingBetween(
+  parts: Iterable<string> | AsyncIterable<string>,
+): AsyncGenerator<string, void> {
   for await (const part of parts) {
     yield part;
     await setImmediate();
@@ -191,7 +193,7 @@ async function close(server: Server, sayGoodbye: () => void): Promise<void> {
   };
   const isQuiet = await isClosed(CLOSE_GRACE_MS);
   sayGoodbye();
-  if (isQuiet || (await isClosed(LAST_WORDS_MS))) return;
+  if (isQuiet || (await isClosed(FINAL_RESPONSE_MS))) return;
   server.closeAllConnections();
   await closed;
 }

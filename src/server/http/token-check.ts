@@ -7,9 +7,9 @@ import { isLocal } from '../../net/common/hosts.js';
 import { json, type Answer, type Route } from './routes.js';
 
 /** Connections that have shown no token, where the node has a key. */
-const MAX_STRANGERS = 256;
+const MAX_UNAUTHENTICATED = 256;
 
-const HOW_TO_SHOW =
+const TOKEN_REQUIRED =
   'this node wants a token, in a header such as "Authorization: Bearer pxt1…"; "paxosd key client" makes one';
 
 /** Stands before the HTTP server of a node with a key, and lets in clients that show a token. */
@@ -25,7 +25,7 @@ export class TokenCheck {
     server.removeAllListeners('connection');
     this.#entrance = new AuthListener({
       guard,
-      max_strangers: MAX_STRANGERS,
+      max_strangers: MAX_UNAUTHENTICATED,
       stay_ms: idle_ms,
       onConnection: (incoming) => {
         this.#connections.set(incoming.socket, incoming);
@@ -54,7 +54,7 @@ export class TokenCheck {
     const [, token] = /^Bearer +(\S+)$/i.exec(headers.authorization ?? '') ?? [];
     const objection = token === undefined ? undefined : access.show(token);
     if (objection !== undefined) return unknown(objection);
-    if (access.whyNotAs(open_to) !== undefined) return unknown(HOW_TO_SHOW);
+    if (access.whyNotAs(open_to) !== undefined) return unknown(TOKEN_REQUIRED);
     incoming?.know();
     return undefined;
   }

@@ -9,11 +9,11 @@ import type { AgentState } from '../../core/state/state.js';
 import { isWildcard, isLoopback } from '../../net/common/hosts.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { CommandLine } from './commands.js';
-import { Until } from '../common/condition-waiter.js';
+import { ConditionWaiter } from '../common/condition-waiter.js';
 import { CAUGHT_UP_ENTRIES } from './member-list.js';
 import type { Peers } from './peers.js';
 import {
-  drawConfiguration,
+  nextConfiguration,
   list,
   nextStep,
   votersOf,
@@ -25,11 +25,11 @@ import {
 } from './plan.js';
 import type { After } from '../../driver/ports.js';
 
-export interface ChangesOptions {
+export interface MembershipChangesOptions {
   readonly state: AgentState;
   /** The name of this node's own journal. */
   readonly journal: string;
-  readonly peers: Pick<Peers, 'standing' | 'journalOf' | 'whyNotAll'>;
+  readonly peers: Pick<Peers, 'peerState' | 'journalOf' | 'whyNotAll'>;
   /** How what an operator is to type is written. */
   readonly command: CommandLine;
   readonly driver: { dispatch(event: Event): void };
@@ -42,10 +42,10 @@ export interface ChangesOptions {
 }
 
 /** By then every member that runs has greeted again, even on a busy machine. */
-const ROLL_CALL_MS = 2_000;
+const LIVENESS_CHECK_MS = 2_000;
 
 /** The outcome of a change: the member that it was about, or why nothing has changed. */
-export type Changed =
+export type ChangeResult =
   | {
       readonly ok: true;
       readonly member: number;
@@ -57,15 +57,15 @@ export type Changed =
   | { readonly ok: false; readonly is_elsewhere: true };
 
 /** Members that come and go, as a leader sees to them (spec.md, "Membership changes"). The core logs what is decided here. */
-export class Changes {
-  readonly #options: ChangesOptions;
-  readonly #until: Until;
+export class MembershipChanges {
+  readonly #options: MembershipChangesOptions;
+  readonly #waiter: ConditionWaiter;
   /** Since when the next step behind this change is thought of: those on whom it relies have to be heard after that. */
-  #roll_call = { no: -1, since_ms: 0 };
+  #liveness_check = { no: -1, since_ms: 0 };
 
-  constructor(options: ChangesOptions) {
+  constructor(options: MembershipChangesOptions) {
     this.#options = options;
-    this.#until = new Until(options.after);
+    this.#waiter = new ConditionWaiter(options.after);
   }
 
   #command(words: string): string {
@@ -87,19 +87,19 @@ export class Changes {
     const { state, peers, journal } = this.#options;
     const index = indexOf(member);
     if (index === state.config.self) return { answers: true, journal };
-    const { is_present, behind } = peers.standing(index);
+    const { is_present, behind } = peers.peerState(index);
     // A member of an older release doesn't say how far it is: its presence has to do.
     const answers = is_present && (behind ?? 0) < CAUGHT_UP_ENTRIES;
     return {
       answers,
       is_silent: !is_present,
       journal: peers.journalOf(index),
-      too_old: answers ? this.#whyNotTake(index) : undefined,
+      too_old: answers ? this.#whyIncompatible(index) : undefined,
     };
   };
 
   /** As a leader, a member of an older release would pass over which version of the application decides, and what time it is. */
-  #whyNotTake(index: AgentIndex): string | undefined {
+  #whyIncompatible(index: AgentIndex): string | undefined {
     const { state, peers } = this.#options;
     const { deciding, skips, time } = state.learner;
     const format = formatAfterSnapshot({ deciding, skips, time_ms: time?.now_ms });
@@ -107,12 +107,12 @@ export class Changes {
   }
 
   /** Only a member that was heard after this moment answers. A member that died a moment before still counts as present. */
-  #heardSince(since_ms: number): Conditions {
+  #activeSince(since_ms: number): Conditions {
     const { state, peers, now_ms } = this.#options;
     return (member) => {
       const condition = this.#conditionOf(member);
       if (indexOf(member) === state.config.self) return condition;
-      const { heard_ms_ago = Infinity } = peers.standing(indexOf(member));
+      const { heard_ms_ago = Infinity } = peers.peerState(indexOf(member));
       return { ...condition, answers: condition.answers && heard_ms_ago < now_ms() - since_ms };
     };
   }
@@ -138,8 +138,8 @@ export class Changes {
   }
 
   /** Goes on with what is under way, if this node leads. To be called now and then, and whenever the members have changed. */
-  look(): void {
-    this.#until.look();
+  poll(): void {
+    this.#waiter.poll();
     const { state, handOver } = this.#options;
     // This node leads, and was removed: the others need a leader of their own.
     if (state.proposer.reign !== undefined && !this.#membership.voters.includes(state.config.self))
@@ -149,36 +149,37 @@ export class Changes {
     if (step?.kind === 'hand-over') return void handOver();
     if (step?.kind !== 'log') return;
     const { no } = this.#membership;
-    if (this.#roll_call.no !== no) this.#roll_call = { no, since_ms: this.#options.now_ms() };
-    if (isDeepStrictEqual(this.#step(this.#heardSince(this.#roll_call.since_ms)), step)) this.#log(step.list);
+    if (this.#liveness_check.no !== no) this.#liveness_check = { no, since_ms: this.#options.now_ms() };
+    if (isDeepStrictEqual(this.#step(this.#activeSince(this.#liveness_check.since_ms)), step))
+      this.#log(step.list);
   }
 
   #log(members: MemberList): void {
     const { state, driver, drawHex, now_ms } = this.#options;
     // The members that vote for this change are there, and can be relied on for the next one.
-    this.#roll_call = { no: this.#membership.no + 1, since_ms: now_ms() };
-    const configuration = { ...drawConfiguration(state.learner, drawHex), list: members };
+    this.#liveness_check = { no: this.#membership.no + 1, since_ms: now_ms() };
+    const configuration = { ...nextConfiguration(state.learner, drawHex), list: members };
     driver.dispatch({ type: 'configure', configuration });
   }
 
   /** Nobody is told anything any more. */
   stop(): void {
-    this.#until.stop();
+    this.#waiter.stop();
   }
 
   /** Resolves to whether it has come to that in time. */
-  #holds(
+  #waitFor(
     isOver: () => boolean,
     timeout_ms = this.#options.state.config.request_timeout_ms,
   ): Promise<boolean> {
-    return this.#until.holds(isOver, timeout_ms);
+    return this.#waiter.holds(isOver, timeout_ms);
   }
 
   /** Logs the list that was made of this one, and resolves to why that didn't come to pass; undefined: it did. */
-  async #have({ no }: Membership, members: MemberList): Promise<string | undefined> {
-    const ready = await this.#holds(() => this.#mayLog || this.#membership.no > no);
+  async #commit({ no }: Membership, members: MemberList): Promise<string | undefined> {
+    const ready = await this.#waitFor(() => this.#mayLog || this.#membership.no > no);
     if (ready && this.#membership.no === no) this.#log(members);
-    const isOver = await this.#holds(() => this.#membership.no > no);
+    const isOver = await this.#waitFor(() => this.#membership.no > no);
     if (!isOver)
       return `nobody can say yet whether it was logged; look at "${this.#command('members')}" before you try again`;
     if (isDeepStrictEqual(this.#membership.members, members.members)) return undefined;
@@ -186,7 +187,7 @@ export class Changes {
   }
 
   /** Adds a member, which then copies the log. Asked again, it says the same. */
-  async add(address: Address, role: 'joining' | 'learner', instead?: Member): Promise<Changed> {
+  async add(address: Address, role: 'joining' | 'learner', instead?: Member): Promise<ChangeResult> {
     const before = this.#membership;
     const { next, members } = before;
     const known = members.find((member) => isAt(member, address) && member.id !== instead?.id);
@@ -199,7 +200,7 @@ export class Changes {
     const others = members.map((member) =>
       member.id === instead?.id ? { ...member, leaving: next } : member,
     );
-    const text = await this.#have(before, {
+    const text = await this.#commit(before, {
       next: next + 1,
       members: [...withJournals(others, this.#conditionOf), fresh],
     });
@@ -207,7 +208,7 @@ export class Changes {
   }
 
   /** One that has only followed is to vote. */
-  async #promote({ id }: Member): Promise<Changed> {
+  async #promote({ id }: Member): Promise<ChangeResult> {
     const refusal = this.#whyBusy() ?? this.#whyTooOld();
     if (refusal !== undefined) return { ok: false, text: refusal };
     const before = this.#membership;
@@ -215,7 +216,7 @@ export class Changes {
     const changed = members.map((member): Member => {
       return member.id === id ? { ...member, role: 'joining' } : member;
     });
-    const text = await this.#have(before, { next, members: changed });
+    const text = await this.#commit(before, { next, members: changed });
     return text === undefined ? { ok: true, member: id, is_here: true } : { ok: false, text };
   }
 
@@ -252,12 +253,12 @@ export class Changes {
     const isAgreed = state.learner.configuration !== undefined;
     return peers.whyNotAll(
       FORMAT,
-      (peer) => peer === index || (isAgreed && !peers.standing(peer).is_present),
+      (peer) => peer === index || (isAgreed && !peers.peerState(peer).is_present),
     );
   }
 
   /** Removes a member. Resolves when the others have a leader among themselves: only then it may be switched off. */
-  async remove(id: number): Promise<Changed> {
+  async remove(id: number): Promise<ChangeResult> {
     const before = this.#membership;
     const { members, next } = before;
     const member = members.find((one) => one.id === id);
@@ -267,10 +268,10 @@ export class Changes {
     }
     const refusal = this.#whyNotRemove(member) ?? (await this.#whyNeeded(member));
     if (refusal !== undefined) return { ok: false, text: refusal };
-    const text = await this.#have(before, { next, members: without(members, member) });
+    const text = await this.#commit(before, { next, members: without(members, member) });
     if (text !== undefined) return { ok: false, text };
-    this.look();
-    const isGone = await this.#holds(() => this.#isDoneWithout(id));
+    this.poll();
+    const isGone = await this.#waitFor(() => this.#isDoneWithout(id));
     if (isGone) return { ok: true, member: id };
     return {
       ok: false,
@@ -296,13 +297,13 @@ export class Changes {
   /** Asks who is there before a voter goes. */
   async #whyNeeded(member: Member): Promise<string | undefined> {
     if (member.role !== 'voter' || member.leaving === true) return undefined;
-    const heard = this.#heardSince(this.#options.now_ms());
+    const heard = this.#activeSince(this.#options.now_ms());
     const why = (): string | undefined => whyNotWithout(this.#membership, member, heard);
-    return (await this.#holds(() => why() === undefined, ROLL_CALL_MS)) ? undefined : why();
+    return (await this.#waitFor(() => why() === undefined, LIVENESS_CHECK_MS)) ? undefined : why();
   }
 
   /** Adds a member that takes the place of another one. */
-  replace(id: number, address: Address): Promise<Changed> {
+  replace(id: number, address: Address): Promise<ChangeResult> {
     const instead = this.#membership.members.find((member) => member.id === id && member.role !== 'gone');
     if (instead?.role === 'voter') return this.add(address, 'joining', instead);
     const text =
@@ -313,7 +314,7 @@ export class Changes {
   }
 
   /** A member is to be found elsewhere from now on. Nobody else's vote depends on that. */
-  async move(id: number, address: Address): Promise<Changed> {
+  async move(id: number, address: Address): Promise<ChangeResult> {
     const before = this.#membership;
     const { next, members } = before;
     const member = members.find((one) => one.id === id && one.role !== 'gone');
@@ -322,12 +323,12 @@ export class Changes {
     const others = members.filter((one) => one !== member);
     const known = others.find((one) => isAt(one, address));
     const refusal =
-      whyNotAt(address, others, known) ?? this.#whyTooOld(member) ?? (await this.#whyNotApart(member));
+      whyNotAt(address, others, known) ?? this.#whyTooOld(member) ?? (await this.#whyNoQuorumWithout(member));
     if (refusal !== undefined) return { ok: false, text: refusal };
     // The others would look for the leader where it isn't yet, and notice only by its silence. So another member leads first.
     if (this.#isSelf(member) && (await this.#options.handOver())) return { ok: false, is_elsewhere: true };
     const moved = members.map((one) => (one === member ? { ...one, address } : one));
-    const text = await this.#have(before, { next, members: moved });
+    const text = await this.#commit(before, { next, members: moved });
     return text === undefined ? { ok: true, member: id } : { ok: false, text };
   }
 
@@ -336,13 +337,13 @@ export class Changes {
   }
 
   /** A new address may be wrong: the others have to be able to log another one without this member. */
-  async #whyNotApart(member: Member): Promise<string | undefined> {
+  async #whyNoQuorumWithout(member: Member): Promise<string | undefined> {
     const voters = votersOf(this.#membership);
     if (member.role !== 'voter' || voters.length === 1) return undefined;
-    const heard = this.#heardSince(this.#options.now_ms());
+    const heard = this.#activeSince(this.#options.now_ms());
     const answering = (): number => voters.filter((one) => one.id !== member.id && heard(one).answers).length;
     const enough = quorumSize(voters.length);
-    if (await this.#holds(() => answering() >= enough, ROLL_CALL_MS)) return undefined;
+    if (await this.#waitFor(() => answering() >= enough, LIVENESS_CHECK_MS)) return undefined;
     return (
       `${enough} of the other voters have to answer before member ${member.id} moves, and ${answering()} do: if the address ` +
       'were wrong, nothing could be logged any more; bring others back, or add one first'

@@ -1,6 +1,6 @@
 import type { AgentState } from '../../core/state/state.js';
 import type { Event } from '../../core/types/event.js';
-import { drawConfiguration } from './plan.js';
+import { nextConfiguration } from './plan.js';
 
 /** How soon a leader logs a name once more, if the log has none by then. */
 const RETRY_MS = 500;
@@ -16,7 +16,7 @@ export interface ClusterNameOptions {
 /** The name of the cluster, which it has from its first configuration entry on. Nothing may need one before strangers are called. */
 export class ClusterName {
   readonly #options: ClusterNameOptions;
-  #said_ms = -Infinity;
+  #proposed_ms = -Infinity;
 
   constructor(options: ClusterNameOptions) {
     this.#options = options;
@@ -26,9 +26,9 @@ export class ClusterName {
   isLogged(): boolean {
     const { state, dispatch, now_ms, drawHex } = this.#options;
     if (state.learner.configuration !== undefined) return true;
-    if (state.proposer.reign === undefined || now_ms() - this.#said_ms < RETRY_MS) return false;
-    this.#said_ms = now_ms();
-    dispatch({ type: 'configure', configuration: drawConfiguration(state.learner, drawHex) });
+    if (state.proposer.reign === undefined || now_ms() - this.#proposed_ms < RETRY_MS) return false;
+    this.#proposed_ms = now_ms();
+    dispatch({ type: 'configure', configuration: nextConfiguration(state.learner, drawHex) });
     return false;
   }
 }

@@ -2,22 +2,22 @@ import { formatAddress, type Address } from '../../core/types/address.js';
 import type { Greeting } from '../../core/types/message.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { Log } from '../../common/logging.js';
-import { areApart, differences, namesIn, otherCluster } from '../common/member-lists.js';
+import { areSeparateClusters, differences, namesIn, describeOtherCluster } from '../common/member-lists.js';
 
 /** How long an agent that was made with another list is remembered after its last greeting. */
-export const STRANGERS_MS = 5_000;
+export const GREETING_TTL_MS = 5_000;
 
 /** Strangers that are remembered at a time: as many as a cluster has members. */
-const MAX_STRANGERS = 31;
+const MAX_FOREIGN_NODES = 31;
 
 /** A node of another cluster that takes this one for a member of its own. */
-export interface Neighbour {
+export interface ForeignNode {
   readonly address: string;
   /** Which cluster that is, for people. */
   readonly belongs_to: string;
 }
 
-export interface StrangersOptions {
+export interface ForeignNodesOptions {
   /** The list with which this agent was made. */
   readonly members: string;
   /** How this agent is called. */
@@ -27,38 +27,40 @@ export interface StrangersOptions {
 }
 
 /** Agents that were made with another list of members, and take this one for one of theirs. */
-export class Strangers {
-  readonly #options: StrangersOptions;
-  readonly #met = new Map<string, { readonly members: string; readonly at_ms: number }>();
+export class ForeignNodes {
+  readonly #options: ForeignNodesOptions;
+  readonly #seen = new Map<string, { readonly members: string; readonly at_ms: number }>();
 
-  constructor(options: StrangersOptions) {
+  constructor(options: ForeignNodesOptions) {
     this.#options = options;
   }
 
   /** Those of other clusters that have greeted a moment ago: both clusters go on. */
-  get neighbours(): readonly Neighbour[] {
+  get neighbours(): readonly ForeignNode[] {
     const { members: ours, now_ms } = this.#options;
-    return [...this.#met]
-      .filter(([, { members, at_ms }]) => areApart(members, ours) && now_ms() - at_ms <= STRANGERS_MS)
-      .map(([address, { members }]) => ({ address, belongs_to: otherCluster(members, ours) }));
+    return [...this.#seen]
+      .filter(
+        ([, { members, at_ms }]) => areSeparateClusters(members, ours) && now_ms() - at_ms <= GREETING_TTL_MS,
+      )
+      .map(([address, { members }]) => ({ address, belongs_to: describeOtherCluster(members, ours) }));
   }
 
   meet(from: Address, { members }: Pick<Greeting, 'members'>): void {
     const { members: ours, own, now_ms, log } = this.#options;
     // A node with the same list belongs to this cluster, or did until it was removed.
     if (members === ours) return;
-    const isApart = areApart(members, ours);
+    const isApart = areSeparateClusters(members, ours);
     if (!isApart && !namesIn(members).includes(own())) return;
     const name = formatAddress(from);
-    if (!this.#met.has(name)) {
-      if (this.#met.size >= MAX_STRANGERS) return;
+    if (!this.#seen.has(name)) {
+      if (this.#seen.size >= MAX_FOREIGN_NODES) return;
       const which = isApart
-        ? otherCluster(members, ours)
+        ? describeOtherCluster(members, ours)
         : `another cluster: ${differences(members, ours, name)}`;
       const text = `${name} takes this node for a member of ${which}`;
       log(isApart ? 'warn' : 'error', isApart ? 'other-cluster' : 'other-list', text);
     }
-    this.#met.set(name, { members, at_ms: now_ms() });
+    this.#seen.set(name, { members, at_ms: now_ms() });
   }
 
   /**
@@ -66,13 +68,14 @@ export class Strangers {
    * of them. Undefined: it needn't.
    */
   whyAside(own: number): string | undefined {
-    if (this.#met.size === 0) return undefined;
+    if (this.#seen.size === 0) return undefined;
     const { members: ours, now_ms } = this.#options;
-    for (const [name, { at_ms }] of this.#met) if (now_ms() - at_ms > STRANGERS_MS) this.#met.delete(name);
-    for (const members of new Set([...this.#met.values()].map((stranger) => stranger.members))) {
+    for (const [name, { at_ms }] of this.#seen)
+      if (now_ms() - at_ms > GREETING_TTL_MS) this.#seen.delete(name);
+    for (const members of new Set([...this.#seen.values()].map((stranger) => stranger.members))) {
       // Nobody has made a mistake there: both clusters go on.
-      if (areApart(members, ours)) continue;
-      const names = [...this.#met].flatMap(([name, of]) => (of.members === members ? [name] : []));
+      if (areSeparateClusters(members, ours)) continue;
+      const names = [...this.#seen].flatMap(([name, of]) => (of.members === members ? [name] : []));
       if (names.length >= Math.max(own, quorumSize(namesIn(members).length)))
         return (
           `${names.join(' and ')} ${names.length > 1 ? 'take' : 'takes'} this node for a member of another cluster: ` +

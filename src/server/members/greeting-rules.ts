@@ -4,10 +4,16 @@ import type { Member } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
 import type { MemberMetadataMap } from '../../journal/member-metadata.js';
 import type { CommandLine } from './commands.js';
-import { areApart, differences, listOf, otherCluster, type Origin } from '../common/member-lists.js';
+import {
+  areSeparateClusters,
+  differences,
+  listOf,
+  describeOtherCluster,
+  type Origin,
+} from '../common/member-lists.js';
 
 /** What an agent knows of itself and of the others when it checks a greeting (spec.md, "Greetings"). */
-export interface Knowledge extends Origin {
+export interface GreetingContext extends Origin {
   readonly self: AgentIndex;
   /** What the log says of a member; undefined: it is none. */
   readonly memberOf: (agent: AgentIndex) => Member | undefined;
@@ -26,18 +32,18 @@ const SHORT_NAME = 8;
 const ADVICE = 'Put the right disk back, or give its place to a new member by "paxosd replace"';
 
 /** The journals that are remembered, the agent's own among them, in the order of the members. */
-export function journalsOf({ agents, self, journal, notes }: Knowledge): string {
+export function journalsOf({ agents, self, journal, notes }: GreetingContext): string {
   return agents
     .map((_, i) => (i === self ? journal : (notes.get(agentIndex(i))?.journal ?? '')).slice(0, SHORT_NAME))
     .join(',');
 }
 
 /** Why the votes of this peer can't count; undefined: nothing speaks against it. */
-export function refusalOf(here: Knowledge, from: AgentIndex, greeting: Greeting): string | undefined {
+export function refusalOf(here: GreetingContext, from: AgentIndex, greeting: Greeting): string | undefined {
   const peer = nameOf(here, from);
   const ours = listOf(here);
-  if (areApart(greeting.members, ours))
-    return `${peer} belongs to ${otherCluster(greeting.members, ours)}. Start it from the data directory that it had in this one, or go on without it: "${here.command(`remove ${from + 1}`)}"`;
+  if (areSeparateClusters(greeting.members, ours))
+    return `${peer} belongs to ${describeOtherCluster(greeting.members, ours)}. Start it from the data directory that it had in this one, or go on without it: "${here.command(`remove ${from + 1}`)}"`;
   if (greeting.members !== ours)
     return `${peer} was made with another list of members: ${differences(greeting.members, ours, peer)}`;
   const member = here.memberOf(from);
@@ -59,7 +65,11 @@ export function refusalOf(here: Knowledge, from: AgentIndex, greeting: Greeting)
 }
 
 /** Why the peer takes this agent's disk for a wrong one; undefined: it doesn't. */
-export function accusationOf(here: Knowledge, from: AgentIndex, greeting: Greeting): string | undefined {
+export function identityConflictOf(
+  here: GreetingContext,
+  from: AgentIndex,
+  greeting: Greeting,
+): string | undefined {
   if (greeting.members !== listOf(here)) return undefined;
   const peer = nameOf(here, from);
   const told = greeting.journals.split(',')[here.self] ?? '';
@@ -70,19 +80,23 @@ export function accusationOf(here: Knowledge, from: AgentIndex, greeting: Greeti
 }
 
 /** Journals of members that neither of the two is, and of which this agent has heard nothing yet. */
-export function newsOf(here: Knowledge, from: AgentIndex, greeting: Greeting): [AgentIndex, string][] {
+export function newJournalsOf(
+  here: GreetingContext,
+  from: AgentIndex,
+  greeting: Greeting,
+): [AgentIndex, string][] {
   return others(here, from, greeting).flatMap(({ index, noted, told }) =>
     noted === '' ? [[index, told]] : [],
   );
 }
 
-interface Third {
+interface ThirdPartyJournal {
   readonly index: AgentIndex;
   readonly noted: string;
   readonly told: string;
 }
 
-function others(here: Knowledge, from: AgentIndex, greeting: Greeting): Third[] {
+function others(here: GreetingContext, from: AgentIndex, greeting: Greeting): ThirdPartyJournal[] {
   return greeting.journals.split(',').flatMap((told, i) => {
     const index = agentIndex(i);
     if (told === '' || index === from || index === here.self || i >= here.agents.length) return [];
@@ -96,13 +110,13 @@ function isSameJournal(a: string, b: string): boolean {
   return a.slice(0, length) === b.slice(0, length);
 }
 
-export function nameOf({ memberOf }: Pick<Knowledge, 'memberOf'>, index: AgentIndex): string {
+export function nameOf({ memberOf }: Pick<GreetingContext, 'memberOf'>, index: AgentIndex): string {
   const member = memberOf(index);
   return member === undefined ? `member ${index + 1}` : formatAddress(member.address);
 }
 
 /** What to do about a member that doesn't know a format. `has_greeted`: it has said which ones it knows. */
-export function whyNotKnown(name: string, has_greeted: boolean): string {
+export function whyFormatUnsupported(name: string, has_greeted: boolean): string {
   return has_greeted
     ? `${name} runs an older release, which can't take this; update it`
     : `${name} has not said that it can take this; start it, or update it if it runs an older release`;

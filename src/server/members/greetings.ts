@@ -5,22 +5,22 @@ import type { Greeting } from '../../core/types/message.js';
 import type { MemberMetadata, MemberMetadataMap } from '../../journal/member-metadata.js';
 import type { Log } from '../../common/logging.js';
 import { TokenBucket } from '../../common/token-bucket.js';
-import type { AboutApp } from './peer-state.js';
+import type { AppReport } from './peer-state.js';
 import {
-  accusationOf,
+  identityConflictOf,
   journalsOf,
   nameOf,
-  newsOf,
+  newJournalsOf,
   refusalOf,
-  whyNotKnown,
-  type Knowledge,
+  whyFormatUnsupported,
+  type GreetingContext,
 } from './greeting-rules.js';
-import { areApart, listOf } from '../common/member-lists.js';
-import { STRANGERS_MS, Strangers, type Neighbour } from './foreign-nodes.js';
+import { areSeparateClusters, listOf } from '../common/member-lists.js';
+import { GREETING_TTL_MS, ForeignNodes, type ForeignNode } from './foreign-nodes.js';
 import type { After } from '../../driver/ports.js';
 
 /** Between two greetings, while a peer may not have noted this life yet. */
-const HURRIED_MS = 50;
+const STARTUP_BEAT_MS = 50;
 
 /** Between two greetings later, at most: leaders and others are to know soon who hears them. */
 const MAX_BEAT_MS = 1_000;
@@ -35,9 +35,9 @@ const SILENT_BEATS = 2.5;
 const MAX_OBSTACLE_LENGTH = 300;
 
 /** How often the notes say how far the others' journals have come, if nothing else changes. */
-const KEEP_EVERY_MS = 60_000;
+const PERSIST_INTERVAL_MS = 60_000;
 
-export interface GreetingsOptions extends Omit<Knowledge, 'notes'> {
+export interface GreetingsOptions extends Omit<GreetingContext, 'notes'> {
   /** The other members. */
   readonly others: readonly AgentIndex[];
   /** What was noted in earlier lives. */
@@ -52,7 +52,7 @@ export interface GreetingsOptions extends Omit<Knowledge, 'notes'> {
   /** Why a request would not be answered here now; empty: it would. */
   obstacle(): string;
   /** What members tell each other beside who they are. */
-  standing(): Pick<Greeting, 'committed' | 'changes' | 'release' | 'unfit'> & AboutApp;
+  peerState(): Pick<Greeting, 'committed' | 'changes' | 'release' | 'unfit'> & AppReport;
   greet(to: AgentIndex, greeting: Greeting): void;
   /** Resolves when the notes are durable. */
   keep(notes: MemberMetadataMap): Promise<void>;
@@ -77,7 +77,7 @@ interface Peer {
   /** Whether it has durably noted this agent's life. */
   knows_us: boolean;
   refusal: string | undefined;
-  accusation: string | undefined;
+  conflict: string | undefined;
   /** Why it would not have a request answered, as it says; empty: it would. */
   obstacle: string;
   /** The newest format of data directories that it knows; 0: the first. */
@@ -99,16 +99,16 @@ export class Greetings {
   readonly #options: GreetingsOptions;
   readonly #notes: Map<AgentIndex, MemberMetadata>;
   #peers: readonly Peer[];
-  readonly #strangers: Strangers;
+  readonly #foreign: ForeignNodes;
   readonly #members: string;
   readonly #started_ms: number;
   #count: number;
-  #kept_ms: number;
+  #persisted_ms: number;
   /** Whether a peer's journal has grown since the notes were kept. */
   #grown = false;
   /** The notes are being written; and are to be written once more after that. */
-  #keeping: Promise<void> | undefined;
-  #keep_again = false;
+  #persisting: Promise<void> | undefined;
+  #persist_again = false;
   #obstacle: string | undefined;
   #cancel: (() => void) | undefined;
   #stopped = false;
@@ -117,13 +117,13 @@ export class Greetings {
     this.#options = options;
     this.#notes = new Map(options.notes);
     this.#members = listOf(options);
-    this.#strangers = new Strangers({
+    this.#foreign = new ForeignNodes({
       ...options,
       members: this.#members,
       own: () => this.#name(options.self),
     });
     this.#started_ms = options.now_ms();
-    this.#kept_ms = this.#started_ms;
+    this.#persisted_ms = this.#started_ms;
     this.#count = options.first_count;
     this.#peers = options.others.map((index) => this.#newPeer(index));
   }
@@ -131,7 +131,7 @@ export class Greetings {
   /** Others belong to the cluster now. */
   follow(others: readonly AgentIndex[]): void {
     this.#peers = others.map((index) => this.#peer(index) ?? this.#newPeer(index));
-    this.#settle();
+    this.#updatePermissions();
   }
 
   #newPeer(index: AgentIndex): Peer {
@@ -143,7 +143,7 @@ export class Greetings {
       greeted_ms: undefined,
       knows_us: false,
       refusal: undefined,
-      accusation: undefined,
+      conflict: undefined,
       obstacle: '',
       format: 0,
       kept_life: this.#notes.get(index)?.life ?? '',
@@ -156,7 +156,7 @@ export class Greetings {
 
   /** Tells everybody at once what would be told at the next beat. */
   greetAll(): void {
-    const alike = this.#alike();
+    const alike = this.#commonFields();
     for (const peer of this.#peers) this.#greet(peer, alike);
   }
 
@@ -169,20 +169,20 @@ export class Greetings {
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#cancel?.();
-    await this.#keeping;
-    if (this.#grown) this.#keep();
-    await this.#keeping;
+    await this.#persisting;
+    if (this.#grown) this.#persist();
+    await this.#persisting;
   }
 
   #beat(): void {
     if (this.#stopped) return;
     this.greetAll();
     const now_ms = this.#options.now_ms();
-    if (this.#grown && now_ms - this.#kept_ms >= KEEP_EVERY_MS) this.#keep();
+    if (this.#grown && now_ms - this.#persisted_ms >= PERSIST_INTERVAL_MS) this.#persist();
     const hurries = now_ms - this.#started_ms < this.#options.patience_ms && !this.#isKnownToAll();
-    const beat_ms = Math.min(this.#options.heartbeat_ms, hurries ? HURRIED_MS : MAX_BEAT_MS);
+    const beat_ms = Math.min(this.#options.heartbeat_ms, hurries ? STARTUP_BEAT_MS : MAX_BEAT_MS);
     this.#cancel = this.#options.after(beat_ms, () => this.#beat());
-    this.#settle();
+    this.#updatePermissions();
     this.#options.onBeat();
   }
 
@@ -201,9 +201,9 @@ export class Greetings {
   }
 
   /** Draws the conclusions from all that is known. */
-  #settle(): void {
+  #updatePermissions(): void {
     const { now_ms, patience_ms, began, cluster } = this.#options;
-    this.#obstacle = this.#accusation() ?? this.#strangers.whyAside(this.#ofOneMind);
+    this.#obstacle = this.#conflict() ?? this.#foreign.whyAside(this.#agreeingCount);
     const isOver = now_ms() - this.#started_ms >= patience_ms;
     // A node with an empty journal may be a voter whose disk was replaced: all others are to see it first.
     const isKnown = began > 0 || this.#isKnownToAll();
@@ -217,8 +217,8 @@ export class Greetings {
     }
   }
 
-  #accusation(): string | undefined {
-    return this.#peers.find(({ accusation }) => accusation !== undefined)?.accusation;
+  #conflict(): string | undefined {
+    return this.#peers.find(({ conflict }) => conflict !== undefined)?.conflict;
   }
 
   /** Why nothing of this peer counts; undefined: it does. */
@@ -239,18 +239,18 @@ export class Greetings {
     const peer = this.#peers.find(
       (one) =>
         !isExempt(one.index) &&
-        !this.#isOff(one) &&
-        (one.refusal !== undefined || !this.knows(format, one.index, STRANGERS_MS)),
+        !this.#isRetired(one) &&
+        (one.refusal !== undefined || !this.knows(format, one.index, GREETING_TTL_MS)),
     );
     if (peer === undefined) return undefined;
     if (peer.refusal !== undefined) return peer.refusal;
-    return whyNotKnown(this.#name(peer.index), peer.life !== '');
+    return whyFormatUnsupported(this.#name(peer.index), peer.life !== '');
   }
 
   /** Whether a member was removed, and is silent: nobody starts it again, and the log still names it until the voters change once more. */
-  #isOff({ index, greeted_ms }: Peer): boolean {
+  #isRetired({ index, greeted_ms }: Peer): boolean {
     const heard_ms = this.#options.heardAt?.(index) ?? greeted_ms ?? -Infinity;
-    const isSilent = this.#options.now_ms() - heard_ms > STRANGERS_MS;
+    const isSilent = this.#options.now_ms() - heard_ms > GREETING_TTL_MS;
     return isSilent && this.#options.memberOf(index)?.role === 'gone';
   }
 
@@ -283,16 +283,16 @@ export class Greetings {
     return this.#peers.find((peer) => peer.index === index);
   }
 
-  get #knowledge(): Knowledge {
+  get #context(): GreetingContext {
     return { ...this.#options, notes: this.#notes };
   }
 
-  #greet(peer: Peer, alike = this.#alike()): void {
+  #greet(peer: Peer, alike = this.#commonFields()): void {
     this.#options.greet(peer.index, this.#greeting(peer, alike));
   }
 
   /** What all peers are told alike. */
-  #alike(): Omit<Greeting, 'known' | 'noted' | 'count' | 'heard'> {
+  #commonFields(): Omit<Greeting, 'known' | 'noted' | 'count' | 'heard'> {
     const { journal, life, began } = this.#options;
     return {
       members: this.#members,
@@ -300,16 +300,16 @@ export class Greetings {
       life,
       began,
       reached: this.#options.reached(),
-      journals: journalsOf(this.#knowledge),
+      journals: journalsOf(this.#context),
       obstacle: this.#options.obstacle().slice(0, MAX_OBSTACLE_LENGTH),
       format: VERSIONS_FORMAT,
-      ...this.#options.standing(),
+      ...this.#options.peerState(),
     };
   }
 
   #greeting(
     { kept_life, kept_reached, count }: Pick<Peer, 'kept_life' | 'kept_reached' | 'count'>,
-    alike = this.#alike(),
+    alike = this.#commonFields(),
   ): Greeting {
     this.#count++;
     return { ...alike, known: kept_life, noted: kept_reached, count: this.#count, heard: count };
@@ -331,9 +331,9 @@ export class Greetings {
       return this.#options.log('error', 'no-datagrams', text);
     }
     const { refusal } = peer;
-    peer.refusal = refusalOf(this.#knowledge, from, greeting);
-    this.#report(peer, refusal, peer.accusation);
-    this.#settle();
+    peer.refusal = refusalOf(this.#context, from, greeting);
+    this.#report(peer, refusal, peer.conflict);
+    this.#updatePermissions();
   }
 
   /** A peer has introduced itself. */
@@ -343,27 +343,27 @@ export class Greetings {
     peer.count = greeting.count;
     peer.greeted_ms = this.#options.now_ms();
     const isKnown = greeting.life === peer.life;
-    if (isKnown || this.#isProven(peer, greeting)) this.#take(peer, greeting);
-    this.#settle();
+    if (isKnown || this.#isProven(peer, greeting)) this.#accept(peer, greeting);
+    this.#updatePermissions();
     // A peer with a new life asks who this node is, or has to prove its own.
     if (!isKnown && !this.#stopped && peer.answers.take()) this.#greet(peer);
   }
 
-  #take(peer: Peer, greeting: Greeting): void {
+  #accept(peer: Peer, greeting: Greeting): void {
     const { index: from } = peer;
     peer.doubt = undefined;
     peer.life = greeting.life;
     peer.obstacle = greeting.obstacle;
     peer.format = greeting.format;
-    const { refusal, accusation } = peer;
-    peer.refusal = refusalOf(this.#knowledge, from, greeting);
-    peer.accusation = accusationOf(this.#knowledge, from, greeting);
+    const { refusal, conflict } = peer;
+    peer.refusal = refusalOf(this.#context, from, greeting);
+    peer.conflict = identityConflictOf(this.#context, from, greeting);
     peer.knows_us = greeting.known === this.#options.life;
-    this.#report(peer, refusal, accusation);
+    this.#report(peer, refusal, conflict);
     const { address } = this.#options.memberOf(from) ?? {};
-    if (address !== undefined && !areApart(greeting.members, this.#members))
-      this.#strangers.meet(address, greeting);
-    if (peer.refusal === undefined) this.#note(peer, greeting);
+    if (address !== undefined && !areSeparateClusters(greeting.members, this.#members))
+      this.#foreign.meet(address, greeting);
+    if (peer.refusal === undefined) this.#recordPeer(peer, greeting);
   }
 
   /** An old greeting may be sent again by anybody. So a new life has to answer a greeting that was sent since. */
@@ -375,9 +375,9 @@ export class Greetings {
     return heard >= peer.doubt.since && heard <= this.#count;
   }
 
-  #note(peer: Peer, greeting: Greeting): void {
+  #recordPeer(peer: Peer, greeting: Greeting): void {
     const { journal, life, reached } = greeting;
-    const news = newsOf(this.#knowledge, peer.index, greeting);
+    const news = newJournalsOf(this.#context, peer.index, greeting);
     for (const [index, name] of news) this.#notes.set(index, { journal: name, life: '', reached: 0 });
     this.#grown ||= news.length > 0;
     const noted = this.#notes.get(peer.index);
@@ -391,35 +391,35 @@ export class Greetings {
       this.#grown = true;
     }
     if (life === peer.kept_life) peer.kept_reached = Math.max(reached, peer.kept_reached);
-    if (life !== peer.kept_life || news.length > 0) this.#keep();
+    if (life !== peer.kept_life || news.length > 0) this.#persist();
   }
 
-  #keep(): void {
-    if (this.#keeping !== undefined) {
-      this.#keep_again = true;
+  #persist(): void {
+    if (this.#persisting !== undefined) {
+      this.#persist_again = true;
       return;
     }
     this.#grown = false;
     const notes = new Map(this.#notes);
-    this.#keeping = this.#options
+    this.#persisting = this.#options
       .keep(notes)
       .then(
-        () => this.#onKept(notes),
+        () => this.#onPersisted(notes),
         (error: unknown) => {
           const text = `can't note who the others are; tries again: ${error instanceof Error ? error.message : String(error)}`;
           this.#options.log('warn', 'member-notes', text);
         },
       )
       .finally(() => {
-        this.#keeping = undefined;
-        if (!this.#keep_again || this.#stopped) return;
-        this.#keep_again = false;
-        this.#keep();
+        this.#persisting = undefined;
+        if (!this.#persist_again || this.#stopped) return;
+        this.#persist_again = false;
+        this.#persist();
       });
   }
 
-  #onKept(notes: MemberMetadataMap): void {
-    this.#kept_ms = this.#options.now_ms();
+  #onPersisted(notes: MemberMetadataMap): void {
+    this.#persisted_ms = this.#options.now_ms();
     for (const peer of this.#peers) {
       const { life = '', reached = 0 } = notes.get(peer.index) ?? {};
       if (life === peer.kept_life) continue;
@@ -429,14 +429,14 @@ export class Greetings {
     }
   }
 
-  #report(peer: Peer, refusal: string | undefined, accusation: string | undefined): void {
+  #report(peer: Peer, refusal: string | undefined, conflict: string | undefined): void {
     const { log } = this.#options;
     if (peer.refusal !== undefined && refusal === undefined)
       log('error', 'member-refused', `counts no votes of a member: ${peer.refusal}`);
     if (peer.refusal === undefined && refusal !== undefined)
       log('info', 'member-accepted', `counts the votes of ${this.#name(peer.index)} again`);
-    if (peer.accusation !== undefined && accusation === undefined)
-      log('error', 'own-disk-refused', `takes no part: ${peer.accusation}`);
+    if (peer.conflict !== undefined && conflict === undefined)
+      log('error', 'own-disk-refused', `takes no part: ${peer.conflict}`);
   }
 
   #name(index: AgentIndex): string {
@@ -445,24 +445,24 @@ export class Greetings {
 
   /** An agent that isn't in this one's list, or has another one itself, takes this one for its own. */
   meet(from: Address, greeting: Greeting): void {
-    this.#strangers.meet(from, greeting);
-    this.#settle();
+    this.#foreign.meet(from, greeting);
+    this.#updatePermissions();
   }
 
   /** Nodes of other clusters that have taken this one for a member of theirs a moment ago: both clusters go on. */
-  get neighbours(): readonly Neighbour[] {
-    return this.#strangers.neighbours;
+  get neighbours(): readonly ForeignNode[] {
+    return this.#foreign.neighbours;
   }
 
   /** How many agents go by the members of this one, itself among them. */
-  get #ofOneMind(): number {
+  get #agreeingCount(): number {
     const now_ms = this.#options.now_ms();
     const others = this.#peers.filter(
       ({ greeted_ms, refusal, life }) =>
         life !== '' &&
         refusal === undefined &&
         greeted_ms !== undefined &&
-        now_ms - greeted_ms <= STRANGERS_MS,
+        now_ms - greeted_ms <= GREETING_TTL_MS,
     );
     return 1 + others.length;
   }

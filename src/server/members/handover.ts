@@ -12,7 +12,7 @@ const MAX_HAND_OVER_MS = 3_000;
 
 export interface HandoverOptions {
   readonly state: AgentState;
-  readonly peers: Pick<Peers, 'standing' | 'tellAll'>;
+  readonly peers: Pick<Peers, 'peerState' | 'greetAll'>;
   readonly driver: { dispatch(event: Event): void };
   readonly after: After;
   /** Why the application here couldn't go on in the place of the leader's; undefined: it could. */
@@ -57,7 +57,7 @@ export class Handover {
   /** Resolves when another node leads, or won't in time. A node that doesn't lead, or has no successor, just stops. */
   async beforeStop(): Promise<void> {
     this.#is_stopping = true;
-    this.#options.peers.tellAll();
+    this.#options.peers.greetAll();
     await this.#attempt?.ended;
     const successor = this.#best();
     if (this.#options.state.proposer.reign === undefined || successor === undefined) return;
@@ -114,7 +114,7 @@ export class Handover {
   /** A member has said how it is. Nobody waits for one that is about to go itself, as when a whole cluster is stopped. */
   heard(from: AgentIndex): void {
     const { state, peers } = this.#options;
-    if (this.#attempt?.to === from && peers.standing(from).unfit !== undefined)
+    if (this.#attempt?.to === from && peers.peerState(from).unfit !== undefined)
       this.#attempt.end(state.config.self);
   }
 
@@ -148,13 +148,13 @@ export class Handover {
   #whyNot(peer: AgentIndex): string | undefined {
     const address = addressAt(this.#options.state.learner.membership, peer);
     const name = address === undefined ? '' : formatAddress(address);
-    return whyNoSuccessor(peer + 1, name, this.#options.peers.standing(peer));
+    return whyNoSuccessor(peer + 1, name, this.#options.peers.peerState(peer));
   }
 
   /** The best successor: it has the whole log, as far as this node can tell, and was heard last, so it is alive. */
   #best(): AgentIndex | undefined {
     const silenceOf = (peer: AgentIndex): number =>
-      this.#options.peers.standing(peer).heard_ms_ago ?? Infinity;
+      this.#options.peers.peerState(peer).heard_ms_ago ?? Infinity;
     const able = this.#others.filter((peer) => this.#whyNot(peer) === undefined);
     return able.sort((a, b) => silenceOf(a) - silenceOf(b))[0];
   }

@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { indexOf, type Role } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
 import type { AgentState } from '../../core/state/state.js';
-import { OwnClient, type OwnDriver, type Session } from '../common/in-process-client.js';
+import { InProcessClient, type InProcessDriver, type Session } from '../common/in-process-client.js';
 import {
   holderAmong,
   keptStatus,
@@ -35,8 +35,8 @@ export interface KeepingMember extends Keeps {
 
 export interface KeepersOptions {
   readonly state: AgentState;
-  readonly driver: OwnDriver;
-  readonly peers: Pick<Peers, 'standing' | 'tellAll'>;
+  readonly driver: InProcessDriver;
+  readonly peers: Pick<Peers, 'peerState' | 'greetAll'>;
   readonly handover: Pick<Members['handover'], 'transfer' | 'is_under_way'>;
   /** Where nodes listen for clients, this one first. */
   readonly servers: () => readonly string[];
@@ -135,8 +135,8 @@ export class Keepers {
   }
 
   /** A client within this node, which goes on with that session. */
-  ownClient(session: Session): OwnClient {
-    return new OwnClient(this.#options.driver, session);
+  ownClient(session: Session): InProcessClient {
+    return new InProcessClient(this.#options.driver, session);
   }
 
   /** Tells the others how this node stands to the program. */
@@ -145,7 +145,7 @@ export class Keepers {
     if (text === this.#last) return;
     this.#last = text;
     this.#own = own;
-    this.#options.peers.tellAll();
+    this.#options.peers.greetAll();
   }
 
   get members(): KeepingMember[] {
@@ -156,8 +156,8 @@ export class Keepers {
         return this.#own === undefined
           ? []
           : [{ ...this.#own, node, address, role, is_present: true, heard_ms_ago: 0, behind: 0 }];
-      const standing = peers.standing(indexOf(member));
-      const { keeps, refusal, is_present, heard_ms_ago = Infinity, behind = Infinity } = standing;
+      const peerState = peers.peerState(indexOf(member));
+      const { keeps, refusal, is_present, heard_ms_ago = Infinity, behind = Infinity } = peerState;
       if (keeps === undefined || refusal !== undefined) return [];
       return [{ ...keeps, node, address, role, is_present, heard_ms_ago, behind }];
     });

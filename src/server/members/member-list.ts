@@ -6,8 +6,8 @@ import type { AgentIndex } from '../../core/types/ids.js';
 import { indexOf, type Role } from '../../core/types/membership.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { AgentState } from '../../core/state/state.js';
-import type { Neighbour } from './foreign-nodes.js';
-import type { Standing } from './peer-state.js';
+import type { ForeignNode } from './foreign-nodes.js';
+import type { PeerState } from './peer-state.js';
 import { VERSION } from '../common/version.js';
 
 /** A leader has so many entries in flight. A member that lacks fewer counts as caught up. */
@@ -37,7 +37,7 @@ export interface MemberList {
   /** Why the leader answers nobody now; absent: it does, or none is known. */
   readonly unanswered?: string;
   /** Nodes of other clusters that take the one that is asked for a member of theirs. Absent: it is of a release that doesn't tell. */
-  readonly neighbours?: readonly Neighbour[];
+  readonly neighbours?: readonly ForeignNode[];
 }
 
 export interface MemberStatus {
@@ -67,7 +67,7 @@ export interface MemberStatus {
 }
 
 /** What else is known: a change among the members, and who else is about. */
-export interface Around {
+export interface MemberListExtras {
   /** The version of the application that runs on the node itself. */
   readonly version?: string | undefined;
   /** How the answers of that version compare with what clients were told, if it waits. */
@@ -77,17 +77,17 @@ export interface Around {
   readonly unanswered?: string | undefined;
   readonly underWay?: string | undefined;
   readonly waitsFor?: string | undefined;
-  readonly neighbours?: readonly Neighbour[];
+  readonly neighbours?: readonly ForeignNode[];
   /** How far a member's clock is ahead of the cluster's; undefined: that isn't known, or doesn't matter. */
   readonly clockAhead_ms?: (member: AgentIndex) => number | undefined;
 }
 
 /** How the others are found. */
-export type Standings = (peer: AgentIndex) => Standing;
+export type PeerStateLookup = (peer: AgentIndex) => PeerState;
 
 export function memberList(
   state: AgentState,
-  standingOf: Standings,
+  stateOf: PeerStateLookup,
   unfit: string | undefined,
   {
     version,
@@ -98,13 +98,13 @@ export function memberList(
     waitsFor,
     neighbours = [],
     clockAhead_ms,
-  }: Around = {},
+  }: MemberListExtras = {},
 ): MemberList {
   const { config, learner } = state;
   const { members, voters } = learner.membership;
   const leader = knownLeader(state);
   const present = members.filter(({ role }) => role !== 'gone');
-  const answering = voters.filter((voter) => voter === config.self || standingOf(voter).is_present).length;
+  const answering = voters.filter((voter) => voter === config.self || stateOf(voter).is_present).length;
   return {
     self: config.self + 1,
     leader: leader === undefined ? null : leader + 1,
@@ -123,24 +123,24 @@ export function memberList(
           ...(standby !== undefined && { standby }),
           ...clock,
         };
-      const standing = standingOf(index);
-      const presence = presenceOf(standing);
-      const there = presence === 'here' ? (standing.keeps?.runs ?? 0) : 0;
+      const peerState = stateOf(index);
+      const presence = presenceOf(peerState);
+      const there = presence === 'here' ? (peerState.keeps?.runs ?? 0) : 0;
       return {
         ...place,
         presence,
         state:
-          (presence === 'here' ? partOf(standing, index === leader, role) : ABSENT[presence]) +
+          (presence === 'here' ? activityOf(peerState, index === leader, role) : ABSENT[presence]) +
           programText(there) +
           plan,
-        behind: standing.behind ?? null,
-        last_heard_ms_ago: standing.heard_ms_ago ?? null,
-        release: standing.release ?? null,
-        ...(standing.version !== undefined && { version: standing.version }),
-        ...(standing.standby !== undefined && { standby: standing.standby.about }),
+        behind: peerState.behind ?? null,
+        last_heard_ms_ago: peerState.heard_ms_ago ?? null,
+        release: peerState.release ?? null,
+        ...(peerState.version !== undefined && { version: peerState.version }),
+        ...(peerState.standby !== undefined && { standby: peerState.standby.about }),
         ...(there > 0 && { runs_program: true as const }),
         ...clock,
-        ...(standing.refusal !== undefined && { refusal: standing.refusal }),
+        ...(peerState.refusal !== undefined && { refusal: peerState.refusal }),
       };
     }),
     answering,
@@ -178,13 +178,13 @@ const programText = (runs: number): string => (runs > 0 ? '; runs the program' :
 
 const ABSENT = { silent: 'silent', unheard: 'never heard', refused: 'refused' } as const;
 
-function presenceOf({ refusal, is_present, heard_ms_ago }: Standing): Presence {
+function presenceOf({ refusal, is_present, heard_ms_ago }: PeerState): Presence {
   if (refusal !== undefined) return 'refused';
   if (is_present) return 'here';
   return heard_ms_ago === undefined ? 'unheard' : 'silent';
 }
 
-function partOf({ unfit }: Standing, leads: boolean, role: Role): string {
+function activityOf({ unfit }: PeerState, leads: boolean, role: Role): string {
   const part = leads ? 'leads' : role === 'joining' ? 'copies' : 'follows';
   return unfit === undefined ? part : `${part}; ${unfit}`;
 }
@@ -207,7 +207,7 @@ export function whyUnfit(
 }
 
 /** Other clusters whose nodes take the one that is asked for a member of theirs, each with the addresses of these nodes. */
-export function clustersAround({ neighbours = [] }: Pick<MemberList, 'neighbours'>): [string, string[]][] {
+export function foreignClusters({ neighbours = [] }: Pick<MemberList, 'neighbours'>): [string, string[]][] {
   const clusters = new Map<string, string[]>();
   for (const { address, belongs_to } of neighbours)
     clusters.set(belongs_to, [...(clusters.get(belongs_to) ?? []), address].sort());
@@ -215,8 +215,8 @@ export function clustersAround({ neighbours = [] }: Pick<MemberList, 'neighbours
 }
 
 /** Why a member can't take the lead over now; undefined: it can. */
-export function whyNoSuccessor(id: number, address: string, standing: Standing): string | undefined {
-  const { refusal, is_present, heard_ms_ago, behind = 0, release, unfit } = standing;
+export function whyNoSuccessor(id: number, address: string, peerState: PeerState): string | undefined {
+  const { refusal, is_present, heard_ms_ago, behind = 0, release, unfit } = peerState;
   const name = `member ${id}`;
   if (refusal !== undefined) return `the votes of ${name} don't count: ${refusal}`;
   if (!is_present && heard_ms_ago === undefined) return `${name} has not answered since this node started`;

@@ -9,20 +9,20 @@ import type { AgentState } from '../../core/state/state.js';
 import type { Predecessor } from '../../journal/identity.js';
 import { REPORT } from '../../net/agents/queries.js';
 import type { ClientConnection } from '../../net/clients/client-connection.js';
-import type { Changed } from './changes.js';
+import type { ChangeResult } from './changes.js';
 import type { Keepers } from './keepers.js';
 import { whyNotServed } from './kept-program.js';
 import type { Members } from './members.js';
 import type { Peers } from './peers.js';
 import type { MemberList } from './member-list.js';
-import { obeysMembers, type AgentOptions } from '../common/options.js';
+import { acceptsMemberChange, type AgentOptions } from '../common/options.js';
 import { list } from './plan.js';
 
 /** The connection that asks. */
-type Asker = Pick<ClientConnection, 'send' | 'close' | 'is_local' | 'remote'> &
+type Requester = Pick<ClientConnection, 'send' | 'close' | 'is_local' | 'remote'> &
   Partial<Pick<ClientConnection, 'role'>>;
 
-type AboutMembers = ClientRequest & Required<Pick<ClientRequest, 'members'>>;
+type MembersRequest = ClientRequest & Required<Pick<ClientRequest, 'members'>>;
 
 /** Another version of the application decides, and so many answers that clients were given don't hold any more. */
 export interface Rewritten {
@@ -71,10 +71,10 @@ export interface LogDescription {
 }
 
 /** The outcome of a command: the answer, or why the command is refused. */
-type Outcome = { readonly ok: true; readonly answer: object } | (Changed & { readonly ok: false });
+type Outcome = { readonly ok: true; readonly answer: object } | (ChangeResult & { readonly ok: false });
 
 /** A question or a wish about the members. It comes as a query, so that a node which knows of no such thing does no harm. */
-export function isAboutMembers(message: Message): message is AboutMembers {
+export function isMembersRequest(message: Message): message is MembersRequest {
   return message.type === MessageType.ClientRequest && message.request.noset && message.members !== undefined;
 }
 
@@ -82,68 +82,68 @@ export function isAboutMembers(message: Message): message is AboutMembers {
 export class MemberRequests {
   readonly #options: MemberRequestsOptions;
   /** Connections that wait for a change, and whether each has closed its sending side. */
-  readonly #waiting = new Map<Asker, { has_ended: boolean }>();
+  readonly #waiting = new Map<Requester, { has_ended: boolean }>();
 
   constructor(options: MemberRequestsOptions) {
     this.#options = options;
   }
 
-  handle(asker: Asker, message: AboutMembers): void {
+  handle(requester: Requester, message: MembersRequest): void {
     const { state, options, members, peers, report } = this.#options;
     const [verb = '', ...words] = message.members.split(' ');
-    if (verb === 'list' && words.length === 0) return tell(asker, message, members.list());
-    if (verb === REPORT && words.length === 0) return tell(asker, message, report());
-    if (verb === 'log' && words.length === 0) return tell(asker, message, this.#log);
-    const wish = this.#wishOf(verb, words);
-    if (wish === undefined)
-      return refuse(asker, message, 'change-refused', `this release can't do "${message.members}"`);
+    if (verb === 'list' && words.length === 0) return respond(requester, message, members.list());
+    if (verb === REPORT && words.length === 0) return respond(requester, message, report());
+    if (verb === 'log' && words.length === 0) return respond(requester, message, this.#log);
+    const command = this.#parseCommand(verb, words);
+    if (command === undefined)
+      return refuse(requester, message, 'change-refused', `this release can't do "${message.members}"`);
     // A new node asks how to begin, and changes nothing by it.
-    if (verb !== 'join' && !obeysMembers(asker, peers.hosts, options)) {
+    if (verb !== 'join' && !acceptsMemberChange(requester, peers.hosts, options)) {
       const text =
         "this is obeyed from the members' machines only; start the nodes with --allow-remote-members to change that";
-      return refuse(asker, message, 'not-allowed', text);
+      return refuse(requester, message, 'not-allowed', text);
     }
-    if (verb === 'move-program') return this.#moveProgram(asker, message, wish);
+    if (verb === 'move-program') return this.#moveProgram(requester, message, command);
     const leader = knownLeader(state);
-    if (leader === undefined) return refuse(asker, message, 'no-leader', whyNobodyLeads(members.list()));
-    if (leader !== state.config.self) return redirect(asker, addressAt(state.learner.membership, leader));
-    this.#grant(asker, message, wish);
+    if (leader === undefined) return refuse(requester, message, 'no-leader', whyNoLeader(members.list()));
+    if (leader !== state.config.self) return redirect(requester, addressAt(state.learner.membership, leader));
+    this.#execute(requester, message, command);
   }
 
   /** The node decides that runs the program. */
-  #moveProgram(asker: Asker, message: AboutMembers, wish: () => Promise<Outcome>): void {
+  #moveProgram(requester: Requester, message: MembersRequest, command: () => Promise<Outcome>): void {
     const { status, holder, self } = this.#options.keepers;
-    if (holder?.node === self) return this.#grant(asker, message, wish);
-    if (holder !== undefined) return redirect(asker, holder.address);
+    if (holder?.node === self) return this.#execute(requester, message, command);
+    if (holder !== undefined) return redirect(requester, holder.address);
     const why =
       status === undefined
         ? 'this node keeps no program that could be moved; "paxosd transfer-leader" has another member lead'
         : `${whyNotServed(status)}; it can be moved when it runs`;
-    refuse(asker, message, 'change-refused', why);
+    refuse(requester, message, 'change-refused', why);
   }
 
-  #grant(asker: Asker, message: AboutMembers, wish: () => Promise<Outcome>): void {
+  #execute(requester: Requester, message: MembersRequest, command: () => Promise<Outcome>): void {
     const { state } = this.#options;
-    this.#waiting.set(asker, { has_ended: false });
-    void wish().then((outcome) => {
-      if (outcome.ok) tell(asker, message, outcome.answer);
-      else if ('text' in outcome) refuse(asker, message, 'change-refused', outcome.text);
-      else redirect(asker, addressAt(state.learner.membership, knownLeader(state) ?? state.config.self));
-      const has_ended = this.#waiting.get(asker)?.has_ended;
-      this.#waiting.delete(asker);
-      if (has_ended === true) asker.close();
+    this.#waiting.set(requester, { has_ended: false });
+    void command().then((outcome) => {
+      if (outcome.ok) respond(requester, message, outcome.answer);
+      else if ('text' in outcome) refuse(requester, message, 'change-refused', outcome.text);
+      else redirect(requester, addressAt(state.learner.membership, knownLeader(state) ?? state.config.self));
+      const has_ended = this.#waiting.get(requester)?.has_ended;
+      this.#waiting.delete(requester);
+      if (has_ended === true) requester.close();
     });
   }
 
   /** A connection sends nothing more. Returns whether it waits for an answer from here, with which it ends. */
-  ended(asker: Asker): boolean {
-    const waiting = this.#waiting.get(asker);
+  ended(requester: Requester): boolean {
+    const waiting = this.#waiting.get(requester);
     if (waiting !== undefined) waiting.has_ended = true;
     return waiting !== undefined;
   }
 
   /** Reads a command; undefined: this release doesn't know it. */
-  #wishOf(verb: string, words: readonly string[]): (() => Promise<Outcome>) | undefined {
+  #parseCommand(verb: string, words: readonly string[]): (() => Promise<Outcome>) | undefined {
     const { changes } = this.#options.members;
     const [first = '', second = '', ...rest] = words;
     const at = readAddress(first);
@@ -153,7 +153,8 @@ export class MemberRequests {
       return () => this.#options.decisions[verb](entry(Number(first))).then(decided);
     if (verb === 'move-program' && second === '') return () => this.#move(first);
     if (verb === 'transfer-leader' && second === '') return () => this.#transfer(first);
-    if (verb === 'join' && at !== undefined && second === '') return () => Promise.resolve(this.#invite(at));
+    if (verb === 'join' && at !== undefined && second === '')
+      return () => Promise.resolve(this.#joinInfo(at));
     if (verb === 'add' && at !== undefined && (second === '' || second === 'learner'))
       return () => changes.add(at, second === '' ? 'joining' : 'learner').then(changed);
     if (verb === 'remove' && first !== '' && second === '')
@@ -167,7 +168,7 @@ export class MemberRequests {
 
   async #withMember(
     name: string,
-    change: (member: Pick<Member, 'id'>) => Promise<Changed>,
+    change: (member: Pick<Member, 'id'>) => Promise<ChangeResult>,
   ): Promise<Outcome> {
     const { changes } = this.#options.members;
     // One that is gone by now has an id all the same.
@@ -214,7 +215,7 @@ export class MemberRequests {
   }
 
   /** Tells a new member what it needs to begin: its id, and the other members. */
-  #invite(address: Address): Outcome {
+  #joinInfo(address: Address): Outcome {
     const { state, peers, before } = this.#options;
     const { membership } = state.learner;
     const name = formatAddress(address);
@@ -240,7 +241,7 @@ export class MemberRequests {
 }
 
 /** Why nothing can be changed among the members, and the next step that helps. */
-function whyNobodyLeads({ members, self, may_fail }: MemberList): string {
+function whyNoLeader({ members, self, may_fail }: MemberList): string {
   if (may_fail >= 0) return 'nobody leads now; try again';
   const away = members.filter(
     ({ id, role, presence }) => role === 'voter' && presence !== 'here' && id !== self,
@@ -252,7 +253,7 @@ function whyNobodyLeads({ members, self, may_fail }: MemberList): string {
   );
 }
 
-function changed(outcome: Changed): Outcome {
+function changed(outcome: ChangeResult): Outcome {
   if (!outcome.ok) return outcome;
   const { member, is_here } = outcome;
   return { ok: true, answer: { member, ...(is_here && { is_here }) } };
@@ -267,16 +268,20 @@ function decided(outcome: object | string | undefined): Outcome {
   return typeof outcome === 'string' ? { ok: false, text: outcome } : { ok: true, answer: outcome };
 }
 
-function tell(asker: Asker, { request, entry: asked, members }: AboutMembers, answer: object): void {
+function respond(
+  requester: Requester,
+  { request, entry: asked, members }: MembersRequest,
+  answer: object,
+): void {
   const value = JSON.stringify(answer);
-  asker.send({ type: MessageType.ClientResponse, request, entry: asked, value, members });
+  requester.send({ type: MessageType.ClientResponse, request, entry: asked, value, members });
 }
 
-function refuse(asker: Asker, { request }: AboutMembers, code: ErrorCode, text: string): void {
-  asker.send({ type: MessageType.Error, error: errorText(code, text), request, entry: entry(0) });
+function refuse(requester: Requester, { request }: MembersRequest, code: ErrorCode, text: string): void {
+  requester.send({ type: MessageType.Error, error: errorText(code, text), request, entry: entry(0) });
 }
 
-function redirect(asker: Asker, leader: Address | undefined): void {
+function redirect(requester: Requester, leader: Address | undefined): void {
   const { address: leaderaddress = '', port: leaderport = '' } = leader ?? {};
-  asker.send({ type: MessageType.ClientRedirect, leaderaddress, leaderport });
+  requester.send({ type: MessageType.ClientRedirect, leaderaddress, leaderport });
 }

@@ -9,11 +9,11 @@ import type { LocalEndpoint } from '../../net/common/hosts.js';
 import { listOf, type Origin } from '../common/member-lists.js';
 
 /** When a silent member is asked over TCP, and how often then. */
-const ASK_AFTER_MS = 2_000;
-const ASK_EVERY_MS = 10_000;
+const FIRST_POLL_MS = 2_000;
+const POLL_INTERVAL_MS = 10_000;
 
 /** The members of this cluster, as another one of them has read of them. */
-export interface MemberNews {
+export interface MembershipUpdate {
   /** The member that says so. */
   readonly from: AgentIndex;
   readonly membership: Membership;
@@ -21,7 +21,7 @@ export interface MemberNews {
   readonly committed: Entry;
 }
 
-export interface InquiriesOptions {
+export interface MembershipPollerOptions {
   /** Where this node listens, by number. */
   readonly here: LocalEndpoint;
   /** The cluster that this node belongs to. */
@@ -36,7 +36,7 @@ export interface InquiriesOptions {
   readonly isAhead: (greeting: Greeting) => boolean;
   /** A silent member has said over TCP who it is. */
   readonly onGreeting: (from: AgentIndex, greeting: Greeting) => void;
-  readonly onNews: (news: MemberNews) => void;
+  readonly onNews: (news: MembershipUpdate) => void;
   readonly now_ms: () => number;
 }
 
@@ -44,30 +44,30 @@ export interface InquiriesOptions {
  * Questions over TCP to members of which nothing is heard. One may have been made without this node, or the cluster may go by other
  * members by now, of whom this node has yet to read: then nobody sends it anything.
  */
-export class Inquiries {
-  readonly #options: InquiriesOptions;
+export class MembershipPoller {
+  readonly #options: MembershipPollerOptions;
   /** When the silent members were asked last; and what ends the questions. */
-  #asked_ms: number;
-  readonly #questions = new Map<AgentIndex, () => void>();
+  #polled_ms: number;
+  readonly #pending = new Map<AgentIndex, () => void>();
 
-  constructor(options: InquiriesOptions) {
+  constructor(options: MembershipPollerOptions) {
     this.#options = options;
-    this.#asked_ms = options.now_ms() + ASK_AFTER_MS - ASK_EVERY_MS;
+    this.#polled_ms = options.now_ms() + FIRST_POLL_MS - POLL_INTERVAL_MS;
   }
 
   /** To be called now and then. */
-  look(): void {
+  poll(): void {
     const now_ms = this.#options.now_ms();
-    if (now_ms - this.#asked_ms < ASK_EVERY_MS) return;
-    this.#asked_ms = now_ms;
+    if (now_ms - this.#polled_ms < POLL_INTERVAL_MS) return;
+    this.#polled_ms = now_ms;
     this.stop();
     for (const { index, address } of this.#options.silent()) this.#ask(index, address);
   }
 
   /** Nobody is told anything of the answers that are still to come. */
   stop(): void {
-    for (const end of this.#questions.values()) end();
-    this.#questions.clear();
+    for (const end of this.#pending.values()) end();
+    this.#pending.clear();
   }
 
   #ask(index: AgentIndex, address: Address): void {
@@ -75,26 +75,26 @@ export class Inquiries {
     const end = queryGreeting(here, address, card(), (greeting) => {
       // No answer comes if another member is at that address by now: a node proves itself to one certain member.
       if (greeting === undefined || isAhead(greeting)) return this.#askMembership(index, address);
-      this.#questions.delete(index);
+      this.#pending.delete(index);
       onGreeting(index, greeting);
     });
-    this.#questions.set(index, end);
+    this.#pending.set(index, end);
   }
 
   #askMembership(index: AgentIndex, address: Address): void {
     const { here, origin, keyring, onNews } = this.#options;
     const keys = keyring();
     const end = queryMembership(here, address, keys && ownCredentials(keys), (answer) => {
-      this.#questions.delete(index);
-      const news = answer === undefined ? undefined : readNews(answer, listOf(origin));
+      this.#pending.delete(index);
+      const news = answer === undefined ? undefined : parseMembershipUpdate(answer, listOf(origin));
       if (news !== undefined) onNews(news);
     });
-    this.#questions.set(index, end);
+    this.#pending.set(index, end);
   }
 }
 
 /** Undefined for what is no answer to `log`, or is about another cluster than that of this list (spec.md, "Cluster administration"). */
-export function readNews(text: string, list: string): MemberNews | undefined {
+export function parseMembershipUpdate(text: string, list: string): MembershipUpdate | undefined {
   try {
     const said = JSON.parse(text) as Readonly<Record<string, unknown>> | null;
     const { member, agents, cluster, membership, committed } = said ?? {};

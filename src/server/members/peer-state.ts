@@ -2,7 +2,7 @@ import { entry as entryOf, type Entry } from '../../core/types/ids.js';
 import type { Greeting } from '../../core/types/message.js';
 
 /** What a greeting says of the sender's application. */
-export type AboutApp = Pick<
+export type AppReport = Pick<
   Greeting,
   | 'version'
   | 'saved'
@@ -23,7 +23,7 @@ export interface NextVersion {
 }
 
 /** What a member has last said of itself, and how this node finds it. */
-export interface Standing {
+export interface PeerState {
   /** Why its votes don't count; undefined: they do. */
   readonly refusal: string | undefined;
   /** Whether its votes can be expected now. */
@@ -52,17 +52,17 @@ export interface Standing {
 }
 
 /** What a member has said of itself. */
-export type Told = Omit<Standing, 'refusal' | 'is_present' | 'heard_ms_ago'>;
+export type ReportedState = Omit<PeerState, 'refusal' | 'is_present' | 'heard_ms_ago'>;
 
-export const NOTHING_TOLD: Told = {
+export const NOTHING_REPORTED: ReportedState = {
   ...{ behind: undefined, release: undefined, unfit: undefined, version: undefined },
 };
 
 /** `behind`: how many entries the sender lacked. */
-export function toldBy(
-  greeting: AboutApp & Pick<Greeting, 'release' | 'unfit' | 'committed'>,
+export function reportedBy(
+  greeting: AppReport & Pick<Greeting, 'release' | 'unfit' | 'committed'>,
   behind: number,
-): Told {
+): ReportedState {
   const { release, unfit, version, saved, silent_from, next_version, next_state, standby, keeps } = greeting;
   const { committed } = greeting;
   const said = (text: string): string | undefined => (text === '' ? undefined : text);

@@ -27,24 +27,30 @@ import type { PeerAuth } from '../../net/agents/peer-auth.js';
 import type { LocalEndpoint } from '../../net/common/hosts.js';
 import { limitedLog, type Log } from '../../common/logging.js';
 import type { Clock } from '../../driver/clock.js';
-import { Inquiries, type MemberNews } from './membership-poller.js';
+import { MembershipPoller, type MembershipUpdate } from './membership-poller.js';
 import { Greetings, type GreetingsOptions } from './greetings.js';
-import type { Neighbour } from './foreign-nodes.js';
+import type { ForeignNode } from './foreign-nodes.js';
 import { commandsVia, type CommandLine } from './commands.js';
-import { NOTHING_TOLD, toldBy, type AboutApp, type Standing, type Told } from './peer-state.js';
+import {
+  NOTHING_REPORTED,
+  reportedBy,
+  type AppReport,
+  type PeerState,
+  type ReportedState,
+} from './peer-state.js';
 import { listOf } from '../common/member-lists.js';
 import { VERSION } from '../common/version.js';
 import { afterTimeout } from '../common/platform.js';
 import type { NotReadyReason } from '../../core/types/event.js';
 
 /** The longest time that a peer gets to note this life before it is taken for one that can't. */
-const MAX_PATIENCE_MS = 400;
+const MAX_GREETING_TIMEOUT_MS = 400;
 
 /**
  * The same in a cluster with a key: two nodes hear nothing of each other before they have agreed on a seal, and all of them
  * know greetings.
  */
-const KEYED_PATIENCE_MS = 2_000;
+const KEYED_GREETING_TIMEOUT_MS = 2_000;
 
 /** A process on a busy machine may be kept from speaking for so long, whatever the leader timeout is. */
 const MIN_SILENCE_MS = 800;
@@ -72,7 +78,7 @@ export interface PeersOptions {
   /** Why this node may not lead, even if all others are there; undefined: it may. */
   whyBarred(): string | undefined;
   /** What the others are told of the application here. */
-  application(): AboutApp;
+  application(): AppReport;
   /** Something is in the way of all requests, or (undefined) no longer is. */
   onObstacle(obstacle: NotReadyReason | undefined): void;
   readonly trust: Pick<PeerAuth, 'renew' | 'refusalOf' | 'keyring'> | undefined;
@@ -93,17 +99,17 @@ export class Peers {
   readonly #greetings: Greetings;
   readonly #places: PeerResolver;
   /** What each said last, a greeting or anything else. */
-  readonly #heard = new Map<AgentIndex, { message: string; at_ms: number }>();
+  readonly #last_received = new Map<AgentIndex, { message: string; at_ms: number }>();
   /** What each greeting said of its sender, and how far that was behind when it came. */
-  readonly #told = new Map<AgentIndex, Told>();
+  readonly #reported = new Map<AgentIndex, ReportedState>();
   /** Members that this node has yet to read of, and where they are. */
-  readonly #unread = new Map<AgentIndex, Address>();
+  readonly #unlogged = new Map<AgentIndex, Address>();
   /** What the log will say of the members, as one of them has told. */
-  #news: Membership | undefined;
+  #newer_membership: Membership | undefined;
   readonly #started_ms: number;
-  readonly #inquiries: Inquiries;
+  readonly #poller: MembershipPoller;
   #obstacle: NotReadyReason | undefined;
-  #looking = false;
+  #checking = false;
   #stopped = false;
 
   constructor(options: PeersOptions) {
@@ -134,37 +140,39 @@ export class Peers {
       notes,
       heartbeat_ms,
       patience_ms:
-        options.trust === undefined ? Math.min(leader_timeout_ms, MAX_PATIENCE_MS) : KEYED_PATIENCE_MS,
+        options.trust === undefined
+          ? Math.min(leader_timeout_ms, MAX_GREETING_TIMEOUT_MS)
+          : KEYED_GREETING_TIMEOUT_MS,
       first_count: randomInt(2 ** 47),
       reached: () => journal.groups,
       obstacle: () => options.whyNotReady() ?? '',
-      standing: () => this.#ownStanding(),
+      peerState: () => this.#ownState(),
       greet: (to, greeting) => socket.greet(to, greeting),
       keep: (kept) => writeMemberMetadata(directory, agents, kept),
-      heardAt: (peer) => this.#heard.get(peer)?.at_ms,
+      heardAt: (peer) => this.#last_received.get(peer)?.at_ms,
       onBeat: () => {
-        this.#lookAtReleases();
+        this.#checkReleases();
         const others = this.#others.filter(
           (index) => memberAt(state.learner.membership, index)?.role !== 'gone',
         );
-        const silent = others.filter((index) => !this.#isHeard(index));
+        const silent = others.filter((index) => !this.#isRecentlyActive(index));
         // A refused node may be another one, to which the name leads by mistake.
         this.#places.seek(
           others.filter((index) => silent.includes(index) || this.refusal(index) !== undefined),
         );
         options.trust?.renew(others, silent);
-        this.#inquiries.look();
-        void this.#look();
+        this.#poller.poll();
+        void this.#checkReadiness();
       },
       after: afterTimeout,
       now_ms: clock.now_ms,
       log: limitedLog(options.log, clock.now_ms),
     });
-    this.#inquiries = new Inquiries({
+    this.#poller = new MembershipPoller({
       here: options.here,
       origin: state.config,
       keyring: () => options.trust?.keyring,
-      silent: () => this.#silent,
+      silent: () => this.#unreachable,
       card: () => this.#greetings.card({ count: 0 }),
       isAhead: (greeting) => this.#isAhead(greeting),
       onGreeting: (from, greeting) => this.#greetings.answered(from, greeting),
@@ -173,7 +181,7 @@ export class Peers {
     });
   }
 
-  #ownStanding(): ReturnType<GreetingsOptions['standing']> {
+  #ownState(): ReturnType<GreetingsOptions['peerState']> {
     const { committed, membership } = this.#options.state.learner;
     const unfit = this.#options.whyUnfit() ?? '';
     return { committed, changes: membership.no, release: VERSION, unfit, ...this.#options.application() };
@@ -187,7 +195,7 @@ export class Peers {
   };
 
   /** Nodes of other clusters that take this one for a member of theirs, and which clusters those are. */
-  get neighbours(): readonly Neighbour[] {
+  get neighbours(): readonly ForeignNode[] {
     return this.#greetings.neighbours;
   }
 
@@ -224,9 +232,10 @@ export class Peers {
   follow(): void {
     const { state, socket } = this.#options;
     const { members, next, no } = state.learner.membership;
-    for (const index of this.#unread.keys()) if (index + 1 < next) this.#unread.delete(index);
-    if (this.#news !== undefined && this.#news.no <= no) this.#news = undefined;
-    const unread = [...this.#unread].map(([index, address]) => ({ index, address }));
+    for (const index of this.#unlogged.keys()) if (index + 1 < next) this.#unlogged.delete(index);
+    if (this.#newer_membership !== undefined && this.#newer_membership.no <= no)
+      this.#newer_membership = undefined;
+    const unread = [...this.#unlogged].map(([index, address]) => ({ index, address }));
     const others = members.filter(({ id }) => id !== state.config.self + 1);
     // A member that is gone has left its address to others.
     const isThere = ({ role, address }: Member): boolean =>
@@ -245,7 +254,7 @@ export class Peers {
 
   /** The newest state of a member, which may have moved since the last entry in this node's log. */
   #newest(member: Member): Member {
-    return (this.#news && memberAt(this.#news, indexOf(member))) ?? member;
+    return (this.#newer_membership && memberAt(this.#newer_membership, indexOf(member))) ?? member;
   }
 
   /** Where the other members were found, by number. */
@@ -262,7 +271,7 @@ export class Peers {
 
   get #others(): AgentIndex[] {
     const { config, learner } = this.#options.state;
-    const all = new Set([...learner.membership.members.map(indexOf), ...this.#unread.keys()]);
+    const all = new Set([...learner.membership.members.map(indexOf), ...this.#unlogged.keys()]);
     return [...all].filter((index) => index !== config.self);
   }
 
@@ -273,30 +282,30 @@ export class Peers {
 
   async stop(): Promise<void> {
     this.#stopped = true;
-    this.#inquiries.stop();
+    this.#poller.stop();
     await this.#greetings.stop();
   }
 
   /** Notes that a peer said something; gives back whether it counts. */
   hears(from: AgentIndex, message: PeerMessage): boolean {
     const { type } = message;
-    this.#note(from, MESSAGE_NAMES[type] ?? '');
+    this.#recordReceived(from, MESSAGE_NAMES[type] ?? '');
     // This may be the first message of a member that has gone back to an older release: the core has to know that before it
     // answers.
-    if (type === MessageType.Prepare && !isLeadershipCheck(message.entry)) this.#lookAtReleases();
+    if (type === MessageType.Prepare && !isLeadershipCheck(message.entry)) this.#checkReleases();
     return this.#greetings.mayHear(from);
   }
 
-  #lookAtReleases(): void {
+  #checkReleases(): void {
     const { state } = this.#options;
     const older = this.#others.filter(
-      (index) => this.#heard.has(index) && !this.#greetings.knows(FORMAT, index),
+      (index) => this.#last_received.has(index) && !this.#greetings.knows(FORMAT, index),
     );
     if (older.join() !== (state.older ?? []).join()) this.#options.onOlder(older);
   }
 
   greeted(from: AgentIndex, greeting: Greeting): void {
-    this.#note(from, 'Empty');
+    this.#recordReceived(from, 'Empty');
     this.#greetings.receive(from, greeting);
     const { committed } = greeting;
     const { state } = this.#options;
@@ -307,17 +316,17 @@ export class Peers {
     // Entries that were logged after the greeting don't count as its lag.
     const known = Math.max(state.learner.committed, target(state));
     const behind = Math.max(0, known - committed);
-    if (greeting.release !== '') this.#told.set(from, toldBy(greeting, behind));
+    if (greeting.release !== '') this.#reported.set(from, reportedBy(greeting, behind));
   }
 
   /** Tells all others at once how this node is, as it is about to go. */
-  tellAll(): void {
+  greetAll(): void {
     this.#greetings.greetAll();
   }
 
-  standing(peer: AgentIndex): Standing {
-    const told = this.#told.get(peer) ?? NOTHING_TOLD;
-    const is_present = this.#heard.has(peer) && this.#isPresent(peer);
+  peerState(peer: AgentIndex): PeerState {
+    const told = this.#reported.get(peer) ?? NOTHING_REPORTED;
+    const is_present = this.#last_received.has(peer) && this.#isPresent(peer);
     return {
       refusal: this.refusal(peer) ?? (is_present ? undefined : this.#options.trust?.refusalOf(peer)),
       is_present,
@@ -335,27 +344,27 @@ export class Peers {
    * Members of the list from which nothing comes that counts. A node that listens where another member is by now hears the
    * others, but not what is meant for it.
    */
-  get #silent(): { readonly index: AgentIndex; readonly address: Address }[] {
+  get #unreachable(): { readonly index: AgentIndex; readonly address: Address }[] {
     const { membership } = this.#options.state.learner;
     return this.#others.flatMap((index) => {
-      const { role, address = this.#unread.get(index) } = memberAt(membership, index) ?? {};
-      const isHeard = this.#isHeard(index) && this.#greetings.mayHear(index);
+      const { role, address = this.#unlogged.get(index) } = memberAt(membership, index) ?? {};
+      const isHeard = this.#isRecentlyActive(index) && this.#greetings.mayHear(index);
       return address === undefined || role === 'gone' || isHeard ? [] : [{ index, address }];
     });
   }
 
   /** The cluster has gone on without this node, perhaps for good. */
-  #learn({ from, membership, committed }: MemberNews): void {
+  #learn({ from, membership, committed }: MembershipUpdate): void {
     const { state } = this.#options;
     const { self } = state.config;
     if (membership.no <= state.learner.membership.no) return;
     if (isRemoved(membership, self)) {
-      this.#inquiries.stop();
+      this.#poller.stop();
       return this.#options.onForgotten(addressAt(membership, from));
     }
-    this.#news = membership;
+    this.#newer_membership = membership;
     const others = membership.members.filter((member) => member.role !== 'gone' && indexOf(member) !== self);
-    for (const member of others) this.#unread.set(indexOf(member), member.address);
+    for (const member of others) this.#unlogged.set(indexOf(member), member.address);
     this.follow();
     this.#options.onOutdated(from, committed);
   }
@@ -377,16 +386,16 @@ export class Peers {
       this.#greetings.meet(address, greeting);
       return greeting.members === listOf(this.#options.state.config);
     }
-    this.#unread.set(index, address);
+    this.#unlogged.set(index, address);
     this.follow();
     this.#options.onOutdated(index, greeting.committed);
     return true;
   }
 
-  #note(from: AgentIndex, message: string): void {
+  #recordReceived(from: AgentIndex, message: string): void {
     const at_ms = this.#options.clock.now_ms();
-    const heard = this.#heard.get(from);
-    if (heard === undefined) this.#heard.set(from, { message, at_ms });
+    const heard = this.#last_received.get(from);
+    if (heard === undefined) this.#last_received.set(from, { message, at_ms });
     else {
       heard.message = message;
       heard.at_ms = at_ms;
@@ -399,7 +408,7 @@ export class Peers {
   }
 
   lastHeard(peer: AgentIndex): { readonly message: string; readonly ms_ago: number } | undefined {
-    const heard = this.#heard.get(peer);
+    const heard = this.#last_received.get(peer);
     if (heard === undefined) return undefined;
     return { message: heard.message, ms_ago: Math.round(this.#options.clock.now_ms() - heard.at_ms) };
   }
@@ -420,13 +429,13 @@ export class Peers {
   }
 
   /** Looks whether anything is in the way of all requests. After a pause the peers may have been heard, but not read. */
-  async #look(): Promise<void> {
-    if (this.#looking || this.#stopped) return;
-    if (this.#found()?.text === this.#obstacle?.text) return;
-    this.#looking = true;
+  async #checkReadiness(): Promise<void> {
+    if (this.#checking || this.#stopped) return;
+    if (this.#notReadyReason()?.text === this.#obstacle?.text) return;
+    this.#checking = true;
     await this.#options.socket.drain();
-    this.#looking = false;
-    const obstacle = this.#found();
+    this.#checking = false;
+    const obstacle = this.#notReadyReason();
     if (this.#hasStopped() || obstacle?.text === this.#obstacle?.text) return;
     this.#obstacle = obstacle;
     if (obstacle !== undefined) this.#options.log('warn', 'obstacle', `can't answer: ${obstacle.text}`);
@@ -439,7 +448,7 @@ export class Peers {
     return this.#stopped;
   }
 
-  #found(): NotReadyReason | undefined {
+  #notReadyReason(): NotReadyReason | undefined {
     const text = this.#greetings.obstacle ?? this.#options.whyBarred();
     if (text !== undefined) return { text, bars: true };
     const { config, learner } = this.#options.state;
@@ -461,15 +470,15 @@ export class Peers {
     const { request_timeout_ms } = this.#options.state.config;
     if (this.#greetings.refusal(peer) !== undefined) return false;
     const now_ms = this.#options.clock.now_ms();
-    const heard = this.#heard.get(peer);
+    const heard = this.#last_received.get(peer);
     if (heard === undefined) return now_ms - this.#started_ms <= request_timeout_ms;
-    return !this.#greetings.greets(peer) || this.#isHeard(peer);
+    return !this.#greetings.greets(peer) || this.#isRecentlyActive(peer);
   }
 
   /** Whether anything has come from there a moment ago. */
-  #isHeard(peer: AgentIndex): boolean {
+  #isRecentlyActive(peer: AgentIndex): boolean {
     const { leader_timeout_ms } = this.#options.state.config;
-    const at_ms = this.#heard.get(peer)?.at_ms ?? -Infinity;
+    const at_ms = this.#last_received.get(peer)?.at_ms ?? -Infinity;
     return this.#options.clock.now_ms() - at_ms <= Math.max(2 * leader_timeout_ms, MIN_SILENCE_MS);
   }
 }

@@ -1,11 +1,11 @@
 import { formatAddress, sameAddress } from '../../core/types/address.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import { indexOf, memberAt, type Membership } from '../../core/types/membership.js';
-import type { Around } from './member-list.js';
+import type { MemberListExtras } from './member-list.js';
 import type { Peers } from './peers.js';
 
 /** Members that have another address now, and were not heard there yet: their nodes may have to be started anew. */
-export class Moves {
+export class PendingAddressChanges {
   readonly #self: AgentIndex;
   readonly #now_ms: () => number;
   #membership: Membership;
@@ -30,10 +30,10 @@ export class Moves {
   }
 
   /** The first of them that hasn't come yet, as a change that is under way. */
-  look(peers: Pick<Peers, 'standing'>): Pick<Around, 'underWay' | 'waitsFor'> {
+  poll(peers: Pick<Peers, 'peerState'>): Pick<MemberListExtras, 'underWay' | 'waitsFor'> {
     for (const [id, since_ms] of this.#since_ms) {
       const member = memberAt(this.#membership, indexOf({ id }));
-      const { heard_ms_ago = Infinity } = peers.standing(indexOf({ id }));
+      const { heard_ms_ago = Infinity } = peers.peerState(indexOf({ id }));
       if (member === undefined || heard_ms_ago < this.#now_ms() - since_ms) this.#since_ms.delete(id);
       else
         return {

@@ -126,7 +126,7 @@ export function list(items: readonly (number | string)[]): string {
 }
 
 /** The next configuration, for a leader to propose. `drawHex` draws so many bytes, as hexadecimal digits. */
-export function drawConfiguration(
+export function nextConfiguration(
   { membership, configuration }: Pick<LearnerState, 'membership' | 'configuration'>,
   drawHex: (bytes: number) => string,
 ): ConfigurationEntry {

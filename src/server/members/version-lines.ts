@@ -15,28 +15,28 @@ export function versionLines(list: MemberList): string[] {
       known.set(version, [...(known.get(version) ?? []), member]);
   }
   const { deciding } = list;
-  if (deciding === undefined) return known.size < 2 ? [] : [whoRunsWhat(known)];
+  if (deciding === undefined) return known.size < 2 ? [] : [describeVersions(known)];
   if (deciding === null)
-    return [...(known.size < 2 ? [] : [whoRunsWhat(known)]), ...whoSaysNone(known, list)];
+    return [...(known.size < 2 ? [] : [describeVersions(known)]), ...describeUnversioned(known, list)];
   const others = [...known].filter(([version]) => version !== deciding);
   if (others.length === 0) return [];
   const isThere = known.has(deciding);
   const first = `Version ${printable(deciding)} of the application ${isThere ? 'answers' : 'has answered until now'}.`;
   const { unanswered } = list;
   if (isThere || unanswered === undefined)
-    return [first, ...others.flatMap(([version, members]) => aboutWaiting(version, members, list))];
-  const told = others.flatMap(([version, members]) => howAnswers(version, members) ?? []);
+    return [first, ...others.flatMap(([version, members]) => describeStandby(version, members, list))];
+  const told = others.flatMap(([version, members]) => describeComparison(version, members) ?? []);
   return [first, ...told, `Nobody is answered: ${printable(unanswered, MAX_REASON_LENGTH)}`];
 }
 
 /** How the answers of a version that waits compare; undefined: fresh processes of it have answered nothing yet. */
-function howAnswers(version: string, waiting: readonly MemberStatus[]): string | undefined {
+function describeComparison(version: string, waiting: readonly MemberStatus[]): string | undefined {
   const about = waiting.find(({ standby = '' }) => standby !== '')?.standby;
   return about === undefined ? undefined : `Version ${printable(version)} ${about}`;
 }
 
 /** No version is named before every voter has said its own: those of older releases can't. */
-function whoSaysNone(known: ReadonlyMap<string, unknown>, { members }: MemberList): string[] {
+function describeUnversioned(known: ReadonlyMap<string, unknown>, { members }: MemberList): string[] {
   const silent = members.filter(
     ({ role, presence, version }) => role === 'voter' && presence === 'here' && version === undefined,
   );
@@ -48,7 +48,7 @@ function whoSaysNone(known: ReadonlyMap<string, unknown>, { members }: MemberLis
   ];
 }
 
-function whoRunsWhat(known: ReadonlyMap<string, readonly MemberStatus[]>): string {
+function describeVersions(known: ReadonlyMap<string, readonly MemberStatus[]>): string {
   const each = [...known].map(([version, members], i) => {
     const ids = listed(members.map(({ id }) => id));
     const who = members.length > 1 ? `members ${ids} run` : `member ${ids} runs`;
@@ -58,12 +58,12 @@ function whoRunsWhat(known: ReadonlyMap<string, readonly MemberStatus[]>): strin
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
-function aboutWaiting(
+function describeStandby(
   version: string,
   waiting: readonly MemberStatus[],
   { members, deciding }: MemberList,
 ): string[] {
-  const about = howAnswers(version, waiting);
+  const about = describeComparison(version, waiting);
   const voters = members.filter(({ role }) => role === 'voter').length;
   const lacking = quorumSize(voters) - waiting.filter(({ role }) => role === 'voter').length;
   const ids = listed(waiting.map(({ id }) => id));

@@ -27,7 +27,7 @@ export interface ClusterView {
   /** The open calls of the application in a sentence; empty: there are none. */
   readonly calls: string;
   /** The worst first; empty: nothing is wrong. */
-  readonly troubles: readonly Trouble[];
+  readonly troubles: readonly Problem[];
 }
 
 export interface MemberView {
@@ -66,12 +66,12 @@ export interface Plots {
 
 export interface EventView {
   readonly ago_ms: number;
-  readonly kind: Happening['kind'];
+  readonly kind: NodeEvent['kind'];
   readonly text: string;
 }
 
 /** What is wrong, what to do, and what to type for it. */
-export interface Trouble {
+export interface Problem {
   readonly text: string;
   readonly advice: string;
   readonly command?: string;
@@ -102,7 +102,7 @@ export interface SelfReport {
   readonly calls: readonly CallsSummary[];
   /** As in Plots; `chosen`: by how many entries its log has grown. */
   readonly seconds: Seconds;
-  readonly events: readonly (Happening & { readonly ago_ms: number })[];
+  readonly events: readonly (NodeEvent & { readonly ago_ms: number })[];
 }
 
 export interface DiskSpace {
@@ -115,7 +115,7 @@ export interface Seconds extends Plots {
 }
 
 /** What a node remembers of the last minutes. Members are named by their ids. */
-export type Happening =
+export type NodeEvent =
   | { readonly kind: 'started' }
   /** It leads. `after_ms`: since the leader before it was last heard. */
   | { readonly kind: 'took-over'; readonly from: number | null; readonly after_ms: number | null }

@@ -1,10 +1,10 @@
 import type { Log } from '../../common/logging.js';
 
 /** How often the disk is looked at within a leader timeout. */
-const LOOKS_PER_TIMEOUT = 4;
+const POLLS_PER_TIMEOUT = 4;
 
 /** A flush that is found under way so often has taken half of a leader timeout: little is left for all that waits for it. */
-const SLOW_LOOKS = 3;
+const SLOW_POLLS = 3;
 
 /** A new leader needs some flushes in a row, its own and others', before it can show that it lives. */
 const TIMEOUT_PER_FLUSH = 5;
@@ -23,11 +23,11 @@ const QUIET_MS = 60_000;
 export class DiskWatch {
   readonly #leader_timeout_ms: number;
   readonly #log: Log;
-  readonly #look_ms: number;
+  readonly #poll_ms: number;
   readonly #timer: NodeJS.Timeout;
   #flushing = false;
   /** Of the flush that is under way. */
-  #looks = 0;
+  #polls = 0;
   /** The slowest flush that wasn't told of. */
   #slowest_ms = 0;
   #quiet_ms = 0;
@@ -35,8 +35,8 @@ export class DiskWatch {
   constructor({ leader_timeout_ms, log }: { readonly leader_timeout_ms: number; readonly log: Log }) {
     this.#leader_timeout_ms = leader_timeout_ms;
     this.#log = log;
-    this.#look_ms = leader_timeout_ms / LOOKS_PER_TIMEOUT;
-    this.#timer = setInterval(() => this.look(), this.#look_ms).unref();
+    this.#poll_ms = leader_timeout_ms / POLLS_PER_TIMEOUT;
+    this.#timer = setInterval(() => this.poll(), this.#poll_ms).unref();
   }
 
   stop(): void {
@@ -46,7 +46,7 @@ export class DiskWatch {
   /** Something is about to be written and flushed. */
   writing(): void {
     this.#flushing = true;
-    this.#looks = 0;
+    this.#polls = 0;
   }
 
   /** It is on the disk. */
@@ -55,11 +55,11 @@ export class DiskWatch {
   }
 
   /** Is called LOOKS_PER_TIMEOUT times in a leader timeout. */
-  look(): void {
-    this.#quiet_ms -= this.#look_ms;
-    if (this.#flushing) this.#looks++;
-    const flush_ms = Math.round(this.#looks * this.#look_ms);
-    const isSlow = this.#flushing && this.#looks >= SLOW_LOOKS;
+  poll(): void {
+    this.#quiet_ms -= this.#poll_ms;
+    if (this.#flushing) this.#polls++;
+    const flush_ms = Math.round(this.#polls * this.#poll_ms);
+    const isSlow = this.#flushing && this.#polls >= SLOW_POLLS;
     if (isSlow) this.#slowest_ms = Math.max(this.#slowest_ms, flush_ms);
     if (this.#slowest_ms === 0 || this.#quiet_ms > 0) return;
     // While the slowest is under way it grows.

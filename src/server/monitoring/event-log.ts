@@ -1,4 +1,4 @@
-import type { Happening } from './cluster-view.js';
+import type { NodeEvent } from './cluster-view.js';
 
 /** More than a page shows; a node that comes and goes forgets the oldest. */
 const MAX_EVENTS = 40;
@@ -13,7 +13,7 @@ export const SLOW_FLUSH_SHARE = 0.5;
 const QUIET_TICKS = 60;
 
 /** How a node is, once a second. */
-export interface Moment {
+export interface NodeSample {
   /** Why a request would not be answered here; undefined: it would. */
   readonly reason: string | undefined;
   /** The other members, if this node leads: those that are there, and those that aren't. */
@@ -26,9 +26,9 @@ export interface Moment {
 /** What has happened to a node of late, for people. */
 export class EventLog {
   readonly #now_ms: () => number;
-  readonly #events: { readonly at_ms: number; readonly happening: Happening }[] = [];
+  readonly #events: { readonly at_ms: number; readonly happening: NodeEvent }[] = [];
   #others: ReadonlyMap<number, boolean> = new Map();
-  #hindered_ticks = 0;
+  #not_ready_ticks = 0;
   #has_served = false;
   #quiet_ticks = 0;
 
@@ -36,14 +36,14 @@ export class EventLog {
     this.#now_ms = now_ms;
   }
 
-  note(happening: Happening): void {
+  note(happening: NodeEvent): void {
     this.#events.push({ at_ms: this.#now_ms(), happening });
     if (this.#events.length > MAX_EVENTS) this.#events.shift();
   }
 
   /** Notes what has changed since it was last asked to look. */
-  look({ reason, others, flush_ms, slow_ms }: Moment): void {
-    this.#lookAtService(reason, others !== undefined);
+  poll({ reason, others, flush_ms, slow_ms }: NodeSample): void {
+    this.#trackReadiness(reason, others !== undefined);
     for (const [member, isThere] of others ?? []) {
       const wasThere = this.#others.get(member) ?? true;
       if (wasThere !== isThere) this.note({ kind: isThere ? 'heard' : 'silent', member });
@@ -53,11 +53,11 @@ export class EventLog {
     this.#quiet_ticks--;
     if (flush_ms < slow_ms || this.#quiet_ticks > 0) return;
     this.#quiet_ticks = QUIET_TICKS;
-    this.#noteSlowDisk(Math.round(flush_ms));
+    this.#recordSlowDisk(Math.round(flush_ms));
   }
 
   /** A disk that stays slow is one event as long as nothing else happens, so it doesn't push others out. */
-  #noteSlowDisk(flush_ms: number): void {
+  #recordSlowDisk(flush_ms: number): void {
     const last = this.#events.at(-1)?.happening;
     if (last?.kind !== 'slow-disk') return this.note({ kind: 'slow-disk', flush_ms });
     this.#events.pop();
@@ -66,17 +66,17 @@ export class EventLog {
   }
 
   /** An obstacle of the leader is one for all, so the leader alone tells it. A node that starts isn't ready, which is no news. */
-  #lookAtService(reason: string | undefined, leads: boolean): void {
-    if (!leads) this.#hindered_ticks = 0;
+  #trackReadiness(reason: string | undefined, leads: boolean): void {
+    if (!leads) this.#not_ready_ticks = 0;
     if (reason === undefined) {
-      if (this.#hindered_ticks >= LASTING_TICKS && this.#has_served) this.note({ kind: 'serves' });
-      this.#hindered_ticks = 0;
+      if (this.#not_ready_ticks >= LASTING_TICKS && this.#has_served) this.note({ kind: 'serves' });
+      this.#not_ready_ticks = 0;
       this.#has_served = true;
-    } else if (leads && ++this.#hindered_ticks === LASTING_TICKS && this.#has_served)
+    } else if (leads && ++this.#not_ready_ticks === LASTING_TICKS && this.#has_served)
       this.note({ kind: 'hindered', text: reason });
   }
 
-  get events(): (Happening & { readonly ago_ms: number })[] {
+  get events(): (NodeEvent & { readonly ago_ms: number })[] {
     const now_ms = this.#now_ms();
     return this.#events.map(({ at_ms, happening }) => ({ ...happening, ago_ms: Math.round(now_ms - at_ms) }));
   }

@@ -5,7 +5,7 @@ import type { Metric } from './metrics.js';
 /** What a request can reasonably take; between these every third bound or so is told, as each costs a time series. */
 const SHORTEST_S = 0.0001;
 const LONGEST_S = 10;
-const TOLD = /^(1|25|5)0*$/;
+const EXPORTED_BOUNDS = /^(1|25|5)0*$/;
 
 /** Figures of the platform that call themselves counters and aren't. */
 const MISNAMED = [
@@ -72,7 +72,7 @@ function buckets({ counts, count }: Durations): { le: string; count: number }[] 
   const told = BOUNDS_S.flatMap((bound, place) => {
     sum += counts[place] ?? 0;
     const digits = bound.toExponential().split('e', 1)[0]?.replace('.', '') ?? '';
-    const isTold = bound >= SHORTEST_S && bound <= LONGEST_S && TOLD.test(digits);
+    const isTold = bound >= SHORTEST_S && bound <= LONGEST_S && EXPORTED_BOUNDS.test(digits);
     return isTold ? [{ le: String(bound), count: sum }] : [];
   });
   return [...told, { le: '+Inf', count }];

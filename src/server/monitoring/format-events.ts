@@ -1,4 +1,4 @@
-import type { EventView, Happening, SelfReport } from './cluster-view.js';
+import type { EventView, NodeEvent, SelfReport } from './cluster-view.js';
 
 /** More than fits on a page is no news. */
 const MAX_EVENTS = 30;
@@ -7,7 +7,7 @@ const MAX_EVENTS = 30;
 const HANDED_OVER_MS = 100;
 
 /** What the members remember, in words, the latest first. */
-export function eventsOf(reports: Iterable<Pick<SelfReport, 'member' | 'events'>>): EventView[] {
+export function formatEvents(reports: Iterable<Pick<SelfReport, 'member' | 'events'>>): EventView[] {
   const all = [...reports]
     .flatMap(({ member, events }) => events.map((event) => ({ member, event, ago_ms: event.ago_ms })))
     .sort((a, b) => a.ago_ms - b.ago_ms);
@@ -16,7 +16,7 @@ export function eventsOf(reports: Iterable<Pick<SelfReport, 'member' | 'events'>
   for (const { member, event, ago_ms } of all) {
     const isSlow = event.kind === 'slow-disk';
     slow = isSlow ? [...slow, { member, event }] : [];
-    const text = isSlow ? slowness(slow) : inWords(member, event);
+    const text = isSlow ? formatSlowDisks(slow) : formatEvent(member, event);
     // Slow disks in a row are one line, as old as the latest of them.
     const last = told.at(-1);
     if (slow.length > 1 && last !== undefined) told[told.length - 1] = { ...last, text };
@@ -27,10 +27,10 @@ export function eventsOf(reports: Iterable<Pick<SelfReport, 'member' | 'events'>
 
 interface Slow {
   readonly member: number;
-  readonly event: Happening & { readonly kind: 'slow-disk' };
+  readonly event: NodeEvent & { readonly kind: 'slow-disk' };
 }
 
-function slowness(all: readonly Slow[]): string {
+function formatSlowDisks(all: readonly Slow[]): string {
   const times = all.reduce((sum, { event }) => sum + (event.times ?? 1), 0);
   const flush_ms = Math.max(...all.map(({ event }) => event.flush_ms));
   const disks = disksOf(all.map(({ member }) => member));
@@ -44,15 +44,15 @@ export function disksOf(members: readonly number[]): string {
   return ids.length === 0 ? `the disk of node ${last}` : `the disks of nodes ${ids.join(', ')} and ${last}`;
 }
 
-function inWords(member: number, event: Exclude<Happening, Slow['event']>): string {
+function formatEvent(member: number, event: Exclude<NodeEvent, Slow['event']>): string {
   const node = `node ${member}`;
   switch (event.kind) {
     case 'started':
       return `${node} started`;
     case 'took-over':
-      return takeover(member, event);
+      return formatElection(member, event);
     case 'program-runs':
-      return programRuns(member, event);
+      return formatProgramStart(member, event);
     case 'gave-way':
       return `${node} leads no longer: ${event.text}`;
     case 'hindered':
@@ -66,14 +66,17 @@ function inWords(member: number, event: Exclude<Happening, Slow['event']>): stri
   }
 }
 
-function takeover(member: number, { from, after_ms }: Happening & { kind: 'took-over' }): string {
+function formatElection(member: number, { from, after_ms }: NodeEvent & { kind: 'took-over' }): string {
   if (from === null) return `node ${member} was elected`;
   if (from === member) return `node ${member} leads again`;
   const time = after_ms === null || after_ms < HANDED_OVER_MS ? '' : ` after ${Math.round(after_ms)} ms`;
   return `node ${member} took over from node ${from}${time}`;
 }
 
-function programRuns(member: number, { from, after_ms }: Happening & { kind: 'program-runs' }): string {
+function formatProgramStart(
+  member: number,
+  { from, after_ms }: NodeEvent & { kind: 'program-runs' },
+): string {
   if (from === null) return `the program runs at node ${member}`;
   if (from === member) return `the program was started again at node ${member}`;
   if (after_ms === null) return `the program moved from node ${from} to node ${member}`;

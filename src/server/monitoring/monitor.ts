@@ -16,7 +16,7 @@ import { expose } from './exposition.js';
 import { History } from './history.js';
 import { metricsOf } from './metrics.js';
 import { Stopwatch } from './stopwatch.js';
-import { Survey } from './status-collector.js';
+import { StatusCollector } from './status-collector.js';
 
 const TICK_MS = 1_000;
 
@@ -26,14 +26,14 @@ const DISK_EVERY = 10;
 /** Over so many seconds the slowest flush is told of. */
 const FLUSH_S = 60;
 
-export interface VitalsOptions {
+export interface MonitorOptions {
   readonly data_dir: string;
   readonly now_ms: () => number;
   readonly state: AgentState;
   readonly status: () => AgentStatus;
   /** Where this node listens, and the other members as it finds them. */
   readonly here: LocalEndpoint;
-  readonly peers: Pick<Peers, 'standing' | 'routes'>;
+  readonly peers: Pick<Peers, 'peerState' | 'routes'>;
   readonly list: () => MemberList;
   /** What the keeper of this node says; undefined: it keeps no program. */
   readonly kept: () => KeeperReport | undefined;
@@ -45,12 +45,12 @@ export interface VitalsOptions {
  * How a node is, and was in the last minutes: what it counts, what has happened, and how much room its disk has. It shows that to
  * those who look at the node, at the whole cluster, or at its metrics.
  */
-export class Vitals {
+export class Monitor {
   readonly stopwatch: Stopwatch;
-  readonly #options: VitalsOptions;
+  readonly #options: MonitorOptions;
   readonly #history = new History();
   readonly #event_log: EventLog;
-  readonly #survey: Survey;
+  readonly #collector: StatusCollector;
   #timer: NodeJS.Timeout | undefined;
   #ticks = 0;
   #disk: DiskSpace | null = null;
@@ -58,15 +58,15 @@ export class Vitals {
   #leader: AgentIndex | undefined;
   #leads = false;
 
-  constructor(options: VitalsOptions) {
+  constructor(options: MonitorOptions) {
     const { state, here, peers, list, now_ms } = options;
     this.#options = options;
     this.stopwatch = new Stopwatch(now_ms);
     this.#event_log = new EventLog(now_ms);
-    this.#survey = new Survey({
+    this.#collector = new StatusCollector({
       state,
       list,
-      standing: (peer) => peers.standing(peer),
+      peerState: (peer) => peers.peerState(peer),
       routes: () => peers.routes,
       self: () => this.report,
       has_key: here.prove !== undefined,
@@ -84,11 +84,11 @@ export class Vitals {
 
   stop(): void {
     clearInterval(this.#timer);
-    this.#survey.stop();
+    this.#collector.stop();
   }
 
   /** The whole cluster, as JSON. */
-  readonly cluster = (): Promise<string> => this.#survey.look();
+  readonly cluster = (): Promise<string> => this.#collector.collect();
 
   /** Everything in figures, for Prometheus. */
   readonly metrics = (): ReturnType<typeof expose> => {
@@ -107,7 +107,7 @@ export class Vitals {
     const { self } = state.config;
     if (leader === self && !this.#leads) {
       const before = this.#leader;
-      const after_ms = before === undefined ? undefined : peers.standing(before).heard_ms_ago;
+      const after_ms = before === undefined ? undefined : peers.peerState(before).heard_ms_ago;
       const from = before === undefined ? null : before + 1;
       this.#event_log.note({ kind: 'took-over', from, after_ms: after_ms ?? null });
     }
@@ -152,12 +152,12 @@ export class Vitals {
   #tick(): void {
     const { state, status, peers } = this.#options;
     const { learner, config, proposer } = state;
-    const isPresent = (peer: AgentIndex): boolean => peers.standing(peer).is_present;
+    const isPresent = (peer: AgentIndex): boolean => peers.peerState(peer).is_present;
     const { membership, committed } = learner;
     this.#history.tick(this.stopwatch, isBehind(state) ? undefined : committed);
     this.stopwatch.tick();
     const others = membership.voters.filter((voter) => voter !== config.self);
-    this.#event_log.look({
+    this.#event_log.poll({
       reason: status().reason ?? undefined,
       others: proposer.reign && new Map(others.map((peer) => [peer + 1, isPresent(peer)] as const)),
       flush_ms: this.#history.slowestFlush_ms(1),

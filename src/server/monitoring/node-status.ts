@@ -7,7 +7,7 @@ import { whyNoSubstitute } from '../app/app-summary.js';
 import { NO_ALARMS } from '../time/format.js';
 import type { Application } from '../app/application.js';
 import type { Comparison } from '../app/divergence/comparison.js';
-import type { Due } from '../time/alarm-scheduler.js';
+import type { AlarmScheduler } from '../time/alarm-scheduler.js';
 import type { Versions } from '../upgrade/versions.js';
 import type { Calls } from '../calls/calls.js';
 import type { NodeSnapshots } from '../snapshots/node-snapshots.js';
@@ -33,7 +33,7 @@ export interface NodeSources {
   readonly listener: ClientListener;
   readonly watches: Pick<Watches, 'size'>;
   readonly keepers: Pick<Keepers, 'status'>;
-  readonly due: Pick<Due, 'status'>;
+  readonly due: Pick<AlarmScheduler, 'status'>;
   readonly calls: Pick<Calls, 'status'>;
   readonly security: Security;
   readonly refused: Counters<string>;
@@ -41,7 +41,7 @@ export interface NodeSources {
 }
 
 /** Collects the facts that decide whether a request would be answered, beside the protocol's state. */
-export function circumstancesOf({
+export function readinessInputsOf({
   application,
   comparison,
   versions,
@@ -69,7 +69,7 @@ export function nodeStatus(state: AgentState, sources: NodeSources): AgentStatus
     refusal: (peer) => peers.refusal(peer) ?? trust?.refusalOf(peer),
     journal: { ...journal.size(), unflushed: journal.appended - journal.durable },
     snapshots: snapshots.status,
-    ...circumstancesOf(sources),
+    ...readinessInputsOf(sources),
     versions: versionLines(sources.list()),
     kept: keepers.status,
     alarms: due.status,

@@ -1,16 +1,16 @@
 import {
   CAUGHT_UP_ENTRIES,
-  clustersAround,
+  foreignClusters,
   type MemberList,
   type MemberStatus,
 } from '../members/member-list.js';
 import { commandsVia, type CommandLine } from '../members/commands.js';
-import { alarmTroubles, NO_ALARMS } from '../time/format.js';
+import { alarmProblems, NO_ALARMS } from '../time/format.js';
 import { AGREEMENT_MS } from '../time/cluster-clock.js';
-import { callTroubles } from '../calls/format.js';
+import { callProblems } from '../calls/format.js';
 import { RUNS_NOWHERE } from '../members/kept-program.js';
 import { list as listed } from '../members/plan.js';
-import type { SelfReport, Trouble } from './cluster-view.js';
+import type { SelfReport, Problem } from './cluster-view.js';
 import { disksOf } from './format-events.js';
 import { SLOW_FLUSH_SHARE } from './event-log.js';
 
@@ -20,7 +20,7 @@ const MIN_FREE_SHARE = 0.1;
 /** A new leader needs some flushes in a row before it can show that it lives. */
 const TIMEOUT_PER_FLUSH = 5;
 
-export interface Findings {
+export interface ProblemInputs {
   readonly list: MemberList;
   /** What those say who answer, by their ids. */
   readonly reports: ReadonlyMap<number, SelfReport>;
@@ -32,7 +32,7 @@ export interface Findings {
 }
 
 /** Lists the troubles of a cluster, the worst first, and says what an operator can do about each. */
-export function troublesOf(findings: Findings): Trouble[] {
+export function problemsOf(findings: ProblemInputs): Problem[] {
   const { list, reports } = findings;
   const one = list.members.find(({ id }) => id === (list.leader ?? list.self));
   const command = commandsVia(one?.address ?? 'HOST:PORT', findings.has_key);
@@ -41,17 +41,17 @@ export function troublesOf(findings: Findings): Trouble[] {
     ...withoutProgram(findings),
     ...list.members.flatMap((member) => absence(member, findings, command)),
     ...list.members.flatMap((member) => condition(member, reports.get(member.id), findings)),
-    ...alarmTroubles(reports.get(list.leader ?? 0)?.alarms ?? NO_ALARMS),
-    ...callTroubles(reports.get(list.leader ?? 0)?.calls ?? []),
+    ...alarmProblems(reports.get(list.leader ?? 0)?.alarms ?? NO_ALARMS),
+    ...callProblems(reports.get(list.leader ?? 0)?.calls ?? []),
     ...disks(findings),
     ...clocks(list),
     ...neighbours(list, findings.has_key),
-    ...standstill(list, command),
-    ...openness(reports.values()),
+    ...stalledChange(list, command),
+    ...missingKey(reports.values()),
   ];
 }
 
-function withoutLeader({ leader, may_fail }: MemberList): Trouble[] {
+function withoutLeader({ leader, may_fail }: MemberList): Problem[] {
   if (may_fail < 0) {
     const lacking = -may_fail;
     return [
@@ -70,7 +70,7 @@ function withoutLeader({ leader, may_fail }: MemberList): Trouble[] {
 }
 
 /** A program that can't run waits for the same on all nodes, or each has a reason of its own. */
-function withoutProgram({ list, reports }: Findings): Trouble[] {
+function withoutProgram({ list, reports }: ProblemInputs): Problem[] {
   const kept = [...reports.values()].flatMap(({ member, kept: one }) => (one ? [{ member, ...one }] : []));
   if (list.leader === null || kept.length === 0 || kept.some(({ runs_on }) => runs_on !== null)) return [];
   const members = new Map<string, number[]>();
@@ -87,7 +87,7 @@ function withoutProgram({ list, reports }: Findings): Trouble[] {
   return [{ text: 'The program runs nowhere at the moment, so its clients wait.', advice }];
 }
 
-function absence(member: MemberStatus, { refusalOf }: Findings, command: CommandLine): Trouble[] {
+function absence(member: MemberStatus, { refusalOf }: ProblemInputs, command: CommandLine): Problem[] {
   const { id, address, role, presence } = member;
   const refusal = refusalOf(id);
   if (refusal !== undefined)
@@ -109,9 +109,9 @@ function absence(member: MemberStatus, { refusalOf }: Findings, command: Command
   ];
 }
 
-function condition(member: MemberStatus, report: SelfReport | undefined, findings: Findings): Trouble[] {
+function condition(member: MemberStatus, report: SelfReport | undefined, findings: ProblemInputs): Problem[] {
   const { id, address, behind } = member;
-  const found: Trouble[] = [];
+  const found: Problem[] = [];
   if (behind !== null && behind >= CAUGHT_UP_ENTRIES) {
     found.push({
       text: `Node ${id} is ${behind.toLocaleString('en')} entries behind.`,
@@ -149,7 +149,7 @@ function condition(member: MemberStatus, report: SelfReport | undefined, finding
 }
 
 /** A clock that the others outvote does no harm, as long as they are a majority. */
-function clocks({ members }: MemberList): Trouble[] {
+function clocks({ members }: MemberList): Problem[] {
   return members.flatMap(({ id, clock_ahead_ms = 0 }) => {
     if (Math.abs(clock_ahead_ms) <= AGREEMENT_MS) return [];
     const way = clock_ahead_ms > 0 ? 'ahead' : 'behind';
@@ -174,8 +174,8 @@ function span(ms: number): string {
 }
 
 /** The advice is the same for all disks, so it is given once. */
-function disks({ reports, leader_timeout_ms }: Findings): Trouble[] {
-  const found: Trouble[] = [];
+function disks({ reports, leader_timeout_ms }: ProblemInputs): Problem[] {
+  const found: Problem[] = [];
   const all = [...reports.values()];
   const full = all.flatMap(({ member, disk }) =>
     disk !== null && disk.free_bytes < disk.size_bytes * MIN_FREE_SHARE
@@ -209,17 +209,17 @@ function theDisks(nodes: readonly { readonly member: number }[]): string {
 }
 
 /** Nobody has made a mistake there, but each of the two clusters has a member that doesn't answer. */
-function neighbours(known: MemberList, has_key: boolean): Trouble[] {
+function neighbours(known: MemberList, has_key: boolean): Problem[] {
   const { members, self } = known;
   const own = members.find(({ id }) => id === self)?.address ?? '';
-  return clustersAround(known).map(([cluster, addresses]) => ({
+  return foreignClusters(known).map(([cluster, addresses]) => ({
     text: `${listed(addresses)} ${addresses.length > 1 ? 'take' : 'takes'} node ${self} for a member of ${cluster}.`,
     advice: 'Both clusters go on. Have the other one go on without this address:',
     command: commandsVia(addresses[0] ?? '', has_key)(`remove ${own}`),
   }));
 }
 
-function standstill({ change, waits_for }: MemberList, command: CommandLine): Trouble[] {
+function stalledChange({ change, waits_for }: MemberList, command: CommandLine): Problem[] {
   if (change === null || waits_for === null) return [];
   const advice = `Under way: ${change}.`;
   return [
@@ -227,7 +227,7 @@ function standstill({ change, waits_for }: MemberList, command: CommandLine): Tr
   ];
 }
 
-function openness(reports: Iterable<SelfReport>): Trouble[] {
+function missingKey(reports: Iterable<SelfReport>): Problem[] {
   const open = [...reports].filter(({ is_open }) => is_open);
   if (open.length === 0) return [];
   return [

@@ -1,4 +1,4 @@
-import type { Happening, SelfReport } from './cluster-view.js';
+import type { NodeEvent, SelfReport } from './cluster-view.js';
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -12,7 +12,7 @@ const listOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? (
 const figures = (value: unknown): (number | null)[] => listOf(value).map(numberOrNull);
 
 /** The fields of each kind of event. An event that lacks one, or is of a later release, is left out. */
-const KINDS: { readonly [Kind in Happening['kind']]: (event: Fields) => boolean } = {
+const KINDS: { readonly [Kind in NodeEvent['kind']]: (event: Fields) => boolean } = {
   started: () => true,
   'took-over': () => true,
   'program-runs': () => true,
@@ -28,7 +28,7 @@ function isEvent(value: unknown): value is SelfReport['events'][number] {
   const event = fieldsOf(value);
   const { kind, ago_ms } = event;
   if (typeof kind !== 'string' || !isNumber(ago_ms) || !Object.hasOwn(KINDS, kind)) return false;
-  return KINDS[kind as Happening['kind']](event);
+  return KINDS[kind as NodeEvent['kind']](event);
 }
 
 function keptIn(value: unknown): SelfReport['kept'] {

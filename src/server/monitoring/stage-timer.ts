@@ -7,7 +7,7 @@ const MAX_GROUPS = 1024;
  * How long entries take from one point of their way to another. They pass both in order and in groups, so that one look at the
  * clock serves a whole group, and still each entry counts.
  */
-export class Passage {
+export class StageTimer {
   /** The groups on the way, as a ring: below which entry each ends, and when it came. */
   readonly #ends = new Float64Array(MAX_GROUPS);
   readonly #came_ms = new Float64Array(MAX_GROUPS);

@@ -2,30 +2,30 @@ import type { Address } from '../../core/types/address.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import type { AgentState } from '../../core/state/state.js';
 import { CAUGHT_UP_ENTRIES, type MemberList, type MemberStatus } from '../members/member-list.js';
-import type { Standing } from '../members/peer-state.js';
+import type { PeerState } from '../members/peer-state.js';
 import { alarmsText, NO_ALARMS } from '../time/format.js';
 import { versionLines } from '../members/version-lines.js';
 import type { ClusterView, KeptView, MemberView, SelfReport } from './cluster-view.js';
 import { callsText } from '../calls/format.js';
-import { eventsOf } from './format-events.js';
+import { formatEvents } from './format-events.js';
 import { readReport } from './read-report.js';
 import { Timeline } from './timeline.js';
-import { troublesOf } from './problems.js';
+import { problemsOf } from './problems.js';
 
 /** Requests within this time get the same answer: a hundred pages cost what one does. */
-const FRESH_MS = 800;
+const CACHE_MS = 800;
 
 /** After this time the report of a member is outdated, except for the events in it. */
 const STALE_MS = 5_000;
 
 /** Members that are there answer within milliseconds. Those that take longer are shown as they were last. */
-const PATIENCE_MS = 400;
+const REPORT_TIMEOUT_MS = 400;
 
-export interface SurveyOptions {
+export interface StatusCollectorOptions {
   readonly state: AgentState;
   /** What this node knows of the members without asking them. */
   readonly list: () => MemberList;
-  readonly standing: (peer: AgentIndex) => Standing;
+  readonly peerState: (peer: AgentIndex) => PeerState;
   /** Where the other members are found, by number. */
   readonly routes: () => readonly { readonly index: AgentIndex; readonly address: Address }[];
   readonly self: () => SelfReport;
@@ -42,8 +42,8 @@ interface Answer {
 }
 
 /** Puts together what all members say of themselves, when somebody wants to see the cluster, and only then. */
-export class Survey {
-  readonly #options: SurveyOptions;
+export class StatusCollector {
+  readonly #options: StatusCollectorOptions;
   readonly #timeline = new Timeline();
   /** What each member said last, by its id. */
   readonly #answers = new Map<number, Answer>();
@@ -52,14 +52,14 @@ export class Survey {
   #has_stopped = false;
   #last: { readonly at_ms: number; readonly text: Promise<string> } | undefined;
 
-  constructor(options: SurveyOptions) {
+  constructor(options: StatusCollectorOptions) {
     this.#options = options;
   }
 
   /** The cluster as JSON, made once for all who ask at about the same time. */
-  look(): Promise<string> {
+  collect(): Promise<string> {
     const now_ms = this.#options.now_ms();
-    if (this.#last === undefined || now_ms - this.#last.at_ms > FRESH_MS)
+    if (this.#last === undefined || now_ms - this.#last.at_ms > CACHE_MS)
       this.#last = { at_ms: now_ms, text: this.#gather().then((view) => JSON.stringify(view)) };
     return this.#last.text;
   }
@@ -80,7 +80,7 @@ export class Survey {
   /** Resolves when all have answered, or the patience is over. */
   #askAll(routes: readonly { readonly index: AgentIndex; readonly address: Address }[]): Promise<void> {
     return new Promise((resolve) => {
-      const timer = setTimeout(resolve, PATIENCE_MS);
+      const timer = setTimeout(resolve, REPORT_TIMEOUT_MS);
       const done = (): void => {
         if (this.#asked.size > 0) return;
         clearTimeout(timer);
@@ -107,11 +107,11 @@ export class Survey {
   }
 
   #view(now_ms: number): ClusterView {
-    const { state, list, standing } = this.#options;
+    const { state, list, peerState } = this.#options;
     const known = list();
     const { self, leader, answering, may_fail } = known;
     const { voters } = state.learner.membership;
-    const isPresent = (id: number): boolean => id === self || standing((id - 1) as AgentIndex).is_present;
+    const isPresent = (id: number): boolean => id === self || peerState((id - 1) as AgentIndex).is_present;
     const reports = new Map(
       [...this.#answers]
         .filter(([id, { at_ms }]) => isPresent(id) && now_ms - at_ms < STALE_MS)
@@ -133,14 +133,14 @@ export class Survey {
       })),
       kept: keptView(reports, known),
       plots: this.#timeline.plots(now_ms),
-      events: eventsOf(events),
+      events: formatEvents(events),
       versions: versionLines(known),
       alarms: alarmsText(reports.get(leader ?? 0)?.alarms ?? NO_ALARMS, Date.now()),
       calls: callsText(reports.get(leader ?? 0)?.calls ?? []),
-      troubles: troublesOf({
+      troubles: problemsOf({
         list: known,
         reports,
-        refusalOf: (id) => (id === self ? undefined : standing((id - 1) as AgentIndex).refusal),
+        refusalOf: (id) => (id === self ? undefined : peerState((id - 1) as AgentIndex).refusal),
         leader_timeout_ms: state.config.leader_timeout_ms,
         has_key: this.#options.has_key,
       }),

@@ -4,7 +4,7 @@ import { MessageType, type ClientConnectRequest, type ClientRequest } from '../.
 import type { AgentState } from '../../core/state/state.js';
 import { Counters } from '../../common/counters.js';
 import { Durations } from '../../common/durations.js';
-import { Passage } from './stage-timer.js';
+import { StageTimer } from './stage-timer.js';
 
 /** The first requests of a second are timed one by one. Of the others one in so many is timed, and counts for as many. */
 const TIMED_PER_SECOND = 500;
@@ -45,8 +45,8 @@ export class Stopwatch {
 
   readonly #now_ms: () => number;
   readonly #timed = new Map<ConnectionId, Timed[]>();
-  readonly #voted = new Passage();
-  readonly #applied = new Passage();
+  readonly #voted = new StageTimer();
+  readonly #applied = new StageTimer();
   #asked = 0;
   #round = -1;
   #used: number | undefined;

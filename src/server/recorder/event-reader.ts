@@ -25,16 +25,16 @@ import type { Digest } from '../../recording/digest.js';
 import type { Packed } from '../../recording/pack.js';
 import { unpack, withRawValue } from '../../recording/unpack.js';
 import { decodeMessage } from '../../wire/codec/codec.js';
-import { NoteKind, ValueKind } from './event-writer.js';
+import { RecordKind, ValueKind } from './event-writer.js';
 
 /** Reads what a `NoteWriter` has written. */
-export class NoteReader {
+export class EventReader {
   at = 0;
 
   constructor(private readonly bytes: Buffer) {}
 
   event(): Event {
-    if (this.bytes[this.at] !== NoteKind.Several) return only(this.#next());
+    if (this.bytes[this.at] !== RecordKind.Several) return only(this.#next());
     this.at++;
     const events: Event[] = [];
     for (const count = this.number(); events.length < count;) events.push(...this.#next());
@@ -45,11 +45,11 @@ export class NoteReader {
   #next(): Event[] {
     const kind = this.#byte();
     switch (kind) {
-      case NoteKind.Durable:
+      case RecordKind.Durable:
         return [{ type: 'durable', position: position(this.number()) }];
-      case NoteKind.Timer:
+      case RecordKind.Timer:
         return [{ type: 'timer', timer: TIMER_NAMES[this.number()] ?? 'leader' }];
-      case NoteKind.Messages: {
+      case RecordKind.Messages: {
         const from = agentIndex(this.number());
         return this.#messages().map((message) => ({
           type: 'message',
@@ -57,7 +57,7 @@ export class NoteReader {
           message: message as PeerMessage,
         }));
       }
-      case NoteKind.Requests: {
+      case RecordKind.Requests: {
         const connection = connectionId(this.number());
         return this.#messages().map((message) => ({
           type: 'client',
@@ -65,29 +65,29 @@ export class NoteReader {
           message: message as ClientRequest,
         }));
       }
-      case NoteKind.Answers: {
+      case RecordKind.Answers: {
         const first = this.number();
         return this.#messages().map((message, i) => {
           return { type: 'app-response', entry: entry(first + i), value: (message as AppResponse).value };
         });
       }
-      case NoteKind.Request:
+      case RecordKind.Request:
         return [{ type: 'client', connection: connectionId(this.number()), message: this.#request() }];
-      case NoteKind.Answer:
+      case RecordKind.Answer:
         return [{ type: 'app-response', entry: entry(this.number()), value: this.#value() }];
-      case NoteKind.ReadAnswered:
+      case RecordKind.ReadAnswered:
         return [{ type: 'read-answered', ticket: readTicket(this.number()), value: this.#value() }];
-      case NoteKind.Fetched: {
+      case RecordKind.Fetched: {
         const [peer, first] = [agentIndex(this.number()), entry(this.number())];
         return [{ type: 'fetched', peer, entry: first, decrees: this.#list(() => this.#decree()) }];
       }
-      case NoteKind.Probe: {
+      case RecordKind.Probe: {
         const [from, type] = [agentIndex(this.number()), this.#byte()];
         const probed = { entry: entry(FIRST_CHECK_ENTRY + this.number()), round: round(this.number()) };
         const message = type === MessageType.Prepare ? prepareOf(probed) : confirmationOf(probed);
         return [{ type: 'message', from, message }];
       }
-      case NoteKind.Json:
+      case RecordKind.Json:
         return [unpack(JSON.parse(this.#value() as string) as Packed) as Event];
       default:
         throw new RangeError(`no event is noted as ${kind}`);

@@ -10,7 +10,7 @@ import { digestOf } from '../../recording/digest.js';
 import { pack } from '../../recording/pack.js';
 
 /** How events are noted. Nearly all are of the first kinds; the others are rare enough to be noted as JSON. */
-export const NoteKind = {
+export const RecordKind = {
   /** So many events of one step follow. */
   Several: 0,
   Durable: 1,
@@ -45,7 +45,7 @@ const NEWLINE = 0x0a;
  * Writes events and digests into memory that was there before, so that nothing is left behind to be collected. What came
  * together is copied together, as it came: that costs less than to write down what it says.
  */
-export class NoteWriter {
+export class EventWriter {
   bytes: Buffer = Buffer.alloc(0);
   at = 0;
   #view: DataView = new DataView(this.bytes.buffer);
@@ -62,7 +62,7 @@ export class NoteWriter {
     if (event.type !== 'several') return this.#next([event], 0) > 0;
     const { events } = event;
     if (!this.#hasRoom(0)) return false;
-    this.#byte(NoteKind.Several);
+    this.#byte(RecordKind.Several);
     this.number(events.length);
     for (let i = 0; i < events.length;) {
       const next = this.#next(events, i);
@@ -135,11 +135,11 @@ export class NoteWriter {
   #one(event: Event): boolean {
     switch (event.type) {
       case 'durable':
-        this.#byte(NoteKind.Durable);
+        this.#byte(RecordKind.Durable);
         this.number(event.position);
         return true;
       case 'timer':
-        this.#byte(NoteKind.Timer);
+        this.#byte(RecordKind.Timer);
         this.number(TIMER_NAMES.indexOf(event.timer));
         return true;
       case 'message':
@@ -148,15 +148,15 @@ export class NoteWriter {
         return this.#request(event);
       case 'app-response':
         if (event.wishes !== undefined) return this.#json(event);
-        this.#byte(NoteKind.Answer);
+        this.#byte(RecordKind.Answer);
         this.number(event.entry);
         return this.#value(event.value);
       case 'read-answered':
-        this.#byte(NoteKind.ReadAnswered);
+        this.#byte(RecordKind.ReadAnswered);
         this.number(event.ticket);
         return this.#value(event.value);
       case 'fetched':
-        this.#byte(NoteKind.Fetched);
+        this.#byte(RecordKind.Fetched);
         this.number(event.peer);
         this.number(event.entry);
         this.number(event.decrees.length);
@@ -167,7 +167,7 @@ export class NoteWriter {
   }
 
   #probe(from: AgentIndex, { type, entry, round }: Prepare | Promise): true {
-    this.#byte(NoteKind.Probe);
+    this.#byte(RecordKind.Probe);
     this.number(from);
     this.#byte(type);
     this.number(entry - FIRST_CHECK_ENTRY);
@@ -181,7 +181,7 @@ export class NoteWriter {
     const { request, entry, value, read, age_ms, members, digests } = message;
     const isUsual = !request.noset && entry === 0 && age_ms === undefined;
     if (!isUsual || members !== undefined || digests !== undefined) return this.#json(event);
-    this.#byte(NoteKind.Request);
+    this.#byte(RecordKind.Request);
     this.number(connection);
     this.number(request.id);
     this.number(request.no);
@@ -223,7 +223,7 @@ export class NoteWriter {
   }
 
   #json(event: Event): boolean {
-    this.#byte(NoteKind.Json);
+    this.#byte(RecordKind.Json);
     return this.#text(JSON.stringify(pack(event)));
   }
 }
@@ -241,8 +241,8 @@ function valueIn(event: Event): Value | undefined {
 }
 
 function kindOf({ type }: Event): number {
-  if (type === 'message') return NoteKind.Messages;
-  return type === 'client' ? NoteKind.Requests : NoteKind.Answers;
+  if (type === 'message') return RecordKind.Messages;
+  return type === 'client' ? RecordKind.Requests : RecordKind.Answers;
 }
 
 /** Whose it is; of an answer, its entry. */

@@ -17,19 +17,19 @@ const MAX_FILES = 4;
 /** Users' values are in it. */
 const FILE_MODE = 0o600;
 
-interface BlackBoxOptions {
+interface FlightRecorderOptions {
   readonly data_dir: string;
   readonly record_bytes?: number;
   readonly log: Log;
 }
 
 /** What a node has done lately, for those who want to know why it failed, or what it does. */
-export class BlackBox {
-  readonly #options: BlackBoxOptions;
+export class FlightRecorder {
+  readonly #options: FlightRecorderOptions;
   #recorder: Recorder | undefined;
   #failed: string | undefined;
 
-  constructor(options: BlackBoxOptions) {
+  constructor(options: FlightRecorderOptions) {
     this.#options = options;
   }
 

@@ -6,8 +6,8 @@ import { addressOf } from '../../recording/step-recorder.js';
 import { RecordingWriter } from '../../recording/text.js';
 import { VERSION } from '../common/version.js';
 import { copyState } from './copy-state.js';
-import { NoteReader } from './event-reader.js';
-import { NoteWriter } from './event-writer.js';
+import { EventReader } from './event-reader.js';
+import { EventWriter } from './event-writer.js';
 
 /** Parts of the memory. The oldest is given up as a whole, and a replay begins where the next one does. */
 const PARTS = 4;
@@ -64,13 +64,13 @@ export interface Recorded {
 export class Recorder {
   readonly #part_bytes: number;
   readonly #parts: Part[] = [];
-  readonly #notes = new NoteWriter();
+  readonly #writer = new EventWriter();
   /** Where the step under way begins. */
   #start = 0;
   /** Why the step under way isn't noted: behind it, a new part begins. */
   #gap: string | undefined = 'it has started';
   /** Whether the step under way is left out, and no copy of the state was made before it. */
-  #isOut = false;
+  #isSkipped = false;
   #at_ms = 0;
   #failed: Failed | undefined;
   /** How many are reading, so that no part is written over. */
@@ -97,7 +97,7 @@ export class Recorder {
     try {
       effects = stepOf(this.state, event);
     } catch (error) {
-      if (!this.#isOut) this.#failed = { event, at_ms: this.#at_ms, message: (error as Error).message };
+      if (!this.#isSkipped) this.#failed = { event, at_ms: this.#at_ms, message: (error as Error).message };
       throw error;
     }
     if (this.#gap === undefined) this.#after(effects);
@@ -106,21 +106,21 @@ export class Recorder {
 
   #before(event: Event): void {
     this.#at_ms = this.now_ms();
-    this.#isOut = this.#gap !== undefined && !this.#turn();
-    if (this.#isOut) return;
+    this.#isSkipped = this.#gap !== undefined && !this.#rotate();
+    if (this.#isSkipped) return;
     if (event.type === 'installed' || event.type === 'recalled') {
       this.#gap = 'it has taken over what others had saved';
       return;
     }
-    if (this.#note(event)) return;
-    this.#isOut = !this.#turn();
-    if (this.#isOut) this.#gap = 'more came than is recorded';
-    else if (!this.#note(event)) this.#gap = `something was too large to be recorded: ${event.type}`;
+    if (this.#record(event)) return;
+    this.#isSkipped = !this.#rotate();
+    if (this.#isSkipped) this.#gap = 'more came than is recorded';
+    else if (!this.#record(event)) this.#gap = `something was too large to be recorded: ${event.type}`;
   }
 
   #after(effects: readonly Effect[]): void {
     const part = this.#parts.at(-1);
-    if (part !== undefined && this.#notes.digests(effects)) part.end = this.#notes.at;
+    if (part !== undefined && this.#writer.digests(effects)) part.end = this.#writer.at;
     else this.#gap = 'too much came of one event';
   }
 
@@ -150,7 +150,7 @@ export class Recorder {
       for (const [i, part] of parts.entries()) {
         if (part.gap !== undefined && i > 0)
           yield* inPieces(writer.stateByParts(node, part.began_ms, part.state, part.gap));
-        for (const notes = new NoteReader(part.bytes); notes.at < part.end; steps++) {
+        for (const notes = new EventReader(part.bytes); notes.at < part.end; steps++) {
           const at_ms = part.began_ms + notes.number() / TICKS_PER_MS;
           writer.step(node, at_ms, writer.prepare(notes.event()), notes.digests());
           if (length >= CHUNK_LENGTH) yield take();
@@ -172,8 +172,8 @@ export class Recorder {
   }
 
   /** Whether the event had room in this part. */
-  #note(event: Event): boolean {
-    const notes = this.#notes;
+  #record(event: Event): boolean {
+    const notes = this.#writer;
     const part = this.#parts.at(-1);
     if (part === undefined) return false;
     this.#start = notes.at;
@@ -184,7 +184,7 @@ export class Recorder {
   }
 
   /** Begins a new part with what the agent is now, in the memory of the oldest one; unless the last one has begun a moment ago. */
-  #turn(): boolean {
+  #rotate(): boolean {
     const last = this.#parts.at(-1);
     const cost_ms = COPY_MS + SESSION_COPY_MS * this.state.learner.sessions.sessions.size;
     if (last !== undefined && this.#at_ms - last.began_ms < cost_ms / COPY_SHARE) return false;
@@ -193,7 +193,7 @@ export class Recorder {
     const bytes = isFree ? oldest.bytes : Buffer.allocUnsafeSlow(this.#part_bytes);
     const gap = this.#gap;
     this.#gap = undefined;
-    this.#notes.turnTo(bytes);
+    this.#writer.turnTo(bytes);
     const part = { bytes, began_ms: this.#at_ms, state: copyState(this.state), end: 0 };
     this.#parts.push(gap === undefined ? part : { ...part, gap });
     return true;

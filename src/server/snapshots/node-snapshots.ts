@@ -18,14 +18,14 @@ import type { LocalEndpoint } from '../../net/common/hosts.js';
 import type { Log } from '../../common/logging.js';
 import { NEWEST_SNAPSHOT, type OpenSnapshot } from '../../net/log/snapshot-stream.js';
 import { Snapshots } from '../../snapshots/snapshots.js';
-import { AppStates } from './snapshot-selector.js';
+import { SnapshotSelector } from './snapshot-selector.js';
 import type { Driver } from '../../driver/driver.js';
 import { DurableWaits } from '../common/flushes.js';
 import { listOf } from '../common/member-lists.js';
 import type { CopyOptions } from './snapshot-copy.js';
-import { SnapshotKeeper, type SavingApp } from './snapshot-scheduler.js';
+import { SnapshotScheduler, type SavingApp } from './snapshot-scheduler.js';
 import { SnapshotTransfer, type TransferStatus } from './snapshot-transfer.js';
-import { placeOf } from '../common/listening.js';
+import { peerAddress } from '../common/listening.js';
 
 /** Snapshots, which take the place of the log's beginning. */
 export interface SnapshotStatus {
@@ -53,7 +53,7 @@ export interface Host {
 }
 
 /** The parts of a node that make and use its snapshots. */
-export interface Surroundings {
+export interface SnapshotDeps {
   readonly state: AgentState;
   /** Where this node listens, by number. */
   readonly here: LocalEndpoint;
@@ -69,19 +69,19 @@ export interface Surroundings {
 /** All that a running node does with snapshots: its own, those that it gets, and those that it gives to others. */
 export class NodeSnapshots {
   /** What the application can begin with. */
-  readonly states: AppStates;
+  readonly states: SnapshotSelector;
   /** What takes the place of entries that this node lacks. */
   readonly transfer: SnapshotTransfer;
-  readonly #flushes = new DurableWaits(() => this.#around?.journal.durable ?? position(0));
+  readonly #flushes = new DurableWaits(() => this.#deps?.journal.durable ?? position(0));
   readonly #stopping = new AbortController();
-  #around: Surroundings | undefined;
-  #keeper: SnapshotKeeper | undefined;
+  #deps: SnapshotDeps | undefined;
+  #scheduler: SnapshotScheduler | undefined;
 
   private constructor(
     private readonly snapshots: Snapshots,
     private readonly host: Host,
   ) {
-    this.states = new AppStates(snapshots, host.log, (entry) => this.#keeper?.hold(entry));
+    this.states = new SnapshotSelector(snapshots, host.log, (entry) => this.#scheduler?.hold(entry));
     this.transfer = new SnapshotTransfer(snapshots, host.log);
   }
 
@@ -112,25 +112,25 @@ export class NodeSnapshots {
    * Connects the snapshots with the other parts. A snapshot that came whole in the last life, and was not installed any more,
    * is installed now.
    */
-  async attach(around: Surroundings): Promise<void> {
-    this.#around = around;
-    const { state, driver } = around;
+  async attach(deps: SnapshotDeps): Promise<void> {
+    this.#deps = deps;
+    const { state, driver } = deps;
     const { newest } = this.snapshots;
     if (newest !== undefined && newest.entry > state.learner.committed) {
       await driver.install(await this.snapshots.read(newest));
     }
     const arrival = await this.snapshots.resume(state.learner.committed);
     if (arrival !== undefined) this.transfer.resume(arrival);
-    this.#keeper = new SnapshotKeeper({
+    this.#scheduler = new SnapshotScheduler({
       ...this.host,
-      ...around,
+      ...deps,
       snapshots: this.snapshots,
       dispatch: (event) => driver.dispatch(event),
-      copy: (least) => this.#copy(around, least),
+      copy: (least) => this.#copy(deps, least),
       durable: (known) => this.#flushes.until(known),
     });
     // The last life may have died between a new snapshot and giving up what it stands for.
-    await this.#keeper.compact();
+    await this.#scheduler.compact();
   }
 
   /** The entries of those that are here, the oldest first. */
@@ -142,7 +142,7 @@ export class NodeSnapshots {
   get state_bytes(): number {
     const { newest } = this.snapshots;
     if (newest !== undefined) return newest.app_bytes;
-    const { journal, state } = this.#around ?? {};
+    const { journal, state } = this.#deps ?? {};
     return journal === undefined || state === undefined ? 0 : journal.bytesSince(state.learner.first);
   }
 
@@ -157,9 +157,9 @@ export class NodeSnapshots {
   }
 
   /** To be called when the commit index has moved. */
-  look(): void {
-    if (this.#around !== undefined) this.transfer.overtaken(this.#around.state.learner.committed);
-    this.#keeper?.look();
+  poll(): void {
+    if (this.#deps !== undefined) this.transfer.overtaken(this.#deps.state.learner.committed);
+    this.#scheduler?.poll();
   }
 
   /** Everything up to `known` is on the disk. */
@@ -174,7 +174,7 @@ export class NodeSnapshots {
   async lend(name: string, entry: Entry): Promise<OpenSnapshot | undefined> {
     const opened = await this.snapshots.open(name, entry);
     if (opened === undefined || name === NEWEST_SNAPSHOT) return opened;
-    const hold = (): void => this.#keeper?.hold(opened.entry);
+    const hold = (): void => this.#scheduler?.hold(opened.entry);
     hold();
     return {
       name: opened.name,
@@ -189,18 +189,18 @@ export class NodeSnapshots {
 
   /** Has the application save its state now, with its answers from an entry on. Resolves to the entry of that state. */
   saveNow(answers_from?: Entry): Promise<Entry> {
-    return this.#keeper?.saveNow(answers_from) ?? Promise.reject(new Error('the node has yet to begin'));
+    return this.#scheduler?.saveNow(answers_from) ?? Promise.reject(new Error('the node has yet to begin'));
   }
 
   /** Copies a snapshot of `least` or a later entry, from this member if it can. Rejects with the reasons if nobody has one. */
   copy(least: Entry, from?: AgentIndex): Promise<void> {
-    if (this.#around === undefined) return Promise.reject(new Error('the node has yet to begin'));
-    return this.#copy(this.#around, least, from);
+    if (this.#deps === undefined) return Promise.reject(new Error('the node has yet to begin'));
+    return this.#copy(this.#deps, least, from);
   }
 
   /** The leader is asked last, as clients wait for it; `first` before all others. */
   async #copy(
-    { state, here, journal, driver }: Surroundings,
+    { state, here, journal, driver }: SnapshotDeps,
     least: Entry,
     first?: AgentIndex,
   ): Promise<void> {
@@ -217,7 +217,7 @@ export class NodeSnapshots {
     };
     const reasons: string[] = [];
     for (const index of others.sort((a, b) => rank(a) - rank(b))) {
-      const peer = placeOf(state, here, index);
+      const peer = peerAddress(state, here, index);
       if (peer === undefined) continue;
       const transfer = new SnapshotTransfer(this.snapshots, this.host.log, beforeAdopting);
       try {
@@ -238,7 +238,7 @@ export class NodeSnapshots {
   async stop(): Promise<void> {
     this.#stopping.abort();
     this.#flushes.end();
-    await this.#keeper?.stop();
+    await this.#scheduler?.stop();
     await this.transfer.stop();
   }
 }

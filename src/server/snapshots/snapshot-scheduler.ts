@@ -10,22 +10,22 @@ import { describeError } from '../../common/errors.js';
 import type { Journal } from '../../journal/journal.js';
 import type { Log } from '../../common/logging.js';
 import type { Snapshots } from '../../snapshots/snapshots.js';
-import { drawConfiguration } from '../members/plan.js';
+import { nextConfiguration } from '../members/plan.js';
 
 /** Four segments, or some 270,000 small entries: what an application has to be given again at most takes seconds. */
 export const SNAPSHOT_LOG_BYTES = 64 * 1024 * 1024;
 
 /** Each time a factor is drawn up to this one, so that nodes seldom save at the same time. */
-const MOST_DELAY = 1.5;
+const MAX_JITTER = 1.5;
 
 /** A leader whose application saves answers nobody meanwhile: it does so only if none of the others has in time. */
-const LEADER_PATIENCE = 2;
+const LEADER_GROWTH = 2;
 
 /** A node that finds no snapshot to copy asks again when the log has grown by so much more. */
-const COPY_PATIENCE = 0.25;
+const COPY_RETRY_GROWTH = 0.25;
 
 /** After a failure the log has to grow by so much more. */
-const FAILURE_PATIENCE = 2;
+const FAILURE_RETRY_GROWTH = 2;
 
 const HOLD_MS = 10 * 60_000;
 
@@ -39,7 +39,7 @@ export interface SavingApp {
   save(entry: Entry, file: string): Promise<readonly PendingAction[]>;
 }
 
-export interface KeeperOptions {
+export interface SnapshotSchedulerOptions {
   readonly state: AgentState;
   readonly journal: Pick<Journal, 'appended' | 'bytesSince' | 'compact'>;
   readonly snapshots: Snapshots;
@@ -63,8 +63,8 @@ export interface KeeperOptions {
 }
 
 /** Sees to it that there are snapshots, and that the log ends behind them (spec.md, "Snapshots"). */
-export class SnapshotKeeper {
-  readonly #options: KeeperOptions;
+export class SnapshotScheduler {
+  readonly #options: SnapshotSchedulerOptions;
   #busy: Promise<unknown> | undefined;
   #stopped = false;
   /** The snapshot that is due next waits for so much more than the least growth. */
@@ -72,13 +72,13 @@ export class SnapshotKeeper {
   /** Until when the snapshot of an entry stays. */
   readonly #held = new Map<Entry, number>();
 
-  constructor(options: KeeperOptions) {
+  constructor(options: SnapshotSchedulerOptions) {
     this.#options = options;
     this.#delay = this.#drawDelay();
   }
 
   #drawDelay(): number {
-    return 1 + this.#options.random() * (MOST_DELAY - 1);
+    return 1 + this.#options.random() * (MAX_JITTER - 1);
   }
 
   /** Whether a snapshot is being made or copied. */
@@ -87,7 +87,7 @@ export class SnapshotKeeper {
   }
 
   /** To be called when the commit index has moved. */
-  look(): void {
+  poll(): void {
     const { learner, catchup } = this.#options.state;
     if (this.#busy !== undefined || this.#stopped || catchup.installs) return;
     const { configuration } = learner;
@@ -125,7 +125,7 @@ export class SnapshotKeeper {
   #configure(): void {
     const { state, app, allKnow, dispatch, drawHex } = this.#options;
     if (state.proposer.reign === undefined || !app.can_save || !allKnow(FORMAT)) return;
-    dispatch({ type: 'configure', configuration: drawConfiguration(state.learner, drawHex) });
+    dispatch({ type: 'configure', configuration: nextConfiguration(state.learner, drawHex) });
   }
 
   #isDue(): boolean {
@@ -149,7 +149,7 @@ export class SnapshotKeeper {
   get #mayDisturb(): boolean {
     const { state } = this.#options;
     const answers = state.proposer.reign !== undefined && state.learner.membership.members.length > 1;
-    return !answers || this.#growth >= LEADER_PATIENCE;
+    return !answers || this.#growth >= LEADER_GROWTH;
   }
 
   async #work(configuration: Configuration): Promise<void> {
@@ -161,7 +161,7 @@ export class SnapshotKeeper {
       this.#delay = this.#drawDelay();
       await this.compact();
     } catch (error) {
-      this.#delay = this.#growth + (saves ? FAILURE_PATIENCE : COPY_PATIENCE);
+      this.#delay = this.#growth + (saves ? FAILURE_RETRY_GROWTH : COPY_RETRY_GROWTH);
       const text = `${saves ? 'made' : 'got'} no snapshot: ${describeError(error)}; tries again later`;
       if (!this.#stopped) log(saves ? 'warn' : 'debug', 'snapshot-failed', text);
     }

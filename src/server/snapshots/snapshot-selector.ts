@@ -7,7 +7,7 @@ import type { Loadable, Snapshots } from '../../snapshots/snapshots.js';
 const MAX_FAILURES = 3;
 
 /** Which state the application begins with: the newest one with which it can (spec.md, "Snapshots"). */
-export class AppStates {
+export class SnapshotSelector {
   readonly #failures = new Map<string, number>();
 
   constructor(

@@ -21,11 +21,11 @@ function isRefusal(error: unknown): boolean {
 
 /** Receives a snapshot, over as many streams as it takes, and puts it in its place (spec.md, "Installing a snapshot"). */
 export class SnapshotTransfer {
-  #arrival: IncomingSnapshot | undefined;
+  #incoming: IncomingSnapshot | undefined;
   /** From which entry on each peer was last asked for the log. */
   readonly #asked = new Map<AgentIndex, Entry>();
   /** Whether another snapshot may take the place of the one that has begun to come. */
-  #may_begin_anew = true;
+  #may_restart = true;
   /** Parts are taken one after the other, also when one comes over the next stream. */
   #taking: Promise<unknown> = Promise.resolve();
   /** The part that is being written. */
@@ -40,20 +40,20 @@ export class SnapshotTransfer {
 
   /** The part that earlier streams have brought. The next stream goes on there, if its sender has the same snapshot. */
   get begun(): SnapshotSink['begun'] {
-    const { name: snapshot, app_bytes: offset = 0 } = this.#arrival ?? {};
+    const { name: snapshot, app_bytes: offset = 0 } = this.#incoming ?? {};
     return snapshot === undefined || offset === 0 ? undefined : { snapshot, offset };
   }
 
   get status(): TransferStatus | undefined {
-    if (this.#arrival === undefined) return undefined;
-    const { entry, app_bytes: bytes, total_bytes } = this.#arrival;
+    if (this.#incoming === undefined) return undefined;
+    const { entry, app_bytes: bytes, total_bytes } = this.#incoming;
     return { entry, bytes, ...(total_bytes !== undefined && { total_bytes }) };
   }
 
   /** Goes on with what an earlier life of the node has received. */
-  resume(arrival: IncomingSnapshot): void {
-    this.#arrival = arrival;
-    const { entry, app_bytes: bytes, total_bytes = 0 } = arrival;
+  resume(incoming: IncomingSnapshot): void {
+    this.#incoming = incoming;
+    const { entry, app_bytes: bytes, total_bytes = 0 } = incoming;
     const text = 'goes on with a snapshot that had begun to come';
     this.log('info', 'snapshot-resumed', text, { entry, bytes, total_bytes });
   }
@@ -65,16 +65,16 @@ export class SnapshotTransfer {
    */
   ask(peer: AgentIndex, first: Entry): Pick<SnapshotSink, 'begun'> | undefined {
     const { begun } = this;
-    this.#may_begin_anew = this.#asked.get(peer) === first;
+    this.#may_restart = this.#asked.get(peer) === first;
     this.#asked.set(peer, first);
-    return begun !== undefined || this.#may_begin_anew ? { begun } : undefined;
+    return begun !== undefined || this.#may_restart ? { begun } : undefined;
   }
 
   /** The log has come to `committed` without a snapshot: one of less is of no use any more. */
   overtaken(committed: Entry): void {
-    const arrival = this.#arrival;
-    if (arrival === undefined || arrival.entry > committed) return;
-    const given_up = this.#taking.then(() => (this.#arrival === arrival ? this.#giveUp() : undefined));
+    const incoming = this.#incoming;
+    if (incoming === undefined || incoming.entry > committed) return;
+    const given_up = this.#taking.then(() => (this.#incoming === incoming ? this.#discard() : undefined));
     this.#taking = given_up.catch((error: unknown) => {
       this.log('warn', 'snapshot-left', `could not remove a part of a snapshot: ${describeError(error)}`);
     });
@@ -88,16 +88,16 @@ export class SnapshotTransfer {
   }
 
   async #take({ snapshot, file, offset, bytes }: SnapshotPart): Promise<Snapshot | undefined> {
-    if (this.begun !== undefined && this.begun.snapshot !== snapshot && !this.#may_begin_anew)
+    if (this.begun !== undefined && this.begun.snapshot !== snapshot && !this.#may_restart)
       throw new Error('the peer has another snapshot than the one that has begun to come');
     try {
-      const arrival = await this.#arrivalOf(snapshot);
-      const written = arrival.take(file, offset, bytes);
+      const incoming = await this.#incomingFor(snapshot);
+      const written = incoming.take(file, offset, bytes);
       this.#writing = written;
       if (!(await written)) return undefined;
-      await this.beforeAdopting(arrival.entry);
-      const { whole, snapshot: said } = await this.snapshots.adopt(arrival);
-      this.#arrival = undefined;
+      await this.beforeAdopting(incoming.entry);
+      const { whole, snapshot: said } = await this.snapshots.adopt(incoming);
+      this.#incoming = undefined;
       const { entry, app_bytes } = whole;
       this.log('info', 'snapshot-received', 'has got a snapshot from another node', {
         entry,
@@ -106,18 +106,18 @@ export class SnapshotTransfer {
       return said;
     } catch (error) {
       // A file that the system refuses to open or to read is still there: the next stream goes on behind it.
-      if (!isRefusal(error)) await this.#giveUp();
+      if (!isRefusal(error)) await this.#discard();
       throw error;
     }
   }
 
-  async #arrivalOf(name: string): Promise<IncomingSnapshot> {
-    if (this.#arrival?.name === name) return this.#arrival;
-    await this.#giveUp();
-    const arrival = await this.snapshots.receive(name);
-    this.log('info', 'snapshot-coming', 'gets a snapshot from another node', { entry: arrival.entry });
-    this.#arrival = arrival;
-    return arrival;
+  async #incomingFor(name: string): Promise<IncomingSnapshot> {
+    if (this.#incoming?.name === name) return this.#incoming;
+    await this.#discard();
+    const incoming = await this.snapshots.receive(name);
+    this.log('info', 'snapshot-coming', 'gets a snapshot from another node', { entry: incoming.entry });
+    this.#incoming = incoming;
+    return incoming;
   }
 
   /** Resolves when all that has come so far is seen to. */
@@ -128,21 +128,21 @@ export class SnapshotTransfer {
   /** Nothing more comes: what is there of it goes. */
   async giveUp(): Promise<void> {
     await this.settled();
-    await this.#giveUp();
+    await this.#discard();
   }
 
-  async #giveUp(): Promise<void> {
-    const arrival = this.#arrival;
-    if (arrival === undefined) return;
-    this.#arrival = undefined;
-    await arrival.close();
-    await this.snapshots.discard(arrival);
+  async #discard(): Promise<void> {
+    const incoming = this.#incoming;
+    if (incoming === undefined) return;
+    this.#incoming = undefined;
+    await incoming.close();
+    await this.snapshots.discard(incoming);
   }
 
   /** The node stops: when it starts again, it goes on with what has come so far. */
   async stop(): Promise<void> {
     // Its file may not be closed under it: that would be taken for damage.
     await this.#writing.catch(() => undefined);
-    await this.#arrival?.close();
+    await this.#incoming?.close();
   }
 }

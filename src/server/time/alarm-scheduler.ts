@@ -9,10 +9,10 @@ import { Durations } from '../../common/durations.js';
 import { NO_ALARMS, type AlarmsStatus } from './format.js';
 
 /** So many may be on their way through the log: the application hears them one after the other, and clients have their turn, too. */
-const MAX_SAID = 256;
+const MAX_PROPOSED = 256;
 
 /** While the application has yet to hear more of them, no more are logged: many that are logged together cost less than a few each time. */
-const FEW_SAID = MAX_SAID / 2;
+const REFILL_THRESHOLD = MAX_PROPOSED / 2;
 
 /** What becomes due within this time after something else is logged together: it costs little more than one alarm. */
 const GATHER_MS = 5;
@@ -21,12 +21,12 @@ const GATHER_MS = 5;
  * What the application hasn't heard by then is logged once more. That does no harm, and the first time may have got lost, as a leader
  * that is about to hand over gives up what it hasn't proposed.
  */
-const AGAIN_MS = 2_000;
+const RETRY_MS = 2_000;
 
 /** No timer waits longer: the cluster's clock may be put right meanwhile. */
 const MAX_WAIT_MS = 10_000;
 
-export interface DueOptions {
+export interface AlarmSchedulerOptions {
   /** In which this node leads; undefined: it doesn't. */
   readonly reign: () => Pick<LeaderState, 'round' | 'gap' | 'inherited'> | undefined;
   /** The application here. */
@@ -45,21 +45,21 @@ export interface DueOptions {
 }
 
 /** An alarm, or a call whose time is over, that this leader has logged. */
-interface Said {
+interface Proposed {
   readonly at_ms: number;
   readonly is_alarm: boolean;
   /** When, by the steady timer. */
-  readonly said_ms: number;
+  readonly proposed_ms: number;
 }
 
 /**
  * A leader logs what is due for its application, in the order of time (spec.md, "Alarms"). Whether the application hears it is decided by
  * what is open when the entry is come to, so nothing rings twice, whoever logs it.
  */
-export class Due {
-  readonly #options: DueOptions;
+export class AlarmScheduler {
+  readonly #options: AlarmSchedulerOptions;
   /** By key, in the order of the log: what was logged here, and is still open. */
-  readonly #said = new Map<string, Said>();
+  readonly #proposed = new Map<string, Proposed>();
   #timer: { readonly at_ms: number; readonly cancel: () => void } | undefined;
   /** In which this node led when it looked last. */
   #round: number | undefined;
@@ -71,7 +71,7 @@ export class Due {
   /** From the time of an alarm until the application has heard it here. */
   readonly delay = new Durations();
 
-  constructor(options: DueOptions) {
+  constructor(options: AlarmSchedulerOptions) {
     this.#options = options;
   }
 
@@ -110,71 +110,71 @@ export class Due {
   }
 
   /** To be called when events were handled: something may be due that wasn't. */
-  look(): void {
+  poll(): void {
     const { wishes } = this;
     const round = this.#options.reign()?.round;
     // What an earlier reign has logged may have got lost with it.
-    if (this.#is_stopped || wishes === undefined || round !== this.#round) this.#rest();
+    if (this.#is_stopped || wishes === undefined || round !== this.#round) this.#reset();
     this.#round = round;
     if (this.#is_stopped || wishes === undefined) return;
     const { app, time_ms, now_ms } = this.#options;
-    if (app.done !== this.#done) this.#noteHeard(wishes, 1);
+    if (app.done !== this.#done) this.#removeDelivered(wishes, 1);
     this.#done = app.done;
     const { next_ms } = wishes;
-    if (next_ms === undefined) return this.#rest();
+    if (next_ms === undefined) return this.#reset();
     const look_ms = Math.max(next_ms - time_ms(), this.#gathered_ms + GATHER_MS - now_ms());
-    this.#lookAfter(look_ms > 0 ? look_ms : this.#sayDue(wishes));
+    this.#pollAfter(look_ms > 0 ? look_ms : this.#proposeDue(wishes));
   }
 
   /** `most`: after so many that are open none is looked for. As a rule, those behind are heard later. */
-  #noteHeard(wishes: PendingActions, most: number): void {
+  #removeDelivered(wishes: PendingActions, most: number): void {
     let open = 0;
-    for (const [key, { at_ms, is_alarm }] of this.#said) {
+    for (const [key, { at_ms, is_alarm }] of this.#proposed) {
       if (wishes.open.has(key)) {
         if (++open === most) return;
         continue;
       }
-      this.#said.delete(key);
+      this.#proposed.delete(key);
       if (is_alarm) this.delay.note(Math.max(0, this.#options.time_ms() - at_ms));
     }
   }
 
   /** Returns after how long there is more to say. */
-  #sayDue(wishes: PendingActions): number {
+  #proposeDue(wishes: PendingActions): number {
     const { time_ms, now_ms, dispatch } = this.#options;
     this.#gathered_ms = now_ms();
-    if (this.#said.size > FEW_SAID) this.#noteHeard(wishes, Infinity);
-    const [oldest] = this.#said.values();
-    const mayBeLost = oldest !== undefined && now_ms() - oldest.said_ms >= AGAIN_MS;
-    if (this.#said.size > FEW_SAID && !mayBeLost) return GATHER_MS;
+    if (this.#proposed.size > REFILL_THRESHOLD) this.#removeDelivered(wishes, Infinity);
+    const [oldest] = this.#proposed.values();
+    const mayBeLost = oldest !== undefined && now_ms() - oldest.proposed_ms >= RETRY_MS;
+    if (this.#proposed.size > REFILL_THRESHOLD && !mayBeLost) return GATHER_MS;
     const events: Event[] = [];
-    const { due, next_ms = Infinity } = wishes.due(time_ms(), MAX_SAID);
+    const { due, next_ms = Infinity } = wishes.due(time_ms(), MAX_PROPOSED);
     for (const wish of due) {
-      const said = this.#said.get(wish.key);
-      if (said !== undefined && now_ms() - said.said_ms < AGAIN_MS) continue;
+      const said = this.#proposed.get(wish.key);
+      if (said !== undefined && now_ms() - said.proposed_ms < RETRY_MS) continue;
       const about = { at_ms: deadlineOf(wish), is_alarm: isAlarm(wish) };
-      this.#said.set(wish.key, { ...about, said_ms: now_ms() });
+      this.#proposed.set(wish.key, { ...about, proposed_ms: now_ms() });
       events.push(this.#eventOf({ of: wish.key }));
     }
     // Together they are written to the disk once.
     if (events.length > 0) dispatch({ type: 'several', events });
-    return Math.min(AGAIN_MS, Math.max(GATHER_MS, next_ms - time_ms()));
+    return Math.min(RETRY_MS, Math.max(GATHER_MS, next_ms - time_ms()));
   }
 
-  #rest(): void {
-    this.#said.clear();
+  #reset(): void {
+    this.#proposed.clear();
     this.#timer?.cancel();
     this.#timer = undefined;
   }
 
-  #lookAfter(wait_ms: number): void {
+  #pollAfter(wait_ms: number): void {
     const { now_ms, after } = this.#options;
     const at_ms = now_ms() + Math.min(wait_ms, MAX_WAIT_MS);
     if (this.#timer !== undefined && this.#timer.at_ms <= at_ms) return;
     this.#timer?.cancel();
     const cancel = after(at_ms - now_ms(), () => {
       this.#timer = undefined;
-      this.look();
+      this.poll();
     });
     this.#timer = { at_ms, cancel };
   }
@@ -182,6 +182,6 @@ export class Due {
   /** Nothing is logged any more. */
   stop(): void {
     this.#is_stopped = true;
-    this.#rest();
+    this.#reset();
   }
 }

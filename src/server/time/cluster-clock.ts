@@ -10,7 +10,7 @@ export const AGREEMENT_MS = 1_000;
 export const VALID_MS = 10_000;
 
 /** How often this node looks at its own clock again. */
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 
 /** While the clock is behind the log, its time goes on at this speed. */
 const SLOW = 1 / 2;
@@ -38,7 +38,7 @@ export class ClusterClock {
   #ahead_ms = -Infinity;
   /** Whether a majority has agreed since this node started. */
   #is_agreed = false;
-  #looked_ms: number;
+  #polled_ms: number;
   /** What it has shown last, and when. */
   #last: { readonly time_ms: number; readonly at_ms: number };
 
@@ -46,7 +46,7 @@ export class ClusterClock {
     this.#options = options;
     const at_ms = options.now_ms();
     this.#last = { time_ms: 0, at_ms };
-    this.#looked_ms = at_ms;
+    this.#polled_ms = at_ms;
     this.#set(at_ms);
   }
 
@@ -66,7 +66,7 @@ export class ClusterClock {
   get time_ms(): number {
     const { now_ms, logged } = this.#options;
     const at_ms = now_ms();
-    if (at_ms - this.#looked_ms >= LOOK_MS) this.#set(at_ms);
+    if (at_ms - this.#polled_ms >= POLL_MS) this.#set(at_ms);
     const shown_ms = at_ms + this.#ahead_ms;
     const { time_ms, at_ms: before_ms } = this.#last;
     const least_ms = Math.max(time_ms + SLOW * (at_ms - before_ms), logged()?.now_ms ?? 0);
@@ -92,7 +92,7 @@ export class ClusterClock {
    * late does less harm than what is logged too early, which nothing can take back.
    */
   #set(at_ms: number): void {
-    this.#looked_ms = at_ms;
+    this.#polled_ms = at_ms;
     const { self } = this.#options;
     const voters = mutants.own_clock_believed ? [self] : this.#options.voters();
     const known = voters.flatMap((voter) => this.#aheadOf(voter, at_ms) ?? []).sort((a, b) => a - b);

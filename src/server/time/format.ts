@@ -33,7 +33,7 @@ export function alarmsText(
 }
 
 /** What is wrong with alarms, and what an operator can do. */
-export function alarmTroubles({
+export function alarmProblems({
   open,
   late_ms,
   is_heard,

@@ -20,7 +20,7 @@ import { ClusterClock, VALID_MS } from './cluster-clock.js';
 const FRESH_MS = 10;
 
 /** Members that start together have greeted one another by then: the log of a node names those that haven't. */
-const PATIENCE_MS = 2_000;
+const WARNING_DELAY_MS = 2_000;
 
 /** How soon a leader says the first time once more, if that isn't logged by then. */
 const RETRY_MS = 500;
@@ -40,7 +40,7 @@ export interface TimekeeperOptions {
 }
 
 /** What members tell one another about the time. */
-export type ClockWords = Pick<Greeting, 'time_ms' | 'later' | 'answered'>;
+export type ClockReport = Pick<Greeting, 'time_ms' | 'later' | 'answered'>;
 
 /** Has the log say the time, for applications that want to be told it, and only for them (spec.md, "Time"). */
 export class Timekeeper implements TimeSource {
@@ -50,11 +50,11 @@ export class Timekeeper implements TimeSource {
   readonly #wanting = new Map<AgentIndex, number>();
   /** Up to where other members may have answered clients, before the log had the time. */
   readonly #answered = new Map<AgentIndex, Entry>();
-  #said_ms = -Infinity;
+  #proposed_ms = -Infinity;
   /** Whether a request has come before the time was known. It waits for a leader. */
   #owes = false;
   /** Why the log can't say the time, and since when. */
-  #lacking: { readonly why: string; readonly since_ms: number; readonly is_told: boolean } | undefined;
+  #lacking: { readonly why: string; readonly since_ms: number; readonly is_logged: boolean } | undefined;
 
   constructor(options: TimekeeperOptions) {
     const { state, now_ms, wall_ms } = options;
@@ -80,7 +80,7 @@ export class Timekeeper implements TimeSource {
   }
 
   /** What the others are told. */
-  get greeting(): ClockWords {
+  get greeting(): ClockReport {
     const { isWanted, wall_ms, answered: answeredHere } = this.#options;
     const answered = this.logged === undefined ? answeredHere() : entryOf(0);
     return {
@@ -91,14 +91,14 @@ export class Timekeeper implements TimeSource {
   }
 
   /** A member has greeted whose word counts. */
-  heard(from: AgentIndex, { time_ms, later, answered = entryOf(0) }: ClockWords): void {
+  heard(from: AgentIndex, { time_ms, later, answered = entryOf(0) }: ClockReport): void {
     if (time_ms !== undefined) this.clock.hear(from, time_ms);
     // An older release says neither.
     if (time_ms === undefined) this.#answered.delete(from);
     else this.#answered.set(from, answered);
     if (later === true) this.#wanting.set(from, this.#options.now_ms());
     else this.#wanting.delete(from);
-    this.look();
+    this.poll();
   }
 
   get #isWanted(): boolean {
@@ -118,27 +118,27 @@ export class Timekeeper implements TimeSource {
     // An application that answers no reads gets them as it gets all else: from the log.
     if (message.read === true && servesReads(this.#options.state)) return undefined;
     this.#owes ||= !this.clock.is_set;
-    return this.#say(FRESH_MS);
+    return this.#timeEntry(FRESH_MS);
   };
 
-  #say(after_ms: number, more: Pick<SystemEntry, 'calls_from'> = {}): Decree | undefined {
+  #timeEntry(after_ms: number, more: Pick<SystemEntry, 'calls_from'> = {}): Decree | undefined {
     const now_ms = this.#options.now_ms();
-    if (now_ms - this.#said_ms < after_ms || !this.clock.is_set) return undefined;
-    this.#said_ms = now_ms;
+    if (now_ms - this.#proposed_ms < after_ms || !this.clock.is_set) return undefined;
+    this.#proposed_ms = now_ms;
     return decreeOfSystemEntry({ time_ms: this.time_ms, ...more });
   }
 
   /** To be called now and then: the leader begins to log the time as soon as all members know how. */
-  look(): void {
+  poll(): void {
     if (this.#owes && this.clock.is_set) this.#catchUp();
     if (this.logged !== undefined || !this.#isWanted) return;
     const { state, whyNotAll, dispatch } = this.#options;
     const why = whyNotAll(VERSIONS_FORMAT);
-    this.#tell(why);
+    this.#warn(why);
     const { reign } = state.proposer;
     if (why !== undefined || reign === undefined) return;
     const calls_from = this.#callsFrom(reign);
-    const decree = this.#say(RETRY_MS, calls_from > 0 ? { calls_from } : {});
+    const decree = this.#timeEntry(RETRY_MS, calls_from > 0 ? { calls_from } : {});
     if (decree !== undefined) dispatch({ type: 'say', decree });
   }
 
@@ -158,19 +158,19 @@ export class Timekeeper implements TimeSource {
   /** Whoever leads first logs this ahead of the requests that have waited. */
   #catchUp(): void {
     this.#owes = false;
-    const decree = this.#say(0);
+    const decree = this.#timeEntry(0);
     if (decree !== undefined) this.#options.dispatch({ type: 'say', decree });
   }
 
-  #tell(why: string | undefined): void {
+  #warn(why: string | undefined): void {
     const { isWanted, now_ms, log } = this.#options;
     if (why === undefined || isWanted() !== true) {
       this.#lacking = undefined;
       return;
     }
-    if (this.#lacking?.why !== why) this.#lacking = { why, since_ms: now_ms(), is_told: false };
-    if (this.#lacking.is_told || now_ms() - this.#lacking.since_ms < PATIENCE_MS) return;
-    this.#lacking = { ...this.#lacking, is_told: true };
+    if (this.#lacking?.why !== why) this.#lacking = { why, since_ms: now_ms(), is_logged: false };
+    if (this.#lacking.is_logged || now_ms() - this.#lacking.since_ms < WARNING_DELAY_MS) return;
+    this.#lacking = { ...this.#lacking, is_logged: true };
     log('warn', 'no-time', `the application can't be told the time yet: ${why}`);
   }
 

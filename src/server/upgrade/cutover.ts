@@ -10,9 +10,9 @@ import { quorumSize } from '../../core/types/quorum.js';
 import type { After } from '../../driver/ports.js';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
-import { Until } from '../common/condition-waiter.js';
+import { ConditionWaiter } from '../common/condition-waiter.js';
 import type { NextVersion } from '../members/peer-state.js';
-import { drawConfiguration } from '../members/plan.js';
+import { nextConfiguration } from '../members/plan.js';
 import {
   keepsOwnState,
   nextVersionStep,
@@ -37,9 +37,9 @@ const TOLERANCE = 2;
 const PREPARE_MS = 10_000;
 
 /** After that a takeover that failed is tried again, and after twice as long each time up to the second; the third while nobody is answered. */
-const AGAIN_MIN_MS = 4_000;
-const AGAIN_MAX_MS = 60_000;
-const AGAIN_UNANSWERED_MS = 500;
+const RETRY_MIN_MS = 4_000;
+const RETRY_MAX_MS = 60_000;
+const RETRY_UNAVAILABLE_MS = 500;
 
 const TOO_FEW = 'too few members could go on with its state in time';
 const OLD_MEMBER = 'a member runs an older release; update it';
@@ -47,7 +47,7 @@ const OLD_MEMBER = 'a member runs an older release; update it';
 /** Waits until something holds. Rejects with `failure` if it doesn't in time. */
 type Wait = (isOver: () => boolean, failure: string) => Promise<void>;
 
-export interface TakeoverOptions {
+export interface CutoverOptions {
   readonly state: AgentState;
   /** The voters, this node among them, as they are now. */
   readonly voters: () => readonly VoterVersion[];
@@ -61,7 +61,7 @@ export interface TakeoverOptions {
   /** Has it do so, with its answers from an entry on. Resolves to the entry of that state. */
   readonly save: (answers_from?: Entry) => Promise<Entry>;
   /** Tells the others at once how this node is. */
-  readonly tellAll: () => void;
+  readonly greetAll: () => void;
   /** Has that member lead, whose application decides. */
   readonly handOver: (to: AgentIndex) => void;
   /** Whether all other members, as they run now, know what a takeover is. */
@@ -77,21 +77,21 @@ export interface TakeoverOptions {
  * taking up requests, has the old version save its state, waits until a majority has begun with that state, and logs who decides from
  * there on. Nothing has happened until that entry is chosen: the old version goes on whenever a step fails.
  */
-export class Takeover {
-  readonly #options: TakeoverOptions;
-  readonly #until: Until;
+export class Cutover {
+  readonly #options: CutoverOptions;
+  readonly #waiter: ConditionWaiter;
   #attempt: Promise<void> | undefined;
   /** Whether the leader has answered all that it had taken up. */
   #is_finished = false;
-  #rests_until_ms = -Infinity;
+  #retry_at_ms = -Infinity;
   /** Takeovers that have failed since one hasn't. */
   #failures = 0;
   #next: NextVersion | undefined;
   #is_stopped = false;
 
-  constructor(options: TakeoverOptions) {
+  constructor(options: CutoverOptions) {
     this.#options = options;
-    this.#until = new Until(options.after);
+    this.#waiter = new ConditionWaiter(options.after);
   }
 
   /** The version that takes over soon; undefined: none does. */
@@ -117,12 +117,12 @@ export class Takeover {
   committed(): void {
     const { learner, proposer } = this.#options.state;
     const isEarly = learner.deciding === undefined && learner.committed <= EARLY_ENTRIES;
-    if (isEarly && proposer.reign !== undefined && !this.is_under_way) this.look();
+    if (isEarly && proposer.reign !== undefined && !this.is_under_way) this.poll();
   }
 
   /** To be called when a member has said how it is, and when the application here has got further. */
-  look(): void {
-    this.#until.look();
+  poll(): void {
+    this.#waiter.poll();
     const { state, handOver, isSure, now_ms } = this.#options;
     const { reign } = state.proposer;
     if (
@@ -135,12 +135,12 @@ export class Takeover {
     const step = this.step;
     switch (step?.kind) {
       case 'name':
-        if (state.learner.committed > 0 && isSure()) this.#name({ version: step.version });
+        if (state.learner.committed > 0 && isSure()) this.#propose({ version: step.version });
         return;
       case 'give-way':
         return handOver(step.to);
       case 'take-over':
-        if (now_ms() >= this.#rests_until_ms && this.#mayBegin(step.version)) this.#begin(step.version);
+        if (now_ms() >= this.#retry_at_ms && this.#mayBegin(step.version)) this.#begin(step.version);
         return;
       case 'wait':
       case undefined:
@@ -156,7 +156,7 @@ export class Takeover {
     if (!runsActiveVersion(state)) return this.#isReady;
     const isAlike = ({ state: from, is_alike, is_fresh }: StandbyReport): boolean =>
       from === 0 && is_alike && !is_fresh;
-    return saves() || this.#isMajority(this.#able(version).filter(isAlike).length);
+    return saves() || this.#isMajority(this.#standbys(version).filter(isAlike).length);
   }
 
   /** Whether the application here could go on with the next request. */
@@ -168,14 +168,14 @@ export class Takeover {
   }
 
   #begin(version: string): void {
-    const { state, driver, tellAll, log, now_ms } = this.#options;
-    this.#attempt = this.#takeOver(version)
+    const { state, driver, greetAll, log, now_ms } = this.#options;
+    this.#attempt = this.#cutOver(version)
       .then(() => {
         this.#failures = 0;
       })
       .catch((error: unknown) => {
-        const again_ms = (): number => Math.min(AGAIN_MAX_MS, AGAIN_MIN_MS * 2 ** this.#failures++);
-        this.#rests_until_ms = now_ms() + (runsActiveVersion(state) ? again_ms() : AGAIN_UNANSWERED_MS);
+        const again_ms = (): number => Math.min(RETRY_MAX_MS, RETRY_MIN_MS * 2 ** this.#failures++);
+        this.#retry_at_ms = now_ms() + (runsActiveVersion(state) ? again_ms() : RETRY_UNAVAILABLE_MS);
         // A node that stops takes up nothing new any more.
         if (!this.#is_stopped) driver.dispatch({ type: 'lead-on' });
         const text = `version ${version} of the application has not taken over: ${describeError(error)}`;
@@ -184,7 +184,7 @@ export class Takeover {
       .finally(() => {
         this.#attempt = undefined;
         this.#next = undefined;
-        tellAll();
+        greetAll();
       });
   }
 
@@ -194,42 +194,44 @@ export class Takeover {
    */
   async rewrite(version: string, from: Entry, void_from: Entry): Promise<string | undefined> {
     if (!this.#options.allKnow(VERSIONS_FORMAT)) return OLD_MEMBER;
-    return this.#log({ version, from, void_from }, this.#patience(MAX_WAIT_MS)).then(
+    return this.#log({ version, from, void_from }, this.#deadline(MAX_WAIT_MS)).then(
       () => undefined,
       describeError,
     );
   }
 
   /** Rejects with the reason if nothing comes of it. */
-  async #takeOver(version: string): Promise<void> {
+  async #cutOver(version: string): Promise<void> {
     const { state, allKnow, log, now_ms } = this.#options;
     if (!allKnow(VERSIONS_FORMAT)) throw new Error(OLD_MEMBER);
     const began_ms = now_ms();
-    const from = runsActiveVersion(state) ? await this.#handOn(version) : await this.#goOn(version);
+    const from = runsActiveVersion(state)
+      ? await this.#switchFromActive(version)
+      : await this.#switchWithoutActive(version);
     const ms = Math.round(now_ms() - began_ms);
     const text = `version ${version} of the application answers from now on`;
     log('info', 'version', text, { ms, ...(from !== undefined && { from }) });
   }
 
   /** The version before is here: members that run the next one begin with the state to which it has come. Resolves to that state's entry. */
-  async #handOn(version: string): Promise<Entry> {
-    const { driver, saves, tellAll } = this.#options;
-    const takesState = saves() && this.#able(version).every(({ loads }) => loads);
+  async #switchFromActive(version: string): Promise<Entry> {
+    const { driver, saves, greetAll } = this.#options;
+    const takesState = saves() && this.#standbys(version).every(({ loads }) => loads);
     let ahead = { sent: entryOf(0), ms: 0 };
     if (takesState) {
       ahead = await this.#sendAhead(version);
       this.#next = { version, state: undefined };
-      tellAll();
+      greetAll();
       const isPrepared = (): boolean => this.#isMajority(this.#fresh(version));
-      await this.#patience(PREPARE_MS)(isPrepared, 'too few processes of it were there in time');
+      await this.#deadline(PREPARE_MS)(isPrepared, 'too few processes of it were there in time');
     }
-    const wait = this.#patience(Math.max(MAX_WAIT_MS, TOLERANCE * ahead.ms));
+    const wait = this.#deadline(Math.max(MAX_WAIT_MS, TOLERANCE * ahead.ms));
     this.#is_finished = false;
     driver.dispatch({ type: 'hand-over' });
     await wait(() => this.#is_finished, 'what had been asked before was not answered in time');
     const from = takesState ? await this.#save(ahead.sent, wait) : entryOf(0);
     if (takesState) this.#next = { version, state: from };
-    tellAll();
+    greetAll();
     await wait(() => this.#isMajority(this.#ready(version, from).length), TOO_FEW);
     const [successor] = this.#ready(version, from);
     await this.#log({ version, from }, wait);
@@ -243,12 +245,12 @@ export class Takeover {
    * what nodes do for the first time takes them longer.
    */
   async #sendAhead(version: string): Promise<{ readonly sent: Entry; readonly ms: number }> {
-    const { tellAll, now_ms } = this.#options;
+    const { greetAll, now_ms } = this.#options;
     const began_ms = now_ms();
-    const wait = this.#patience(MAX_LARGE_MS);
+    const wait = this.#deadline(MAX_LARGE_MS);
     const sent = await this.#save(undefined, wait);
-    tellAll();
-    const begun = (): number => this.#able(version).filter((one) => one.state >= sent).length;
+    greetAll();
+    const begun = (): number => this.#standbys(version).filter((one) => one.state >= sent).length;
     await wait(() => this.#isMajority(begun()), TOO_FEW);
     return { sent, ms: now_ms() - began_ms };
   }
@@ -259,17 +261,17 @@ export class Takeover {
     let isSaved = false;
     const saved = saving.then(() => {
       isSaved = true;
-      this.#until.look();
+      this.#waiter.poll();
     });
     await Promise.race([saved, wait(() => isSaved, 'the state was not saved in time')]);
     return saving;
   }
 
   /** No member has the version before: the next one goes on with the state that it has begun with. Resolves to that state's entry. */
-  async #goOn(version: string): Promise<Entry | undefined> {
+  async #switchWithoutActive(version: string): Promise<Entry | undefined> {
     const own = this.#own?.standby;
     if (own === undefined) throw new Error('its application has ended');
-    const wait = this.#patience(MAX_WAIT_MS);
+    const wait = this.#deadline(MAX_WAIT_MS);
     const from = keepsOwnState(own) ? undefined : own.state;
     if (from !== undefined) await wait(() => this.#isMajority(this.#ready(version, from).length), TOO_FEW);
     await this.#log({ version, ...(from !== undefined && { from }) }, wait);
@@ -284,19 +286,19 @@ export class Takeover {
   /** Logs that this version decides. */
   async #log(change: VersionChange, wait: Wait): Promise<void> {
     const { learner } = this.#options.state;
-    this.#name(change);
+    this.#propose(change);
     await wait(() => learner.deciding?.version === change.version, 'the log did not take it up in time');
   }
 
   /** Waits as long as this reign lasts, and no longer than that together. */
-  #patience(limit_ms: number): Wait {
+  #deadline(limit_ms: number): Wait {
     const { state, now_ms } = this.#options;
     const end_ms = now_ms() + limit_ms;
     const round = state.proposer.reign?.round;
     const leads = (): boolean =>
       !this.#is_stopped && round !== undefined && state.proposer.reign?.round === round;
     return async (isOver, failure) => {
-      await this.#until.holds(() => isOver() || !leads(), Math.max(0, end_ms - now_ms()));
+      await this.#waiter.holds(() => isOver() || !leads(), Math.max(0, end_ms - now_ms()));
       if (!leads()) throw new Error('this node leads no longer');
       if (!isOver()) throw new Error(failure);
     };
@@ -323,19 +325,19 @@ export class Takeover {
   }
 
   /** How the members are that run that version. */
-  #able(version: string): StandbyReport[] {
+  #standbys(version: string): StandbyReport[] {
     const voters = this.#options.voters().filter((voter) => voter.is_here && voter.version === version);
     return voters.flatMap(({ standby }) => standby ?? []);
   }
 
   /** How many members have a process of that version that waits for a state. */
   #fresh(version: string): number {
-    return this.#able(version).filter(({ is_fresh }) => is_fresh).length;
+    return this.#standbys(version).filter(({ is_fresh }) => is_fresh).length;
   }
 
-  #name(app: VersionChange): void {
+  #propose(app: VersionChange): void {
     const { state, driver, drawHex } = this.#options;
-    const drawn = drawConfiguration(state.learner, drawHex);
+    const drawn = nextConfiguration(state.learner, drawHex);
     const format = app.from === undefined ? drawn.format : VERSIONS_FORMAT;
     driver.dispatch({ type: 'configure', configuration: { ...drawn, format, app } });
   }
@@ -343,7 +345,7 @@ export class Takeover {
   /** The leader has answered all that it had taken up. */
   finished(): void {
     this.#is_finished = true;
-    this.#until.look();
+    this.#waiter.poll();
   }
 
   /**
@@ -358,19 +360,19 @@ export class Takeover {
     this.#begin(step.version);
     await this.#attempt;
     if (!runsActiveVersion(state))
-      await this.#until.holds(() => state.proposer.reign === undefined, state.config.leader_timeout_ms);
+      await this.#waiter.holds(() => state.proposer.reign === undefined, state.config.leader_timeout_ms);
   }
 
   /** Resolves when this leader has answered all that it had taken up, or not in time. It takes up nothing new. */
   async rest(timeout_ms: number): Promise<void> {
     const { state, driver } = this.#options;
     driver.dispatch({ type: 'hand-over' });
-    await this.#until.holds(() => state.proposer.reign === undefined || isQuiesced(state), timeout_ms);
+    await this.#waiter.holds(() => state.proposer.reign === undefined || isQuiesced(state), timeout_ms);
   }
 
   /** Nothing is taken over any more. */
   stop(): void {
     this.#is_stopped = true;
-    this.#until.stop();
+    this.#waiter.stop();
   }
 }

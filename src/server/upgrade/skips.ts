@@ -7,22 +7,22 @@ import type { AgentIndex, Entry } from '../../core/types/ids.js';
 import { indexOf } from '../../core/types/membership.js';
 import type { After } from '../../driver/ports.js';
 import type { Peers } from '../members/peers.js';
-import { drawConfiguration } from '../members/plan.js';
+import { nextConfiguration } from '../members/plan.js';
 import type { Application } from '../app/application.js';
-import type { Told } from '../app/divergence/sent-responses.js';
+import type { SentResponses } from '../app/divergence/sent-responses.js';
 
 /** By then a majority has it on its disks, or there is none. */
 const MAX_WAIT_MS = 3_000;
 
 /** Between two looks whether it is logged. */
-const LOOK_MS = 10;
+const POLL_MS = 10;
 
 export interface SkipsOptions {
   readonly state: AgentState;
   readonly application: Pick<Application, 'summary' | 'hold'>;
-  readonly peers: Pick<Peers, 'standing' | 'whyNotAll'>;
+  readonly peers: Pick<Peers, 'peerState' | 'whyNotAll'>;
   /** What clients were told. */
-  readonly told: Told;
+  readonly told: SentResponses;
   /** Whether the application of a member has ever answered that entry, or a later one; undefined: the member doesn't say. */
   readonly hasGotPast: (member: AgentIndex, entry: Entry) => Promise<boolean | undefined>;
   readonly driver: { dispatch(event: Event): void };
@@ -77,7 +77,7 @@ export class Skips {
     const others = members.filter(({ id, role }) => role !== 'gone' && id !== state.config.self + 1);
     const found = others.map(async (member) => {
       const index = indexOf(member);
-      const { is_present, saved = 0 } = peers.standing(index);
+      const { is_present, saved = 0 } = peers.peerState(index);
       const isPast = saved > entry || (is_present ? await hasGotPast(index, entry) : undefined);
       if (isPast === undefined)
         return `member ${member.id} may have executed entry ${entry}: start it, or remove it`;
@@ -95,18 +95,18 @@ export class Skips {
     const end_ms = now_ms() + MAX_WAIT_MS;
     while (now_ms() < end_ms && proposer.reign !== undefined && proposer.reign.round === round) {
       // It is proposed once, unless something else was logged first.
-      const configuration = { ...drawConfiguration(learner, drawHex), format: VERSIONS_FORMAT, skip };
+      const configuration = { ...nextConfiguration(learner, drawHex), format: VERSIONS_FORMAT, skip };
       driver.dispatch({ type: 'configure', configuration });
-      await this.#rest();
+      await this.#pause();
       if (isPassedOver(learner, skip)) return { entry: skip };
     }
     if (proposer.reign?.round !== round) return undefined;
     return 'nobody can say yet whether it was logged; try again';
   }
 
-  #rest(): Promise<void> {
+  #pause(): Promise<void> {
     return new Promise((resolve) => {
-      this.#options.after(LOOK_MS, resolve);
+      this.#options.after(POLL_MS, resolve);
     });
   }
 }

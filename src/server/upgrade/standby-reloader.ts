@@ -4,7 +4,7 @@ import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 
 /** The same state is tried again after so long. */
-const REST_MS = 1_000;
+const RETRY_MS = 1_000;
 
 /** A state that another member has saved. */
 export interface SavedState {
@@ -13,9 +13,9 @@ export interface SavedState {
 }
 
 /** Says of an entry whether the application here had better begin anew with its state; undefined: it is well with its own. */
-export type Wanted = ((state: Entry) => boolean) | undefined;
+export type SnapshotFilter = ((state: Entry) => boolean) | undefined;
 
-export interface Situation {
+export interface ReloadInputs {
   /** A fresh process of the version that is to take over waits for a state. */
   readonly is_fresh: boolean;
   /** The state with which the next version takes over, if the leader has named it. */
@@ -32,7 +32,7 @@ export interface Situation {
 }
 
 /** An application that waits begins anew with each state that was saved since; and one that could not begin needs a state that isn't here. */
-export function wantedStates(situation: Situation): Wanted {
+export function wantedStates(situation: ReloadInputs): SnapshotFilter {
   const { is_fresh, next, life, lacks_state, kept, deciding, decides, skips } = situation;
   if (is_fresh) return next === undefined ? undefined : (saved) => saved >= next;
   const isRight = (saved: Entry): boolean =>
@@ -42,14 +42,14 @@ export function wantedStates(situation: Situation): Wanted {
   return decides ? isRight : (saved) => saved > life && isRight(saved);
 }
 
-export interface RenewalOptions {
+export interface StandbyReloaderOptions {
   /** The entries of the states that are here. */
   readonly kept: () => readonly Entry[];
   /** The newest states of the other members that are here. */
   readonly saved: () => readonly SavedState[];
   /** All entries below this one are known here: no later state can be taken yet. */
   readonly known: () => Entry;
-  readonly wanted: () => Wanted;
+  readonly wanted: () => SnapshotFilter;
   /** Copies a state of that entry or a later one. */
   readonly copy: (least: Entry, from: AgentIndex) => Promise<void>;
   /** Has the application begin anew with the newest state that it may begin with. */
@@ -62,12 +62,12 @@ export interface RenewalOptions {
  * Has an application that waits to take over begin with each state that the deciding version saves, so that it could go on there; and
  * gets the state that an application of the deciding version lacks (spec.md, "Application versions").
  */
-export class Renewal {
+export class StandbyReloader {
   #is_copying = false;
   /** The state that was tried last, and when. */
   #tried: { readonly entry: Entry; readonly at_ms: number } | undefined;
 
-  constructor(private readonly options: RenewalOptions) {}
+  constructor(private readonly options: StandbyReloaderOptions) {}
 
   /** The best state for the application here, and who has it if it isn't here; undefined: the application is well with its own. */
   get #best(): { readonly entry: Entry; readonly other?: SavedState } | undefined {
@@ -88,13 +88,13 @@ export class Renewal {
   }
 
   /** To be called when another member has said how it is. */
-  look(): void {
+  poll(): void {
     const { reload, now_ms } = this.options;
     const found = this.#is_copying ? undefined : this.#best;
     if (found === undefined) return;
     const { entry: best, other } = found;
     const { entry = -1, at_ms = 0 } = this.#tried ?? {};
-    if (best <= entry && now_ms() - at_ms < REST_MS) return;
+    if (best <= entry && now_ms() - at_ms < RETRY_MS) return;
     this.#tried = { entry: best, at_ms: now_ms() };
     if (other === undefined) reload();
     else void this.#copy(other);

@@ -3,14 +3,14 @@ import type { AgentState } from '../../core/state/state.js';
 import { entry as entryOf, type AgentIndex, type Entry } from '../../core/types/ids.js';
 
 /** What a voter says of itself. */
-export interface Word {
+export interface VoterReport {
   readonly silent_from: Entry | undefined;
   /** Whether it leads, and its application answers clients: then it may have told them more by now. */
   readonly is_answering: boolean;
 }
 
 /** From which entry on clients were told nothing, if that is so for all voters; undefined: that isn't known. */
-export function silentFrom(words: readonly Word[]): Entry | undefined {
+export function unansweredFrom(words: readonly VoterReport[]): Entry | undefined {
   let last = entryOf(0);
   for (const { silent_from, is_answering } of words) {
     if (silent_from === undefined || is_answering) return undefined;
@@ -23,10 +23,10 @@ export function silentFrom(words: readonly Word[]): Entry | undefined {
  * From which entry on this node has told clients nothing: another version may decide what lies there, whatever it answers (spec.md,
  * "Application versions").
  */
-export class Silence {
+export class UnansweredIndex {
   #from: Entry | undefined;
   /** Where the requests of the last reign began: all that others have told lies below that. */
-  #reign_from = entryOf(0);
+  #term_from = entryOf(0);
   /** What the application here has answered while this node led lies below that. */
   #answered = entryOf(0);
   #voters: readonly AgentIndex[];
@@ -52,18 +52,18 @@ export class Silence {
   }
 
   get #hasReadAll(): boolean {
-    return this.state.learner.committed >= this.#reign_from;
+    return this.state.learner.committed >= this.#term_from;
   }
 
   /** A leader tells no more than its application has answered: nothing, if that dies or only waits. */
   get #ofLeader(): Entry {
-    this.#note();
-    return entryOf(Math.max(this.#from ?? this.#reign_from, this.#answered));
+    this.#trackAnswered();
+    return entryOf(Math.max(this.#from ?? this.#term_from, this.#answered));
   }
 
   /** Events were handled, and clients are told next what came of them. */
   handled(): void {
-    if (this.#leads) this.#note();
+    if (this.#leads) this.#trackAnswered();
     if (this.state.learner.membership.voters !== this.#voters) this.#inherit();
   }
 
@@ -75,13 +75,13 @@ export class Silence {
     if (is_removed && this.#from !== undefined) this.#from = entryOf(Math.max(this.#from, committed));
   }
 
-  #note(): void {
+  #trackAnswered(): void {
     this.#answered = entryOf(Math.max(this.#answered, this.state.clients.answers.given.to));
   }
 
   lead(): void {
     const { reign } = this.state.proposer;
-    if (reign !== undefined) this.#reign_from = entryOf(reign.gap + reign.inherited.length);
+    if (reign !== undefined) this.#term_from = entryOf(reign.gap + reign.inherited.length);
   }
 
   follow(): void {

@@ -76,10 +76,10 @@ export function nextVersionStep(
   const old = here.find((voter) => voter.version === version && !voter.is_unfit);
   if (old !== undefined) return { kind: 'give-way', to: old.index };
   if (isMajority(own, ({ is_alike }) => is_alike)) return { kind: 'take-over', version: own };
-  return { kind: 'wait', ...whyNobody(version, here) };
+  return { kind: 'wait', ...whyUnavailable(version, here) };
 }
 
-function whyNobody(version: string, here: readonly VoterVersion[]): { readonly why?: string } {
+function whyUnavailable(version: string, here: readonly VoterVersion[]): { readonly why?: string } {
   const old = here.find((voter) => voter.version === version);
   if (old !== undefined)
     return {

@@ -7,7 +7,7 @@ import { quorumSize } from '../../core/types/quorum.js';
 import type { After } from '../../driver/ports.js';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
-import type { AboutApp } from '../members/peer-state.js';
+import type { AppReport } from '../members/peer-state.js';
 import { STOPPING } from '../members/member-list.js';
 import { list } from '../members/plan.js';
 import type { Handover } from '../members/handover.js';
@@ -15,20 +15,20 @@ import type { Peers } from '../members/peers.js';
 import type { NextVersion } from '../members/peer-state.js';
 import type { NodeSnapshots } from '../snapshots/node-snapshots.js';
 import type { Application } from '../app/application.js';
-import { Renewal, wantedStates, type SavedState, type Wanted } from './standby-reloader.js';
-import { silentFrom, type Silence } from './unanswered-index.js';
-import { describe, type Otherwise } from '../app/divergence/standby.js';
-import { Takeover } from './cutover.js';
+import { StandbyReloader, wantedStates, type SavedState, type SnapshotFilter } from './standby-reloader.js';
+import { unansweredFrom, type UnansweredIndex } from './unanswered-index.js';
+import { describe, type Divergence } from '../app/divergence/standby.js';
+import { Cutover } from './cutover.js';
 import type { VersionStep, VoterVersion } from './version-step.js';
 
 /** A container that is told to stop is killed after ten seconds, and the application needs some of them to end. */
 const MAX_SAVE_MS = 5_000;
 
 /** So long another version may take to take over from one that is about to stop. */
-const MAX_TAKEOVER_MS = 4_000;
+const MAX_CUTOVER_MS = 4_000;
 
 /** So long a leader that is about to stop waits for answers that are due: if most others have stopped, they never come. */
-const MAX_REST_MS = 500;
+const MAX_DRAIN_MS = 500;
 
 /** A state of this size is saved within some milliseconds. */
 const SMALL_STATE_BYTES = 4 * 1024 * 1024;
@@ -40,23 +40,23 @@ const MAX_LAST_SAVES = 3;
 const OTHERS_MS = 200;
 
 /** What is in the way of all requests for so long is no matter of a moment. */
-const IMPASSE_MS = 1_000;
+const BLOCKED_MS = 1_000;
 
 /**
  * The same where a member may still come, or say what clients were told: on a busy machine all that takes seconds. Whoever gives answers
  * up in that time takes them back for nothing.
  */
-const MAX_NEWS_MS = 10_000;
+const MAX_REPORT_WAIT_MS = 10_000;
 
 /** How often a node looks at its own application while another version decides, and while that one does. */
-const LOOK_MS = 100;
-const CALM_LOOK_MS = 500;
+const POLL_MS = 100;
+const IDLE_POLL_MS = 500;
 
 /** What clients were told where the version differs is asked for so often, until it is known. */
 const EXPLAIN_MS = 1_000;
 
 /** The same while clients wait for that version. */
-const QUICK_LOOK_MS = 5;
+const FAST_POLL_MS = 5;
 
 export interface VersionsOptions {
   readonly state: AgentState;
@@ -74,11 +74,11 @@ export interface VersionsOptions {
     | 'reload'
   >;
   readonly snapshots: Pick<NodeSnapshots, 'kept' | 'newest' | 'state_bytes' | 'copy' | 'saveNow'>;
-  readonly peers: Pick<Peers, 'standing' | 'tellAll' | 'whyNotAll'>;
+  readonly peers: Pick<Peers, 'peerState' | 'greetAll' | 'whyNotAll'>;
   readonly handover: Pick<Handover, 'is_under_way' | 'give'>;
-  readonly silence: Silence;
+  readonly unanswered_index: UnansweredIndex;
   /** Finds out what an entry asks for, and what clients were told. */
-  readonly explain: (entry: Entry) => Promise<Pick<Otherwise, 'asked' | 'told'>>;
+  readonly explain: (entry: Entry) => Promise<Pick<Divergence, 'asked' | 'told'>>;
   readonly driver: { dispatch(event: Event): void };
   readonly drawHex: (bytes: number) => string;
   readonly after: After;
@@ -87,7 +87,7 @@ export interface VersionsOptions {
 }
 
 /** Why nobody is answered, and how long that has to last before it is said: then it doesn't end by itself. */
-interface Impasse {
+interface Blocker {
   readonly why: string;
   readonly after_ms: number;
 }
@@ -95,33 +95,33 @@ interface Impasse {
 /** All that a node does about the versions of its application (spec.md, "Application versions"). */
 export class Versions {
   readonly #options: VersionsOptions;
-  readonly #takeover: Takeover;
-  readonly #renewal: Renewal;
+  readonly #cutover: Cutover;
+  readonly #reloader: StandbyReloader;
   #cancel: (() => void) | undefined;
   /** Whether the application here could go on with the next entry when it was looked at last. */
   #was_ready = false;
   /** People aren't told more of a difference before that. */
   #explains_from_ms = -Infinity;
   /** Why nobody is answered, and since when. */
-  #impeded: { readonly why: string; readonly since_ms: number; is_told: boolean } | undefined;
+  #blocked: { readonly why: string; readonly since_ms: number; is_logged: boolean } | undefined;
 
   constructor(options: VersionsOptions) {
     const { state, application, snapshots, peers, handover, driver, drawHex, after, now_ms, log } = options;
     this.#options = options;
-    this.#takeover = new Takeover({
+    this.#cutover = new Cutover({
       ...{ state, driver, drawHex, after, now_ms, log },
       voters: () => this.#voters,
       isSure: () => application.is_version_sure,
-      isNewest: () => !this.#renewal.is_due,
+      isNewest: () => !this.#reloader.is_due,
       saves: () => application.can_save,
       save: (answers_from) => snapshots.saveNow(answers_from),
-      tellAll: () => peers.tellAll(),
+      greetAll: () => peers.greetAll(),
       handOver: (to) => {
         if (!handover.is_under_way) handover.give(to);
       },
       allKnow: (format) => peers.whyNotAll(format) === undefined,
     });
-    this.#renewal = new Renewal({
+    this.#reloader = new StandbyReloader({
       ...{ now_ms, log },
       saved: () => this.#saved,
       known: () => state.learner.committed,
@@ -134,10 +134,10 @@ export class Versions {
 
   start(): void {
     const { state, application, after } = this.#options;
-    const isSoon = this.#takeover.is_under_way || this.#next !== undefined;
+    const isSoon = this.#cutover.is_under_way || this.#next !== undefined;
     const isCalm = runsActiveVersion(state) && !application.waits;
-    this.#cancel = after(isSoon ? QUICK_LOOK_MS : isCalm ? CALM_LOOK_MS : LOOK_MS, () => {
-      this.#look();
+    this.#cancel = after(isSoon ? FAST_POLL_MS : isCalm ? IDLE_POLL_MS : POLL_MS, () => {
+      this.#poll();
       this.start();
     });
   }
@@ -148,16 +148,16 @@ export class Versions {
    */
   async beforeStop(): Promise<void> {
     const { state, application, snapshots, log } = this.#options;
-    await this.#rest(MAX_TAKEOVER_MS, this.#takeover.beforeStop());
-    this.#takeover.stop();
+    await this.#wait(MAX_CUTOVER_MS, this.#cutover.beforeStop());
+    this.#cutover.stop();
     if (!application.can_save || state.learner.configuration === undefined) return;
     // The others may have been told to stop in the same moment. A small state is sooner saved than that is known.
     const isSmall = snapshots.state_bytes <= SMALL_STATE_BYTES;
-    if (!isSmall) await this.#rest(OTHERS_MS);
+    if (!isSmall) await this.#wait(OTHERS_MS);
     if (!isSmall && !this.#isNeeded) return;
     for (let saves = 0; saves < MAX_LAST_SAVES; saves++) {
       // What clients are told after that, no other version may decide anew.
-      await this.#takeover.rest(MAX_REST_MS);
+      await this.#cutover.rest(MAX_DRAIN_MS);
       if (snapshots.newest >= state.learner.committed) return;
       const saved = snapshots.saveNow().then(
         () => undefined,
@@ -166,7 +166,7 @@ export class Versions {
           log('warn', 'state-not-saved', text);
         },
       );
-      await this.#rest(MAX_SAVE_MS, saved);
+      await this.#wait(MAX_SAVE_MS, saved);
       // Another node that stops may have called this one to lead meanwhile, and clients have got answers.
       if (state.proposer.reign === undefined) return;
     }
@@ -178,15 +178,15 @@ export class Versions {
     const { deciding, membership } = state.learner;
     const { voters } = membership;
     const staying = voters.filter((voter) => {
-      const { is_present, unfit } = peers.standing(voter);
+      const { is_present, unfit } = peers.peerState(voter);
       return voter !== state.config.self && is_present && unfit !== STOPPING;
     });
-    const isLast = !staying.some((voter) => isActiveVersion(deciding, peers.standing(voter).version));
+    const isLast = !staying.some((voter) => isActiveVersion(deciding, peers.peerState(voter).version));
     return voters.includes(state.config.self) && (isLast || staying.length < quorumSize(voters.length));
   }
 
   /** Waits for so long, or until something else is done. */
-  #rest(ms: number, done?: Promise<void>): Promise<void> {
+  #wait(ms: number, done?: Promise<void>): Promise<void> {
     return new Promise((resolve) => {
       const cancel = this.#options.after(ms, resolve);
       void done?.then(() => {
@@ -218,12 +218,12 @@ export class Versions {
     if (entry !== differs_from)
       return `nothing has changed: what would be answered otherwise begins with entry ${differs_from}`;
     const { different } = life;
-    return (await this.#takeover.rewrite(version, life.state, entry)) ?? { version, different };
+    return (await this.#cutover.rewrite(version, life.state, entry)) ?? { version, different };
   }
 
   /** What comes next; undefined where this node doesn't lead. */
   get step(): VersionStep | undefined {
-    return this.#takeover.step;
+    return this.#cutover.step;
   }
 
   /** Why nobody is answered while this node leads; undefined: they are, as far as versions go. */
@@ -233,22 +233,22 @@ export class Versions {
     if (deciding === undefined || runsActiveVersion(state) || state.proposer.reign === undefined)
       return undefined;
     const { version = '' } = application;
-    const found = this.#impasse(deciding);
+    const found = this.#blocker(deciding);
     if (found !== undefined && this.#lasted_ms(found) >= found.after_ms) return found.why;
     return `version ${version} of the application takes over from ${deciding.version}`;
   }
 
-  #lasted_ms({ why }: Impasse): number {
-    return why === this.#impeded?.why ? this.#options.now_ms() - this.#impeded.since_ms : 0;
+  #lasted_ms({ why }: Blocker): number {
+    return why === this.#blocked?.why ? this.#options.now_ms() - this.#blocked.since_ms : 0;
   }
 
-  #impasse(deciding: ActiveVersion): Impasse | undefined {
+  #blocker(deciding: ActiveVersion): Blocker | undefined {
     const { version = '', standby } = this.#options.application;
-    const { step } = this.#takeover;
+    const { step } = this.#cutover;
     const voters = this.#voters;
     if (step?.kind === 'wait' && step.why !== undefined) {
       const isSaid = voters.every((voter) => !voter.is_here || voter.version !== undefined);
-      return { why: step.why, after_ms: isSaid ? 0 : MAX_NEWS_MS };
+      return { why: step.why, after_ms: isSaid ? 0 : MAX_REPORT_WAIT_MS };
     }
     const entry = this.#differs_from;
     if (entry === undefined) return undefined;
@@ -266,7 +266,7 @@ export class Versions {
     const isKnown = isOtherwise && voters.every((voter) => voter.is_here && voter.version !== undefined);
     return {
       why: `no voter that is here has version ${deciding.version} of the application, and ${answers}. ${advice}`,
-      after_ms: isKnown && !this.#renewal.is_due ? IMPASSE_MS : MAX_NEWS_MS,
+      after_ms: isKnown && !this.#reloader.is_due ? BLOCKED_MS : MAX_REPORT_WAIT_MS,
     };
   }
 
@@ -274,35 +274,35 @@ export class Versions {
   #report(): void {
     const { state, log, now_ms } = this.#options;
     const { deciding } = state.learner;
-    const found = this.obstacle === undefined || deciding === undefined ? undefined : this.#impasse(deciding);
-    if (found?.why !== this.#impeded?.why)
-      this.#impeded = found && { why: found.why, since_ms: now_ms(), is_told: false };
-    const impeded = this.#impeded;
-    if (found === undefined || impeded === undefined || impeded.is_told) return;
-    if (this.#lasted_ms(found) < Math.max(found.after_ms, IMPASSE_MS)) return;
-    impeded.is_told = true;
+    const found = this.obstacle === undefined || deciding === undefined ? undefined : this.#blocker(deciding);
+    if (found?.why !== this.#blocked?.why)
+      this.#blocked = found && { why: found.why, since_ms: now_ms(), is_logged: false };
+    const impeded = this.#blocked;
+    if (found === undefined || impeded === undefined || impeded.is_logged) return;
+    if (this.#lasted_ms(found) < Math.max(found.after_ms, BLOCKED_MS)) return;
+    impeded.is_logged = true;
     log('warn', 'obstacle', `can't answer: ${found.why}`);
   }
 
   stop(): void {
     this.#cancel?.();
-    this.#takeover.stop();
+    this.#cutover.stop();
   }
 
-  #look(): void {
+  #poll(): void {
     const { application, peers } = this.#options;
     if (application.waits) {
-      application.standby.compare(this.#silentFrom);
+      application.standby.compare(this.#unansweredFrom);
       void this.#explain();
     }
     const isReady = application.waits && this.#isReady;
     // A leader may wait for that.
-    if (isReady && !this.#was_ready) peers.tellAll();
+    if (isReady && !this.#was_ready) peers.greetAll();
     this.#was_ready = isReady;
-    this.#takeover.look();
+    this.#cutover.poll();
     this.#report();
     this.#prepare();
-    this.#renewal.look();
+    this.#reloader.poll();
   }
 
   /** There is a first difference: people want to see it. */
@@ -319,7 +319,7 @@ export class Versions {
   get #next(): NextVersion | undefined {
     const { state, peers } = this.#options;
     const { leader } = state.election;
-    return leader === undefined ? undefined : peers.standing(leader).next;
+    return leader === undefined ? undefined : peers.peerState(leader).next;
   }
 
   /** A fresh process of the version that is to take over waits for the state that it begins with. */
@@ -327,7 +327,7 @@ export class Versions {
     const { application } = this.#options;
     const next = this.#next;
     const isMeant = next !== undefined && next.version === application.version;
-    const canLoad = application.waits && this.standing.standby?.loads === true;
+    const canLoad = application.waits && this.appReport.standby?.loads === true;
     if (isMeant && next.state === undefined && canLoad) application.refresh();
     // Nothing came of it.
     if (!isMeant && application.is_fresh) application.reload();
@@ -335,37 +335,37 @@ export class Versions {
 
   /** Whether the application here could go on with the next entry. */
   get #isReady(): boolean {
-    const { standby } = this.standing;
+    const { standby } = this.appReport;
     return standby !== undefined && standby.agreed >= this.#options.state.learner.committed;
   }
 
   /** A member has said how it is. */
   heard(from: AgentIndex): void {
-    const { state, peers, silence, application } = this.#options;
-    const { silent_from, committed, version, standby } = peers.standing(from);
+    const { state, peers, unanswered_index, application } = this.#options;
+    const { silent_from, committed, version, standby } = peers.peerState(from);
     const knows = silent_from !== undefined && committed !== undefined;
-    if (from === state.election.leader && knows) silence.hear(committed);
+    if (from === state.election.leader && knows) unanswered_index.hear(committed);
     // Where all run the version that decides, nothing is to be done at once.
     const isCalm = version === application.version && standby === undefined && !application.waits;
-    if (!isCalm || this.#takeover.is_under_way) this.#look();
+    if (!isCalm || this.#cutover.is_under_way) this.#poll();
   }
 
   /** To be called when the commit index has moved. */
   committed(): void {
-    this.#takeover.committed();
+    this.#cutover.committed();
   }
 
   /** The leader has answered all that it had taken up. */
   finished(): void {
-    this.#takeover.finished();
+    this.#cutover.finished();
   }
 
   /** What others are told of the application here. */
-  get standing(): AboutApp {
-    const { state, application, snapshots, silence } = this.#options;
+  get appReport(): AppReport {
+    const { state, application, snapshots, unanswered_index } = this.#options;
     const { version = '', standby, is_fresh } = application;
-    const { next } = this.#takeover;
-    const { from } = silence;
+    const { next } = this.#cutover;
+    const { from } = unanswered_index;
     const { life } = standby;
     const { summary } = application;
     const done = 'saves' in summary ? summary.done : null;
@@ -393,7 +393,7 @@ export class Versions {
 
   get #voters(): VoterVersion[] {
     const { state, peers } = this.#options;
-    const { version, standby } = this.standing;
+    const { version, standby } = this.appReport;
     return state.learner.membership.voters.map((index) => {
       if (index === state.config.self)
         return {
@@ -403,19 +403,19 @@ export class Versions {
           version: version === '' ? undefined : version,
           standby,
         };
-      const { is_present: is_here, unfit, version: theirs, standby: waiting } = peers.standing(index);
+      const { is_present: is_here, unfit, version: theirs, standby: waiting } = peers.peerState(index);
       return { index, is_here, is_unfit: unfit !== undefined, version: theirs, standby: waiting };
     });
   }
 
   /** From which entry on clients were told nothing; undefined: that isn't known. */
-  get #silentFrom(): Entry | undefined {
-    const { state, peers, silence } = this.#options;
+  get #unansweredFrom(): Entry | undefined {
+    const { state, peers, unanswered_index } = this.#options;
     const { membership, deciding } = state.learner;
-    return silentFrom(
+    return unansweredFrom(
       membership.voters.map((voter) => {
-        if (voter === state.config.self) return { silent_from: silence.from, is_answering: false };
-        const { silent_from, version } = peers.standing(voter);
+        if (voter === state.config.self) return { silent_from: unanswered_index.from, is_answering: false };
+        const { silent_from, version } = peers.peerState(voter);
         const is_answering = voter === state.election.leader && version === deciding?.version;
         return { silent_from, is_answering };
       }),
@@ -426,12 +426,12 @@ export class Versions {
     const { state, peers } = this.#options;
     return state.learner.membership.voters.flatMap((member) => {
       if (member === state.config.self) return [];
-      const { is_present, saved } = peers.standing(member);
+      const { is_present, saved } = peers.peerState(member);
       return is_present && saved !== undefined ? [{ member, entry: saved }] : [];
     });
   }
 
-  get #wanted(): Wanted {
+  get #wanted(): SnapshotFilter {
     const { state, application, snapshots } = this.#options;
     const { is_fresh, lacks_state, standby } = application;
     const { deciding, skips } = state.learner;

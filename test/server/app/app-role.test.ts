@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import type { ActiveVersion } from '../../../src/core/types/app-version.js';
 import { entry } from '../../../src/core/types/ids.js';
-import { AnswerCheck } from '../../../src/server/app/divergence/response-check.js';
-import { AppDoubts } from '../../../src/server/app/divergence/divergence-handler.js';
+import { ResponseCheck } from '../../../src/server/app/divergence/response-check.js';
+import { DivergenceHandler } from '../../../src/server/app/divergence/divergence-handler.js';
 import { AppRole } from '../../../src/server/app/app-role.js';
 import { Standby } from '../../../src/server/app/divergence/standby.js';
 import { MemoryRecord } from './memory-record.js';
@@ -24,8 +24,8 @@ class Harness {
       deciding: () => this.deciding,
       skips: () => [],
       next: () => entry(20),
-      doubts: new AppDoubts({
-        ...{ ...common, check: new AnswerCheck(told), leads: () => false, path: '' },
+      divergence: new DivergenceHandler({
+        ...{ ...common, check: new ResponseCheck(told), leads: () => false, path: '' },
         log: () => undefined,
       }),
       standby: new Standby(told),
@@ -37,7 +37,7 @@ class Harness {
   read(...named: readonly ActiveVersion[]): string[] {
     this.done.length = 0;
     for (const one of named) this.deciding = one;
-    this.role.look();
+    this.role.poll();
     return this.done;
   }
 }

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { BEGUN_BEFORE, type PendingCall } from '../../../src/core/types/pending-action.js';
 import type { CallEnd, CallProgram, CallRunOptions } from '../../../src/server/calls/call-run.js';
 import { Calls } from '../../../src/server/calls/calls.js';
-import type { Said } from '../../../src/server/calls/call-queue.js';
+import type { CallEntry } from '../../../src/server/calls/call-queue.js';
 
 interface Run extends CallRunOptions {
   isWanted: boolean;
@@ -12,7 +12,7 @@ interface Run extends CallRunOptions {
 class Leader {
   readonly open = new Map<string, PendingCall>();
   readonly runs: Run[] = [];
-  readonly said: Said[] = [];
+  readonly said: CallEntry[] = [];
   readonly lines: string[] = [];
   hasCaughtUp = true;
   round: number | undefined = 7;
@@ -46,13 +46,13 @@ class Leader {
   /** The application has wished it. */
   wish(key: string, name = 'pay', more: Partial<PendingCall> = {}): void {
     this.open.set(key, { key, name, value: `value of ${key}`, ...more });
-    this.calls.look();
+    this.calls.poll();
   }
 
   /** The application has heard what came of it. */
   close(key: string): void {
     this.open.delete(key);
-    this.calls.look();
+    this.calls.poll();
   }
 
   pass(ms: number): void {
@@ -167,7 +167,7 @@ describe('calls of the leader', () => {
     leader.pass(20);
     expect(leader.runs.map(({ isWanted }) => isWanted)).to.eql([false, true]);
     leader.round = undefined;
-    leader.calls.look();
+    leader.calls.poll();
     expect(leader.runs.map(({ isWanted }) => isWanted)).to.eql([false, false]);
     for (const run of leader.runs) leader.finish(run);
     leader.pass(1_000_000);
@@ -294,7 +294,7 @@ describe('calls that must not happen twice', () => {
       return open.entries();
     };
     for (let ms = 0; ms < 1000; ms += 20) {
-      leader.calls.look();
+      leader.calls.poll();
       leader.pass(20);
       for (const run of leader.runs.splice(0)) {
         leader.finish(run);

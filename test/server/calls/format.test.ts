@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { CallsSummary } from '../../../src/server/calls/calls.js';
-import { callsText, callTroubles } from '../../../src/server/calls/format.js';
+import { callsText, callProblems } from '../../../src/server/calls/format.js';
 
 const CALL: CallsSummary = {
   ...{ name: 'pay', open: 1, is_named: true, tries: 0, next_in_ms: 0 },
@@ -25,12 +25,12 @@ describe('open calls in words', () => {
   });
 
   it('are a trouble where nobody knows the name, or where they fail for a minute', () => {
-    expect(callTroubles([CALL, FAILING, { ...FAILING, failing_ms: 59_999 }])).to.eql([]);
-    const [failing] = callTroubles([{ ...FAILING, failing_ms: 150_000 }]);
+    expect(callProblems([CALL, FAILING, { ...FAILING, failing_ms: 59_999 }])).to.eql([]);
+    const [failing] = callProblems([{ ...FAILING, failing_ms: 150_000 }]);
     expect(failing?.text).to.equal(
       'Calls of pay have come to nothing for 2 minutes: 503 Service Unavailable.',
     );
-    const [unnamed] = callTroubles([{ ...CALL, name: 'ship', is_named: false }]);
+    const [unnamed] = callProblems([{ ...CALL, name: 'ship', is_named: false }]);
     expect(unnamed?.command).to.equal('paxosd start --call ship=COMMAND …');
   });
 });

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { insideOf } from '../../../src/server/calls/internal-address.js';
+import { internalKindOf } from '../../../src/server/calls/internal-address.js';
 
 /** Only read as texts: nothing here looks an address up, or connects. */
 const KINDS: Readonly<Record<string, string>> = {
@@ -24,11 +24,11 @@ describe('the address that a name leads to', () => {
   for (const [kind, addresses] of Object.entries(KINDS)) {
     it(`is taken for ${kind}, however it is written`, () => {
       const expected = kind === 'no address' ? 'reserved' : kind;
-      for (const address of addresses.split(' ')) expect(insideOf(address), address).to.equal(expected);
+      for (const address of addresses.split(' ')) expect(internalKindOf(address), address).to.equal(expected);
     });
   }
 
   it('is public beside all of these', () => {
-    for (const address of PUBLIC.split(' ')) expect(insideOf(address), address).to.equal(undefined);
+    for (const address of PUBLIC.split(' ')) expect(internalKindOf(address), address).to.equal(undefined);
   });
 });

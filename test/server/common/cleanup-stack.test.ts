@@ -1,34 +1,34 @@
 import { expect } from 'chai';
-import { Releases } from '../../../src/server/common/cleanup-stack.js';
+import { CleanupStack } from '../../../src/server/common/cleanup-stack.js';
 
 describe('server, what a node gives back', () => {
   let lines: string[];
   let given: string[];
-  let releases: Releases;
+  let cleanup: CleanupStack;
   beforeEach(() => {
     lines = [];
     given = [];
-    releases = new Releases((_level, code, text) => lines.push(`${code}: ${text}`));
+    cleanup = new CleanupStack((_level, code, text) => lines.push(`${code}: ${text}`));
   });
 
   it('goes in the opposite order, one after the other', async () => {
-    releases.add(() => void given.push('lock'));
-    releases.add(async () => {
+    cleanup.add(() => void given.push('lock'));
+    cleanup.add(async () => {
       await Promise.resolve();
       given.push('journal');
     });
-    releases.add(() => void given.push('port'));
-    await releases.all();
+    cleanup.add(() => void given.push('port'));
+    await cleanup.all();
     expect(given).to.deep.equal(['port', 'journal', 'lock']);
   });
 
   it('goes on past what fails, at once or later, and says so', async () => {
-    releases.add(() => void given.push('lock'));
-    releases.add(() => Promise.reject(new Error('the disk is full')));
-    releases.add(() => {
+    cleanup.add(() => void given.push('lock'));
+    cleanup.add(() => Promise.reject(new Error('the disk is full')));
+    cleanup.add(() => {
       throw new Error('the port is gone');
     });
-    await releases.all();
+    await cleanup.all();
     expect(given).to.deep.equal(['lock']);
     expect(lines).to.deep.equal([
       'release: while stopping: the port is gone',
@@ -37,9 +37,9 @@ describe('server, what a node gives back', () => {
   });
 
   it('is given back once, however many ask for it', async () => {
-    releases.add(() => void given.push('lock'));
-    await Promise.all([releases.all(), releases.all()]);
-    await releases.all();
+    cleanup.add(() => void given.push('lock'));
+    await Promise.all([cleanup.all(), cleanup.all()]);
+    await cleanup.all();
     expect(given).to.deep.equal(['lock']);
   });
 });

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { readAddress, type Address } from '../../../src/core/types/address.js';
 import type { Identity } from '../../../src/journal/identity.js';
-import { whereToListen } from '../../../src/server/common/listening.js';
+import { resolveListenAddress } from '../../../src/server/common/listening.js';
 
 const at = (text: string): Address => readAddress(text)!;
 
@@ -9,7 +9,7 @@ const at = (text: string): Address => readAddress(text)!;
 async function found(addresses: readonly string[], ...peers: readonly string[]): Promise<string> {
   const self = at('db-1:7');
   const identity: Identity = { self, agents: [self, ...peers.map(at)], journal: '' };
-  return (await whereToListen(identity, { lookup: () => Promise.resolve(addresses) })).address;
+  return (await resolveListenAddress(identity, { lookup: () => Promise.resolve(addresses) })).address;
 }
 
 describe('server, where a node listens that goes by a name', () => {

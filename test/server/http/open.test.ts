@@ -4,7 +4,7 @@ import type { AgentOptions } from '../../../src/server/common/options.js';
 
 /** What a node says that is given these options; what else it is made of isn't looked at before. */
 async function refusal(options: Partial<AgentOptions>): Promise<string> {
-  const parts = { options, security: {}, routes: {}, vitals: {} } as unknown as HttpParts;
+  const parts = { options, security: {}, routes: {}, monitor: {} } as unknown as HttpParts;
   return openHttp(parts).then(() => 'taken', String);
 }
 

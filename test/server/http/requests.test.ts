@@ -10,11 +10,11 @@ import {
 } from '../../../clients/typescript/index.js';
 import { Bodies, MAX_BODY_BYTES } from '../../../src/server/http/requests/body.js';
 import { RequestHandler } from '../../../src/server/http/requests/handler.js';
-import type { Key, Messenger } from '../../../src/server/http/requests/request-forwarder.js';
+import type { Key, RequestForwarder } from '../../../src/server/http/requests/request-forwarder.js';
 import { newAgent } from '../../../src/core/agent.js';
 import { DEFAULT_TIMES } from '../../../src/core/state/state.js';
 import { agentIndex } from '../../../src/core/types/ids.js';
-import { BlackBox, RECORD_BYTES } from '../../../src/server/recorder/flight-recorder.js';
+import { FlightRecorder, RECORD_BYTES } from '../../../src/server/recorder/flight-recorder.js';
 import type { Recorder } from '../../../src/server/recorder/recorder.js';
 import { PAGE_ROUTES, stateRoutes, viewRoutes } from '../../../src/server/http/node-routes.js';
 import { serveHttp, type HttpServer } from '../../../src/server/http/server.js';
@@ -88,7 +88,7 @@ describe('server: requests over HTTP', () => {
     if (what !== undefined) asked.push(what);
     return new Promise((resolve) => resolve(reply(value)));
   };
-  const messenger: Messenger = {
+  const forwarder: RequestForwarder = {
     request: (value) => answer(value, value),
     requestOnce: ({ id, no }: Key, value) => answer([id, no, value], value),
     read: (value, right) => answer({ [right]: value }, value),
@@ -127,7 +127,7 @@ describe('server: requests over HTTP', () => {
         ),
     };
     const { record_bytes = RECORD_BYTES } = setting;
-    const box = new BlackBox({ data_dir: '', record_bytes, log: () => undefined });
+    const box = new FlightRecorder({ data_dir: '', record_bytes, log: () => undefined });
     const agents = [{ address: LOOPBACK, port: '7001' }];
     const state = newAgent({ ...DEFAULT_TIMES, self: agentIndex(0), agents, has_app: false });
     recorder = box.attach(state, () => 0);
@@ -139,7 +139,7 @@ describe('server: requests over HTTP', () => {
       ...box.routes,
     };
     const requests = new RequestHandler({
-      messenger: setting.closed === true ? undefined : messenger,
+      forwarder: setting.closed === true ? undefined : forwarder,
       names: () => (setting.fault === true ? fail() : ['db-1.example']),
       ...(setting.bodies && { bodies: setting.bodies }),
     });

@@ -3,19 +3,19 @@ import { newAgent } from '../../../src/core/agent.js';
 import type { AgentState } from '../../../src/core/state/state.js';
 import type { AgentIndex } from '../../../src/core/types/ids.js';
 import { changeMembers, type Member } from '../../../src/core/types/membership.js';
-import { Changes } from '../../../src/server/members/changes.js';
+import { MembershipChanges } from '../../../src/server/members/changes.js';
 import { config } from '../../support/make.js';
 
 const PLACE = { address: '10.0.0.1', port: '7009' };
 const OLD = 'it runs an older release';
 
 /** What a node of three answers where agent 1 can't read other members, and the agents `present` are there. */
-function changesOf(state: AgentState, present: readonly number[]): Changes {
-  return new Changes({
+function changesOf(state: AgentState, present: readonly number[]): MembershipChanges {
+  return new MembershipChanges({
     state,
     journal: 'j0',
     peers: {
-      standing: (peer) => ({
+      peerState: (peer) => ({
         refusal: undefined,
         is_present: present.includes(peer),
         heard_ms_ago: 0,

@@ -111,7 +111,7 @@ export class Member {
         return member && world.gone.has(agent) ? { ...member, role: 'gone' } : member;
       },
       others: agents.map((_, i) => agentIndex(i)).filter((agent) => agent !== this.#index(self)),
-      standing: () => ({
+      peerState: () => ({
         ...{ committed: entry(0), changes: 0, release: '', unfit: '' },
         ...{ version: '', saved: entry(0), silent_from: 0, next_version: '', next_state: 0 },
       }),

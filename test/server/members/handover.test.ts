@@ -16,12 +16,12 @@ describe('server, a leader whose application can’t answer', () => {
     const handover = new Handover({
       state,
       peers: {
-        standing: (peer) => ({
+        peerState: (peer) => ({
           ...{ refusal: undefined, is_present: true, heard_ms_ago: peer, behind: 0, release: '0.3.0' },
           unfit: unfit[peer - 1],
           version: undefined,
         }),
-        tellAll: () => undefined,
+        greetAll: () => undefined,
       },
       driver: {
         dispatch: (event) => {

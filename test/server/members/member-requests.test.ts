@@ -5,7 +5,7 @@ import { entry } from '../../../src/core/types/ids.js';
 import { MessageType, type Message } from '../../../src/core/types/message.js';
 import type { KeptStatus } from '../../../src/server/members/kept-program.js';
 import {
-  isAboutMembers,
+  isMembersRequest,
   MemberRequests,
   type MemberRequestsOptions,
 } from '../../../src/server/members/member-requests.js';
@@ -42,7 +42,7 @@ async function saidBy(
     type: MessageType.ClientRequest,
     ...{ request: { ...NO_REQUEST, noset: true }, entry: entry(0), value: '', members: wish },
   } as const;
-  if (!isAboutMembers(message)) return expect.fail('this is about the members');
+  if (!isMembersRequest(message)) return expect.fail('this is about the members');
   return new Promise((resolve) => {
     const send = (said: Message): boolean => {
       resolve(said);

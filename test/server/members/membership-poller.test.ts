@@ -4,7 +4,11 @@ import { once } from 'node:events';
 import { agentIndex, entry } from '../../../src/core/types/ids.js';
 import { firstMembers, writeMembership } from '../../../src/core/types/membership.js';
 import type { Greeting } from '../../../src/core/types/message.js';
-import { Inquiries, readNews, type MemberNews } from '../../../src/server/members/membership-poller.js';
+import {
+  MembershipPoller,
+  parseMembershipUpdate,
+  type MembershipUpdate,
+} from '../../../src/server/members/membership-poller.js';
 import { listOf } from '../../../src/server/common/member-lists.js';
 import { addresses } from '../../support/make.js';
 
@@ -55,10 +59,10 @@ describe('questions to members that are silent', () => {
     return (server.address() as AddressInfo).port;
   }
 
-  function asking(port: number): Promise<MemberNews | Greeting> {
+  function asking(port: number): Promise<MembershipUpdate | Greeting> {
     let now_ms = 0;
     return new Promise((resolve) => {
-      const inquiries = new Inquiries({
+      const inquiries = new MembershipPoller({
         here,
         origin: { agents },
         keyring: () => undefined,
@@ -69,9 +73,9 @@ describe('questions to members that are silent', () => {
         onNews: resolve,
         now_ms: () => now_ms,
       });
-      inquiries.look();
+      inquiries.poll();
       now_ms = 10_000;
-      inquiries.look();
+      inquiries.poll();
     });
   }
 
@@ -85,10 +89,10 @@ describe('questions to members that are silent', () => {
 
   it('are answered by nobody of another cluster, and by nothing that is no answer', () => {
     const list = listOf({ agents });
-    expect(readNews(answerOf(), list)?.membership.members.map(({ id }) => id)).to.eql([4, 5, 6]);
-    expect(readNews(answerOf({ cluster: '1'.repeat(32) }), list)).to.equal(undefined);
-    expect(readNews(answerOf({ agents: [] }), list)).to.equal(undefined);
+    expect(parseMembershipUpdate(answerOf(), list)?.membership.members.map(({ id }) => id)).to.eql([4, 5, 6]);
+    expect(parseMembershipUpdate(answerOf({ cluster: '1'.repeat(32) }), list)).to.equal(undefined);
+    expect(parseMembershipUpdate(answerOf({ agents: [] }), list)).to.equal(undefined);
     for (const odd of ['', 'null', '7', '{}', answerOf({ member: 'x' }), answerOf({ membership: [] })])
-      expect(readNews(odd, list), odd).to.equal(undefined);
+      expect(parseMembershipUpdate(odd, list), odd).to.equal(undefined);
   });
 });

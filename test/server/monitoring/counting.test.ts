@@ -3,7 +3,7 @@ import { connectionId, entry } from '../../../src/core/types/ids.js';
 import { MessageType } from '../../../src/core/types/message.js';
 import { Durations } from '../../../src/common/durations.js';
 import { expose } from '../../../src/server/monitoring/exposition.js';
-import { Passage } from '../../../src/server/monitoring/stage-timer.js';
+import { StageTimer } from '../../../src/server/monitoring/stage-timer.js';
 import { Stopwatch } from '../../../src/server/monitoring/stopwatch.js';
 import { request } from '../../support/make.js';
 
@@ -13,7 +13,7 @@ const noted = (...durations_ms: number[]): Durations => {
   return durations;
 };
 
-describe('vitals: durations', () => {
+describe('monitoring: durations', () => {
   it('have quantiles that are true to a quarter, and none if there are none', () => {
     expect(noted().quantile_ms(0.5)).to.equal(null);
     const hundred = noted(...Array.from({ length: 100 }, (_, i) => i + 1));
@@ -23,9 +23,9 @@ describe('vitals: durations', () => {
   });
 });
 
-describe('vitals: a passage', () => {
+describe('monitoring: StageTimer', () => {
   it('times each entry by when its group came and when it went', () => {
-    const passage = new Passage();
+    const passage = new StageTimer();
     const durations = new Durations();
     passage.restart(10);
     passage.enter(13, 100);
@@ -39,7 +39,7 @@ describe('vitals: a passage', () => {
   });
 
   it('loses no entry when more groups are on the way than it has places for', () => {
-    const passage = new Passage();
+    const passage = new StageTimer();
     const durations = new Durations();
     for (let end = 1; end <= 5_000; end++) passage.enter(end, end);
     passage.leave(5_000, 5_000, durations);
@@ -48,7 +48,7 @@ describe('vitals: a passage', () => {
   });
 });
 
-describe('vitals: the stopwatch', () => {
+describe('monitoring: the stopwatch', () => {
   it('counts each request, and times one of 64 for all when there are many', () => {
     let now_ms = 0;
     const watch = new Stopwatch(() => now_ms);
@@ -94,7 +94,7 @@ describe('vitals: the stopwatch', () => {
   });
 });
 
-describe('vitals: metrics', () => {
+describe('monitoring: metrics', () => {
   it('keep the text of others within its label', async () => {
     const address = 'a"} 1\nforged 2\\';
     const { body } = await expose([

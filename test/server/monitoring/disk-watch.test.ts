@@ -6,7 +6,7 @@ function watch(): {
   disk: DiskWatch;
   said: string[];
   flush: (looks: number) => void;
-  look: (times: number) => void;
+  poll: (times: number) => void;
 } {
   const said: string[] = [];
   const disk = new DiskWatch({
@@ -14,15 +14,15 @@ function watch(): {
     log: (level, code, text) => said.push(`${level} ${code}: ${text}`),
   });
   disk.stop();
-  const look = (times: number): void => {
-    for (let i = 0; i < times; i++) disk.look();
+  const poll = (times: number): void => {
+    for (let i = 0; i < times; i++) disk.poll();
   };
   const flush = (looks: number): void => {
     disk.writing();
-    look(looks);
+    poll(looks);
     disk.durable();
   };
-  return { disk, said, flush, look };
+  return { disk, said, flush, poll };
 }
 
 describe('server, the watch on the disk', () => {
@@ -37,22 +37,22 @@ describe('server, the watch on the disk', () => {
   });
 
   it('says so once a minute at most, of the slowest since then', () => {
-    const { said, flush, look } = watch();
+    const { said, flush, poll } = watch();
     flush(4);
-    look(1);
+    poll(1);
     for (let i = 0; i < 20; i++) flush(i === 7 ? 26 : 4);
     expect(said).to.have.length(1);
-    look(600);
+    poll(600);
     expect(said).to.have.length(2);
     expect(said[1]).to.include('about 2600 ms').and.include('--leader-timeout-ms 13000');
   });
 
   it('tells of a flush that does not end before it ends', () => {
-    const { disk, said, look } = watch();
+    const { disk, said, poll } = watch();
     disk.writing();
-    look(99);
+    poll(99);
     expect(said).to.deep.equal([]);
-    look(1);
+    poll(1);
     expect(said).to.have.length(1);
   });
 

@@ -1,18 +1,18 @@
 import { expect } from 'chai';
-import { EventLog, type Moment } from '../../../src/server/monitoring/event-log.js';
-import { eventsOf } from '../../../src/server/monitoring/format-events.js';
+import { EventLog, type NodeSample } from '../../../src/server/monitoring/event-log.js';
+import { formatEvents } from '../../../src/server/monitoring/format-events.js';
 
 /** What node 1 tells after these seconds, the first event first. */
-function told(seconds: readonly Partial<Moment>[]): string[] {
+function told(seconds: readonly Partial<NodeSample>[]): string[] {
   const event_log = new EventLog(() => 0);
   for (const second of seconds)
-    event_log.look({ reason: undefined, others: undefined, flush_ms: 1, slow_ms: 100, ...second });
-  return eventsOf([{ member: 1, events: event_log.events }]).map(({ text }) => text);
+    event_log.poll({ reason: undefined, others: undefined, flush_ms: 1, slow_ms: 100, ...second });
+  return formatEvents([{ member: 1, events: event_log.events }]).map(({ text }) => text);
 }
 
-const LEADING: Partial<Moment> = { others: new Map([[2, true]]) };
+const LEADING: Partial<NodeSample> = { others: new Map([[2, true]]) };
 
-describe('vitals: what happened', () => {
+describe('monitoring: EventLog', () => {
   it('names members that the leader misses, and those that are back', () => {
     const without = { others: new Map([[2, false]]) };
     expect(told([LEADING, without, without, LEADING])).to.eql(['node 2 fell silent', 'node 2 is back']);
@@ -43,7 +43,7 @@ describe('vitals: what happened', () => {
 
   it('puts together what slow disks did until something else happened', () => {
     const slow = (ago_ms: number, flush_ms: number) => ({ kind: 'slow-disk', flush_ms, ago_ms }) as const;
-    const events = eventsOf([
+    const events = formatEvents([
       { member: 1, events: [slow(50, 250), { kind: 'serves', ago_ms: 40 }, slow(10, 300)] },
       { member: 2, events: [slow(20, 500), slow(5, 260)] },
       { member: 3, events: [slow(30, 270)] },

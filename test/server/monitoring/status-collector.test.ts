@@ -4,10 +4,10 @@ import { formatAddress } from '../../../src/core/types/address.js';
 import { agentIndex } from '../../../src/core/types/ids.js';
 import { NO_ALARMS } from '../../../src/server/time/format.js';
 import type { MemberList } from '../../../src/server/members/member-list.js';
-import type { Standing } from '../../../src/server/members/peer-state.js';
+import type { PeerState } from '../../../src/server/members/peer-state.js';
 import type { ClusterView, SelfReport } from '../../../src/server/monitoring/cluster-view.js';
 import { readReport } from '../../../src/server/monitoring/read-report.js';
-import { Survey } from '../../../src/server/monitoring/status-collector.js';
+import { StatusCollector } from '../../../src/server/monitoring/status-collector.js';
 import { addresses, config } from '../../support/make.js';
 
 const places = addresses(3);
@@ -34,7 +34,7 @@ function reportOf(member: number, changes: Partial<SelfReport> = {}): SelfReport
   };
 }
 
-const PRESENT: Standing = {
+const PRESENT: PeerState = {
   refusal: undefined,
   is_present: true,
   heard_ms_ago: 1,
@@ -51,7 +51,7 @@ function surveying(
   has_key = false,
   own: Partial<SelfReport> = {},
 ): {
-  look: () => Promise<ClusterView>;
+  collect: () => Promise<ClusterView>;
   asked: string[];
   pass: (ms: number) => void;
 } {
@@ -67,13 +67,13 @@ function surveying(
     last_heard_ms_ago: 1,
     release: '0.1.0',
   }));
-  const survey = new Survey({
+  const survey = new StatusCollector({
     state: newAgent(config(0)),
     list: () => ({
       ...{ self: 1, leader: 2, members, answering: 3, may_fail: 1, change: null, waits_for: null },
       ...list,
     }),
-    standing: () => PRESENT,
+    peerState: () => PRESENT,
     routes: () => [1, 2].map((index) => ({ index: agentIndex(index), address: places[index]! })),
     self: () => reportOf(1, own),
     has_key,
@@ -86,29 +86,29 @@ function surveying(
     now_ms: () => now_ms,
   });
   return {
-    look: async () => JSON.parse(await survey.look()) as ClusterView,
+    collect: async () => JSON.parse(await survey.collect()) as ClusterView,
     asked,
     pass: (ms) => (now_ms += ms),
   };
 }
 
-describe('vitals: a survey of the cluster', () => {
+describe('monitoring: StatusCollector', () => {
   it('asks the others once for all who look at about the same time, and nobody when nobody looks', async () => {
-    const { look, asked, pass } = surveying({});
+    const { collect, asked, pass } = surveying({});
     expect(asked).to.eql([]);
-    await Promise.all(Array.from({ length: 100 }, look));
-    await look();
+    await Promise.all(Array.from({ length: 100 }, collect));
+    await collect();
     expect(asked).to.have.length(2);
     pass(1_000);
-    await look();
+    await collect();
     expect(asked).to.have.length(4);
   });
 
   it('puts together what members say, in words', async () => {
     const event = { kind: 'took-over', from: 3, after_ms: 410, ago_ms: 2_000 } as const;
     const seconds = { answers: [5, 7], median_ms: [1, 2], p99_ms: [3, 4], chosen: [5, 7] };
-    const { look } = surveying({ 2: JSON.stringify(reportOf(2, { seconds, events: [event] })) });
-    const { members, plots, events, troubles } = await look();
+    const { collect } = surveying({ 2: JSON.stringify(reportOf(2, { seconds, events: [event] })) });
+    const { members, plots, events, troubles } = await collect();
     expect(members.map(({ report }) => report !== null)).to.eql([true, true, false]);
     expect(plots.answers.slice(-2)).to.eql([5, 7]);
     expect(plots.p99_ms.slice(-2)).to.eql([3, 4]);
@@ -121,7 +121,7 @@ describe('vitals: a survey of the cluster', () => {
     const [, time = ''] = new Date(next_ms).toISOString().slice(0, -5).split('T');
     const alarms = { open: 2, next_ms, late_ms: 0, is_heard: true };
     const say = async (changes: Partial<SelfReport['alarms']>): Promise<ClusterView> =>
-      surveying({ 2: JSON.stringify(reportOf(2, { alarms: { ...alarms, ...changes } })) }).look();
+      surveying({ 2: JSON.stringify(reportOf(2, { alarms: { ...alarms, ...changes } })) }).collect();
     expect(await say({})).to.deep.include({ alarms: `2 alarms, next at ${time} UTC`, troubles: [] });
     const far = await say({ open: 1, next_ms: Date.UTC(2100, 0, 2, 3) });
     expect(far.alarms).to.equal('1 alarm, next at 2100-01-02 03:00:00 UTC');
@@ -129,8 +129,8 @@ describe('vitals: a survey of the cluster', () => {
     expect(late?.text).to.equal('The application should have heard an alarm 7 seconds ago.');
     const [unheard] = (await say({ is_heard: false })).troubles;
     expect(unheard?.text).to.equal('2 alarms wait for another version of the application.');
-    const { look } = surveying({ 2: JSON.stringify({ ...reportOf(2), alarms: undefined }) });
-    expect((await look()).alarms, 'of an older release').to.equal('');
+    const { collect } = surveying({ 2: JSON.stringify({ ...reportOf(2), alarms: undefined }) });
+    expect((await collect()).alarms, 'of an older release').to.equal('');
   });
 
   it('remembers what a member said that is gone now', async () => {
@@ -138,11 +138,11 @@ describe('vitals: a survey of the cluster', () => {
     const answers: Record<number, string | undefined> = {
       2: JSON.stringify(reportOf(2, { seconds, events: [{ kind: 'started', ago_ms: 0 }] })),
     };
-    const { look, pass } = surveying(answers);
-    await look();
+    const { collect, pass } = surveying(answers);
+    await collect();
     answers[2] = undefined;
     pass(10_000);
-    const { plots, events, members } = await look();
+    const { plots, events, members } = await collect();
     expect(plots.answers.at(-11)).to.equal(50);
     expect(events).to.deep.include({ kind: 'started', ago_ms: 10_000, text: 'node 2 started' });
     expect(members[1]?.report).to.equal(null);
@@ -158,8 +158,8 @@ describe('vitals: a survey of the cluster', () => {
       seconds: 5,
     };
     expect(readReport(JSON.stringify(odd))).to.deep.include({ ready: false, events: [], disk: null });
-    const { look } = surveying({ 2: JSON.stringify(reportOf(3)) });
-    expect((await look()).members[1]?.report).to.equal(null);
+    const { collect } = surveying({ 2: JSON.stringify(reportOf(3)) });
+    expect((await collect()).members[1]?.report).to.equal(null);
   });
 
   it('shows where a kept program runs as the node says that runs it, and what is in the way if it runs nowhere', async () => {
@@ -177,7 +177,7 @@ describe('vitals: a survey of the cluster', () => {
     };
     const events = [{ kind: 'program-runs', from: 3, after_ms: 640, ago_ms: 0 } as const];
     const well = surveying({ 2: JSON.stringify(reportOf(2, { kept: there, events })) }, {}, false, { kept });
-    const view = await well.look();
+    const view = await well.collect();
     expect(view.kept).to.deep.include({
       member: 2,
       since_ms: 5_000,
@@ -199,7 +199,7 @@ describe('vitals: a survey of the cluster', () => {
       2: JSON.stringify(reportOf(2, nowhere('a'))),
       3: JSON.stringify(reportOf(3, nowhere('b'))),
     };
-    const stuck = await surveying(answers, {}, false, nowhere('a')).look();
+    const stuck = await surveying(answers, {}, false, nowhere('a')).collect();
     expect(stuck.kept?.member).to.equal(null);
     expect(stuck.troubles).to.eql([
       {
@@ -207,13 +207,13 @@ describe('vitals: a survey of the cluster', () => {
         advice: 'What the nodes say: nodes 1 and 2: a; node 3: b.',
       },
     ]);
-    expect((await surveying({}).look()).kept).to.equal(null);
+    expect((await surveying({}).collect()).kept).to.equal(null);
   });
 
   it('says what is wrong, and what to type', async () => {
     const slow = { flush_ms: 300, differs_at: 7, disk: { free_bytes: 2 ** 20, size_bytes: 2 ** 30 } };
     const wrong = surveying({ 2: JSON.stringify(reportOf(2, slow)) });
-    expect((await wrong.look()).troubles.map(({ text }) => text)).to.eql([
+    expect((await wrong.collect()).troubles.map(({ text }) => text)).to.eql([
       'The application of node 2 answered entry 7 otherwise than clients were told.',
       'The disk of node 2 is nearly full: 1 MiB are left.',
       'The disk of node 2 took 300 ms for a write within the last minute.',
@@ -222,7 +222,7 @@ describe('vitals: a survey of the cluster', () => {
       2: JSON.stringify(reportOf(2, slow)),
       3: JSON.stringify(reportOf(3, { ...slow, flush_ms: 500 })),
     };
-    const alike = (await surveying(others).look()).troubles.slice(-2);
+    const alike = (await surveying(others).collect()).troubles.slice(-2);
     expect(alike.map(({ text, command }) => [text, command])).to.eql([
       ['The disks of nodes 2 and 3 are nearly full: 1 MiB are left on the fullest.', undefined],
       [
@@ -243,12 +243,12 @@ describe('vitals: a survey of the cluster', () => {
       role: i < 2 ? ('voter' as const) : ('joining' as const),
     }));
     const lacking = surveying({ 2: JSON.stringify(reportOf(2, { flush_ms: 300 })) }, { members, leader: 1 });
-    expect((await lacking.look()).troubles.map(({ text }) => text)).to.eql([
+    expect((await lacking.collect()).troubles.map(({ text }) => text)).to.eql([
       'Node 3 at 10.0.0.3:7001 has fallen silent.',
       'The disk of node 2 took 300 ms for a write within the last minute.',
     ]);
     const halted = surveying({}, { leader: null, answering: 1, may_fail: -1 });
-    const [first] = (await halted.look()).troubles;
+    const [first] = (await halted.collect()).troubles;
     expect(first?.text).to.equal('No majority answers, so no request does: 1 more node has to.');
     expect(first?.command).to.match(/^paxosd recover/);
   });
@@ -259,7 +259,7 @@ describe('vitals: a survey of the cluster', () => {
       ...{ state: 'follows', behind: 0, last_heard_ms_ago: 1, release: '0.3.0' },
       ...(i === 2 ? { version: 'new', standby: 'has answered 8 of 8 requests alike' } : { version: 'old' }),
     }));
-    const { versions, troubles } = await surveying({}, { members, deciding: 'old' }).look();
+    const { versions, troubles } = await surveying({}, { members, deciding: 'old' }).collect();
     expect(versions).to.eql([
       'Version old of the application answers.',
       'Version new has answered 8 of 8 requests alike',
@@ -269,7 +269,7 @@ describe('vitals: a survey of the cluster', () => {
     const reason =
       'new answers entry 7 otherwise. Start one member with the old program, or type: paxosd rewrite 7';
     const hindered = surveying({ 2: JSON.stringify(reportOf(2, { ready: false, reason })) }, { members });
-    const [first] = (await hindered.look()).troubles;
+    const [first] = (await hindered.collect()).troubles;
     expect(first?.text).to.match(/^Node 2 can’t answer: .* Start one member with the old program\.$/);
     expect(first?.command).to.equal(`paxosd rewrite 7 --ask ${formatAddress(places[1]!)}`);
   });
@@ -281,7 +281,7 @@ describe('vitals: a survey of the cluster', () => {
       ...{ state: 'follows', behind: 0, last_heard_ms_ago: 1, release: '0.3.0' },
       clock_ahead_ms: clocks[i]!,
     }));
-    const { troubles } = await surveying({}, { members }).look();
+    const { troubles } = await surveying({}, { members }).collect();
     expect(troubles.map(({ text }) => text)).to.eql([
       'The clock of node 2 is 1 day ahead.',
       'The clock of node 3 is 2 hours behind.',
@@ -291,7 +291,7 @@ describe('vitals: a survey of the cluster', () => {
   it('shows the calls that the leader makes, and what is wrong with them', async () => {
     const call = { name: 'pay', open: 2, is_named: true, tries: 9, next_in_ms: 3000, reason: '503 x' };
     const calls = [{ ...call, failing_ms: 90_000 }];
-    const view = await surveying({ 2: JSON.stringify(reportOf(2, { calls })) }).look();
+    const view = await surveying({ 2: JSON.stringify(reportOf(2, { calls })) }).collect();
     expect(view.calls).to.equal('2 calls: 2 × pay, tried 9 times, again in 3 s (503 x)');
     expect(view.troubles.map(({ text }) => text)).to.eql([
       'Calls of pay have come to nothing for a minute: 503 x.',
@@ -306,7 +306,7 @@ describe('vitals: a survey of the cluster', () => {
       belongs_to: 'another cluster',
     }));
     const [change, waits_for] = ['member 4 is joining', 'it copies the log'];
-    const { troubles } = await surveying({}, { neighbours, change, waits_for }, true).look();
+    const { troubles } = await surveying({}, { neighbours, change, waits_for }, true).collect();
     expect(troubles[0]?.text).to.equal(
       '10.0.0.8:7001 and 10.0.0.9:7001 take node 1 for a member of another cluster.',
     );

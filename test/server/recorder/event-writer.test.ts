@@ -4,17 +4,17 @@ import { agentIndex, entry, round } from '../../../src/core/types/ids.js';
 import { FIRST_CHECK_ENTRY } from '../../../src/core/types/limits.js';
 import type { PeerMessage } from '../../../src/core/types/message.js';
 import { confirmationOf, prepareOf } from '../../../src/core/types/leadership-check.js';
-import { NoteReader } from '../../../src/server/recorder/event-reader.js';
-import { NoteWriter } from '../../../src/server/recorder/event-writer.js';
+import { EventReader } from '../../../src/server/recorder/event-reader.js';
+import { EventWriter } from '../../../src/server/recorder/event-writer.js';
 
 const ROOM_BYTES = 4096;
 
 /** What is read of an event that was noted, and how many bytes it took. */
 function noted(event: Event): { event: Event; bytes: number } {
-  const writer = new NoteWriter();
+  const writer = new EventWriter();
   writer.turnTo(Buffer.alloc(ROOM_BYTES));
   expect(writer.event(event)).to.equal(true);
-  const reader = new NoteReader(writer.bytes);
+  const reader = new EventReader(writer.bytes);
   const read = reader.event();
   expect(reader.at).to.equal(writer.at);
   return { event: read, bytes: writer.at };

@@ -9,7 +9,7 @@ import { withMutant } from '../../../src/core/types/mutants.js';
 import { Replay } from '../../../src/recording/replay.js';
 import { readRecording, writeRecording } from '../../../src/recording/text.js';
 import { newRedaction } from '../../../src/recording/redact.js';
-import { BlackBox } from '../../../src/server/recorder/flight-recorder.js';
+import { FlightRecorder } from '../../../src/server/recorder/flight-recorder.js';
 import { Recorder } from '../../../src/server/recorder/recorder.js';
 import { replayAll, textOf } from '../../recording/support.js';
 import { BusyLeader, GROUP } from './busy-leader.js';
@@ -115,8 +115,11 @@ describe('server: the flight recorder', () => {
     beforeEach(() => (data_dir = mkdtempSync(join(tmpdir(), 'paxosd-recorder-'))));
     afterEach(() => rmSync(data_dir, { recursive: true }));
 
-    function failing(lines: string[]): BlackBox {
-      const box = new BlackBox({ data_dir, log: (_level, code, text) => lines.push(`${code}: ${text}`) });
+    function failing(lines: string[]): FlightRecorder {
+      const box = new FlightRecorder({
+        data_dir,
+        log: (_level, code, text) => lines.push(`${code}: ${text}`),
+      });
       const agents = [{ address: '127.0.0.1', port: '7001' }];
       const state = newAgent({ ...DEFAULT_TIMES, self: agentIndex(0), agents, has_app: false });
       const recorder = box.attach(state, () => 0)!;

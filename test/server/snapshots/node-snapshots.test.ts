@@ -97,7 +97,7 @@ class Follower {
   readonly grow = async (entries: number): Promise<void> => {
     for (let i = 0; i < entries; i++) {
       this.learn(1);
-      this.snapshots.look();
+      this.snapshots.poll();
       for (let turn = 0; turn < 20; turn++) await new Promise((resolve) => setImmediate(resolve));
     }
   };

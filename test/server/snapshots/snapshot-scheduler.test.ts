@@ -6,7 +6,7 @@ import type { Event } from '../../../src/core/types/event.js';
 import { entry, position, type Entry } from '../../../src/core/types/ids.js';
 import type { PendingAction } from '../../../src/core/types/pending-action.js';
 import type { Journal } from '../../../src/journal/journal.js';
-import { SnapshotKeeper } from '../../../src/server/snapshots/snapshot-scheduler.js';
+import { SnapshotScheduler } from '../../../src/server/snapshots/snapshot-scheduler.js';
 import { Snapshots } from '../../../src/snapshots/snapshots.js';
 import { MemoryStorage } from '../../journal/memory-storage.js';
 import { DIRECTORY, newDisk } from '../../journal/support.js';
@@ -28,7 +28,7 @@ class World {
   failure: string | undefined;
   members_know = true;
   now_ms = 0;
-  keeper!: SnapshotKeeper;
+  keeper!: SnapshotScheduler;
 
   private constructor(
     agents: number,
@@ -63,7 +63,7 @@ class World {
     };
     const { state, snapshots } = this;
     const isAble = (): boolean => this.can_save;
-    this.keeper = new SnapshotKeeper({
+    this.keeper = new SnapshotScheduler({
       state,
       journal,
       snapshots,
@@ -109,7 +109,7 @@ class World {
     const first = learner.committed;
     for (let e = first; e < first + entries; e++) learnChosen(learner, entry(e), decree('x', 65537, e + 1));
     step(this.state, { type: 'durable', position: this.state.journal.appended });
-    this.keeper.look();
+    this.keeper.poll();
     while (this.keeper.busy) await new Promise((resolve) => setImmediate(resolve));
   }
 

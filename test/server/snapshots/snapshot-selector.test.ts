@@ -1,17 +1,17 @@
 import { expect } from 'chai';
 import { entry, type Entry } from '../../../src/core/types/ids.js';
 import type { StoredSnapshot } from '../../../src/snapshots/snapshots.js';
-import { AppStates } from '../../../src/server/snapshots/snapshot-selector.js';
+import { SnapshotSelector } from '../../../src/server/snapshots/snapshot-selector.js';
 
 /** Two saved states, and what was chosen of them. */
-function saved(): { readonly states: AppStates; readonly chosen: Entry[] } {
+function saved(): { readonly states: SnapshotSelector; readonly chosen: Entry[] } {
   const all = [10, 20].map((at) => {
     return { name: `s${at}`, entry: entry(at), app_file: `s${at}.app`, app_bytes: 1, answers: [] };
   });
   const chosen: Entry[] = [];
   const newestLoadable = (isWanted: (whole: StoredSnapshot) => boolean = () => true) =>
     Promise.resolve(all.findLast(isWanted));
-  const states = new AppStates(
+  const states = new SnapshotSelector(
     { newestLoadable } as never,
     () => undefined,
     (at) => chosen.push(at),

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import { entry } from '../../../src/core/types/ids.js';
-import { lendFew } from '../../../src/server/snapshots/snapshot-transfer-limit.js';
+import { limitSnapshotTransfers } from '../../../src/server/snapshots/snapshot-transfer-limit.js';
 
 describe('server, snapshots that are lent', () => {
   it('are few at a time: whoever takes nothing of one loses it, and reads no other file in its place', async () => {
     const open = new Set<string>();
-    const lend = lendFew((name) => {
+    const lend = limitSnapshotTransfers((name) => {
       open.add(name);
       const close = (): Promise<void> => Promise.resolve(void open.delete(name));
       const read = (): Promise<Buffer> => Promise.resolve(Buffer.from(name));

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { entry, round, type Entry } from '../../../src/core/types/ids.js';
 import { systemEntryOf } from '../../../src/core/types/system-entry.js';
 import { PendingActions } from '../../../src/net/log/pending-actions.js';
-import { Due } from '../../../src/server/time/alarm-scheduler.js';
+import { AlarmScheduler } from '../../../src/server/time/alarm-scheduler.js';
 import { Schedule } from '../../simulator/world/schedule.js';
 
 /** A leader whose application hears what is logged when the test says so. */
@@ -16,12 +16,12 @@ class Leader {
     ...{ round: round(3), gap: entry(0), inherited: [] },
   };
   done: Entry | undefined = entry(0);
-  readonly due: Due;
+  readonly due: AlarmScheduler;
 
   constructor() {
     const now_ms = (): number => this.#schedule.now_ms;
     const getDone = (): Entry | undefined => this.done;
-    this.due = new Due({
+    this.due = new AlarmScheduler({
       reign: () => this.reign,
       app: {
         wishes: this.wishes,
@@ -36,7 +36,7 @@ class Leader {
           this.logged.push(this.wishes.open.get(of)?.value ?? of);
         }
         // Whoever hands in an event looks again, as a driver does.
-        this.due.look();
+        this.due.poll();
       },
       ...{ time_ms: now_ms, now_ms },
       after: (ms, done) => {
@@ -48,7 +48,7 @@ class Leader {
 
   wish(value: string, at_ms: number): this {
     this.wishes.answered(entry(this.wishes.alarms), { later: [{ value, at_ms }] });
-    this.due.look();
+    this.due.poll();
     return this;
   }
 
@@ -57,7 +57,7 @@ class Leader {
     const time_ms = this.#schedule.now_ms;
     for (const { key: of } of this.wishes.due(time_ms, count).due) this.wishes.hear({ time_ms, of }, time_ms);
     this.done = entry((this.done ?? 0) + count);
-    this.due.look();
+    this.due.poll();
   }
 
   at(end_ms: number): readonly string[] {
@@ -116,7 +116,7 @@ describe('server, what is due for an application (spec.md, "Alarms")', () => {
     expect(leader.at(1_900)).to.deep.equal(['a']);
     expect(leader.at(2_100)).to.deep.equal(['a', 'a']);
     leader.reign = { round: round(6), gap: entry(0), inherited: [] };
-    leader.due.look();
+    leader.due.poll();
     expect(leader.logged).to.have.length(3);
   });
 
@@ -128,12 +128,12 @@ describe('server, what is due for an application (spec.md, "Alarms")', () => {
     expect(leader.at(50)).to.deep.equal([]);
     leader.reign = { ...reign!, gap: entry(7) };
     leader.done = undefined;
-    leader.due.look();
+    leader.due.poll();
     leader.done = entry(6);
-    leader.due.look();
+    leader.due.poll();
     expect(leader.at(60)).to.deep.equal([]);
     leader.done = entry(7);
-    leader.due.look();
+    leader.due.poll();
     expect(leader.logged).to.deep.equal(['a']);
     leader.due.stop();
     expect(leader.at(9_999)).to.have.length(1);

@@ -58,11 +58,11 @@ class Fixture {
 describe('the time in the log (spec.md, "Time")', () => {
   it('says at first for which entries nobody is to be called, as clients were answered them before', () => {
     const one = new Fixture();
-    one.keeper.look();
+    one.keeper.poll();
     expect(one.last && systemEntryOf(one.last)).to.deep.equal({ time_ms: 1_000_000 });
     one.answered = 7;
     one.now_ms = 1_000;
-    one.keeper.look();
+    one.keeper.poll();
     expect(one.last && systemEntryOf(one.last)).to.deep.equal({ time_ms: 1_001_000, calls_from: 7 });
   });
 
@@ -77,7 +77,7 @@ describe('the time in the log (spec.md, "Time")', () => {
       for (const [i, greeting] of told.entries())
         one.keeper.heard(agentIndex(i + 1), { time_ms: 1_000_000, ...greeting });
       one.lacking = undefined;
-      one.keeper.look();
+      one.keeper.poll();
       return one.last && systemEntryOf(one.last)?.calls_from;
     };
     expect(callsFrom(9, { answered: entry(5) }, { answered: entry(3) })).to.equal(5);
@@ -96,30 +96,30 @@ describe('the time in the log (spec.md, "Time")', () => {
   it('is logged as soon as all members know it, and names the one that does not', () => {
     const one = new Fixture();
     one.lacking = OLD;
-    one.keeper.look();
+    one.keeper.poll();
     expect(one.logged, 'others may be about to start').to.be.empty;
     one.now_ms = 2_000;
-    one.keeper.look();
-    one.keeper.look();
+    one.keeper.poll();
+    one.keeper.poll();
     expect(one.said).to.be.empty;
     expect(one.logged).to.deep.equal([`no-time: the application can't be told the time yet: ${OLD}`]);
     expect(one.keeper.obstacle).to.equal(`the application can't be told the time yet: ${OLD}`);
     one.lacking = undefined;
-    one.keeper.look();
+    one.keeper.poll();
     one.now_ms += 10;
-    one.keeper.look();
+    one.keeper.poll();
     expect(one.said, 'once, until it may have got lost').to.deep.equal([1_002_000]);
     one.now_ms += 1_000;
-    one.keeper.look();
+    one.keeper.poll();
     expect(one.said).to.deep.equal([1_002_000, 1_003_010]);
-    one.know({ began_ms: 1_000_000, now_ms: 1_000_000 }).keeper.look();
+    one.know({ began_ms: 1_000_000, now_ms: 1_000_000 }).keeper.poll();
     expect(one.said).to.have.length(2);
     expect(one.keeper.obstacle).to.equal(undefined);
   });
 
   it('is left to the leader', () => {
     const one = new Fixture(new OneAgent());
-    one.keeper.look();
+    one.keeper.poll();
     expect(one.said).to.be.empty;
   });
 
@@ -147,7 +147,7 @@ describe('the time in the log (spec.md, "Time")', () => {
   it('is not logged where nobody asks for it, and is for a version that waits at another member', () => {
     const one = new Fixture();
     one.is_wanted = false;
-    one.keeper.look();
+    one.keeper.poll();
     expect(one.keeper.greeting).to.deep.equal({ time_ms: 1_000_000 });
     expect(one.said).to.be.empty;
     const greeting = { time_ms: 1_000_000, later: true } as Greeting;
@@ -168,7 +168,7 @@ describe('the time in the log (spec.md, "Time")', () => {
   it('is logged after a start also before the application asks for the log, as that may go by it', () => {
     const one = new Fixture();
     one.is_wanted = undefined;
-    one.keeper.look();
+    one.keeper.poll();
     expect(one.ahead(), 'no application has ever wanted it').to.equal(undefined);
     expect(one.said).to.be.empty;
     one.know({ began_ms: 0, now_ms: 0 });
@@ -182,7 +182,7 @@ describe('the time in the log (spec.md, "Time")', () => {
   it('is logged ahead of requests that have come before the others have greeted', () => {
     const one = new Fixture(new OneAgent(), false).know({ began_ms: 0, now_ms: 0 });
     expect(one.ahead(), 'this clock may be the one that is off').to.equal(undefined);
-    one.keeper.look();
+    one.keeper.poll();
     expect(one.said).to.be.empty;
     one.now_ms = 500;
     for (let i = 0; i < 2; i++) one.keeper.heard(agentIndex(1), { time_ms: 1_000_500 });

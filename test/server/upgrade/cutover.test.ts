@@ -3,7 +3,7 @@ import type { Event } from '../../../src/core/types/event.js';
 import { entry, type Entry } from '../../../src/core/types/ids.js';
 import { MessageType } from '../../../src/core/types/message.js';
 import { mutants, type Mutant } from '../../../src/core/types/mutants.js';
-import { Takeover } from '../../../src/server/upgrade/cutover.js';
+import { Cutover } from '../../../src/server/upgrade/cutover.js';
 import type { StandbyReport, VoterVersion } from '../../../src/server/upgrade/version-step.js';
 import { accepted, agent } from '../../support/make.js';
 import { OneAgent } from '../../support/one-agent.js';
@@ -25,12 +25,12 @@ class Harness {
   }
 
   is_sure = true;
-  readonly #takeover: Takeover;
+  readonly #takeover: Cutover;
 
   constructor() {
     this.#one.step({ type: 'app-version', version: 'old' }).lead();
     const { state } = this.#one;
-    this.#takeover = new Takeover({
+    this.#takeover = new Cutover({
       state,
       voters: () => this.#voters,
       driver: { dispatch: (event) => this.#dispatch(event) },
@@ -41,7 +41,7 @@ class Harness {
         this.answers_from.push(answers_from);
         return this.save(state.learner.committed);
       },
-      tellAll: () => undefined,
+      greetAll: () => undefined,
       handOver: () => undefined,
       allKnow: () => true,
       drawHex: () => '00',
@@ -90,7 +90,7 @@ class Harness {
       return { index: agent(i), is_here: true, is_unfit: false, version, standby: waits };
     });
     this.#voters = all;
-    this.#takeover.look();
+    this.#takeover.poll();
     await new Promise((resolve) => setImmediate(resolve));
     return this.#one.state.learner.deciding?.version;
   }

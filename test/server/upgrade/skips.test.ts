@@ -5,8 +5,8 @@ import { entry } from '../../../src/core/types/ids.js';
 import { MessageType } from '../../../src/core/types/message.js';
 import type { AppSummary } from '../../../src/server/app/app-summary.js';
 import { Skips } from '../../../src/server/upgrade/skips.js';
-import { NOTHING_TOLD } from '../../../src/server/app/divergence/sent-responses.js';
-import type { Standing } from '../../../src/server/members/peer-state.js';
+import { NO_SENT_RESPONSES } from '../../../src/server/app/divergence/sent-responses.js';
+import type { PeerState } from '../../../src/server/members/peer-state.js';
 import { accepted } from '../../support/make.js';
 import { OneAgent } from '../../support/one-agent.js';
 
@@ -16,7 +16,7 @@ interface Circumstances {
   readonly told?: number;
   /** What member 3 says, and how it is. */
   readonly hasGotPast?: boolean | undefined;
-  readonly standing?: Partial<Standing>;
+  readonly peerState?: Partial<PeerState>;
   readonly old?: string;
   /** Whether the others take what is proposed. */
   readonly accepts?: boolean;
@@ -24,7 +24,7 @@ interface Circumstances {
 
 /** Asks the leader of three to pass over entry 0. Resolves to its answer, and to what became of its application meanwhile. */
 async function skip(about: Circumstances = {}): Promise<{ answer: unknown; steps: string[]; done: boolean }> {
-  const { failing_entry = 0, told = 0, standing = {}, old, accepts = true } = about;
+  const { failing_entry = 0, told = 0, peerState = {}, old, accepts = true } = about;
   const one = new OneAgent(0, 3, { has_app: true, app_follows: true }).lead().log('deadly', 1);
   const steps: string[] = [];
   let now_ms = 0;
@@ -44,8 +44,8 @@ async function skip(about: Circumstances = {}): Promise<{ answer: unknown; steps
         return () => steps.push('released');
       },
     },
-    peers: { standing: () => ({ is_present: true, ...standing }) as Standing, whyNotAll: () => old },
-    told: { ...NOTHING_TOLD, get: () => told },
+    peers: { peerState: () => ({ is_present: true, ...peerState }) as PeerState, whyNotAll: () => old },
+    told: { ...NO_SENT_RESPONSES, get: () => told },
     hasGotPast: (member) => Promise.resolve(member === 2 && 'hasGotPast' in about ? about.hasGotPast : false),
     driver: { dispatch },
     drawHex: () => '00',
@@ -76,14 +76,14 @@ describe('an entry that an operator wants passed over', () => {
     ['a member of an older release would execute', { old: 'update member 2' }, /^update member 2$/],
     [
       'a silent member may have executed',
-      { standing: { is_present: false } },
+      { peerState: { is_present: false } },
       /^member 2 may .*start it, or remove it$/,
     ],
     ['a member says nothing of', { hasGotPast: undefined }, /^member 3 may have executed entry 0/],
     ['a member has got past', { hasGotPast: true }, /^the application of member 3 has got past entry 0/],
     [
       'a saved state rests on',
-      { standing: { saved: entry(1) } },
+      { peerState: { saved: entry(1) } },
       /^the application of member 2 has got past/,
     ],
   ];

@@ -1,13 +1,13 @@
 import { expect } from 'chai';
 import { entry } from '../../../src/core/types/ids.js';
-import { Renewal, wantedStates } from '../../../src/server/upgrade/standby-reloader.js';
+import { StandbyReloader, wantedStates } from '../../../src/server/upgrade/standby-reloader.js';
 import { agent } from '../../support/make.js';
 
 describe('server, an application that waits begins with the newest state', () => {
   it('as soon as its node knows all that has led to that', () => {
     const copied: number[] = [];
     let known = 6;
-    const renewal = new Renewal({
+    const renewal = new StandbyReloader({
       kept: () => [],
       saved: () => [{ member: agent(1), entry: entry(7) }],
       known: () => entry(known),
@@ -20,10 +20,10 @@ describe('server, an application that waits begins with the newest state', () =>
       now_ms: () => 0,
       log: () => undefined,
     });
-    renewal.look();
+    renewal.poll();
     expect(copied).to.deep.equal([]);
     known = 7;
-    renewal.look();
+    renewal.poll();
     expect(copied).to.deep.equal([7]);
   });
 });

@@ -1,24 +1,27 @@
 import { expect } from 'chai';
 import { agentIndex, entry } from '../../../src/core/types/ids.js';
-import { Silence, silentFrom } from '../../../src/server/upgrade/unanswered-index.js';
+import { UnansweredIndex, unansweredFrom } from '../../../src/server/upgrade/unanswered-index.js';
 import { OneAgent } from '../../support/one-agent.js';
 
-const says = (from: number | undefined, is_answering = false): Parameters<typeof silentFrom>[0][number] => ({
+const says = (
+  from: number | undefined,
+  is_answering = false,
+): Parameters<typeof unansweredFrom>[0][number] => ({
   silent_from: from === undefined ? undefined : entry(from),
   is_answering,
 });
 
 describe('silentFrom', () => {
   it('goes by the voter that has told most', () => {
-    expect(silentFrom([says(3), says(7), says(5)])).to.equal(7);
+    expect(unansweredFrom([says(3), says(7), says(5)])).to.equal(7);
   });
 
   it('isn’t known if a voter can’t tell', () => {
-    expect(silentFrom([says(3), says(undefined)])).to.equal(undefined);
+    expect(unansweredFrom([says(3), says(undefined)])).to.equal(undefined);
   });
 
   it('isn’t known while a leader answers clients: it has said so before its latest answers', () => {
-    expect(silentFrom([says(3), says(7, true)])).to.equal(undefined);
+    expect(unansweredFrom([says(3), says(7, true)])).to.equal(undefined);
   });
 });
 
@@ -27,9 +30,9 @@ describe('what a node has told clients', () => {
   const leader = (
     noted: number | undefined,
     ...values: readonly string[]
-  ): { one: OneAgent; silence: Silence } => {
+  ): { one: OneAgent; silence: UnansweredIndex } => {
     const one = new OneAgent(0, 3, { has_app: true });
-    const silence = new Silence(one.state, noted === undefined ? undefined : entry(noted));
+    const silence = new UnansweredIndex(one.state, noted === undefined ? undefined : entry(noted));
     one.lead();
     silence.lead();
     for (const [i, value] of values.entries()) one.log(value, i + 1);
@@ -65,7 +68,7 @@ describe('what a node has told clients', () => {
   it('is all that was chosen when a voter is removed, as nobody asks that one any more', () => {
     const { one, silence } = leader(0, 'a', 'b');
     const { learner } = one.state;
-    const follower = new Silence({ ...one.state, proposer: new OneAgent().state.proposer }, entry(0));
+    const follower = new UnansweredIndex({ ...one.state, proposer: new OneAgent().state.proposer }, entry(0));
     const change = (voters: readonly number[]): unknown[] => {
       learner.membership = { ...learner.membership, voters: voters.map(agentIndex) };
       for (const each of [silence, follower]) each.handled();
@@ -76,7 +79,7 @@ describe('what a node has told clients', () => {
   });
 
   it('is all that a leader knows chosen, if the node has noted nothing before it died', () => {
-    const silence = new Silence(new OneAgent(1).state, undefined);
+    const silence = new UnansweredIndex(new OneAgent(1).state, undefined);
     expect(silence.from).to.equal(undefined);
     silence.hear(entry(7));
     silence.hear(entry(9));

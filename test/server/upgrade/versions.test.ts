@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import { entry } from '../../../src/core/types/ids.js';
 import type { AgentIndex } from '../../../src/core/types/ids.js';
-import { Silence } from '../../../src/server/upgrade/unanswered-index.js';
+import { UnansweredIndex } from '../../../src/server/upgrade/unanswered-index.js';
 import { Standby } from '../../../src/server/app/divergence/standby.js';
 import { Versions } from '../../../src/server/upgrade/versions.js';
-import { NOTHING_TOLD, type Standing } from '../../../src/server/members/peer-state.js';
+import { NOTHING_REPORTED, type PeerState } from '../../../src/server/members/peer-state.js';
 import { digestOf } from '../../../src/server/app/divergence/digests.js';
 import { OneAgent } from '../../support/one-agent.js';
 
@@ -17,7 +17,7 @@ class Harness {
   /** Members that haven't said yet which version they run. */
   readonly unsaid = new Set<number>();
   readonly versions: Versions;
-  readonly #look: () => void;
+  readonly #poll: () => void;
 
   constructor() {
     const one = new OneAgent(0, 3, { has_app: true, app_follows: true });
@@ -28,7 +28,7 @@ class Harness {
     const standby = new Standby({ get: (at) => this.told.get(at) ?? 0 });
     standby.begin(entry(0), true);
     standby.take(entry(0), 'mine');
-    let look = (): void => undefined;
+    let poll = (): void => undefined;
     this.versions = new Versions({
       state,
       application: {
@@ -43,37 +43,37 @@ class Harness {
         saveNow: () => Promise.resolve(entry(0)),
       },
       peers: {
-        standing: (peer) => this.#standing(peer),
-        tellAll: () => undefined,
+        peerState: (peer) => this.#peerState(peer),
+        greetAll: () => undefined,
         whyNotAll: () => undefined,
       },
       handover: { is_under_way: false, give: () => undefined },
-      silence: new Silence(state, undefined),
+      unanswered_index: new UnansweredIndex(state, undefined),
       explain: () => Promise.resolve({}),
       driver: { dispatch: (event) => one.step(event) },
       drawHex: () => '00',
       after: (_ms, run) => {
-        look = run;
+        poll = run;
         return () => undefined;
       },
       now_ms: () => this.now_ms,
       log: (_level, _code, text) => this.log.push(text),
     });
     this.versions.start();
-    this.#look = () => look();
+    this.#poll = () => poll();
   }
 
-  #standing(peer: AgentIndex): Standing {
+  #peerState(peer: AgentIndex): PeerState {
     const is_present = !this.away.has(peer);
     const version = this.unsaid.has(peer) ? undefined : 'new';
-    return { ...NOTHING_TOLD, refusal: undefined, is_present, heard_ms_ago: 0, version };
+    return { ...NOTHING_REPORTED, refusal: undefined, is_present, heard_ms_ago: 0, version };
   }
 
   /** What is in the way after so long. */
   after(ms: number): string | undefined {
-    this.#look();
+    this.#poll();
     this.now_ms += ms;
-    this.#look();
+    this.#poll();
     return this.versions.obstacle;
   }
 }

@@ -2,7 +2,7 @@ import type { AppRead } from '../../../src/core/types/effect.js';
 import type { PendingAction } from '../../../src/core/types/pending-action.js';
 import type { Entry } from '../../../src/core/types/ids.js';
 import {
-  FAILING_DEATHS,
+  CRASH_LOOP_THRESHOLD,
   type AppProcessOptions,
   type AppStatus,
 } from '../../../src/server/app/runner/app-process.js';
@@ -73,7 +73,7 @@ export class AppRun implements AppRunner {
   /** As the shipped process counts them. */
   get #failing_entry(): Entry | undefined {
     const { entry, times = 0 } = this.#death ?? {};
-    return times >= FAILING_DEATHS ? entry : undefined;
+    return times >= CRASH_LOOP_THRESHOLD ? entry : undefined;
   }
 
   get status(): AppStatus {

@@ -2,10 +2,15 @@ import { isBehind, target } from '../../../src/core/liveness/catchup.js';
 import { agentIndex, type AgentIndex } from '../../../src/core/types/ids.js';
 import { isRemoved } from '../../../src/core/types/membership.js';
 import type { Ports } from '../../../src/driver/ports.js';
-import { Changes } from '../../../src/server/members/changes.js';
+import { MembershipChanges } from '../../../src/server/members/changes.js';
 import { Handover } from '../../../src/server/members/handover.js';
 import type { Peers } from '../../../src/server/members/peers.js';
-import { toldBy, type AboutApp, type Standing, type Told } from '../../../src/server/members/peer-state.js';
+import {
+  reportedBy,
+  type AppReport,
+  type PeerState,
+  type ReportedState,
+} from '../../../src/server/members/peer-state.js';
 import type { Card } from '../world/network.js';
 import { REFUSED } from './releases.js';
 import type { Core, Process } from './process.js';
@@ -17,25 +22,30 @@ interface Heard {
   readonly at_ms: number;
   readonly behind: number;
   readonly journal: string;
-  readonly told: Told;
+  readonly told: ReportedState;
 }
 
 /** An application whose versions take turns, as the members go by it. */
 export interface ChangingApp {
-  readonly standing: AboutApp;
+  readonly peerState: AppReport;
   /** Why it couldn't go on in the place of the leader's; undefined: it could. */
   readonly no_substitute: string | undefined;
   /** A member has said how it is. */
   heard(from: AgentIndex): void;
 }
 
-const NOTHING_TOLD: Told = { release: 'simulated', unfit: undefined, version: undefined, behind: undefined };
+const NOTHING_TOLD: ReportedState = {
+  release: 'simulated',
+  unfit: undefined,
+  version: undefined,
+  behind: undefined,
+};
 
 /** Has members come and go for good, in shipped code. Only what members tell each other of themselves is simulated. */
 export class ClusterMembers {
-  readonly #changes: Changes;
+  readonly #changes: MembershipChanges;
   readonly handover: Handover;
-  readonly peers: Pick<Peers, 'standing' | 'journalOf' | 'whyNotAll' | 'tellAll'>;
+  readonly peers: Pick<Peers, 'peerState' | 'journalOf' | 'whyNotAll' | 'greetAll'>;
   readonly #heard = new Map<AgentIndex, Heard>();
 
   constructor(
@@ -48,7 +58,7 @@ export class ClusterMembers {
     const { state, driver } = core;
     const { now_ms } = ports.clock;
     const peers = {
-      standing: (peer: AgentIndex) => this.#standing(peer),
+      peerState: (peer: AgentIndex) => this.#peerState(peer),
       journalOf: (peer: AgentIndex) => this.#heard.get(peer)?.journal ?? '',
       whyNotAll: (_format: number, isExempt?: (peer: AgentIndex) => boolean) => {
         const { older, counters } = process.world;
@@ -56,8 +66,8 @@ export class ClusterMembers {
         counters.add(REFUSED);
         return 'a member is of the first release';
       },
-      tellAll: () => {
-        if (this.app() !== undefined) this.#tellAll();
+      greetAll: () => {
+        if (this.app() !== undefined) this.#greetAll();
       },
     };
     this.peers = peers;
@@ -68,7 +78,7 @@ export class ClusterMembers {
       });
     const noSubstitute = (): string | undefined => this.app()?.no_substitute;
     this.handover = new Handover({ state, peers, driver, after, noSubstitute, now_ms });
-    this.#changes = new Changes({
+    this.#changes = new MembershipChanges({
       ...{ state, peers, driver, after, now_ms, drawHex },
       journal: process.machine.journal,
       command: (words) => words,
@@ -78,18 +88,18 @@ export class ClusterMembers {
 
   /** Tells the others of this node, again and again, and goes on with what is under way. */
   beat(): void {
-    this.#tellAll();
+    this.#greetAll();
     this.look();
     this.ports.after(this.core.state.config.heartbeat_ms, () => this.beat());
   }
 
-  #tellAll(): void {
+  #greetAll(): void {
     const { world, machine } = this.process;
     const { network, schedule } = world;
     const { committed, membership } = this.core.state.learner;
     const app = this.app();
-    if (app !== undefined && app.standing.next_version !== '') world.onTakeover(machine.index);
-    const about = app && { app: { ...app.standing, unfit: this.handover.unfit ?? '' } };
+    if (app !== undefined && app.peerState.next_version !== '') world.onTakeover(machine.index);
+    const about = app && { app: { ...app.peerState, unfit: this.handover.unfit ?? '' } };
     const card: Card = { committed, membership, journal: machine.journal, ...about };
     for (const [peer, listener] of network.machines.entries()) {
       if (peer === machine.index || network.isCut(machine.index, peer)) continue;
@@ -103,7 +113,7 @@ export class ClusterMembers {
     const known = Math.max(state.learner.committed, target(state));
     const behind = Math.max(0, known - committed);
     const told =
-      app === undefined ? NOTHING_TOLD : toldBy({ release: 'simulated', committed, ...app }, behind);
+      app === undefined ? NOTHING_TOLD : reportedBy({ release: 'simulated', committed, ...app }, behind);
     this.#heard.set(from, { at_ms: this.ports.clock.now_ms(), behind, journal, told });
     const isNews = membership.no > state.learner.membership.no;
     if (isNews && isRemoved(membership, state.config.self)) return this.process.machine.leave();
@@ -115,7 +125,7 @@ export class ClusterMembers {
     this.app()?.heard(from);
   }
 
-  #standing(peer: AgentIndex): Standing {
+  #peerState(peer: AgentIndex): PeerState {
     const heard = this.#heard.get(peer);
     const heard_ms_ago = heard && this.ports.clock.now_ms() - heard.at_ms;
     const is_present = (heard_ms_ago ?? Infinity) < PRESENT_BEATS * this.core.state.config.heartbeat_ms;
@@ -126,7 +136,7 @@ export class ClusterMembers {
   /** Goes on with the change that is under way. */
   look(): void {
     this.process.world.stir();
-    this.#changes.look();
+    this.#changes.poll();
   }
 
   /** The next machine that isn't a member yet becomes one, perhaps in the place of another. */

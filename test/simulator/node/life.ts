@@ -17,7 +17,7 @@ import type { LogFetch, SnapshotReceiver } from '../../../src/driver/ports.js';
 import type { Journal } from '../../../src/journal/journal.js';
 import type { Log } from '../../../src/journal/log.js';
 import type { FetchOptions } from '../../../src/net/log/fetch-log.js';
-import { drawConfiguration } from '../../../src/server/members/plan.js';
+import { nextConfiguration } from '../../../src/server/members/plan.js';
 import type { NodeSnapshots } from '../../../src/server/snapshots/node-snapshots.js';
 import { checkHostile, stateText, type Hostile } from '../checkers/hostile.js';
 import { mustHold, SimulationFailure } from '../report/failure.js';
@@ -239,7 +239,7 @@ export class Life implements Core {
   }
 
   #drawConfiguration(): ConfigurationEntry {
-    return drawConfiguration(this.state.learner, () => this.#drawHex());
+    return nextConfiguration(this.state.learner, () => this.#drawHex());
   }
 
   #drawHex(): string {

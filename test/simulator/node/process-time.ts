@@ -1,6 +1,6 @@
 import { entry as entryOf } from '../../../src/core/types/ids.js';
 import type { Ports } from '../../../src/driver/ports.js';
-import { Due } from '../../../src/server/time/alarm-scheduler.js';
+import { AlarmScheduler } from '../../../src/server/time/alarm-scheduler.js';
 import { Timekeeper } from '../../../src/server/time/timekeeper.js';
 import type { NodeApp } from './node-app.js';
 import type { Core, Process } from './process.js';
@@ -17,7 +17,7 @@ const REMEMBERED = 4;
 /** What a process makes of the time, in shipped code. Only what members tell each other of their clocks is simulated. */
 export class ProcessTime {
   readonly keeper: Timekeeper;
-  readonly #due: Due;
+  readonly #due: AlarmScheduler;
   /** Some alarms that were open. */
   readonly #last: string[] = [];
 
@@ -38,7 +38,7 @@ export class ProcessTime {
       wall_ms: () => world.time_ms + (world.clocks.get(machine.index) ?? 0),
       log: () => undefined,
     });
-    this.#due = new Due({
+    this.#due = new AlarmScheduler({
       reign: () => core.state.proposer.reign,
       app: {
         get wishes() {
@@ -68,8 +68,8 @@ export class ProcessTime {
 
   /** Events were handled. */
   look(): void {
-    this.keeper.look();
-    this.#due.look();
+    this.keeper.poll();
+    this.#due.poll();
   }
 
   stop(): void {

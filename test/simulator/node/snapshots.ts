@@ -90,7 +90,7 @@ export class ProcessSnapshots {
   /** The commit index has moved. */
   look(): void {
     this.process.world.stir();
-    this.snapshots.look();
+    this.snapshots.poll();
   }
 
   durable(end: Position): void {

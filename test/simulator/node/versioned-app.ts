@@ -10,16 +10,16 @@ import type { Journal } from '../../../src/journal/journal.js';
 import type { Log } from '../../../src/journal/log.js';
 import type { Storage } from '../../../src/journal/storage.js';
 import type { queryDigests } from '../../../src/net/agents/queries.js';
-import { AnswerKeeper } from '../../../src/server/app/divergence/response-recorder.js';
+import { ResponseRecorder } from '../../../src/server/app/divergence/response-recorder.js';
 import { whyNoSubstitute } from '../../../src/server/app/app-summary.js';
 import { Application } from '../../../src/server/app/application.js';
 import { Comparison } from '../../../src/server/app/divergence/comparison.js';
-import { toldDigests } from '../../../src/server/app/divergence/digests.js';
-import { Silence } from '../../../src/server/upgrade/unanswered-index.js';
+import { sentDigests } from '../../../src/server/app/divergence/digests.js';
+import { UnansweredIndex } from '../../../src/server/upgrade/unanswered-index.js';
 import { Skips } from '../../../src/server/upgrade/skips.js';
 import { Versions } from '../../../src/server/upgrade/versions.js';
 import { logSource } from '../../../src/server/log-source.js';
-import type { AboutApp } from '../../../src/server/members/peer-state.js';
+import type { AppReport } from '../../../src/server/members/peer-state.js';
 import type { NodeSnapshots } from '../../../src/server/snapshots/node-snapshots.js';
 import type { AgentState } from '../../../src/core/state/state.js';
 import { DIRECTORY } from '../world/disk.js';
@@ -40,16 +40,16 @@ const SEARCH_MS = 10;
 export interface StoredAnswers {
   readonly record: ResponseDigests;
   readonly note: ApplicationMetadata;
-  readonly silence: Silence;
+  readonly unanswered_index: UnansweredIndex;
 }
 
 /** Reads it before the journal, as a node does. */
 export async function openAnswers(storage: Storage, state: AgentState, log: Log): Promise<StoredAnswers> {
   const note = await ApplicationMetadata.open(storage, DIRECTORY);
-  const silence = new Silence(state, note.silent_from);
+  const unanswered_index = new UnansweredIndex(state, note.silent_from);
   // It holds for as long as the node is off.
   await note.keep({ silent_from: undefined });
-  return { record: await ResponseDigests.open(storage, DIRECTORY, log), note, silence };
+  return { record: await ResponseDigests.open(storage, DIRECTORY, log), note, unanswered_index };
 }
 
 interface Surroundings {
@@ -75,7 +75,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
   /** Has entries passed over. */
   readonly skips: Skips;
   readonly #comparison: Comparison;
-  readonly #keeper: AnswerKeeper;
+  readonly #keeper: ResponseRecorder;
 
   constructor(
     private readonly process: Process,
@@ -98,7 +98,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
       place: app_follows === true ? 'all' : 'leader',
       run: (options) => this.#run.with(options, this.#application),
     });
-    this.#keeper = new AnswerKeeper(state, stored.record, around.now_ms, after);
+    this.#keeper = new ResponseRecorder(state, stored.record, around.now_ms, after);
     this.#comparison = this.#newComparison();
     this.#versions = this.#newVersions();
     this.skips = this.#newSkips();
@@ -120,7 +120,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
     return new Versions({
       ...{ state, driver, snapshots, peers, handover, after, now_ms, drawHex, log },
       application: this.#application,
-      silence: stored.silence,
+      unanswered_index: stored.unanswered_index,
       explain: () => Promise.resolve({}),
     });
   }
@@ -157,7 +157,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
   /** What another node is told of the answers here. */
   digests(first: Entry, count: number): string {
     const { core, stored } = this.around;
-    return toldDigests(core.state, first, count, stored.record);
+    return sentDigests(core.state, first, count, stored.record);
   }
 
   /** Whether the application here has answered that entry, or a later one, as another node is told. */
@@ -198,13 +198,13 @@ export class VersionedApp implements NodeApp, ChangingApp {
 
   /** Events were handled, and clients are told answers next. */
   handled(): void {
-    this.around.stored.silence.handled();
+    this.around.stored.unanswered_index.handled();
     this.#keeper.soon();
   }
 
   #compareIn(ms: number): void {
     this.around.after(ms, () => {
-      void this.#comparison.look().then((isMore) => {
+      void this.#comparison.poll().then((isMore) => {
         const isWaitedFor = isMore && !this.#comparison.is_over;
         this.process.world.enter(() => this.#compareIn(isWaitedFor ? SEARCH_MS : COMPARE_MS));
       });
@@ -212,12 +212,12 @@ export class VersionedApp implements NodeApp, ChangingApp {
   }
 
   lead(): void {
-    this.around.stored.silence.lead();
+    this.around.stored.unanswered_index.lead();
     this.#application.lead();
   }
 
   follow(): void {
-    this.around.stored.silence.follow();
+    this.around.stored.unanswered_index.follow();
     this.#application.follow();
   }
 
@@ -250,8 +250,8 @@ export class VersionedApp implements NodeApp, ChangingApp {
     return this.#application.save(entry, file);
   }
 
-  get standing(): AboutApp {
-    return this.#versions.standing;
+  get peerState(): AppReport {
+    return this.#versions.appReport;
   }
 
   get no_substitute(): string | undefined {
@@ -266,11 +266,11 @@ export class VersionedApp implements NodeApp, ChangingApp {
 
   /** Nothing is answered any more: what the next life has to know is on the disk when this resolves. */
   async close(): Promise<void> {
-    const { note, silence } = this.around.stored;
+    const { note, unanswered_index } = this.around.stored;
     await this.#application.end();
     this.#versions.stop();
     await this.#keeper.stop();
-    await note.keep({ silent_from: silence.from });
+    await note.keep({ silent_from: unanswered_index.from });
   }
 
   kill(): void {

@@ -3,7 +3,7 @@ import type { AgentIndex, Entry } from '../../../src/core/types/ids.js';
 import { MAX_DATAGRAM_BYTES } from '../../../src/core/types/limits.js';
 import type { Membership } from '../../../src/core/types/membership.js';
 import type { Greeting } from '../../../src/core/types/message.js';
-import type { AboutApp } from '../../../src/server/members/peer-state.js';
+import type { AppReport } from '../../../src/server/members/peer-state.js';
 import type { Counters } from '../report/counters.js';
 import { mustHold } from '../report/failure.js';
 import { CALM_NETWORK, type NetworkPlan } from './plan.js';
@@ -20,7 +20,7 @@ export interface Card {
   readonly membership: Membership;
   readonly journal: string;
   /** Where versions of the application take turns: what it says of its own. */
-  readonly app?: AboutApp & Pick<Greeting, 'unfit'>;
+  readonly app?: AppReport & Pick<Greeting, 'unfit'>;
 }
 
 /** A machine of the cluster, as others reach it. */

@@ -3,10 +3,10 @@ import { entry as entryOf, type AgentIndex, type Entry } from '../../../core/typ
 import type { ResponseDigests } from '../../../journal/response-digests.js';
 import type { queryDigests } from '../../../net/agents/queries.js';
 import type { LocalEndpoint } from '../../../net/common/hosts.js';
-import type { AnswerKeeper } from './response-recorder.js';
-import { differenceAt, type AnswerCheck, type Difference } from './response-check.js';
+import type { ResponseRecorder } from './response-recorder.js';
+import { differenceAt, type ResponseCheck, type Difference } from './response-check.js';
 import { digestsOf, MAX_DIGESTS, readDigests } from './digests.js';
-import { placeOf } from '../../common/listening.js';
+import { peerAddress } from '../../common/listening.js';
 
 /** A node that is further behind skips the entries between, and comes back to them if later answers differ. */
 const MAX_LAG_ENTRIES = 16 * MAX_DIGESTS;
@@ -39,14 +39,14 @@ export interface ComparedApp {
 export interface ComparisonOptions {
   readonly state: AgentState;
   readonly app: ComparedApp;
-  readonly check: Pick<AnswerCheck, 'difference' | 'verdict' | 'clear'>;
+  readonly check: Pick<ResponseCheck, 'difference' | 'verdict' | 'clear'>;
   /** What clients were answered: what the leader says is that. */
   readonly record: Pick<ResponseDigests, 'end' | 'set' | 'cut'>;
   /** All entries below this one have led to the newest state with which the application can begin. */
   readonly newestState: () => Entry;
   readonly ask: typeof queryDigests;
   /** Notes what is answered while this node leads. */
-  readonly keeper: Pick<AnswerKeeper, 'start' | 'stop'>;
+  readonly keeper: Pick<ResponseRecorder, 'start' | 'stop'>;
   /** Where this node listens, by number. */
   readonly here: LocalEndpoint;
 }
@@ -59,7 +59,7 @@ export class Comparison {
   readonly #options: ComparisonOptions;
   #timer: NodeJS.Timeout | undefined;
   #stopped = false;
-  #endQuestion: (() => void) | undefined;
+  #cancelRequest: (() => void) | undefined;
   /** The next entry to compare; all below `#agreed` are compared, or can't be. */
   #next = entryOf(0);
   #agreed = entryOf(0);
@@ -72,7 +72,7 @@ export class Comparison {
   /** The newest state that was there when the application last began anew on account of one. */
   #tried_state = entryOf(0);
   /** The life of the application that has been compared as far as it could be when it had begun. */
-  #compared_life = 0;
+  #compared_run = 0;
 
   constructor(options: ComparisonOptions) {
     this.#options = options;
@@ -80,7 +80,7 @@ export class Comparison {
 
   /** Whether all is compared that the application here has been given at its beginning. */
   get is_over(): boolean {
-    return this.#compared_life === this.#options.app.lives;
+    return this.#compared_run === this.#options.app.lives;
   }
 
   /** Compares from time to time. */
@@ -93,14 +93,14 @@ export class Comparison {
   async stop(): Promise<void> {
     this.#stopped = true;
     clearTimeout(this.#timer);
-    this.#endQuestion?.();
+    this.#cancelRequest?.();
     await this.#options.keeper.stop();
   }
 
   #wait(pause_ms: number): void {
     if (this.#stopped) return;
     this.#timer = setTimeout(() => {
-      void this.look().then((isMore) => {
+      void this.poll().then((isMore) => {
         const isWaitedFor = this.#suspect !== undefined || (isMore && !this.is_over);
         const { committed } = this.#options.state.learner;
         const isBusy = this.is_over && committed - this.#paused_at > MANY_PER_MS * pause_ms;
@@ -112,15 +112,15 @@ export class Comparison {
   }
 
   /** Compares a stretch. Resolves to whether there is more to compare. */
-  async look(): Promise<boolean> {
+  async poll(): Promise<boolean> {
     const { state, app, check } = this.#options;
     const { leader } = state.election;
-    if (state.proposer.reign !== undefined) this.#compared_life = app.lives;
+    if (state.proposer.reign !== undefined) this.#compared_run = app.lives;
     if (state.proposer.reign !== undefined && app.unknown !== undefined)
       return this.#learnFromAll(app.unknown);
     if (leader === undefined || state.proposer.reign !== undefined || !state.config.has_app) return false;
     const { difference, verdict } = check;
-    if (difference !== undefined && verdict !== 'suspected') return this.#lookAgain(leader, difference);
+    if (difference !== undefined && verdict !== 'suspected') return this.#recheck(leader, difference);
     if (state.clients.answers.app !== 'attached') return this.#learn(leader);
     return this.#compare(leader);
   }
@@ -138,7 +138,7 @@ export class Comparison {
     const at = theirs.findIndex(
       (digest, i) => i < length && digest !== 0 && own[i] !== 0 && digest !== own[i],
     );
-    this.#note(first, theirs);
+    this.#record(first, theirs);
     if (at < 0) this.#agree(entryOf(first + length));
     else {
       const entry = entryOf(first + at);
@@ -147,7 +147,7 @@ export class Comparison {
       this.#differ(difference, first === this.#agreed);
     }
     const isMore = length > 0 && this.#next < answers.answered;
-    if (has_begun && !isMore && this.#suspect === undefined) this.#compared_life = life;
+    if (has_begun && !isMore && this.#suspect === undefined) this.#compared_run = life;
     return isMore;
   }
 
@@ -160,7 +160,7 @@ export class Comparison {
     const first = entryOf(Math.min(next, app.unknown ?? next));
     if (first >= committed) return false;
     const theirs = await this.#ask(leader, first, Math.min(MAX_DIGESTS, committed - first));
-    this.#note(first, theirs);
+    this.#record(first, theirs);
     this.#learnt = entryOf(Math.max(this.#learnt, first + theirs.length));
     return first === next && theirs.length > 0 && this.#learnt < committed;
   }
@@ -170,11 +170,11 @@ export class Comparison {
     const { state, app } = this.#options;
     const { voters } = state.learner.membership;
     for (const voter of voters)
-      if (voter !== state.config.self) this.#note(first, await this.#ask(voter, first, MAX_DIGESTS));
+      if (voter !== state.config.self) this.#record(first, await this.#ask(voter, first, MAX_DIGESTS));
     return app.unknown !== first;
   }
 
-  #note(first: Entry, digests: readonly number[]): void {
+  #record(first: Entry, digests: readonly number[]): void {
     digests.forEach((digest, i) => this.#options.record.set(entryOf(first + i), digest));
   }
 
@@ -182,7 +182,7 @@ export class Comparison {
    * The application here is another program than the leader's. It is right after all if the leader answers like it by now; and it
    * can go on from a state that was saved behind the difference.
    */
-  async #lookAgain(leader: AgentIndex, { entry, digest }: Difference): Promise<boolean> {
+  async #recheck(leader: AgentIndex, { entry, digest }: Difference): Promise<boolean> {
     const { app, check, record, newestState } = this.#options;
     if (check.verdict === 'unsteady') return false;
     const [theirs = 0] = await this.#ask(leader, entry, 1);
@@ -201,10 +201,10 @@ export class Comparison {
   /** Never resolves when this has been stopped. None: the leader doesn't say. */
   #ask(leader: AgentIndex, entry: Entry, digests: number): Promise<readonly number[]> {
     const { state, ask, here } = this.#options;
-    const peer = placeOf(state, here, leader);
+    const peer = peerAddress(state, here, leader);
     if (peer === undefined) return Promise.resolve([]);
     return new Promise((resolve) => {
-      this.#endQuestion = ask(here, peer, { entry, digests }, (text = '') => resolve(readDigests(text)));
+      this.#cancelRequest = ask(here, peer, { entry, digests }, (text = '') => resolve(readDigests(text)));
     });
   }
 

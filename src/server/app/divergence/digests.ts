@@ -5,7 +5,7 @@ import type { AgentState } from '../../../core/state/state.js';
 import type { ResponsesState } from '../../../core/state/responses-state.js';
 import { entry as entryOf, type Entry } from '../../../core/types/ids.js';
 import { textOf, type Value } from '../../../core/types/value.js';
-import { NOTHING_TOLD, type Told } from './sent-responses.js';
+import { NO_SENT_RESPONSES, type SentResponses } from './sent-responses.js';
 import {
   MessageType,
   type ClientRequest,
@@ -29,7 +29,7 @@ export function digestsOf(
   { given, answered }: Pick<ResponsesState, 'given' | 'answered'>,
   first: Entry,
   count: number,
-  told: Told = NOTHING_TOLD,
+  told: SentResponses = NO_SENT_RESPONSES,
 ): string {
   const length = Math.max(0, Math.min(count, MAX_DIGESTS, Math.max(answered, told.end) - first));
   const digests = Buffer.alloc((length * DIGEST_LENGTH) / 2);
@@ -60,7 +60,7 @@ export function answerFor({ request, entry }: ClientRequest, { given }: Response
 }
 
 /** The same as another node is told: what clients were answered, as far as this node knows. */
-export function toldDigests(state: AgentState, first: Entry, count: number, told: Told): string {
+export function sentDigests(state: AgentState, first: Entry, count: number, told: SentResponses): string {
   const answers = hasReadVersion(state)
     ? state.clients.answers
     : { given: new ResponseCache(), answered: first };
@@ -71,9 +71,9 @@ export function toldDigests(state: AgentState, first: Entry, count: number, told
 export function digestsFor(
   { request, entry, digests = 0 }: ClientRequest,
   state: AgentState,
-  told: Told,
+  told: SentResponses,
 ): ClientResponse {
-  const value = toldDigests(state, entry, digests, told);
+  const value = sentDigests(state, entry, digests, told);
   return { type: MessageType.ClientResponse, request, entry, value, digests };
 }
 

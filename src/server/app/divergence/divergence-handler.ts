@@ -2,10 +2,10 @@ import type { Entry } from '../../../core/types/ids.js';
 import type { Value } from '../../../core/types/value.js';
 import type { Event } from '../../../core/types/event.js';
 import type { Log } from '../../../common/logging.js';
-import type { AnswerCheck, Difference, Verdict } from './response-check.js';
+import type { ResponseCheck, Difference, Verdict } from './response-check.js';
 
-export interface AppDoubtsOptions {
-  readonly check: AnswerCheck;
+export interface DivergenceHandlerOptions {
+  readonly check: ResponseCheck;
   readonly driver: { dispatch(event: Event): void };
   /** Whether this node leads. */
   readonly leads: () => boolean;
@@ -24,8 +24,8 @@ export interface AppDoubtsOptions {
  * Deals with an application that answers otherwise than clients were told. It gets no reads. If it is another program than
  * before, none of its answers are passed on (spec.md, "Response digests").
  */
-export class AppDoubts {
-  readonly #options: AppDoubtsOptions;
+export class DivergenceHandler {
+  readonly #options: DivergenceHandlerOptions;
   /** Whether the application that is there answers reads; undefined: none is there. */
   #reads: boolean | undefined;
   /** It has begun with the state of this entry. */
@@ -33,7 +33,7 @@ export class AppDoubts {
   /** Whether the core was told that it can rely on it. */
   #isOffered = true;
 
-  constructor(options: AppDoubtsOptions) {
+  constructor(options: DivergenceHandlerOptions) {
     this.#options = options;
   }
 
@@ -83,7 +83,7 @@ export class AppDoubts {
   /** Whether an answer may be passed on. `wishes`: a digest of what it wishes. */
   passes(entry: Entry, answer: Value | undefined, wishes = 0): boolean {
     const { check } = this.#options;
-    this.#conclude(check.look(entry, answer, wishes));
+    this.#conclude(check.verify(entry, answer, wishes));
     // This life has answered alike where the last one didn't.
     if (!this.#isOffered && check.difference === undefined) this.turn();
     return check.mayAnswer;

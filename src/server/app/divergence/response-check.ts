@@ -1,7 +1,7 @@
 import type { Entry } from '../../../core/types/ids.js';
 import { textOf, type Value } from '../../../core/types/value.js';
 import { digestOf } from './digests.js';
-import type { Told } from './sent-responses.js';
+import type { SentResponses } from './sent-responses.js';
 
 /** An answer that isn't what clients were told. */
 export interface Difference {
@@ -40,14 +40,14 @@ const MAX_SUSPICIONS = 2;
  * of the one before it: confirmed answers wouldn't hold any more. One that answers by a clock or by chance never could be held to
  * anything, and goes on. A second life tells the two apart.
  */
-export class AnswerCheck {
+export class ResponseCheck {
   #difference: Difference | undefined;
   #verdict: Verdict | undefined;
   #suspicions = 0;
   /** Whether this life has answered otherwise: its later answers rest on the wrong one. */
-  #isOut = false;
+  #isSuppressed = false;
 
-  constructor(private readonly told: Told) {}
+  constructor(private readonly told: SentResponses) {}
 
   /** The first answer that isn't what clients were told; undefined: none is known. */
   get difference(): Difference | undefined {
@@ -60,19 +60,19 @@ export class AnswerCheck {
 
   /** Whether the answers of this life may be passed on. */
   get mayAnswer(): boolean {
-    return !this.#isOut;
+    return !this.#isSuppressed;
   }
 
   /** Another life begins, and is given the log from this entry on. */
   begin(first: Entry): void {
     // It has begun with a state from behind the difference.
     if (this.#difference !== undefined && this.#difference.entry < first) this.clear();
-    this.#isOut = this.#verdict === 'changed';
+    this.#isSuppressed = this.#verdict === 'changed';
   }
 
   /** Looks at the next answer. `wishes`: a digest of what it wishes. Returns the verdict if it is a new one. */
-  look(entry: Entry, answer: Value | undefined, wishes = 0): Verdict | undefined {
-    if (entry >= this.told.end || this.#isOut || this.#verdict === 'unsteady') return undefined;
+  verify(entry: Entry, answer: Value | undefined, wishes = 0): Verdict | undefined {
+    if (entry >= this.told.end || this.#isSuppressed || this.#verdict === 'unsteady') return undefined;
     const told = this.told.get(entry);
     const digest = told === 0 || answer === undefined ? 0 : digestOf(answer, wishes);
     if (digest !== 0 && digest !== told) return this.differ(differenceAt(entry, answer ?? '', wishes));
@@ -84,7 +84,7 @@ export class AnswerCheck {
   /** The application has answered an entry otherwise than clients were told. */
   differ(difference: Difference): Verdict | undefined {
     const before = this.#difference;
-    if (this.#verdict === 'unsteady' || this.#isOut) return undefined;
+    if (this.#verdict === 'unsteady' || this.#isSuppressed) return undefined;
     this.#difference = difference;
     if (before?.entry === difference.entry && before.digest === difference.digest) this.#verdict = 'changed';
     else if (before !== undefined || this.#suspicions === MAX_SUSPICIONS) this.#verdict = 'unsteady';
@@ -92,7 +92,7 @@ export class AnswerCheck {
       this.#suspicions++;
       this.#verdict = 'suspected';
     }
-    this.#isOut = this.#verdict !== 'unsteady';
+    this.#isSuppressed = this.#verdict !== 'unsteady';
     return this.#verdict;
   }
 

@@ -7,22 +7,22 @@ import { afterTimeout } from '../../common/platform.js';
 import { digestAt } from './digests.js';
 
 /** How long answers wait to be noted. If a process is killed under load, its answers since the last note are unknown. */
-const NOTED_AFTER_MS = 100;
+const RECORD_DELAY_MS = 100;
 
 /** So many answers are noted at a time: 20,000 in a second, which takes it a hundredth of its time. Of more, some are left out. */
 const MAX_AT_ONCE = 2_000;
 
 /** So few answers are noted before clients get them: so many times in a row, and once in this time if they go on coming. */
-const FEW = 64;
-const TIMES_IN_A_ROW = 10;
-const REST_MS = 10;
+const MAX_SYNC_RESPONSES = 64;
+const SYNC_BURST = 10;
+const SYNC_INTERVAL_MS = 10;
 
 /** Notes what the application of a leader has answered to clients. A follower learns these answers from the leader. */
-export class AnswerKeeper {
+export class ResponseRecorder {
   #next = entryOf(0);
   #led = false;
   /** Each note puts this off; one is made as long as it is past. */
-  #rested_ms = -Infinity;
+  #next_sync_ms = -Infinity;
   #cancel: (() => void) | undefined;
 
   constructor(
@@ -42,8 +42,8 @@ export class AnswerKeeper {
 
   /** There is something to be noted, or to be written. */
   #wake(): void {
-    this.#cancel ??= this.after(NOTED_AFTER_MS, () => {
-      this.look(MAX_AT_ONCE);
+    this.#cancel ??= this.after(RECORD_DELAY_MS, () => {
+      this.recordUpTo(MAX_AT_ONCE);
       void this.record.write();
       this.#cancel = undefined;
       if (this.#led && this.#next < this.state.clients.answers.given.to) this.#wake();
@@ -55,15 +55,16 @@ export class AnswerKeeper {
     const leads = this.state.proposer.reign !== undefined;
     const { to } = this.state.clients.answers.given;
     if (leads ? to > this.#next : this.#led) this.#wake();
-    if (to <= this.#next || to - this.#next > FEW || !leads) return;
+    if (to <= this.#next || to - this.#next > MAX_SYNC_RESPONSES || !leads) return;
     const now_ms = this.now_ms();
-    if (this.#rested_ms > now_ms) return;
-    this.#rested_ms = Math.max(this.#rested_ms, now_ms - TIMES_IN_A_ROW * REST_MS) + REST_MS;
-    this.look(FEW);
+    if (this.#next_sync_ms > now_ms) return;
+    this.#next_sync_ms =
+      Math.max(this.#next_sync_ms, now_ms - SYNC_BURST * SYNC_INTERVAL_MS) + SYNC_INTERVAL_MS;
+    this.recordUpTo(MAX_SYNC_RESPONSES);
     this.record.writeNow();
   }
 
-  look(count: number): void {
+  recordUpTo(count: number): void {
     const { config, proposer, clients } = this.state;
     const { given } = clients.answers;
     const leads = proposer.reign !== undefined && config.has_app && hasReadVersion(this.state);
@@ -82,7 +83,7 @@ export class AnswerKeeper {
   /** All that is left is noted, and on the disk, when this resolves. */
   async stop(): Promise<void> {
     this.#cancel?.();
-    this.look(Infinity);
+    this.recordUpTo(Infinity);
     await this.record.close();
   }
 }

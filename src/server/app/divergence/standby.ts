@@ -4,13 +4,13 @@ import type { Value } from '../../../core/types/value.js';
 import { mutants } from '../../../core/types/mutants.js';
 import { printable } from '../../../common/logging.js';
 import { differenceAt, type Difference } from './response-check.js';
-import { type Told } from './sent-responses.js';
+import { type SentResponses } from './sent-responses.js';
 
 /** So many answers wait to be compared. If there are more, the oldest ones are never compared. */
 const MAX_WAITING = 100_000;
 
 /** The answer that an application of another version gives, where it isn't the one that clients were told. */
-export interface Otherwise extends Difference {
+export interface Divergence extends Difference {
   /** What the request said, and what clients were told; undefined: that can't be told any more. */
   readonly asked?: string | undefined;
   readonly told?: string | undefined;
@@ -20,14 +20,14 @@ export interface Otherwise extends Difference {
 export interface Comparisons {
   readonly compared: number;
   readonly different: number;
-  readonly first?: Otherwise;
+  readonly first?: Divergence;
 }
 
 /** For people: nothing is decided by it. */
 interface Seen {
   compared: number;
   different: number;
-  first: Otherwise | undefined;
+  first: Divergence | undefined;
   /** No entry from here on was compared. */
   end: Entry;
 }
@@ -35,7 +35,7 @@ interface Seen {
 const NOTHING_SEEN: Seen = { compared: 0, different: 0, first: undefined, end: entryOf(0) };
 
 /** A life of an application that waits to take over. */
-interface Life {
+interface StandbyRun {
   /** It has begun with the state to which the entries below this one led. */
   readonly state: Entry;
   readonly reads: boolean;
@@ -47,7 +47,7 @@ interface Life {
   is_incomplete: boolean;
   compared: number;
   different: number;
-  first: Otherwise | undefined;
+  first: Divergence | undefined;
 }
 
 /**
@@ -55,21 +55,21 @@ interface Life {
  * versions"). Nobody is told any of them.
  */
 export class Standby {
-  #life: Life | undefined;
+  #run: StandbyRun | undefined;
   /** What was compared in this life and in earlier ones: an application that waits begins anew with each state that is saved. */
   #seen: Seen = { ...NOTHING_SEEN };
 
   /** `told`: what clients were told, as far as this node knows. */
-  constructor(private readonly told: Pick<Told, 'get'>) {}
+  constructor(private readonly told: Pick<SentResponses, 'get'>) {}
 
   /** An application is there that has begun with the state of this entry. `reads`: it answers reads. */
   begin(state: Entry, reads: boolean): void {
     const figures = { is_incomplete: false, compared: 0, different: 0, first: undefined };
-    this.#life = { state, reads, answers: new ResponseCache(), waiting: new Map(), ...figures };
+    this.#run = { state, reads, answers: new ResponseCache(), waiting: new Map(), ...figures };
   }
 
   end(): void {
-    this.#life = undefined;
+    this.#run = undefined;
   }
 
   /** Another version decides by now, or another one waits. */
@@ -84,13 +84,13 @@ export class Standby {
   }
 
   /** The application that waits; undefined: none does. */
-  get life(): (Comparisons & Pick<Life, 'state' | 'reads' | 'answers'>) | undefined {
-    return this.#life;
+  get life(): (Comparisons & Pick<StandbyRun, 'state' | 'reads' | 'answers'>) | undefined {
+    return this.#run;
   }
 
   /** `wishes`: a digest of what the answer wishes. */
   take(entry: Entry, answer: Value | undefined, wishes = 0): void {
-    const life = this.#life;
+    const life = this.#run;
     if (life === undefined) return;
     life.answers.keep(entry, answer, wishes);
     // An answer that is too large to be passed on has no digest.
@@ -107,7 +107,7 @@ export class Standby {
    * later one; undefined: that isn't known.
    */
   compare(silent_from: Entry | undefined): void {
-    const life = this.#life;
+    const life = this.#run;
     if (life === undefined) return;
     const silent = silent_from ?? Infinity;
     for (const [entry, given] of life.waiting) {
@@ -117,14 +117,14 @@ export class Standby {
       if (digest === 0) continue;
       life.compared++;
       const difference = digest === given.digest ? undefined : given;
-      this.#note(entry, difference);
+      this.#count(entry, difference);
       if (difference === undefined) continue;
       life.different++;
       life.first ??= difference;
     }
   }
 
-  #note(entry: Entry, difference: Difference | undefined): void {
+  #count(entry: Entry, difference: Difference | undefined): void {
     const seen = this.#seen;
     if (entry < seen.end) return;
     seen.end = entryOf(entry + 1);
@@ -136,24 +136,24 @@ export class Standby {
 
   /** The first answer of which this node doesn't know what clients were told; undefined: there is none. */
   get unknown(): Entry | undefined {
-    const [first] = this.#life?.waiting.keys() ?? [];
+    const [first] = this.#run?.waiting.keys() ?? [];
     return first;
   }
 
   /** Whether no answer is known to be another one than clients were told, and none was lost from sight. */
   get is_alike(): boolean {
-    return this.#life !== undefined && this.#life.first === undefined && !this.#life.is_incomplete;
+    return this.#run !== undefined && this.#run.first === undefined && !this.#run.is_incomplete;
   }
 
   /** Both are found out later. */
-  explain(entry: Entry, more: Pick<Otherwise, 'asked' | 'told'>): void {
-    for (const found of [this.#life, this.#seen])
+  explain(entry: Entry, more: Pick<Divergence, 'asked' | 'told'>): void {
+    for (const found of [this.#run, this.#seen])
       if (found?.first?.entry === entry) found.first = { ...found.first, ...more };
   }
 
   /** All entries below this one it has answered as clients were told, from its state on. `done`: those below this are answered. */
   agreed(done: Entry): Entry {
-    const life = this.#life;
+    const life = this.#run;
     if (life === undefined) return entryOf(0);
     if (life.is_incomplete) return life.state;
     const [unknown = done] = life.waiting.keys();

@@ -5,14 +5,14 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { userNumber } from '../../../process/owner.js';
 import type { LoadFile } from '../../../net/log/app-files.js';
-import type { AppStates } from '../../snapshots/snapshot-selector.js';
+import type { SnapshotSelector } from '../../snapshots/snapshot-selector.js';
 
 /** As a node's own files are. */
 const FILE_MODE = 0o640;
 
 const ROOT = 0;
 
-type States = Pick<AppStates, 'choose' | 'failed'>;
+type States = Pick<SnapshotSelector, 'choose' | 'failed'>;
 
 /**
  * Exchanges the files of a state with an application that runs as another user. That user usually can't read the data
@@ -21,7 +21,7 @@ type States = Pick<AppStates, 'choose' | 'failed'>;
  */
 export class AppExchange {
   #folder: string | undefined;
-  #lent: string | undefined;
+  #shared: string | undefined;
 
   private constructor(
     private readonly directory: string,
@@ -61,13 +61,13 @@ export class AppExchange {
   }
 
   #offer(): string {
-    const file = this.#newPlace();
+    const file = this.#newPath();
     writeFileSync(file, '');
     chmodSync(file, 0o666);
     return file;
   }
 
-  #newPlace(): string {
+  #newPath(): string {
     if (this.#folder === undefined) throw new Error('there is no folder for the files of the application');
     const room = join(this.#folder, randomBytes(16).toString('hex'));
     mkdirSync(room);
@@ -98,15 +98,15 @@ export class AppExchange {
         await this.takeBack();
         const state = await states.choose();
         chosen = state;
-        return state && { ...state, file: await this.#lend(state.file) };
+        return state && { ...state, file: await this.#share(state.file) };
       },
       failed: (state) => states.failed(chosen ?? state),
     };
   }
 
-  async #lend(file: string): Promise<string> {
-    const copy = this.#newPlace();
-    this.#lent = copy;
+  async #share(file: string): Promise<string> {
+    const copy = this.#newPath();
+    this.#shared = copy;
     await copyFile(file, copy, constants.COPYFILE_FICLONE);
     await chmod(copy, 0o644);
     return copy;
@@ -114,8 +114,8 @@ export class AppExchange {
 
   /** The application has read what it was lent, or won't. */
   async takeBack(): Promise<void> {
-    const lent = this.#lent;
-    this.#lent = undefined;
+    const lent = this.#shared;
+    this.#shared = undefined;
     if (lent !== undefined) await drop(lent);
   }
 

@@ -5,10 +5,10 @@ import { STOP_GRACE_MS } from '../../../process/app-child.js';
 import type { CommandOptions } from '../../../process/app-command.js';
 import {
   APP_CONNECT_TIMEOUT_MS,
-  AppLife,
+  AppRun,
   type AppClientCallbacks,
-  type AppLifeEnd,
-  type AppLifeOptions,
+  type AppRunEnd,
+  type AppRunOptions,
   type AppTiming,
   type OpenAppListener,
 } from './app-run.js';
@@ -33,7 +33,7 @@ export const APP_STEADY_MS = 10_000;
 const COPY_PAUSE_MS = 500;
 
 /** Deaths in a row at one entry after which it is named: one can be chance, two a coincidence. */
-export const FAILING_DEATHS = 3;
+export const CRASH_LOOP_THRESHOLD = 3;
 
 export interface AppProcessTiming extends AppTiming {
   readonly restart_min_ms: number;
@@ -82,9 +82,9 @@ export interface AppProcessOptions {
   /** The state that it begins with, if it can load one; asked before each start. */
   readonly chooseState?: () => Promise<LoadFile | undefined>;
   /** Whether an application that has a state of its own, up to this entry, has to begin with another one. */
-  readonly mustLoad?: AppLifeOptions['mustLoad'];
+  readonly mustLoad?: AppRunOptions['mustLoad'];
   /** What tells whether its program changes while it starts. */
-  readonly watch?: AppLifeOptions['watch'];
+  readonly watch?: AppRunOptions['watch'];
   readonly callbacks: AppProcessCallbacks;
   readonly log: Log;
   readonly timing?: Partial<AppProcessTiming>;
@@ -129,14 +129,14 @@ export class AppProcess {
   readonly #options: AppProcessOptions;
   readonly #timing: AppProcessTiming;
   readonly #log: Log;
-  #life: AppLife | undefined;
+  #run: AppRun | undefined;
   #wanted = false;
   #restartTimer: NodeJS.Timeout | undefined;
   #restarts = 0;
   /** Ends since it was last well. */
-  #badEnds = 0;
-  #deathEntry: Entry | undefined;
-  #deaths = 0;
+  #failedRuns = 0;
+  #crashEntry: Entry | undefined;
+  #crashes = 0;
   #suspects: Suspects | undefined;
   #lastEnd = '';
   #stopListeners: (() => void)[] = [];
@@ -148,11 +148,11 @@ export class AppProcess {
   }
 
   get status(): AppStatus {
-    const app = this.#life?.app;
+    const app = this.#run?.app;
     return {
       state: this.#state(),
       command: this.#options.command.command,
-      pid: this.#life?.pid,
+      pid: this.#run?.pid,
       restarts: this.#restarts,
       next: app?.next,
       done: app?.done,
@@ -167,22 +167,22 @@ export class AppProcess {
 
   /** What the application has wished and not heard of yet; undefined: none is there. */
   get wishes(): PendingActions | undefined {
-    return this.#life?.wishes;
+    return this.#run?.wishes;
   }
 
   /** The application is wanted: it is started, once a previous run has ended, and kept running until `stop`. */
   start(): void {
     if (this.#wanted) return;
     this.#wanted = true;
-    this.#badEnds = 0;
-    if (this.#life === undefined) this.#begin();
+    this.#failedRuns = 0;
+    if (this.#run === undefined) this.#begin();
   }
 
   /** It is needed now: one that waits to be started again waits no longer. */
   hurry(): void {
-    if (!this.#wanted || this.#life !== undefined) return;
+    if (!this.#wanted || this.#run !== undefined) return;
     clearTimeout(this.#restartTimer);
-    this.#badEnds = 0;
+    this.#failedRuns = 0;
     this.#restart();
   }
 
@@ -193,9 +193,9 @@ export class AppProcess {
   stop(): Promise<void> {
     this.#wanted = false;
     clearTimeout(this.#restartTimer);
-    if (this.#life === undefined) return Promise.resolve();
+    if (this.#run === undefined) return Promise.resolve();
     const stopped = new Promise<void>((resolve) => this.#stopListeners.push(resolve));
-    this.#life.end();
+    this.#run.end();
     return stopped;
   }
 
@@ -204,7 +204,7 @@ export class AppProcess {
    * comes of it.
    */
   save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
-    return this.#life?.save(entry, file) ?? Promise.reject(new Error('no application is there'));
+    return this.#run?.save(entry, file) ?? Promise.reject(new Error('no application is there'));
   }
 
   /** If it is wanted, it is started anew, with another state: what it knows is older than the log. */
@@ -216,30 +216,30 @@ export class AppProcess {
 
   /** To be called when `committed` has grown. */
   wake(): void {
-    this.#life?.wake();
+    this.#run?.wake();
   }
 
   /** To be asked when it has been sent every entry below `index`; not at all if it isn't connected. */
   read(index: Entry, reads: readonly AppRead[]): void {
-    this.#life?.read(index, reads);
+    this.#run?.read(index, reads);
   }
 
   /** The entry that kills it, until it has got past that; it may be passed over meanwhile. */
   get #failing_entry(): Entry | undefined {
-    const isPast = this.#deathEntry !== undefined && (this.#life?.app?.done ?? 0) > this.#deathEntry;
-    return this.#deaths >= FAILING_DEATHS && !isPast ? this.#deathEntry : undefined;
+    const isPast = this.#crashEntry !== undefined && (this.#run?.app?.done ?? 0) > this.#crashEntry;
+    return this.#crashes >= CRASH_LOOP_THRESHOLD && !isPast ? this.#crashEntry : undefined;
   }
 
   #state(): AppState {
     if (!this.#wanted) return 'stopped';
     if (this.#failing_entry !== undefined) return 'failing';
-    if (this.#life === undefined) return 'restarting';
-    return this.#life.app === undefined ? 'starting' : 'connected';
+    if (this.#run === undefined) return 'restarting';
+    return this.#run.app === undefined ? 'starting' : 'connected';
   }
 
   #begin(): void {
     const { callbacks, chooseState, mustLoad, command, openListener, source, watch, log } = this.#options;
-    this.#life = new AppLife({
+    this.#run = new AppRun({
       command,
       openListener,
       source,
@@ -282,16 +282,16 @@ export class AppProcess {
 
   /** It has got past what killed it. */
   #onExecuted(entry: Entry): void {
-    if (this.#deathEntry !== undefined && entry >= this.#deathEntry) this.#forgetDeaths();
+    if (this.#crashEntry !== undefined && entry >= this.#crashEntry) this.#resetCrashes();
   }
 
-  #forgetDeaths(): void {
-    this.#deathEntry = undefined;
-    this.#deaths = 0;
+  #resetCrashes(): void {
+    this.#crashEntry = undefined;
+    this.#crashes = 0;
   }
 
-  #onOver(end: AppLifeEnd): void {
-    this.#life = undefined;
+  #onOver(end: AppRunEnd): void {
+    this.#run = undefined;
     const listeners = this.#stopListeners;
     this.#stopListeners = [];
     if (listeners.length > 0) {
@@ -310,7 +310,7 @@ export class AppProcess {
       return;
     }
     this.#suspects = end.suspects ?? this.#suspects;
-    this.#countDeath(end);
+    this.#countCrash(end);
     const delay_ms = this.#nextDelay(end);
     const where = end.entry === undefined ? '' : ` while entry ${end.entry} was unanswered`;
     const text = `the application ${end.reason}${where}; it is started again in ${delay_ms} ms`;
@@ -324,26 +324,26 @@ export class AppProcess {
   }
 
   /** The wait before the next start: doubled by each end, as little as ever after a time of being well. */
-  #nextDelay({ connected_ms = 0 }: AppLifeEnd): number {
+  #nextDelay({ connected_ms = 0 }: AppRunEnd): number {
     const { restart_min_ms, restart_max_ms, steady_ms } = this.#timing;
-    if (connected_ms >= steady_ms) this.#badEnds = 0;
-    const delay_ms = Math.min(restart_max_ms, restart_min_ms * 2 ** this.#badEnds);
-    this.#badEnds++;
+    if (connected_ms >= steady_ms) this.#failedRuns = 0;
+    const delay_ms = Math.min(restart_max_ms, restart_min_ms * 2 ** this.#failedRuns);
+    this.#failedRuns++;
     return delay_ms;
   }
 
-  #countDeath({ entry, connected_ms }: AppLifeEnd): void {
+  #countCrash({ entry, connected_ms }: AppRunEnd): void {
     // One that never connected says nothing about an entry; one that owed no answer has got past them all.
     if (connected_ms === undefined) return;
     if (entry === undefined) {
-      this.#forgetDeaths();
+      this.#resetCrashes();
       return;
     }
-    this.#deaths = entry === this.#deathEntry ? this.#deaths + 1 : 1;
-    this.#deathEntry = entry;
-    if (this.#deaths < FAILING_DEATHS) return;
+    this.#crashes = entry === this.#crashEntry ? this.#crashes + 1 : 1;
+    this.#crashEntry = entry;
+    if (this.#crashes < CRASH_LOOP_THRESHOLD) return;
     const text =
-      `the application has died ${this.#deaths} times with entry ${entry} unanswered, and answers nobody: mend what it does with that ` +
+      `the application has died ${this.#crashes} times with entry ${entry} unanswered, and answers nobody: mend what it does with that ` +
       `value, or have the entry passed over: paxosd skip ${entry}`;
     this.#report({ kind: 'failing', text, entry });
   }

@@ -41,7 +41,7 @@ const LISTENER_GRACE_MS = 200;
 const MAX_APP_CONNECTIONS = 16;
 
 /** Others on this machine that are told so at a time: each takes a descriptor until it has gone. */
-const MAX_TURNED_AWAY = 8;
+const MAX_REJECTED = 8;
 
 /** A listener on the loopback, made for one process alone; `ClientListener` is one. */
 export interface AppListener {
@@ -60,7 +60,7 @@ export const openAppListener: OpenAppListener = (handlers, log) =>
   openClientListener({
     ...handlers,
     address: { address: '127.0.0.1', port: '0' },
-    limits: { max_connections: MAX_APP_CONNECTIONS, max_strangers: MAX_TURNED_AWAY },
+    limits: { max_connections: MAX_APP_CONNECTIONS, max_strangers: MAX_REJECTED },
     allowed: APP_TYPES,
     log,
   });
@@ -81,7 +81,7 @@ export interface AppClientCallbacks {
 }
 
 /** How a life ended. */
-export interface AppLifeEnd {
+export interface AppRunEnd {
   /** The rest of a sentence that begins with "the application". */
   readonly reason: string;
   /** The entry whose answer was due when the application left; undefined if none was. */
@@ -94,7 +94,7 @@ export interface AppLifeEnd {
   readonly was_copied: boolean;
 }
 
-export interface AppLifeOptions {
+export interface AppRunOptions {
   readonly command: CommandOptions;
   /** A listener other than the usual one, for tests and simulations. */
   readonly openListener?: OpenAppListener | undefined;
@@ -106,20 +106,20 @@ export interface AppLifeOptions {
   /** Where the life before has died. */
   readonly suspects?: Suspects | undefined;
   /** What tells whether its program changes meanwhile. */
-  readonly watch?: Pick<VersionWatch, 'look' | 'looking' | 'wasCopied'> | undefined;
+  readonly watch?: Pick<VersionWatch, 'scan' | 'scanning' | 'wasCopied'> | undefined;
   readonly timing: AppTiming;
   readonly log: Log;
   readonly callbacks: ReaderCallbacks & AppClientCallbacks;
   /** The process is gone and its listener closed, or it never started. Called exactly once. */
-  readonly onOver: (end: AppLifeEnd) => void;
+  readonly onOver: (end: AppRunEnd) => void;
 }
 
 /**
  * One life of the application: a listener of its own, a process that is told to connect there, and the stream to it
  * (spec.md, "Applications"). It ends with the process, and the process ends with it.
  */
-export class AppLife {
-  readonly #options: AppLifeOptions;
+export class AppRun {
+  readonly #options: AppRunOptions;
   readonly #readers: LogReaders;
   #listener: AppListener | undefined;
   #child: AppChild | undefined;
@@ -138,7 +138,7 @@ export class AppLife {
   #ending = false;
   #closing = false;
 
-  constructor(options: AppLifeOptions) {
+  constructor(options: AppRunOptions) {
     this.#options = options;
     const callbacks: ReaderCallbacks = {
       ...options.callbacks,
@@ -162,7 +162,7 @@ export class AppLife {
       hang_ms: options.timing.hang_ms,
       state: options.chooseState,
       // It may be another version than the one that answers clients.
-      until: () => options.watch?.looking,
+      until: () => options.watch?.scanning,
       mustLoad: options.mustLoad,
       suspects: options.suspects,
     });
@@ -214,7 +214,7 @@ export class AppLife {
     const { callbacks, command, openListener = openAppListener, watch, log } = this.#options;
     try {
       this.#listener = await openListener(this.#handlers(), log);
-      await watch?.look();
+      await watch?.scan();
       const [checked, pipes] = await Promise.all([checkCommand(command), AppPipes.open(log)]);
       if (checked.ok && !this.#hasEnded()) {
         this.#run(checked, this.#listener.address, pipes);
@@ -294,14 +294,14 @@ export class AppLife {
   #onAttached(first: Entry, reads: boolean, later: boolean): void {
     clearTimeout(this.#connectTimer);
     // It has read its program by now. What changes later is for the next process.
-    if (this.#attached_ms === undefined) void this.#lookAgain();
+    if (this.#attached_ms === undefined) void this.#recheckVersion();
     this.#attached_ms = performance.now();
     this.#suspects = undefined;
     this.#options.callbacks.onAttached(first, reads, later);
   }
 
   /** Never rejects. */
-  async #lookAgain(): Promise<void> {
+  async #recheckVersion(): Promise<void> {
     const was_copied = (await this.#options.watch?.wasCopied()) ?? false;
     if (!was_copied || this.#ending) return;
     this.#was_copied = true;

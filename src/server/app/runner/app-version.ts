@@ -154,12 +154,12 @@ export class AppVersions {
   }
 }
 
-const BY_HAND = 'name each version of the program with --app-version';
+const VERSION_ADVICE = 'name each version of the program with --app-version';
 
-const NO_FILE = `--app names no file of the program, so a new version of it can't be told from the one before: ${BY_HAND}`;
+const NO_FILE = `--app names no file of the program, so a new version of it can't be told from the one before: ${VERSION_ADVICE}`;
 
 function tooMuch({ path }: Named): string {
-  return `--app: there is too much around ${printable(path)} to look for changes in all of it: ${BY_HAND}, or give it a folder of its own`;
+  return `--app: there is too much around ${printable(path)} to look for changes in all of it: ${VERSION_ADVICE}, or give it a folder of its own`;
 }
 
 /** The words of a command, and in the place of a line for a shell its words. */

@@ -12,7 +12,7 @@ const ROOT = 0;
  * this machine could be faster than the application, and answer in its place. The node handles no message of a
  * connection before it knows whose process has opened it.
  */
-export function openOwnListener(app_user?: string, find: typeof ownerOf = ownerOf): OpenAppListener {
+export function openOwnerCheckedListener(app_user?: string, find: typeof ownerOf = ownerOf): OpenAppListener {
   return async (handlers, log) => {
     const own = app_user === undefined ? undefined : await userNumber(app_user);
     const users = [ROOT, process.getuid?.(), own];
@@ -21,13 +21,13 @@ export function openOwnListener(app_user?: string, find: typeof ownerOf = ownerO
       if (owner === undefined) return 'it was gone again at once';
       return users.includes(owner) ? undefined : `it was a process of user ${owner}`;
     };
-    const entrance = new OwnEntrance(handlers, log, whyNot);
+    const entrance = new OwnerCheck(handlers, log, whyNot);
     const listener: AppListener = await openAppListener(entrance.handlers, log);
     return listener;
   };
 }
 
-class OwnEntrance {
+class OwnerCheck {
   readonly handlers: ConnectionHandlers;
   /** Messages of connections whose process is being looked up; undefined: the connection may speak. */
   readonly #waiting = new Map<ConnectionId, (() => void)[] | undefined>();

@@ -15,14 +15,14 @@ export interface VersionWatchOptions {
 }
 
 /** A start waits so long for the look at the files: that of a large program goes on while the process begins. */
-const LOOK_WAIT_MS = 50;
+const SCAN_WAIT_MS = 50;
 
 /** Which version of the application runs here, or would run. */
 export class VersionWatch {
   readonly #options: VersionWatchOptions;
   readonly #versions: AppVersions | undefined;
   #version: string | undefined;
-  #looking: Promise<void> | undefined;
+  #scanning: Promise<void> | undefined;
   /** As the files were when the process was started last. */
   #started: string | undefined;
   /** As they were when they had changed under a process that was just starting. */
@@ -32,7 +32,7 @@ export class VersionWatch {
   /** Whether the process that runs has left its files as they were. */
   #has_run = false;
   /** Whether the application changes its own files, so that they don't tell its version. */
-  #is_vague = false;
+  #is_self_modifying = false;
 
   constructor(options: VersionWatchOptions) {
     const { given, command } = options;
@@ -58,26 +58,26 @@ export class VersionWatch {
   }
 
   /** Resolves when it is known which version was started last; undefined: it is. */
-  get looking(): Promise<void> | undefined {
-    return this.#looking;
+  get scanning(): Promise<void> | undefined {
+    return this.#scanning;
   }
 
   /** To be awaited before each start of the process. */
-  async look(): Promise<void> {
-    const looking = this.#look().finally(() => {
-      if (this.#looking === looking) this.#looking = undefined;
+  async scan(): Promise<void> {
+    const scanning = this.#scan().finally(() => {
+      if (this.#scanning === scanning) this.#scanning = undefined;
     });
-    this.#looking = looking;
+    this.#scanning = scanning;
     let timer: NodeJS.Timeout | undefined;
     const isLate = new Promise((resolve) => {
-      timer = setTimeout(resolve, this.#options.wait_ms ?? LOOK_WAIT_MS);
+      timer = setTimeout(resolve, this.#options.wait_ms ?? SCAN_WAIT_MS);
     });
-    await Promise.race([this.#looking, isLate]);
+    await Promise.race([this.#scanning, isLate]);
     clearTimeout(timer);
   }
 
-  async #look(): Promise<void> {
-    if (this.#is_vague) return;
+  async #scan(): Promise<void> {
+    if (this.#is_self_modifying) return;
     const version = (await this.#find())?.version;
     if (version === undefined) return;
     if (version !== this.#started) this.#has_run = false;
@@ -88,8 +88,8 @@ export class VersionWatch {
 
   /** To be asked when the process has connected: whether it may have read half of a program that was being copied. */
   async wasCopied(): Promise<boolean> {
-    await this.#looking;
-    if (this.#is_vague) return false;
+    await this.#scanning;
+    if (this.#is_self_modifying) return false;
     const version = (await this.#find())?.version;
     if (version === this.#started) {
       this.#changed = undefined;
@@ -98,7 +98,7 @@ export class VersionWatch {
     if (version === undefined || version === this.#started) return false;
     this.#changed = version;
     if (!this.#was_still) return true;
-    this.#is_vague = true;
+    this.#is_self_modifying = true;
     const text =
       'the application changes files that --app names whenever it starts, so they do not tell its version: ' +
       'name each version of the program with --app-version';

@@ -2,13 +2,13 @@ import type { Answer } from '../routes.js';
 import { refused, type Refused } from './outcome.js';
 
 /** Proxies end what is silent for a minute, and some for half of that. */
-const PULSE_MS = 15_000;
+const KEEP_ALIVE_MS = 15_000;
 
 /** A comment, which nobody sees who takes the events. */
-const PULSE = ':\n\n';
+const KEEP_ALIVE = ':\n\n';
 
 /** An answer as a client hears it. */
-export interface Told {
+export interface WatchUpdate {
   /** Null: a key that nobody has set. */
   readonly value: string | null;
   readonly entry: number;
@@ -32,7 +32,7 @@ export function lastEntry(header: string | string[] | undefined): number | Refus
 }
 
 /** Answers as a stream that goes on until somebody ends it. */
-export function eventStream(answers: AsyncIterator<Told>, first?: Told): Answer {
+export function eventStream(answers: AsyncIterator<WatchUpdate>, first?: WatchUpdate): Answer {
   return {
     code: 200,
     type: 'text/event-stream',
@@ -42,17 +42,20 @@ export function eventStream(answers: AsyncIterator<Told>, first?: Told): Answer 
   };
 }
 
-async function* events(answers: AsyncIterator<Told>, first: Told | undefined): AsyncGenerator<string, void> {
+async function* events(
+  answers: AsyncIterator<WatchUpdate>,
+  first: WatchUpdate | undefined,
+): AsyncGenerator<string, void> {
   // The headers leave with it.
-  yield first === undefined ? PULSE : eventOf(first);
+  yield first === undefined ? KEEP_ALIVE : eventOf(first);
   let next = answers.next();
   try {
     for (;;) {
-      const told = await within(next, PULSE_MS);
-      if (told === undefined) yield PULSE;
-      else if (told.done === true) return;
+      const update = await within(next, KEEP_ALIVE_MS);
+      if (update === undefined) yield KEEP_ALIVE;
+      else if (update.done === true) return;
       else {
-        yield eventOf(told.value);
+        yield eventOf(update.value);
         next = answers.next();
       }
     }
@@ -61,7 +64,7 @@ async function* events(answers: AsyncIterator<Told>, first: Told | undefined): A
   }
 }
 
-function eventOf({ value, entry }: Told): string {
+function eventOf({ value, entry }: WatchUpdate): string {
   return `id: ${entry}\ndata: ${JSON.stringify({ value, entry })}\n\n`;
 }
 

@@ -4,14 +4,14 @@ import type { Role } from '../../../keys/roles.js';
 import { allowed, type Answer, type RequestRoutes } from '../routes.js';
 import { Bodies } from './body.js';
 import type { Right } from './node-credentials.js';
-import { eventStream, lastEntry, wantsEvents, type Told } from './events.js';
-import type { Key, Messenger } from './request-forwarder.js';
+import { eventStream, lastEntry, wantsEvents, type WatchUpdate } from './events.js';
+import type { Key, RequestForwarder } from './request-forwarder.js';
 import { refused, statusOf, wantsText, write, type Answered, type Outcome, type Refused } from './outcome.js';
 import { whyNotFromPage, whyNotUnderName } from '../cross-site.js';
 
 export interface RequestHandlerOptions {
   /** Asks the cluster; undefined: the node was not told to take requests over HTTP. */
-  readonly messenger: Messenger | undefined;
+  readonly forwarder: RequestForwarder | undefined;
   /** Names by which people may call the node, beside its addresses. */
   readonly names: () => readonly string[];
   readonly bodies?: Bodies;
@@ -20,8 +20,8 @@ export interface RequestHandlerOptions {
 }
 
 /** A request that is allowed. */
-interface Wish {
-  readonly messenger: Messenger;
+interface RequestContext {
+  readonly forwarder: RequestForwarder;
   /** Reads the body. */
   readonly body: () => ReturnType<Bodies['read']>;
   readonly key: Key | undefined;
@@ -39,7 +39,7 @@ interface Action {
   readonly role: Role;
   /** Whether it is done once for each idempotency key. */
   readonly is_keyed?: true;
-  readonly act: (wish: Wish) => Promise<Outcome>;
+  readonly act: (context: RequestContext) => Promise<Outcome>;
 }
 
 /** What the names are, in the paths that end with one. */
@@ -96,12 +96,12 @@ export class RequestHandler implements RequestRoutes {
     const { actions = {}, name = '' } = find(path) ?? {};
     const action = Object.hasOwn(actions, method) ? actions[method] : undefined;
     const refusal = refusalTo(action?.role ?? 'read');
-    if (refusal !== undefined) return write(inOurWords(refusal), as_text);
+    if (refusal !== undefined) return write(asRefusal(refusal), as_text);
     if (action === undefined) return write(wrongMethod(method, actions), as_text);
     const objection = this.#objectionTo(request);
     if (objection !== undefined) return write(refused(403, 'not-allowed', objection), as_text);
-    const { messenger } = this.#options;
-    if (messenger === undefined) return write(CLOSED, as_text);
+    const { forwarder } = this.#options;
+    if (forwarder === undefined) return write(CLOSED, as_text);
     const { max_open = MAX_OPEN } = this.#options;
     if (this.#open >= max_open)
       return write(refused(503, 'overloaded', `${max_open} requests wait here already`), as_text);
@@ -115,15 +115,15 @@ export class RequestHandler implements RequestRoutes {
       if (key === 'none') return write(NO_KEY, as_text);
       const isWatch = request.method === 'GET' && wantsEvents(request.headers.accept);
       const since = isWatch ? lastEntry(request.headers['last-event-id']) : undefined;
-      const wish: Wish = { messenger, body, key, name, right, signal: gone.signal, since };
-      return write(await action.act(wish), as_text);
+      const context: RequestContext = { forwarder, body, key, name, right, signal: gone.signal, since };
+      return write(await action.act(context), as_text);
     } finally {
       this.#open--;
     }
   }
 
   close(): void {
-    this.#options.messenger?.close();
+    this.#options.forwarder?.close();
   }
 
   /** A request with a token doesn't come from another site's page. */
@@ -141,7 +141,7 @@ function find(path: string): { actions: Readonly<Record<string, Action>>; name: 
 }
 
 /** The refusal of somebody who may not ask, as requests are refused. */
-function inOurWords({ code, body, headers }: Answer): Outcome {
+function asRefusal({ code, body, headers }: Answer): Outcome {
   const { error } = JSON.parse(typeof body === 'string' ? body : '{"error":"refused"}') as { error: string };
   return refused(code, 'not-allowed', error, headers);
 }
@@ -165,23 +165,23 @@ function readKey(header: string | string[] | undefined): Key | undefined | 'none
   return id !== '' && Number.isSafeInteger(key.id) && key.no < Number.MAX_SAFE_INTEGER ? key : 'none';
 }
 
-async function request(wish: Wish): Promise<Outcome> {
-  const body = await wish.body();
-  return 'status' in body ? body : log(wish, body.text);
+async function request(context: RequestContext): Promise<Outcome> {
+  const body = await context.body();
+  return 'status' in body ? body : log(context, body.text);
 }
 
-async function read({ messenger, body, right, signal }: Wish): Promise<Outcome> {
+async function read({ forwarder, body, right, signal }: RequestContext): Promise<Outcome> {
   const said = await body();
   if ('status' in said) return said;
-  return outcomeOf(() => messenger.read(said.text, right, signal), 'read');
+  return outcomeOf(() => forwarder.read(said.text, right, signal), 'read');
 }
 
-async function readName(wish: Wish): Promise<Outcome> {
-  const { messenger, name, right, signal, since } = wish;
+async function readName(context: RequestContext): Promise<Outcome> {
+  const { forwarder, name, right, signal, since } = context;
   const value = decodeName(name);
   if (value === undefined) return BAD_NAME;
-  if (since !== undefined) return watch(wish, value, (news) => news);
-  return outcomeOf(() => messenger.read(value, right, signal), 'read');
+  if (since !== undefined) return watch(context, value, (news) => news);
+  return outcomeOf(() => forwarder.read(value, right, signal), 'read');
 }
 
 /**
@@ -189,21 +189,21 @@ async function readName(wish: Wish): Promise<Outcome> {
  * browsers never come back after an error.
  */
 async function watch(
-  { messenger, right, signal, since = 0 }: Wish,
+  { forwarder, right, signal, since = 0 }: RequestContext,
   value: string,
-  read: (news: News) => Told | undefined,
+  read: (news: News) => WatchUpdate | undefined,
 ): Promise<Outcome> {
   if (typeof since !== 'number') return since;
-  const all = messenger.watch(value, right, signal, since);
+  const all = forwarder.watch(value, right, signal, since);
   if (since > 0) {
-    const anew = (): AsyncIterable<News> => messenger.watch(value, right, signal, 0);
-    return { stream: eventStream(tellAll(unlessRestored(all, anew), read)) };
+    const restart = (): AsyncIterable<News> => forwarder.watch(value, right, signal, 0);
+    return { stream: eventStream(mapUpdates(unlessRestored(all, restart), read)) };
   }
   try {
     const first = await all.next();
     if (first.done === true) return refused(503, 'stopping', 'this node is stopping; ask another one');
-    const told = read(first.value);
-    if (told !== undefined) return { stream: eventStream(tellAll(all, read), told) };
+    const update = read(first.value);
+    if (update !== undefined) return { stream: eventStream(mapUpdates(all, read), update) };
     await all.return();
     return OTHER_APPLICATION;
   } catch (error) {
@@ -214,59 +214,59 @@ async function watch(
 /** A page that has seen more entries than there are goes on with what the cluster was restored from. */
 async function* unlessRestored(
   all: AsyncIterable<News>,
-  anew: () => AsyncIterable<News>,
+  restart: () => AsyncIterable<News>,
 ): AsyncGenerator<News, void> {
   try {
     yield* all;
   } catch (error) {
     if (!isRequestError(error) || error.code !== 'not-known-chosen') throw error;
-    yield* anew();
+    yield* restart();
   }
 }
 
-async function* tellAll(
+async function* mapUpdates(
   all: AsyncIterable<News>,
-  read: (news: News) => Told | undefined,
-): AsyncGenerator<Told, void> {
+  read: (news: News) => WatchUpdate | undefined,
+): AsyncGenerator<WatchUpdate, void> {
   for await (const news of all) {
-    const told = read(news);
-    if (told === undefined) return;
-    yield told;
+    const update = read(news);
+    if (update === undefined) return;
+    yield update;
   }
 }
 
-async function openSession({ messenger }: Wish): Promise<Outcome> {
+async function openSession({ forwarder }: RequestContext): Promise<Outcome> {
   return outcomeOf(async () => {
-    const id = await messenger.newSession();
+    const id = await forwarder.newSession();
     return { value: String(id), id, no: 1 };
   }, 'keyed');
 }
 
-async function getKey(wish: Wish): Promise<Outcome> {
-  const { messenger, name, right, signal, since } = wish;
+async function getKey(context: RequestContext): Promise<Outcome> {
+  const { forwarder, name, right, signal, since } = context;
   const key = decodeName(name);
   if (key === undefined) return BAD_NAME;
   const { decodeKvAnswer, encodeKvRequest } = await import('paxosd/client');
   const question = encodeKvRequest({ op: 'get', key });
   if (since !== undefined)
-    return watch(wish, question, ({ value, entry }) => {
+    return watch(context, question, ({ value, entry }) => {
       const answer = decodeKvAnswer(value);
       return answer && { value: answer.ok ? answer.value : null, entry };
     });
-  const outcome = await outcomeOf(() => messenger.read(question, right, signal), 'read');
+  const outcome = await outcomeOf(() => forwarder.read(question, right, signal), 'read');
   if ('status' in outcome) return outcome;
   const answer = decodeKvAnswer(outcome.value);
   if (answer === undefined) return OTHER_APPLICATION;
   return answer.ok ? { ...outcome, value: answer.value } : refused(404, 'no-such-key', answer.error);
 }
 
-async function putKey(wish: Wish): Promise<Outcome> {
-  const key = decodeName(wish.name);
+async function putKey(context: RequestContext): Promise<Outcome> {
+  const key = decodeName(context.name);
   if (key === undefined) return BAD_NAME;
-  const body = await wish.body();
+  const body = await context.body();
   if ('status' in body) return body;
   const { decodeKvAnswer, encodeKvRequest } = await import('paxosd/client');
-  const outcome = await log(wish, encodeKvRequest({ op: 'put', key, value: body.text }));
+  const outcome = await log(context, encodeKvRequest({ op: 'put', key, value: body.text }));
   if ('status' in outcome) return outcome;
   const answer = decodeKvAnswer(outcome.value);
   if (answer?.ok === true) return { ...outcome, value: answer.value };
@@ -290,9 +290,9 @@ function decodeName(name: string): string | undefined {
   }
 }
 
-function log({ messenger, key, signal }: Wish, value: string): Promise<Answered | Refused> {
+function log({ forwarder, key, signal }: RequestContext, value: string): Promise<Answered | Refused> {
   const ask = () =>
-    key === undefined ? messenger.request(value, signal) : messenger.requestOnce(key, value);
+    key === undefined ? forwarder.request(value, signal) : forwarder.requestOnce(key, value);
   return outcomeOf(ask, key === undefined ? 'write' : 'keyed');
 }
 

@@ -12,7 +12,7 @@ export type Right = 'read' | 'write';
  * A client file of a node that asks its cluster on behalf of others. It follows from the key, which the node's user has on
  * this machine anyway, and is written anew when that was exchanged, or the file is gone.
  */
-export class ClientPass {
+export class NodeCredentials {
   readonly #path: string;
   readonly #role: Role;
   readonly #name: string;

@@ -9,7 +9,7 @@ export interface Key {
 }
 
 /** Asks the cluster on behalf of HTTP clients. Rejects with a `RequestError` of `paxosd/client`. */
-export interface Messenger {
+export interface RequestForwarder {
   /** Logs a value, under a number of the node's own. */
   request(value: string, signal: AbortSignal): Promise<Answer>;
   /** Logs a value once, however often and at however many nodes it is asked with this key. */
@@ -29,7 +29,7 @@ export interface Messenger {
   close(): void;
 }
 
-export interface MessengerOptions {
+export interface ForwarderOptions {
   /** Where nodes listen, this one first. */
   readonly servers: () => readonly string[];
   /** The path of a client file; empty: the cluster has no key. */
@@ -56,7 +56,7 @@ const TAKEN_OVER = 'session-taken-over';
 const TAKEN_OVER_PAUSE_MS = 50;
 
 /** A client in one session, and who uses it. */
-interface Line {
+interface SharedClient {
   readonly client: Client;
   users: number;
   /** What is being asked with a key, by its number. */
@@ -67,14 +67,14 @@ interface Line {
  * A client of the cluster in the node: it finds the leader and asks again as all clients do (clients/README.md). Sessions are
  * bound to one connection each, so all who name the same one share it.
  */
-export class ClusterMessenger implements Messenger {
-  readonly #options: MessengerOptions;
-  readonly #lines = new Set<Line>();
+export class ClusterForwarder implements RequestForwarder {
+  readonly #options: ForwarderOptions;
+  readonly #clients = new Set<SharedClient>();
   /** These serve requests without a key. */
-  readonly #own = new Map<Right, Line>();
+  readonly #own = new Map<Right, SharedClient>();
   #closed = false;
 
-  constructor(options: MessengerOptions) {
+  constructor(options: ForwarderOptions) {
     this.#options = options;
   }
 
@@ -94,12 +94,12 @@ export class ClusterMessenger implements Messenger {
   }
 
   async *watch(value: string, right: Right, signal: AbortSignal, entry: number): AsyncGenerator<News, void> {
-    const line = await this.#ownLine(right);
-    line.users++;
+    const shared = await this.#ownClient(right);
+    shared.users++;
     try {
-      yield* line.client.watch(value, { signal, entry, ...(entry > 0 && { timeout_ms: Infinity }) });
+      yield* shared.client.watch(value, { signal, entry, ...(entry > 0 && { timeout_ms: Infinity }) });
     } finally {
-      this.#leave(line);
+      this.#leave(shared);
     }
   }
 
@@ -118,8 +118,8 @@ export class ClusterMessenger implements Messenger {
   }
 
   async newSession(): Promise<number> {
-    const line = (await this.#lineMaker('write'))();
-    return this.#use(line, async ({ client }) => {
+    const shared = (await this.#clientFactory('write'))();
+    return this.#use(shared, async ({ client }) => {
       const why = await openSession(client);
       if (client.session === undefined) throw why;
       return client.session.id;
@@ -128,41 +128,42 @@ export class ClusterMessenger implements Messenger {
 
   close(): void {
     this.#closed = true;
-    for (const { client } of this.#lines) client.close();
+    for (const { client } of this.#clients) client.close();
   }
 
   async #askAsSelf(right: Right, ask: (client: Client) => Promise<Answer>): Promise<Answer> {
-    const line = await this.#ownLine(right);
-    return this.#use(line, async ({ client }) => {
+    const shared = await this.#ownClient(right);
+    return this.#use(shared, async ({ client }) => {
       try {
         return await ask(client);
       } catch (error) {
         // A client may ask another node for the outcome, which then takes this session over.
-        if ((error as RequestError).certainty === 'unknown' && this.#isOwn(line)) this.#own.delete(right);
+        if ((error as RequestError).certainty === 'unknown' && this.#isOwn(shared)) this.#own.delete(right);
         throw error;
       }
     });
   }
 
-  async #ownLine(right: Right): Promise<Line> {
-    const make = await this.#lineMaker(right);
-    const line = this.#own.get(right) ?? make();
-    this.#own.set(right, line);
-    return line;
+  async #ownClient(right: Right): Promise<SharedClient> {
+    const make = await this.#clientFactory(right);
+    const shared = this.#own.get(right) ?? make();
+    this.#own.set(right, shared);
+    return shared;
   }
 
   async #askAs({ id, no }: Key, value: string, timeout_ms: number): Promise<Answer> {
-    const make = await this.#lineMaker('write');
+    const make = await this.#clientFactory('write');
     const { DefiniteError, isLoggable } = await import('paxosd/client');
     const refuse = (code: string, text: string): never => {
       throw new DefiniteError(code, text, { id, no, value });
     };
     if (!isLoggable(value))
       refuse('value-too-large', 'with its quotes and other signs it is more than can be logged');
-    const line = [...this.#lines].find(({ client }) => client.session?.id === id) ?? make({ id, no: no + 1 });
+    const shared =
+      [...this.#clients].find(({ client }) => client.session?.id === id) ?? make({ id, no: no + 1 });
     // From now on its numbers are somebody else's, too.
-    if (this.#own.get('write') === line) this.#own.delete('write');
-    return this.#use(line, async ({ client, asked }) => {
+    if (this.#own.get('write') === shared) this.#own.delete('write');
+    return this.#use(shared, async ({ client, asked }) => {
       if ((asked.get(no) ?? value) !== value) refuse('number-reused', 'another value is being asked with it');
       asked.set(no, value);
       try {
@@ -174,7 +175,7 @@ export class ClusterMessenger implements Messenger {
   }
 
   /** What opens a line. All that has to be waited for is there then. */
-  async #lineMaker(right: Right): Promise<(session?: Session) => Line> {
+  async #clientFactory(right: Right): Promise<(session?: Session) => SharedClient> {
     const credentials = await this.#options.credentials(right);
     const { Client } = await import('paxosd/client');
     return (session) => {
@@ -185,31 +186,31 @@ export class ClusterMessenger implements Messenger {
         timeout_ms: TIMEOUT_MS,
         ...(session && { session }),
       });
-      const line: Line = { client, users: 0, asked: new Map() };
+      const shared: SharedClient = { client, users: 0, asked: new Map() };
       if (this.#closed) client.close();
-      this.#lines.add(line);
-      return line;
+      this.#clients.add(shared);
+      return shared;
     };
   }
 
-  #isOwn(line: Line): boolean {
-    return [...this.#own.values()].includes(line);
+  #isOwn(shared: SharedClient): boolean {
+    return [...this.#own.values()].includes(shared);
   }
 
-  async #use<T>(line: Line, ask: (line: Line) => Promise<T>): Promise<T> {
-    line.users++;
+  async #use<T>(shared: SharedClient, ask: (shared: SharedClient) => Promise<T>): Promise<T> {
+    shared.users++;
     try {
-      return await ask(line);
+      return await ask(shared);
     } finally {
-      this.#leave(line);
+      this.#leave(shared);
     }
   }
 
   /** A line that nobody uses any more is closed, but for the node's own. */
-  #leave(line: Line): void {
-    line.users--;
-    if (line.users > 0 || this.#isOwn(line)) return;
-    line.client.close();
-    this.#lines.delete(line);
+  #leave(shared: SharedClient): void {
+    shared.users--;
+    if (shared.users > 0 || this.#isOwn(shared)) return;
+    shared.client.close();
+    this.#clients.delete(shared);
   }
 }

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { newAgent } from '../../../../src/core/agent.js';
 import type { AgentState } from '../../../../src/core/state/state.js';
 import { agentIndex, entry, type Entry } from '../../../../src/core/types/ids.js';
-import { AnswerCheck, type Difference } from '../../../../src/server/app/divergence/response-check.js';
+import { ResponseCheck, type Difference } from '../../../../src/server/app/divergence/response-check.js';
 import { Comparison } from '../../../../src/server/app/divergence/comparison.js';
 import { digestOf, digestsOf, MAX_DIGESTS } from '../../../../src/server/app/divergence/digests.js';
 import { config } from '../../../support/make.js';
@@ -23,7 +23,7 @@ function answering(self: number, count: number, answerTo: (at: number) => string
 
 class World {
   readonly record = new MemoryRecord();
-  readonly check = new AnswerCheck(this.record);
+  readonly check = new ResponseCheck(this.record);
   readonly app = {
     lives: 1,
     has_begun: true,
@@ -61,7 +61,7 @@ class World {
   }
 
   async compareAll(): Promise<void> {
-    while (await this.comparison.look());
+    while (await this.comparison.poll());
   }
 }
 
@@ -156,7 +156,7 @@ describe('comparing applications (spec.md, "Response digests")', () => {
       expect(world.check.verdict).to.equal('changed');
       if (change === 'leader') Object.assign(world, { leader: answering(1, 20, wrongFrom(10)) });
       if (change === 'state') world.newest_state = 11;
-      await world.comparison.look();
+      await world.comparison.poll();
       expect(world.app.reloads, change).to.equal(change === 'nothing' ? 0 : 1);
       expect(world.differs_at, change).to.equal(change === 'nothing' ? 10 : undefined);
       expect(world.record.end, change).to.equal(change === 'leader' ? 10 : 20);

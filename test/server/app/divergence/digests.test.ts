@@ -7,9 +7,9 @@ import {
   digestAt,
   digestOf,
   readDigests,
-  toldDigests,
+  sentDigests,
 } from '../../../../src/server/app/divergence/digests.js';
-import { NOTHING_TOLD } from '../../../../src/server/app/divergence/sent-responses.js';
+import { NO_SENT_RESPONSES } from '../../../../src/server/app/divergence/sent-responses.js';
 import { heartbeat } from '../../../support/make.js';
 import { OneAgent } from '../../../support/one-agent.js';
 
@@ -32,11 +32,11 @@ describe('server, digests of answers (spec.md, "Response digests")', () => {
     const one = new OneAgent(0, 3, { has_app: true, app_follows: true }).lead();
     one.step({ type: 'app-attached', first: entry(0) }).log('x', 1);
     one.step({ type: 'app-response', entry: entry(0), value: 'x' });
-    const told = toldDigests(one.state, entry(0), 1, NOTHING_TOLD);
+    const told = sentDigests(one.state, entry(0), 1, NO_SENT_RESPONSES);
     expect(readDigests(told)).to.deep.equal([crc32('x')]);
     // A follower that hears of further entries has yet to read them.
     one.message(1, heartbeat(1, one.state.proposer.reign!.round + 1, 9));
-    expect(toldDigests(one.state, entry(0), 1, NOTHING_TOLD)).to.equal('');
+    expect(sentDigests(one.state, entry(0), 1, NO_SENT_RESPONSES)).to.equal('');
   });
 
   it('tell an empty answer from none, and from one that is too large', () => {

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { entry } from '../../../../src/core/types/ids.js';
-import { AnswerCheck, differenceAt } from '../../../../src/server/app/divergence/response-check.js';
-import { AppDoubts } from '../../../../src/server/app/divergence/divergence-handler.js';
+import { ResponseCheck, differenceAt } from '../../../../src/server/app/divergence/response-check.js';
+import { DivergenceHandler } from '../../../../src/server/app/divergence/divergence-handler.js';
 import { digestOf } from '../../../../src/server/app/divergence/digests.js';
 import { MemoryRecord } from '../memory-record.js';
 
@@ -10,12 +10,12 @@ class Harness {
   readonly record = new MemoryRecord();
   readonly done: string[] = [];
   leads = false;
-  readonly doubts: AppDoubts;
+  readonly divergence: DivergenceHandler;
 
   constructor(...told: readonly string[]) {
     told.forEach((answer, i) => this.record.set(entry(i), digestOf(answer)));
-    this.doubts = new AppDoubts({
-      check: new AnswerCheck(this.record),
+    this.divergence = new DivergenceHandler({
+      check: new ResponseCheck(this.record),
       driver: {
         dispatch: (event) => {
           if (event.type === 'app-attached') this.done.push(event.reads === true ? 'reads' : 'no reads');
@@ -36,8 +36,8 @@ class Harness {
 
   /** A life of the application; returns which of its answers are passed on. */
   async life(...answers: readonly string[]): Promise<string[]> {
-    this.doubts.attached(entry(0), true, entry(0));
-    const passed = answers.filter((answer, i) => this.doubts.passes(entry(i), answer));
+    this.divergence.attached(entry(0), true, entry(0));
+    const passed = answers.filter((answer, i) => this.divergence.passes(entry(i), answer));
     await Promise.resolve();
     return passed;
   }
@@ -60,13 +60,13 @@ describe('server, what follows where an application answers otherwise than clien
       'warn app-diverged',
       'begins anew',
     ]);
-    expect(harness.doubts.obstacle).to.equal(undefined);
-    harness.doubts.detached();
+    expect(harness.divergence.obstacle).to.equal(undefined);
+    harness.divergence.detached();
     expect(await harness.life('a', 'x', 'new')).to.deep.equal(['a']);
     expect(harness.news).to.deep.equal([
       ...['reads', 'no reads', 'others first', 'error app-changed, and how', 'app-failed'],
     ]);
-    expect(harness.doubts.obstacle).to.equal(
+    expect(harness.divergence.obstacle).to.equal(
       'the application answers entry 1 otherwise than clients were told',
     );
   });
@@ -74,20 +74,20 @@ describe('server, what follows where an application answers otherwise than clien
   it('is no more than a warning and the lead for others, if it depends on more than the log', async () => {
     const harness = new Harness('a', 'b');
     await harness.life('a', 'x');
-    harness.doubts.detached();
+    harness.divergence.detached();
     expect(harness.news).to.include('begins anew');
     expect(await harness.life('a', 'y', 'new')).to.deep.equal(['a', 'y', 'new']);
     expect(harness.news).to.deep.equal(['no reads', 'others first', 'error app-diverged']);
     harness.leads = true;
-    harness.doubts.turn();
+    harness.divergence.turn();
     expect(harness.news, 'nobody else leads').to.deep.equal(['reads', 'as good as others']);
-    expect(harness.doubts.obstacle).to.equal(undefined);
+    expect(harness.divergence.obstacle).to.equal(undefined);
   });
 
   it('is over when the next life answers as clients were told', async () => {
     const harness = new Harness('a', 'b');
     await harness.life('a', 'x');
-    harness.doubts.detached();
+    harness.divergence.detached();
     expect(harness.news).to.include('begins anew');
     expect(await harness.life('a', 'b')).to.deep.equal(['a', 'b']);
     expect(harness.news).to.deep.equal(['no reads', 'others first', 'reads', 'as good as others']);
@@ -96,7 +96,7 @@ describe('server, what follows where an application answers otherwise than clien
   it('is the same for what the leader of the moment has answered otherwise', async () => {
     const harness = new Harness();
     await harness.life('a', 'b');
-    harness.doubts.differ(differenceAt(entry(1), 'b'));
+    harness.divergence.differ(differenceAt(entry(1), 'b'));
     await Promise.resolve();
     expect(harness.news).to.include('begins anew').and.include('no reads');
   });

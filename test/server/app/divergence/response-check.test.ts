@@ -1,17 +1,17 @@
 import { expect } from 'chai';
 import { entry } from '../../../../src/core/types/ids.js';
-import { AnswerCheck, differenceAt } from '../../../../src/server/app/divergence/response-check.js';
+import { ResponseCheck, differenceAt } from '../../../../src/server/app/divergence/response-check.js';
 import { digestOf } from '../../../../src/server/app/divergence/digests.js';
 import { MemoryRecord } from '../memory-record.js';
 
 /** An application that clients were answered by, `told` of it where that is known, and another life of it for each row. */
-function lives(told: readonly (string | undefined)[], ...all: readonly (readonly string[])[]): AnswerCheck {
+function lives(told: readonly (string | undefined)[], ...all: readonly (readonly string[])[]): ResponseCheck {
   const record = new MemoryRecord();
   told.forEach((answer, i) => record.set(entry(i), answer === undefined ? 0 : digestOf(answer)));
-  const check = new AnswerCheck(record);
+  const check = new ResponseCheck(record);
   for (const life of all) {
     check.begin(entry(0));
-    life.forEach((answer, i) => check.look(entry(i), answer));
+    life.forEach((answer, i) => check.verify(entry(i), answer));
   }
   return check;
 }
@@ -40,9 +40,9 @@ describe('server, an application held against what clients were answered', () =>
     expect(lives(['a', 'x'], ['a', '']).verdict).to.equal('suspected');
     const record = new MemoryRecord();
     record.set(entry(0), digestOf('', 7));
-    const check = new AnswerCheck(record);
-    expect(check.look(entry(0), '', 7)).to.equal(undefined);
-    expect(check.look(entry(0), '')).to.equal('suspected');
+    const check = new ResponseCheck(record);
+    expect(check.verify(entry(0), '', 7)).to.equal(undefined);
+    expect(check.verify(entry(0), '')).to.equal('suspected');
   });
 
   it('lets one go on that answers otherwise each time', () => {

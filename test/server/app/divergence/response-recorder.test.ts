@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { entry } from '../../../../src/core/types/ids.js';
-import { AnswerKeeper } from '../../../../src/server/app/divergence/response-recorder.js';
+import { ResponseRecorder } from '../../../../src/server/app/divergence/response-recorder.js';
 import { heartbeat } from '../../../support/make.js';
 import { OneAgent } from '../../../support/one-agent.js';
 import { MemoryRecord } from '../memory-record.js';
@@ -26,7 +26,7 @@ function leader() {
     timers.push(act);
     return () => undefined;
   };
-  const keeper = new AnswerKeeper(one.state, record, () => clock.now_ms, after);
+  const keeper = new ResponseRecorder(one.state, record, () => clock.now_ms, after);
   keeper.start();
   const answer = (i: number): void => {
     one.log(`${i}`, i + 1).step({ type: 'app-response', entry: entry(i), value: `${i}` });

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { MessageType } from '../../../../src/core/types/message.js';
 import type { AppListener } from '../../../../src/server/app/runner/app-run.js';
-import { openOwnListener } from '../../../../src/server/app/runner/owner-checked-listener.js';
+import { openOwnerCheckedListener } from '../../../../src/server/app/runner/owner-checked-listener.js';
 import { ownerIn, ownerOf, userNumber } from '../../../../src/process/owner.js';
 import { Inbox } from '../../../net/support.js';
 import { altered, expectInTable, type Change } from '../../../support/altered.js';
@@ -64,7 +64,7 @@ describe('an application that runs as another user', () => {
     (isRoot ? it : it.skip)(`${title}${isRoot ? '' : ' (skipped: needs root)'}`, async () => {
       const heard: string[] = [];
       const closed = new Inbox<unknown>('closed connections');
-      const listener = await openOwnListener(app_user)(
+      const listener = await openOwnerCheckedListener(app_user)(
         {
           onMessage: () => void heard.push('message'),
           onEnded: (connection) => {
@@ -99,11 +99,11 @@ describe('an application that runs as another user', () => {
 type Owning = typeof import('../../../../src/server/app/runner/owner-checked-listener.js') &
   typeof import('../../../../src/process/owner.js');
 
-const right: Owning = { openOwnListener, ownerIn, ownerOf, userNumber };
+const right: Owning = { openOwnerCheckedListener: openOwnerCheckedListener, ownerIn, ownerOf, userNumber };
 
 /** What is heard, and answered, of somebody who says that he is the application. `find` is asked whose process he is. */
 async function heardOf(
-  { openOwnListener: open }: Owning,
+  { openOwnerCheckedListener: open }: Owning,
   find: (socket: Socket, ...ports: Parameters<typeof ownerOf>) => ReturnType<typeof ownerOf>,
 ): Promise<{ readonly heard: readonly string[]; readonly said: string }> {
   const heard: string[] = [];

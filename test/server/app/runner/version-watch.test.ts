@@ -39,11 +39,11 @@ describe('the version of an application that runs', () => {
     await watch.open();
     const first = watch.version;
     expect(first).to.match(/^[0-9a-f]{8}$/);
-    await watch.look();
+    await watch.scan();
     expect(await watch.wasCopied()).to.equal(false);
     await edit('second');
     expect([watch.version, seen]).to.deep.equal([first, []]);
-    await watch.look();
+    await watch.scan();
     expect(watch.version)
       .to.match(/^[0-9a-f]{8}$/)
       .and.not.to.equal(first);
@@ -58,17 +58,17 @@ describe('the version of an application that runs', () => {
     await watch.open();
     const before = watch.version;
     await writeFile(join(folder, 'bank.py'), Buffer.alloc(32 * 1024 * 1024));
-    await watch.look();
+    await watch.scan();
     expect(watch.version, 'the process may begin').to.equal(before);
-    await watch.looking;
-    expect([watch.looking, seen]).to.deep.equal([undefined, [watch.version]]);
+    await watch.scanning;
+    expect([watch.scanning, seen]).to.deep.equal([undefined, [watch.version]]);
   });
 
   it('is what was given, whatever the files are, and also without a command', async () => {
     for (const command of [`python3 ${folder}/bank.py`, undefined]) {
       const watch = watching(command, '2.4.1');
       await watch.open();
-      await watch.look();
+      await watch.scan();
       await edit('second');
       expect([await watch.wasCopied(), watch.version]).to.deep.equal([false, '2.4.1']);
     }
@@ -89,25 +89,25 @@ describe('the version of an application that runs', () => {
     await watch.open();
     for (let part = 0; part < 5; part++) {
       await edit(`begun ${part}`);
-      await watch.look();
+      await watch.scan();
       await edit(`more ${part}`);
       expect(await watch.wasCopied(), `part ${part}`).to.equal(true);
       expect(watch.is_sure).to.equal(false);
     }
-    await watch.look();
+    await watch.scan();
     expect(await watch.wasCopied()).to.equal(false);
     expect(watch.is_sure).to.equal(true);
     expect(watch.version).to.equal(seen.at(-1)).and.not.to.equal(undefined);
 
-    await watch.look();
+    await watch.scan();
     await edit('written by itself');
     expect(await watch.wasCopied()).to.equal(true);
-    await watch.look();
+    await watch.scan();
     await edit('written by itself once more');
     expect(await watch.wasCopied()).to.equal(false);
     expect(watch.version).to.equal(undefined);
     expect(lines.at(-1)).to.match(/^warn app-version: the application changes files .*--app-version$/);
-    await watch.look();
+    await watch.scan();
     expect([await watch.wasCopied(), watch.version]).to.deep.equal([false, undefined]);
   });
 
@@ -125,9 +125,9 @@ describe('the version of an application that runs', () => {
       source,
       timing: { copy_pause_ms: 1, grace_ms: 3_000 },
       watch: {
-        looking: undefined,
-        look: async () => {
-          await watch.look();
+        scanning: undefined,
+        scan: async () => {
+          await watch.scan();
           if (looks++ === 0) await writeFile(join(programs.folder, 'rules.mjs'), 'the last file to come');
         },
         wasCopied: async () => {
