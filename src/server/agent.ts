@@ -100,7 +100,10 @@ export class Agent extends EventEmitter<AgentEvents> {
   async #open(): Promise<Node> {
     const onFatal = (error: Error): void => this.#fail(error);
     const recovered = await recover({
-      ...{ options: this.#options, log: this.#log, cleanup: this.#cleanup, onFatal },
+      options: this.#options,
+      log: this.#log,
+      cleanup: this.#cleanup,
+      onFatal,
       onIdentified: (described) => (this.#described = described),
     });
     const node = new Node(recovered, {

@@ -155,7 +155,12 @@ export class Node implements StatusSource {
     this.#members.reservePlaces();
     if (options.listen !== undefined) await saveListenAddress(disk, options.data_dir, options.listen);
     const http = await openHttp({
-      ...{ options, state, security, max_connections, log, monitor: this.#monitor },
+      options,
+      state,
+      security,
+      max_connections,
+      log,
+      monitor: this.#monitor,
       status: () => this.status,
       own: this.#listener.address,
       routes: flight_recorder.routes,
@@ -168,7 +173,11 @@ export class Node implements StatusSource {
   async #attachApplication(): Promise<void> {
     const { options, state, journal, application, snapshots, security } = this.#recovered;
     await snapshots.attach({
-      ...{ state, here: security.here, journal, driver: this.#driver, app: application },
+      state,
+      here: security.here,
+      journal,
+      driver: this.#driver,
+      app: application,
       log_bytes: options.snapshot_log_bytes ?? SNAPSHOT_LOG_BYTES,
       allKnow: (format) => this.#peers.whyNotAll(format) === undefined,
     });
@@ -256,7 +265,13 @@ export class Node implements StatusSource {
     const { options, identity, state, journal, began, notes, security, clock, log, application } =
       this.#recovered;
     return new Peers({
-      ...{ identity, state, journal, began, notes, clock, log },
+      identity,
+      state,
+      journal,
+      began,
+      notes,
+      clock,
+      log,
       directory: options.data_dir,
       socket: this.#socket,
       here: security.here,
@@ -354,7 +369,10 @@ export class Node implements StatusSource {
   #newWatches(): Watches {
     const { state, application, clock } = this.#recovered;
     return new Watches({
-      ...{ state, clock, after: afterTimeout, driver: this.#driver },
+      state,
+      clock,
+      after: afterTimeout,
+      driver: this.#driver,
       ask: (index, reads) => application.read(index, reads),
       onNote: (code) => this.#refused.count(code),
     });
@@ -375,7 +393,11 @@ export class Node implements StatusSource {
   #newMembers(): Members {
     const { identity, state, log } = this.#recovered;
     return new Members({
-      ...{ state, journal: identity.journal, peers: this.#peers, driver: this.#driver, log },
+      state,
+      journal: identity.journal,
+      peers: this.#peers,
+      driver: this.#driver,
+      log,
       reserve: (hosts, places) => this.#listener.reserve(hosts, places),
       notifyClients: () => {
         this.#driver.tellMembers();
@@ -390,7 +412,11 @@ export class Node implements StatusSource {
   #newComparison(): Comparison {
     const { state, application, record, snapshots, security } = this.#recovered;
     return new Comparison({
-      ...{ state, here: security.here, app: application, check: application.answers, record },
+      state,
+      here: security.here,
+      app: application,
+      check: application.answers,
+      record,
       ask: queryDigests,
       keeper: this.#responses,
       newestState: () => snapshots.newest,
@@ -408,18 +434,18 @@ export class Node implements StatusSource {
       return { asked: textOf((await journal.read(entry)).decree.value), told };
     };
     return new Versions({
-      ...{
-        state,
-        application,
-        snapshots,
-        peers: this.#peers,
-        handover,
-        unanswered_index,
-        explain,
-        driver: this.#driver,
-        log,
-      },
-      ...{ drawHex, after: afterTimeout, now_ms: () => performance.now() },
+      state,
+      application,
+      snapshots,
+      peers: this.#peers,
+      handover,
+      unanswered_index,
+      explain,
+      driver: this.#driver,
+      log,
+      drawHex,
+      after: afterTimeout,
+      now_ms: () => performance.now(),
     });
   }
 
@@ -429,7 +455,10 @@ export class Node implements StatusSource {
     const pass =
       guard && new NodeCredentials(options.data_dir, state.config.self + 1, 'operate', () => guard.keyring);
     return new Keepers({
-      ...{ state, driver: this.#driver, peers: this.#peers, handover: this.#members.handover },
+      state,
+      driver: this.#driver,
+      peers: this.#peers,
+      handover: this.#members.handover,
       servers: () => clientServers(this.#listener.address, state),
       credentials: async () => (await pass?.path()) ?? '',
       onRuns: (moved) => this.#monitor.programRuns(moved),
@@ -445,8 +474,15 @@ export class Node implements StatusSource {
       return peer && hasAnswered(security.here, peer, entry);
     };
     const skips = new Skips({
-      ...{ state, application, told, hasGotPast, peers: this.#peers, driver: this.#driver },
-      ...{ drawHex, after: afterTimeout, now_ms: () => performance.now() },
+      state,
+      application,
+      told,
+      hasGotPast,
+      peers: this.#peers,
+      driver: this.#driver,
+      drawHex,
+      after: afterTimeout,
+      now_ms: () => performance.now(),
     });
     return {
       rewrite: (entry) => this.#versions.rewrite(entry),
@@ -457,9 +493,18 @@ export class Node implements StatusSource {
   #newListener(): ClientListener {
     const { options, identity, state, application, record: told, security, log } = this.#recovered;
     return newClientPort({
-      ...{ options, state, application, told, security, log },
-      ...{ driver: this.#driver, watches: this.#watches, members: this.#members },
-      ...{ decisions: this.#newDecisions(), peers: this.#peers, socket: this.#socket },
+      options,
+      state,
+      application,
+      told,
+      security,
+      log,
+      driver: this.#driver,
+      watches: this.#watches,
+      members: this.#members,
+      decisions: this.#newDecisions(),
+      peers: this.#peers,
+      socket: this.#socket,
       keepers: this.keepers,
       before: identity.before,
       limits: shareDescriptors(options).listener,

@@ -114,7 +114,9 @@ export async function recover({
   cleanup.add(() => note.keep({ silent_from: unanswered_index.from }));
   const programs = await callPrograms(options, log);
   const { application, record } = await openApplication(identity, options, {
-    ...{ states: snapshots.states, note, log },
+    states: snapshots.states,
+    note,
+    log,
   });
   onIdentified({
     address: identity.self,
@@ -138,25 +140,33 @@ export async function recover({
   const notes = await readMemberMetadata(data_dir, identity.agents);
   const address = await resolveListenAddress(identity, options);
   const security = await Security.open(options, {
-    ...{ state, here: address, place: advertisedAddress(state, identity) },
-    ...{ now_ms: clock.now_ms, log },
+    state,
+    here: address,
+    place: advertisedAddress(state, identity),
+    now_ms: clock.now_ms,
+    log,
   });
   cleanup.add(() => security.stop());
   return {
-    ...{
-      options,
-      log,
-      clock,
-      started_ms,
-      identity,
-      state,
-      snapshots,
-      application,
-      record,
-      unanswered_index,
-      earlier,
-    },
-    ...{ programs, journal, began, flushes, flight_recorder, notes, address, security },
+    options,
+    log,
+    clock,
+    started_ms,
+    identity,
+    state,
+    snapshots,
+    application,
+    record,
+    unanswered_index,
+    earlier,
+    programs,
+    journal,
+    began,
+    flushes,
+    flight_recorder,
+    notes,
+    address,
+    security,
   };
 }
 

@@ -23,19 +23,29 @@ export class Scheduler {
   ) {
     const { now_ms } = clock;
     this.time = new Timekeeper({
-      ...{ state, now_ms, wall_ms: Date.now, log, dispatch },
+      state,
+      now_ms,
+      wall_ms: Date.now,
+      log,
+      dispatch,
       isWanted: () => application.wants_time,
       whyNotAll: (format) => peers().whyNotAll(format),
       answered: () => entryOf(Math.max(earlier, record.end)),
     });
     this.due = new AlarmScheduler({
-      ...{ app: application, now_ms, after: afterTimeout, dispatch },
+      app: application,
+      now_ms,
+      after: afterTimeout,
+      dispatch,
       reign: () => state.proposer.reign,
       time_ms: () => this.time.time_ms,
     });
     const name = new ClusterName({ state, dispatch, now_ms, drawHex });
     this.calls = new Calls({
-      ...{ programs, now_ms, after: afterTimeout, log },
+      programs,
+      now_ms,
+      after: afterTimeout,
+      log,
       round: () => ownRound(state),
       open: () => {
         const calls = this.due.wishes?.calls;

@@ -67,7 +67,13 @@ export function summaryOfProcess(
   const { replay_to, state_bytes, differs_at, is_other } = about;
   const obstacle = about.obstacle ?? appObstacle({ ...status, replay_to, is_other }) ?? null;
   return {
-    ...{ ...status, next, done, busy, failing_entry, hanging_entry, obstacle },
+    ...status,
+    next,
+    done,
+    busy,
+    failing_entry,
+    hanging_entry,
+    obstacle,
     ...(busy === 'loading' && { state_bytes }),
     ...(done !== null && done < replay_to && { replay_to }),
     ...(differs_at !== undefined && { differs_at }),

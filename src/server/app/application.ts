@@ -164,7 +164,13 @@ export class Application {
     });
     this.#divergence = divergence;
     return new AppRole({
-      ...{ version, divergence, standby: this.standby, driver, done, forget, reload },
+      version,
+      divergence,
+      standby: this.standby,
+      driver,
+      done,
+      forget,
+      reload,
       deciding: () => said.deciding,
       skips: () => said.skips,
       next: () => this.#process?.status.next,
@@ -329,7 +335,9 @@ export class Application {
       : (this.obstacle ?? lacking);
     return summaryOfProcess(this.#process.status, {
       ...about,
-      ...{ obstacle, differs_at: difference?.entry, state_bytes: this.#state_bytes },
+      obstacle,
+      differs_at: difference?.entry,
+      state_bytes: this.#state_bytes,
       is_other: this.#role?.decides === false,
     });
   }

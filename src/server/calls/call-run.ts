@@ -122,8 +122,12 @@ export class CallRun {
       return;
     }
     this.#child = new AppChild({
-      ...{ file: program.file, args: program.args, env: { ...program.env, PAXOS_CALL: key } },
-      ...{ grace_ms, pipes, log },
+      file: program.file,
+      args: program.args,
+      env: { ...program.env, PAXOS_CALL: key },
+      grace_ms,
+      pipes,
+      log,
       onGone: (reason, code) => {
         if (this.#child?.pid === undefined) this.#open = 0;
         this.#onGone(reason, code);

@@ -123,8 +123,11 @@ export class Calls {
     }
     const now_ms = this.#options.now_ms();
     return [...first].map(([name, { attempt, open }]) => ({
-      ...{ name, open, is_named: attempt.queue.program !== undefined },
-      ...{ tries: attempt.tries, reason: attempt.reason },
+      name,
+      open,
+      is_named: attempt.queue.program !== undefined,
+      tries: attempt.tries,
+      reason: attempt.reason,
       next_in_ms: attempt.state === 'busy' ? null : Math.max(0, attempt.at_ms - now_ms),
       failing_ms: attempt.failing_ms === undefined ? 0 : now_ms - attempt.failing_ms,
     }));
@@ -243,7 +246,9 @@ export class Calls {
     if (queue.program === undefined) return;
     attempt.tries++;
     attempt.run = run({
-      ...{ program: queue.program, value: call.value, log },
+      program: queue.program,
+      value: call.value,
+      log,
       key: keyOf(call),
       onOver: (end) => this.#over(attempt, end),
     });

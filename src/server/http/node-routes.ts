@@ -27,7 +27,9 @@ function file(path: string, type: string): Route {
     open_to: 'everybody',
     // Kept by browsers only as long as it is the same: another release brings another one.
     answer: async () => ({
-      ...{ code: 200, type, body: await (text ??= read()) },
+      code: 200,
+      type,
+      body: await (text ??= read()),
       headers: { 'cache-control': 'no-cache' },
     }),
   };

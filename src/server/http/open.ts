@@ -86,7 +86,9 @@ function newRequests(
     forwarder: options.http_requests === true ? forwarder : undefined,
     names: () => [
       ...[http, ...members()].map(({ address }) => address),
-      ...[hostname(), ...http_names, ...(guard?.names ?? [])],
+      hostname(),
+      ...http_names,
+      ...(guard?.names ?? []),
     ],
   });
 }

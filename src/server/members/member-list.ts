@@ -117,7 +117,8 @@ export function memberList(
       const clock = clock_ahead_ms !== undefined && { clock_ahead_ms: Math.round(clock_ahead_ms) };
       if (index === config.self)
         return {
-          ...{ ...place, ...own(state, unfit, programText(runs) + plan) },
+          ...place,
+          ...own(state, unfit, programText(runs) + plan),
           ...(runs > 0 && { runs_program: true as const }),
           ...(version !== undefined && { version }),
           ...(standby !== undefined && { standby }),

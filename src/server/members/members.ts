@@ -42,7 +42,10 @@ export class Members {
   constructor(private readonly options: MembersOptions) {
     const { state, journal, peers, driver, noSubstitute } = options;
     this.handover = new Handover({
-      ...{ state, peers, driver, noSubstitute },
+      state,
+      peers,
+      driver,
+      noSubstitute,
       after: afterTimeout,
       now_ms: () => performance.now(),
     });

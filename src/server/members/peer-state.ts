@@ -55,7 +55,10 @@ export interface PeerState {
 export type ReportedState = Omit<PeerState, 'refusal' | 'is_present' | 'heard_ms_ago'>;
 
 export const NOTHING_REPORTED: ReportedState = {
-  ...{ behind: undefined, release: undefined, unfit: undefined, version: undefined },
+  behind: undefined,
+  release: undefined,
+  unfit: undefined,
+  version: undefined,
 };
 
 /** `behind`: how many entries the sender lacked. */
@@ -67,7 +70,13 @@ export function reportedBy(
   const { committed } = greeting;
   const said = (text: string): string | undefined => (text === '' ? undefined : text);
   return {
-    ...{ committed, behind, release, unfit: said(unfit), version: said(version), standby, keeps },
+    committed,
+    behind,
+    release,
+    unfit: said(unfit),
+    version: said(version),
+    standby,
+    keeps,
     next: next_version === '' ? undefined : { version: next_version, state: entryBefore(next_state) },
     saved: saved > 0 ? saved : undefined,
     silent_from: entryBefore(silent_from),

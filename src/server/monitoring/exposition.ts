@@ -56,7 +56,9 @@ function register({ Counter, Gauge }: Library, registry: Registry, metric: Metri
 function histogram({ name, help, durations }: Metric & { type: 'histogram' }): LibraryMetric {
   const values = [
     ...buckets(durations).map(({ le, count }) => ({
-      ...{ value: count, labels: { le }, metricName: `${name}_bucket` },
+      value: count,
+      labels: { le },
+      metricName: `${name}_bucket`,
     })),
     { value: durations.sum_ms / 1000, labels: {}, metricName: `${name}_sum` },
     { value: durations.count, labels: {}, metricName: `${name}_count` },

@@ -35,7 +35,9 @@ export interface MetricSources {
 }
 
 const number = (type: 'counter' | 'gauge', name: string, help: string, value: number | boolean): Metric => ({
-  ...{ type, name: `paxosd_${name}`, help },
+  type,
+  name: `paxosd_${name}`,
+  help,
   values: [{ value: Number(value) }],
 });
 const counter = number.bind(undefined, 'counter');
@@ -108,7 +110,10 @@ function requests({ status, stopwatch }: MetricSources): Metric[] {
 
 function durations({ whole, quorum, application, flush }: Stopwatch): Metric[] {
   const histogram = (name: string, help: string, of: Durations): Metric => ({
-    ...{ type: 'histogram', name: `paxosd_${name}_duration_seconds`, help, durations: of },
+    type: 'histogram',
+    name: `paxosd_${name}_duration_seconds`,
+    help,
+    durations: of,
   });
   return [
     histogram('request', 'From the arrival of a request to its answer.', whole),

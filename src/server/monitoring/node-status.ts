@@ -78,7 +78,10 @@ export function nodeStatus(state: AgentState, sources: NodeSources): AgentStatus
     watches: watches.size,
     security: {
       key: trust?.keyring.keys[0].name ?? null,
-      ...{ is_open, keys, plain, anonymous },
+      is_open,
+      keys,
+      plain,
+      anonymous,
       isSealed: (peer) => trust?.keyOf(peer) !== undefined,
     },
     refused: refused.all(),

@@ -37,7 +37,8 @@ function keptIn(value: unknown): SelfReport['kept'] {
   if (program === null || file === null) return null;
   const { p50_ms, p99_ms } = fieldsOf(kept['held_back']);
   return {
-    ...{ program, file },
+    program,
+    file,
     bytes: numberIn(kept, 'bytes'),
     epoch: numberIn(kept, 'epoch'),
     starts: numberIn(kept, 'starts'),
@@ -67,9 +68,13 @@ function callsIn(value: unknown): SelfReport['calls'] {
     if (name === null) return [];
     return [
       {
-        ...{ name, open: numberIn(call, 'open'), is_named: call['is_named'] !== false },
-        ...{ tries: numberIn(call, 'tries'), reason: textOrNull(call['reason']) ?? '' },
-        ...{ next_in_ms: numberOrNull(call['next_in_ms']), failing_ms: numberIn(call, 'failing_ms') },
+        name,
+        open: numberIn(call, 'open'),
+        is_named: call['is_named'] !== false,
+        tries: numberIn(call, 'tries'),
+        reason: textOrNull(call['reason']) ?? '',
+        next_in_ms: numberOrNull(call['next_in_ms']),
+        failing_ms: numberIn(call, 'failing_ms'),
       },
     ];
   });

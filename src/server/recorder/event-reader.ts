@@ -140,7 +140,9 @@ export class EventReader {
     const value = this.#value() ?? '';
     return {
       type: MessageType.ClientRequest,
-      ...{ request, entry: entry(0), value },
+      request,
+      entry: entry(0),
+      value,
       ...(isRead && { read: true }),
     };
   }

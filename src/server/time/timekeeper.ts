@@ -60,7 +60,10 @@ export class Timekeeper implements TimeSource {
     const { state, now_ms, wall_ms } = options;
     this.#options = options;
     this.clock = new ClusterClock({
-      ...{ now_ms, wall_ms, self: state.config.self, logged: () => this.logged },
+      now_ms,
+      wall_ms,
+      self: state.config.self,
+      logged: () => this.logged,
       voters: () => state.learner.membership.voters,
     });
   }

@@ -109,7 +109,12 @@ export class Versions {
     const { state, application, snapshots, peers, handover, driver, drawHex, after, now_ms, log } = options;
     this.#options = options;
     this.#cutover = new Cutover({
-      ...{ state, driver, drawHex, after, now_ms, log },
+      state,
+      driver,
+      drawHex,
+      after,
+      now_ms,
+      log,
       voters: () => this.#voters,
       isSure: () => application.is_version_sure,
       isNewest: () => !this.#reloader.is_due,
@@ -122,7 +127,8 @@ export class Versions {
       allKnow: (format) => peers.whyNotAll(format) === undefined,
     });
     this.#reloader = new StandbyReloader({
-      ...{ now_ms, log },
+      now_ms,
+      log,
       saved: () => this.#saved,
       known: () => state.learner.committed,
       kept: () => snapshots.kept,
@@ -373,12 +379,10 @@ export class Versions {
     const waiting = isThere && {
       state: life.state,
       agreed: standby.agreed(entryOf(done)),
-      ...{
-        is_alike: standby.is_alike,
-        loads: summary.saves,
-        is_fresh: false,
-        about: describe(standby.seen, state.learner.deciding?.version, version),
-      },
+      is_alike: standby.is_alike,
+      loads: summary.saves,
+      is_fresh: false,
+      about: describe(standby.seen, state.learner.deciding?.version, version),
     };
     const fresh = { state: entryOf(0), agreed: entryOf(0), is_alike: true, loads: true, is_fresh, about: '' };
     return {
@@ -436,8 +440,14 @@ export class Versions {
     const { is_fresh, lacks_state, standby } = application;
     const { deciding, skips } = state.learner;
     return wantedStates({
-      ...{ is_fresh, lacks_state, skips, next: this.#next?.state, life: standby.life?.state },
-      ...{ deciding, decides: runsActiveVersion(state), kept: snapshots.kept },
+      is_fresh,
+      lacks_state,
+      skips,
+      next: this.#next?.state,
+      life: standby.life?.state,
+      deciding,
+      decides: runsActiveVersion(state),
+      kept: snapshots.kept,
     });
   }
 }

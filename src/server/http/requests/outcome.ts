@@ -74,7 +74,9 @@ export function write(outcome: Outcome, as_text: boolean): Answer {
   const key: Answer['headers'] = outcome.key === undefined ? {} : { 'idempotency-key': outcome.key };
   const in_json = outcome.key === undefined ? {} : { idempotency_key: outcome.key };
   const text = (code: number, body: string, headers: Answer['headers']): Answer => ({
-    ...{ code, type: 'text/plain; charset=utf-8', body },
+    code,
+    type: 'text/plain; charset=utf-8',
+    body,
     ...(headers && { headers }),
   });
   if ('status' in outcome) {
