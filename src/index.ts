@@ -1,5 +1,5 @@
 /**
- * paxosd as a library: make an agent, run it, watch it, stop it. The command line is a thin user of this.
+ * The library API: create, start, monitor and stop an agent. The command line is built on it.
  *
  * ```ts
  * import { createAgent, initialise } from 'paxosd';
