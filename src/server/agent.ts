@@ -9,31 +9,34 @@ import { CleanupStack } from './common/cleanup-stack.js';
 import { recover, type StatusSource } from './recovery.js';
 import type { AgentStatus } from './monitoring/status.js';
 
-/** What can be watched of an agent. */
+/** Events emitted by an `Agent`. */
 export interface AgentEvents {
-  /** The leader that this agent follows, itself perhaps, has changed; undefined: none is known. */
+  /** The leader changed. It may be this agent; undefined if no leader is known. */
   leader: [leader: string | undefined];
-  /** Every entry below `committed` is chosen and known here. */
+  /** The commit index advanced: this agent knows that every entry below `committed` is chosen. */
   committed: [committed: number];
-  /** The agent has stopped, on request or because it was told Done. */
+  /** The agent stopped after `stop` or a Done message. */
   stopped: [];
-  /** The agent had to stop: its disk or the program itself is at fault. Nothing was sent after that. */
+  /**
+   * The agent stopped because of a disk failure, an internal error or its removal from the cluster. It sends
+   * nothing after the failure.
+   */
   failed: [error: Error];
 }
 
 const silent: Log = () => undefined;
 
 /**
- * One member of a cluster: an agent on UDP, a server for clients and log readers on TCP, a journal, and the application
- * (spec.md, "Roles"). Make it with `createAgent`, then `start` it.
+ * One member of a cluster: a Paxos agent on UDP, a TCP server for clients and log readers, a journal and the
+ * application (spec.md, "Roles"). Create it with `createAgent`, then call `start`.
  */
 export class Agent extends EventEmitter<AgentEvents> {
   readonly #options: AgentOptions;
   readonly #log: Log;
   readonly #cleanup: CleanupStack;
-  /** Known as soon as the data directory has said which node this is. */
+  /** Set as soon as the node's identity has been read from the data directory. */
   #described: StatusSource | undefined;
-  /** Made when all is recovered. */
+  /** Set when recovery is complete. */
   #node: Node | undefined;
   #opening: Promise<Node> | undefined;
   #stopping: Promise<void> | undefined;
@@ -47,17 +50,17 @@ export class Agent extends EventEmitter<AgentEvents> {
     this.#cleanup = new CleanupStack(this.#log);
   }
 
-  /** Where the agent listens, over UDP and TCP alike. Known once it has started. */
+  /** The address on which the agent listens, for both UDP and TCP. Available after `start`. */
   get address(): Address {
     return this.#description.address;
   }
 
-  /** The agent's state, as `/status` shows it. */
+  /** The agent's state, as served at `/status`. */
   get status(): AgentStatus {
     return this.#description.status;
   }
 
-  /** What the members tell one another of a program that they keep; undefined before the agent has started. */
+  /** The state that members exchange about a managed program (`--keep`); undefined before `start`. */
   get keepers(): Keepers | undefined {
     return this.#node?.keepers;
   }
@@ -68,8 +71,8 @@ export class Agent extends EventEmitter<AgentEvents> {
   }
 
   /**
-   * Recovers the journal, binds the ports and joins the cluster. Rejects, with everything released again, with a
-   * JournalError, ListenError or OptionError that says what is wrong, where, and what to do.
+   * Recovers the journal, binds the ports and joins the cluster. On failure, releases all resources and
+   * rejects with a JournalError, ListenError or OptionError that names the cause and the remedy.
    */
   async start(): Promise<void> {
     if (this.#phase !== 'new') throw new Error('an agent is started once; make another one');
@@ -119,8 +122,8 @@ export class Agent extends EventEmitter<AgentEvents> {
   }
 
   /**
-   * Stops: another node takes the lead over if this one has it, clients are told, the application is ended, the journal is
-   * flushed, the ports are free again.
+   * Shuts down gracefully: transfers leadership if this agent leads, notifies clients, stops the application,
+   * flushes the journal and closes the ports.
    */
   stop(): Promise<void> {
     this.#leaving ??= this.#phase === 'running' ? this.#leave() : this.#end();
@@ -128,8 +131,8 @@ export class Agent extends EventEmitter<AgentEvents> {
   }
 
   /**
-   * Writes what the agent has done lately into its data directory, and says in the log where: for a process that has to end at
-   * once. It does so by itself when the agent fails.
+   * Saves the flight recording to the data directory and logs its path. Call this before an abrupt exit; it
+   * happens automatically when the agent fails.
    */
   record(why: string): void {
     this.#node?.record(why);
@@ -147,7 +150,7 @@ export class Agent extends EventEmitter<AgentEvents> {
     return this.#stopping;
   }
 
-  /** In a method, as the compiler takes a field for unchanged across an await. */
+  /** A method, because TypeScript keeps the narrowed type of a field across an await. */
   #hasEnded(): boolean {
     return this.#phase === 'over';
   }
@@ -161,7 +164,7 @@ export class Agent extends EventEmitter<AgentEvents> {
     this.#log('info', 'stopped', 'has stopped');
   }
 
-  /** Resolves when nothing is being opened any more, so that all of it can be released. */
+  /** Resolves when startup has finished acquiring resources, so that cleanup covers all of them. */
   async #opened(): Promise<void> {
     await this.#opening?.catch(() => undefined);
   }
@@ -171,7 +174,7 @@ export class Agent extends EventEmitter<AgentEvents> {
     void this.#end();
   }
 
-  /** The cluster does without this node: it would only be in the way. */
+  /** Stops a node that was removed from the cluster. */
   #onRemoved(error: RemovedError): void {
     this.#log('warn', 'removed', error.message);
     this.#stopping ??= this.#stop().then(() => {
@@ -179,7 +182,9 @@ export class Agent extends EventEmitter<AgentEvents> {
     });
   }
 
-  /** The disk or the program is at fault: no message, vote or answer may leave any more. */
+  /**
+   * Stops after a disk failure or an internal error. No message, vote or response may be sent from here on.
+   */
   #fail(error: Error): void {
     if (this.#phase === 'over') return;
     this.#phase = 'over';
@@ -191,7 +196,7 @@ export class Agent extends EventEmitter<AgentEvents> {
   }
 }
 
-/** Makes an agent for a data directory that has been initialised; see `Agent`. */
+/** Creates an `Agent` for an initialised data directory. */
 export function createAgent(options: AgentOptions): Agent {
   return new Agent(options);
 }

@@ -35,7 +35,6 @@ export interface ClientPortOptions {
   readonly state: AgentState;
   readonly limits: ListenerLimits;
   readonly application: Application;
-  /** What clients were told. */
   readonly told: SentResponses;
   readonly driver: Driver;
   readonly watches: Watches;
@@ -46,16 +45,18 @@ export interface ClientPortOptions {
   readonly before?: readonly Predecessor[] | undefined;
   readonly socket: AgentSocket;
   readonly security: Security;
-  /** What the node calls itself in what it says. */
+  /** The sender address that the node puts in its messages. */
   readonly self: Address;
   readonly refused: Counters<string>;
-  /** How this node is, for other members. */
+  /** Returns this node's status report for other members. */
   readonly report: () => object;
   readonly onDone: (who: string) => void;
   readonly log: Log;
 }
 
-/** The TCP port of a node, which has yet to `listen`: it hands each message to the part that handles it. */
+/**
+ * Creates the node's TCP listener, which routes each message to its handler. The caller must call `listen`.
+ */
 export function newClientPort(parts: ClientPortOptions): ClientListener {
   const { state, limits, application, driver, watches, peers, socket, security, self, refused, log } = parts;
   const requests = new ClientRequests(parts);
@@ -105,7 +106,7 @@ export function newClientPort(parts: ClientPortOptions): ClientListener {
   });
 }
 
-/** Hands the messages of clients on: to the core, the application, or the node around both. */
+/** Routes client messages to the core, the application or the node. */
 class ClientRequests {
   readonly #options: ClientPortOptions;
   readonly #members: MemberRequests;
@@ -115,7 +116,7 @@ class ClientRequests {
     this.#members = new MemberRequests(options);
   }
 
-  /** It sends nothing more, and still reads. */
+  /** Handles a half-closed connection: the client has stopped sending but still reads. */
   ended(connection: ClientConnection): void {
     const { driver, application, watches } = this.#options;
     if (application.reads(connection)) application.ended(connection);
@@ -165,22 +166,22 @@ class ClientRequests {
 }
 
 export interface ClientWriterOptions {
-  /** Where this node has found the leader, by number. */
+  /** The leader's resolved IP address. */
   readonly leader: () => Address | undefined;
   readonly members: () => Membership;
-  /** The members that the cluster began with. */
+  /** The founding members. */
   readonly agents: readonly Address[];
 }
 
 /**
- * Writes to clients. A client may be unable to look up the leader's name, though it has found this node by an address: so a
- * redirect also says by which number this node has found the leader. And who reads without a session hears with the answer where the
- * members are.
+ * Adds addresses to messages for clients. A redirect includes the leader's IP address, because a client may
+ * be unable to resolve its host name. The response to a read without a session includes the current member
+ * addresses.
  */
 export class ClientWriter extends MessageWriter {
   readonly #options: ClientWriterOptions;
   #membership: Membership | undefined;
-  /** Where those members are; undefined: where the cluster began. */
+  /** Cached addresses of `#membership`; undefined if they equal those of the founding members. */
   #addresses: string | undefined;
 
   constructor(self: Address, options: ClientWriterOptions) {

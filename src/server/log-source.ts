@@ -10,14 +10,17 @@ import type { AppSource, ReadLimit } from '../net/log/app-stream.js';
 import { MessageWriter } from '../wire/bytes/message-writer.js';
 import { RelayedLines } from '../wire/bytes/relay.js';
 
-/** The chosen log as applications, log readers and catching-up agents see it: from memory where it is, else from disk. */
+/**
+ * Serves chosen entries to applications, log readers and lagging agents: from memory if possible, otherwise
+ * from disk.
+ */
 export function logSource(
   state: AgentState,
   journal: Pick<Journal, 'readRange' | 'readInto'>,
   openSnapshot?: AppSource['openSnapshot'],
 ): AppSource {
   const { learner } = state;
-  /** The journal also holds what is only accepted. */
+  /** Limits a read to chosen entries, because the journal also contains entries that are only accepted. */
   const withinChosen = (first: Entry, { entries, bytes }: ReadLimit): ReadLimit => ({
     entries: Math.min(entries, learner.committed - first),
     bytes,
@@ -46,10 +49,10 @@ export function logSource(
   };
 }
 
-/** What the line of a usual entry takes. */
+/** Estimated size of a typical encoded entry. */
 const LINE_BYTES = 256;
 
-/** Whether somebody may still ask for the answer of an entry, or waits for it now. */
+/** Whether a client is waiting for the response to this entry or may still request it. */
 function isWanted(state: AgentState, entry: Entry, decree: Decree): boolean {
   if (state.clients.answers.waiters.has(entry)) return true;
   const known = lookUpRequest(state.learner.sessions, decree.id, decree.no);

@@ -11,21 +11,21 @@ import { afterTimeout } from './common/platform.js';
 import { peerAddress } from './common/listening.js';
 import { listOf } from './common/member-lists.js';
 
-/** Nobody answers there. */
+/** Placeholder address on which connections fail. */
 const NOWHERE: Address = { address: '127.0.0.1', port: '1' };
 
 export interface NodePortsOptions {
   readonly state: AgentState;
-  /** Where this node listens, by number. */
+  /** This node's resolved listen address. */
   readonly here: LocalEndpoint;
   readonly clock: Clock;
   readonly socket: Pick<AgentSocket, 'flush' | 'drain'>;
   readonly peers: Pick<Ports, 'send'>;
 }
 
-/** The world of a node's driver: the platform's timers and the network. */
+/** Connects the driver to real timers and the network. */
 export function nodePorts({ state, here, clock, socket, peers }: NodePortsOptions): Ports {
-  /** Where an agent is to be found; nowhere, if it has left the cluster. */
+  /** Returns `NOWHERE` for an agent that has left the cluster. */
   const place = (agent: AgentIndex): Address => peerAddress(state, here, agent) ?? NOWHERE;
   return {
     clock,

@@ -44,20 +44,20 @@ import { whyNotReady } from './monitoring/readiness.js';
 import type { AgentStatus } from './monitoring/status.js';
 import { Monitor } from './monitoring/monitor.js';
 
-/** A node tells these to the `Agent` that runs it. */
+/** Notifications from a node to its `Agent`. */
 export interface NodeCallbacks {
-  /** The leader's address; undefined: none is known. */
+  /** `address` is undefined if no leader is known. */
   onLeader(address: string | undefined): void;
   onCommitted(committed: Entry): void;
-  /** Somebody who may has said Done. */
+  /** An authorized sender has sent Done. */
   onDone(who: string): void;
-  /** The cluster does without this node: it would only be in the way. */
+  /** This node was removed from the cluster and must stop. */
   onRemoved(error: RemovedError): void;
-  /** The disk or the program is at fault: no message, vote or answer may leave any more. */
+  /** A disk failure or an internal error occurred. No message, vote or response may be sent from here on. */
   onFatal(error: Error): void;
 }
 
-/** A node that takes part: the parts that talk to others, around what was recovered. */
+/** A running node: connects the recovered state to the network, the application and monitoring. */
 export class Node implements StatusSource {
   readonly #recovered: Recovered;
   readonly #callbacks: NodeCallbacks;
@@ -73,11 +73,11 @@ export class Node implements StatusSource {
   readonly #comparison: Comparison;
   readonly #versions: Versions;
   readonly #scheduler: Scheduler;
-  /** What the members tell one another of the program that they keep. */
+  /** The state that members exchange about a managed program. */
   readonly keepers: Keepers;
   readonly #listener: ClientListener;
 
-  /** Makes all parts; none of them calls another one before `open`. */
+  /** Creates all components. None of them calls another before `open`. */
   constructor(recovered: Recovered, callbacks: NodeCallbacks) {
     const { security, flushes } = recovered;
     this.#recovered = recovered;
@@ -116,7 +116,6 @@ export class Node implements StatusSource {
     return nodeStatus(this.#recovered.state, this.#sources);
   }
 
-  /** What the node knows of the log. */
   get learner(): LearnerState {
     return this.#recovered.state.learner;
   }
@@ -137,7 +136,7 @@ export class Node implements StatusSource {
     };
   }
 
-  /** Binds the ports, and lets the log reach the application. What is opened is given back by `releases`. */
+  /** Binds the ports and attaches the application to the log. Registers every resource with `cleanup`. */
   async open(cleanup: CleanupStack): Promise<void> {
     const { options, log, state, application, snapshots, security, flight_recorder } = this.#recovered;
     cleanup.add(() => this.#socket.close());
@@ -169,7 +168,7 @@ export class Node implements StatusSource {
     cleanup.add(() => this.#monitor.stop());
   }
 
-  /** What is logged goes to the application, whose state is saved. */
+  /** Connects the application to the log and to snapshots. */
   async #attachApplication(): Promise<void> {
     const { options, state, journal, application, snapshots, security } = this.#recovered;
     await snapshots.attach({
@@ -190,7 +189,7 @@ export class Node implements StatusSource {
     );
   }
 
-  /** Takes part from now on. */
+  /** Starts participating in the cluster. */
   begin(): void {
     this.#peers.start();
     this.#driver.dispatch({ type: 'start' });
@@ -201,22 +200,25 @@ export class Node implements StatusSource {
     this.#monitor.start();
   }
 
-  /** Gives the lead to another node if this one has it; `hasEnded` says whether the node had to stop meanwhile. */
+  /**
+   * Transfers leadership if this node leads. `hasEnded` reports whether the node has failed in the meantime.
+   */
   async leave(hasEnded: () => boolean): Promise<void> {
     const { state, application } = this.#recovered;
     const led = state.proposer.reign !== undefined;
     await this.#members.handover.beforeStop();
     if (!hasEnded()) await this.#versions.beforeStop();
-    // Clients that are late are told who leads now, while the application takes its time to end.
+    // Keep the listener open while the application exits, so that late clients are redirected to the new
+    // leader.
     if (led && !hasEnded()) await application.end();
   }
 
-  /** Ends all waits for a change of the members. */
+  /** Cancels all waits for membership changes. */
   endChanges(): void {
     this.#members.stop();
   }
 
-  /** Tells clients that no answer will come from here. Nothing is handled or sent after that. */
+  /** Fails all pending client requests, then halts. */
   failOpenRequests(): void {
     this.#watches.stop();
     this.#driver.failOpenRequests();
@@ -224,13 +226,13 @@ export class Node implements StatusSource {
     this.#large_values.stop();
   }
 
-  /** Nothing is handled or sent any more. */
+  /** Stops processing events and sending messages. */
   halt(): void {
     this.#scheduler.stop();
     this.#driver.stop();
   }
 
-  /** Writes down what the node has done lately, within the caller's turn. */
+  /** Saves the flight recording synchronously. */
   record(why: string): void {
     this.#recovered.flight_recorder.save(why);
   }
@@ -408,7 +410,6 @@ export class Node implements StatusSource {
     });
   }
 
-  /** Holds what the application answers against what clients were told. */
   #newComparison(): Comparison {
     const { state, application, record, snapshots, security } = this.#recovered;
     return new Comparison({
@@ -423,7 +424,6 @@ export class Node implements StatusSource {
     });
   }
 
-  /** Sees to it which version of the application decides. */
   #newVersions(): Versions {
     const { state, journal, application, snapshots, unanswered_index, security, log } = this.#recovered;
     const { handover } = this.#members;
@@ -466,7 +466,7 @@ export class Node implements StatusSource {
     });
   }
 
-  /** What an operator may say of entries. */
+  /** Implements the operator commands `rewrite` and `skip`. */
   #newDecisions(): EntryDecisions {
     const { state, application, record: told, security } = this.#recovered;
     const hasGotPast = async (member: AgentIndex, entry: Entry): Promise<boolean | undefined> => {
@@ -525,7 +525,7 @@ export class Node implements StatusSource {
     this.#callbacks.onLeader(name);
   }
 
-  /** Over UDP only a peer is heard at all; it counts under the same condition. */
+  /** Only peers can send Done over UDP. The same authorization rule applies as over TCP. */
   #onPeerDone(from: AgentIndex): void {
     const { state, options } = this.#recovered;
     const peer = addressAt(state.learner.membership, from);

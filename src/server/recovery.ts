@@ -32,9 +32,9 @@ import { DiskWatch } from './monitoring/disk-watch.js';
 import { statusInRecovery } from './monitoring/node-status.js';
 import type { AgentStatus } from './monitoring/status.js';
 
-/** What can be told of a node at any time. */
+/** The information about a node that is available even during recovery. */
 export interface StatusSource {
-  /** Where the node listens, over UDP and TCP alike, or is to. */
+  /** The address on which the node listens or will listen, for both UDP and TCP. */
   readonly address: Address;
   readonly status: AgentStatus;
 }
@@ -42,15 +42,15 @@ export interface StatusSource {
 export interface RecoveryOptions {
   readonly options: AgentOptions;
   readonly log: Log;
-  /** Takes note of everything that is opened. */
+  /** Receives a cleanup step for every resource that is opened. */
   readonly cleanup: CleanupStack;
-  /** The data directory has said which node this is. The journal is read next, which may take long. */
+  /** Called once the node's identity is known and before the journal is read, which may take a long time. */
   readonly onIdentified: (node: StatusSource) => void;
-  /** The disk is at fault: no message, vote or answer may leave any more. */
+  /** Called on a disk failure. No message, vote or response may be sent from then on. */
   readonly onFatal: (error: Error) => void;
 }
 
-/** A node that knows again all that it has said, and has yet to take part. */
+/** A node whose durable state has been recovered and that has not yet joined the cluster. */
 export interface Recovered {
   readonly options: AgentOptions;
   readonly log: Log;
@@ -60,30 +60,30 @@ export interface Recovered {
   readonly state: AgentState;
   readonly snapshots: NodeSnapshots;
   readonly application: Application;
-  /** What it may call, by name. */
+  /** The programs that the application may call, by name. */
   readonly programs: ReadonlyMap<string, CallProgram>;
-  /** What clients were answered. */
+  /** Digests of the responses that clients received. */
   readonly record: ResponseDigests;
-  /** From which entry on they were told nothing here. */
+  /** The first entry for which this node has sent no response. */
   readonly unanswered_index: UnansweredIndex;
-  /** Entries below this one were here when this release, or one like it, was started first. */
+  /** Entries below this index existed before the first start of a release that records this index. */
   readonly earlier: Entry;
   readonly journal: Journal;
-  /** Groups that the journal had before this life. */
+  /** Number of batches in the journal at the start of this incarnation. */
   readonly began: number;
   readonly flushes: Flushes;
   readonly flight_recorder: FlightRecorder;
-  /** What was noted of the other members in earlier lives. */
+  /** Metadata about the other members, recorded by earlier incarnations. */
   readonly notes: MemberMetadataMap;
-  /** Where the node is to listen, by number. */
+  /** The resolved listen address. */
   readonly address: Address;
   readonly security: Security;
 }
 
-/** `randomInt` can't draw more. */
+/** The largest range that `randomInt` supports. */
 const MAX_FIRST_QUESTION = 2 ** 48 - 1;
 
-/** Reads a data directory, and all other files that a node goes by. Nothing is sent or heard yet. */
+/** Reads the data directory and all other files that a node needs. Sends and receives no messages. */
 export async function recover({
   options,
   log,
@@ -109,7 +109,7 @@ export async function recover({
   });
   const note = await ApplicationMetadata.open(disk, data_dir);
   const unanswered_index = new UnansweredIndex(state, note.silent_from);
-  // It holds for as long as the node is off.
+  // The stored index is valid only while the node is down, so clear it now and store it again at shutdown.
   await note.keep({ silent_from: undefined });
   cleanup.add(() => note.keep({ silent_from: unanswered_index.from }));
   const programs = await callPrograms(options, log);
@@ -170,7 +170,7 @@ export async function recover({
   };
 }
 
-/** An agent as it begins, before its journal tells it what it was. */
+/** Returns the agent's state before the journal is replayed. */
 function firstState(identity: Identity, options: AgentOptions): AgentState {
   const { agents, joined, cluster, is_backup } = identity;
   if (is_backup) {
@@ -190,7 +190,7 @@ function firstState(identity: Identity, options: AgentOptions): AgentState {
     ...(joined && { joined: joined.membership }),
     has_app,
     app_follows: has_app && appPlace(identity, options) === 'all',
-    // No other life comes there, but by a chance that needn't be reckoned with.
+    // Random, so that a collision with the request numbers of another incarnation is negligible.
     first_question: randomInt(MAX_FIRST_QUESTION),
   });
 }
@@ -209,7 +209,7 @@ function readJournal(
     mayBegin,
     onWriting,
     onDurable,
-    // Nothing more is written to a disk that fails.
+    // A failed disk is never written to again.
     onFailure: onFatal,
     log,
     ...(onRecovery && { onProgress: onRecovery }),

@@ -10,7 +10,10 @@ import type { Peers } from './members/peers.js';
 import type { Recovered } from './recovery.js';
 import { Timekeeper } from './time/timekeeper.js';
 
-/** What a node does for an application that is told the time, and hears later what it has wished (spec.md, "Time" and "Alarms"). */
+/**
+ * Provides the cluster time, alarms and outbound calls to an application that requests them (spec.md, "Time"
+ * and "Alarms").
+ */
 export class Scheduler {
   readonly time: Timekeeper;
   readonly due: AlarmScheduler;
@@ -49,7 +52,7 @@ export class Scheduler {
       round: () => ownRound(state),
       open: () => {
         const calls = this.due.wishes?.calls;
-        // Whoever is called knows a call by the cluster's name, too.
+        // The idempotency key of a call includes the cluster name, so that must be logged first.
         return calls === undefined || calls.size === 0 || name.isLogged() ? calls : undefined;
       },
       say: (said) => this.due.say(said),
@@ -57,16 +60,15 @@ export class Scheduler {
     });
   }
 
-  /** To be called when events were handled. */
+  /** Call after each batch of events. */
   poll(): void {
     this.time.poll();
-    // An application that isn't told the time wishes nothing.
+    // An application cannot schedule alarms or calls until the log contains a time.
     if (this.time.logged === undefined) return;
     this.due.poll();
     this.calls.poll();
   }
 
-  /** Nothing is logged any more. */
   stop(): void {
     this.due.stop();
     this.calls.stop();

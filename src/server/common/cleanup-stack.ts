@@ -2,19 +2,19 @@ import type { Log } from '../../common/logging.js';
 
 type Cleanup = () => Promise<void> | void;
 
-/** All that a node has taken, such as locks, files and ports, and how each is given back. */
+/** Cleanup steps for the resources of a node, such as locks, files and ports. */
 export class CleanupStack {
   readonly #steps: Cleanup[] = [];
   #finished: Promise<void> | undefined;
 
   constructor(private readonly log: Log) {}
 
-  /** Something was taken, or is about to be: `release` gives it back, whatever has come of it. */
+  /** Registers a step. It must also work if acquiring the resource failed. */
   add(release: Cleanup): void {
     this.#steps.push(release);
   }
 
-  /** Gives everything back, what was taken last first, and goes on past what fails. */
+  /** Runs all steps once, in reverse order. A failed step is logged and does not stop the others. */
   all(): Promise<void> {
     this.#finished ??= this.#runAll();
     return this.#finished;

@@ -5,13 +5,13 @@ interface Wait {
   readonly end: (isOver: boolean) => void;
 }
 
-/** Waits until something holds. Whoever changes what is waited for calls `look`. */
+/** Waits for conditions. Code that changes the underlying state must call `poll`. */
 export class ConditionWaiter {
   readonly #waits = new Set<Wait>();
 
   constructor(private readonly after: After) {}
 
-  /** Resolves to whether it has come to that in time. */
+  /** Resolves to whether `isOver` became true before the timeout. */
   holds(isOver: () => boolean, timeout_ms: number): Promise<boolean> {
     if (isOver()) return Promise.resolve(true);
     return new Promise((resolve) => {
@@ -30,7 +30,7 @@ export class ConditionWaiter {
     for (const wait of [...this.#waits]) if (wait.isOver()) wait.end(true);
   }
 
-  /** Nothing is waited for any more. */
+  /** Resolves all pending waits to false. */
   stop(): void {
     for (const wait of [...this.#waits]) wait.end(false);
   }

@@ -1,21 +1,21 @@
 import type { JournalOptions } from '../../journal/journal.js';
 import type { Position } from '../../core/types/ids.js';
 
-/** A part that has to know when the journal writes, and which records are on the disk. */
+/** A component that is notified of journal writes and flushes. */
 export interface FlushWatcher {
-  /** Whether the next group of records may begin. */
+  /** Whether the journal may start the next batch of records. */
   mayBegin?(): boolean;
-  /** A group is about to be written and flushed. */
+  /** A batch is about to be written and flushed. */
   writing?(): void;
-  /** Everything up to `position` is on the disk. */
+  /** All records up to `position` are durable. */
   durable(position: Position): void;
 }
 
-/** Tells all watchers of a journal's flushes. The journal is there before most of them. */
+/** Forwards journal flush events to watchers, most of which are created after the journal. */
 export class Flushes implements Pick<JournalOptions, 'mayBegin' | 'onWriting' | 'onDurable'> {
   readonly #watchers: FlushWatcher[] = [];
 
-  /** Watchers are told in the order in which they were added. */
+  /** Watchers are notified in registration order. */
   watch(watcher: FlushWatcher): void {
     this.#watchers.push(watcher);
   }
@@ -37,14 +37,14 @@ interface Wait {
   readonly reject: (error: Error) => void;
 }
 
-/** Resolves promises when the journal has their records on the disk. */
+/** Resolves promises when journal records become durable. */
 export class DurableWaits {
   #waiting: Wait[] = [];
   #over = false;
 
   constructor(private readonly durable: () => Position) {}
 
-  /** Resolves when everything up to `position` is there. Rejects if that won't be heard any more. */
+  /** Resolves when all records up to `position` are durable. Rejects if the node stops first. */
   until(position: Position): Promise<void> {
     if (this.durable() >= position) return Promise.resolve();
     if (this.#over) return Promise.reject(new Error('the node stops'));

@@ -9,22 +9,23 @@ import { newConnectionId } from '../../net/clients/client-listener.js';
 
 export type InProcessDriver = Pick<Driver, 'dispatchClient' | 'clientClosed' | 'disk_is_behind'>;
 
-/** A session, and the number of its next request. */
+/** A session and its next request number. */
 export interface Session {
   readonly id: number;
   readonly no: number;
 }
 
 /**
- * A client within the node that leads: its requests pass no socket, and nobody parses them. It goes on with a session that a usual client
- * has begun, and serves as long as all goes well. It ends at the first reply that is no answer, and leaves the rest to a usual client.
+ * A client inside the leader process, whose requests bypass sockets and parsing. It is a fast path for a
+ * session that a regular client has opened: it closes on the first reply that is not a response and leaves
+ * recovery to a regular client.
  */
 export class InProcessClient {
   readonly #driver: InProcessDriver;
   readonly #port: ClientPort;
   readonly #id: number;
   #no: number;
-  /** Who waits for an answer, by the number of the request. */
+  /** Pending requests, by request number. */
   readonly #waiting = new Map<number, (answer: string | undefined) => void>();
   #is_open = true;
 
@@ -45,9 +46,12 @@ export class InProcessClient {
     return this.#is_open;
   }
 
-  /** The answer to a value, which is logged unless it is a `read`; undefined: there is none, and the value may be logged all the same. */
+  /**
+   * Sends a write, or a read if `read` is set, and resolves to the response. Resolves to undefined on
+   * failure, in which case a write may still be logged.
+   */
   ask(text: string, read: boolean): Promise<string | undefined> {
-    // A usual client waits in its socket until the disk has caught up.
+    // Fall back to a regular client, whose socket provides backpressure until the disk catches up.
     if (this.#driver.disk_is_behind) this.close();
     if (!this.#is_open) return Promise.resolve(undefined);
     const request = { id: clientId(this.#id), no: requestNumber(this.#no++), noset: false };

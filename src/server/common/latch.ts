@@ -1,10 +1,10 @@
-/** Keeps whoever comes waiting until it is opened. */
+/** Blocks callers of `passed` until `open` is called. */
 export class Latch {
   #is_awaited = false;
   #open: () => void = () => undefined;
   readonly #opened = new Promise<void>((resolve) => (this.#open = resolve));
 
-  /** Whether anybody waits, or has. */
+  /** Whether `passed` has ever been called. */
   get is_awaited(): boolean {
     return this.#is_awaited;
   }

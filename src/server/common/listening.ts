@@ -10,18 +10,21 @@ import { ListenError } from '../../net/common/listen-error.js';
 import { errorCode } from '../../common/errors.js';
 import type { AgentOptions } from './options.js';
 
-/** Where others expect a node. */
+/** Returns the address at which the other members expect this node. */
 export function advertisedAddress({ learner, config }: AgentState, { self }: Identity): Address {
   return addressAt(learner.membership, config.self) ?? self;
 }
 
-/** Where a client in this node looks for the leader: at this node first, which listens there, and at all members. */
+/** Returns the servers for a client inside this node: the node's listen address first, then all members. */
 export function clientServers(own: Address, { learner }: AgentState): string[] {
   const here = isWildcard(own) ? { address: '127.0.0.1', port: own.port } : own;
   return [...new Set([here, ...learner.membership.members.map(({ address }) => address)].map(formatAddress))];
 }
 
-/** Where another member is to be reached; undefined: it is none, or was found nowhere yet. */
+/**
+ * Returns the address of another member; undefined if it is not a member or its name has not been resolved
+ * yet.
+ */
 export function peerAddress(
   { learner }: AgentState,
   here: LocalEndpoint,
@@ -30,7 +33,10 @@ export function peerAddress(
   return here.find === undefined ? addressAt(learner.membership, agent) : here.find(agent);
 }
 
-/** How likely it is that the others reach an address of this machine: not on the loopback, and as theirs are. */
+/**
+ * Ranks local addresses by how likely peers are to reach them: non-loopback first, then the peers' address
+ * family.
+ */
 function reachabilityScore({ agents, self }: Identity): (host: string) => number {
   const others = agents.filter((other) => isNumeric(other) && !sameAddress(other, self));
   const isLikeTheirs = (host: string): boolean =>
@@ -38,7 +44,7 @@ function reachabilityScore({ agents, self }: Identity): (host: string) => number
   return (host) => (isLoopback({ address: host, port: '' }) ? 0 : 2) + Number(isLikeTheirs(host));
 }
 
-/** Where a node listens, by number: as it is told now, or was before. */
+/** Resolves the listen address: `--listen` if given, otherwise the stored one. */
 export async function resolveListenAddress(
   identity: Identity,
   { listen, lookup, log }: Pick<AgentOptions, 'listen' | 'lookup' | 'log'>,

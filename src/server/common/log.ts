@@ -8,7 +8,10 @@ import { standardError } from './output.js';
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const;
 export type LogLevelName = (typeof LOG_LEVELS)[number];
 
-/** The level that the environment asks for; `info` if it doesn't. Throws a RangeError that says what is possible. */
+/**
+ * Returns the level in `LOG_LEVEL`, or `info` if it is unset. Throws a RangeError that lists the valid
+ * levels.
+ */
 export function levelFrom(env: Readonly<Record<string, string | undefined>>): LogLevelName {
   const wanted = (env['LOG_LEVEL'] ?? '').toLowerCase();
   if (wanted === '') return 'info';
@@ -19,7 +22,7 @@ export function levelFrom(env: Readonly<Record<string, string | undefined>>): Lo
   return level;
 }
 
-/** A logger on standard error: readable on a terminal, JSON lines elsewhere. It never makes the process wait. */
+/** Creates a non-blocking logger on standard error: human-readable on a terminal, JSON lines otherwise. */
 export function createLogger(level: LogLevelName, isTerminal = isatty(2)): Logger {
   const asShown = isTerminal ? prettifier() : (line: string) => line;
   standardError.describeGap = (lines, reason) => asShown(gapLine(lines, reason));
@@ -27,12 +30,12 @@ export function createLogger(level: LogLevelName, isTerminal = isatty(2)): Logge
 }
 
 function prettifier(): (line: string) => string {
-  // Loaded here, as what runs without a terminal never needs it.
+  // Loaded lazily, because it is needed only on a terminal.
   const { prettyFactory } = createRequire(import.meta.url)('pino-pretty') as typeof Pretty;
   return prettyFactory({ ignore: 'pid,hostname', translateTime: 'HH:MM:ss.l', singleLine: true });
 }
 
-/** What stands in the log where lines were dropped. */
+/** Formats the log line that replaces dropped lines. */
 function gapLine(lines: number, reason: string): string {
   let text = '';
   const logger = pino({ base: null }, { write: (line: string) => (text = line) });
@@ -43,7 +46,7 @@ function gapLine(lines: number, reason: string): string {
   return text;
 }
 
-/** Makes the function through which all other parts log: a code to search for, a sentence to read, and the figures. */
+/** Adapts a pino logger to `Log`. Each line has a searchable code, a message and structured details. */
 export function logThrough(logger: Logger): Log {
   return (level, code, text, details) => logger[level]({ code, ...details }, text);
 }

@@ -1,29 +1,29 @@
 import { createHash } from 'node:crypto';
 import { formatAddress, type Address } from '../../core/types/address.js';
 
-/** What tells a cluster from all others (spec.md, "Greetings"). */
+/** The identity of a cluster (spec.md, "Greetings"). */
 export interface Origin {
-  /** Those that it began with: all its members have the same list for ever. */
+  /** The founding members. This list is the same on all members and never changes. */
   readonly agents: readonly Address[];
-  /** The name that it got when it was rebuilt from another one; absent: it wasn't. */
+  /** The name assigned when the cluster was rebuilt from another one; absent otherwise. */
   readonly cluster?: string | undefined;
 }
 
-/** What stands before the name of a rebuilt cluster. No address has such a sign. */
+/** Prefix of a rebuilt cluster's name in the list. No address contains `=`. */
 const REBUILT = 'rebuilt=';
 
-/** The list of members, as greetings carry it. */
+/** Returns the member list in the format of a greeting. */
 export function listOf({ agents, cluster }: Origin): string {
   const names = agents.map(formatAddress);
   return (cluster === undefined ? names : [...names, REBUILT + cluster]).join(',');
 }
 
-/** The name by which clients know a cluster: a digest of its list, which tells them no addresses. */
+/** Returns the cluster name that clients see: a digest of the member list, which reveals no addresses. */
 export function publicClusterName(origin: Origin): string {
   return createHash('sha256').update(listOf(origin)).digest('hex').slice(0, 16);
 }
 
-/** The addresses in a list. */
+/** Returns the addresses in a member list. */
 export function namesIn(list: string): string[] {
   return list.split(',').filter((name) => !name.startsWith(REBUILT));
 }
@@ -33,14 +33,16 @@ function clusterIn(list: string): string | undefined {
 }
 
 /**
- * Whether two lists are those of two clusters of which at least one was rebuilt: each goes its own way. Where they differ in
- * addresses only, somebody has made a mistake.
+ * Whether the lists belong to independent clusters, at least one of which was rebuilt. Lists that differ only
+ * in their addresses indicate a configuration error instead.
  */
 export function areSeparateClusters(theirs: string, ours: string): boolean {
   return clusterIn(theirs) !== clusterIn(ours);
 }
 
-/** Which cluster that is, for people, whose list is `theirs`: it and this one are apart. */
+/**
+ * Describes the cluster with the list `theirs` for a message. Requires `areSeparateClusters(theirs, ours)`.
+ */
 export function describeOtherCluster(theirs: string, ours: string): string {
   if (namesIn(theirs).join() !== namesIn(ours).join()) return 'another cluster';
   if (clusterIn(theirs) === undefined) return 'the cluster from which this one was rebuilt';
@@ -48,7 +50,7 @@ export function describeOtherCluster(theirs: string, ours: string): string {
   return 'another cluster that was rebuilt from the same one';
 }
 
-/** Which addresses are missing where. */
+/** Describes which addresses are missing from each list. */
 export function differences(theirs: string, ours: string, peer: string): string {
   const [there, here] = [namesIn(theirs), namesIn(ours)];
   const lacks = (where: string, missing: string[]): string[] =>

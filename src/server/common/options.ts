@@ -14,82 +14,114 @@ import type { Log } from '../../common/logging.js';
 export const APP_PLACES = ['all', 'leader'] as const;
 export type AppPlace = (typeof APP_PLACES)[number];
 
-/** How an agent is to run. Only `data_dir` is needed: the rest of its identity lies there. Times in milliseconds. */
+/**
+ * Options for `createAgent`. Only `data_dir` is required; the node's identity is stored there. Times are in
+ * milliseconds.
+ */
 export interface AgentOptions {
-  /** A directory that `initialise` has made, or `paxosd init`. */
+  /** A directory created by `initialise` or `paxosd init`. */
   readonly data_dir: string;
-  /** Where to listen, for UDP and TCP, from now on; absent: as before, and at first as the directory was made. */
+  /** The UDP and TCP listen address, which is stored for later starts. Default: the stored address. */
   readonly listen?: Address;
-  /** The application's command, split as a shell would; none: the first ClientApp connection is the application. */
+  /**
+   * The application's command line, split like a shell command. If absent, the first ClientApp connection is
+   * the application.
+   */
   readonly app?: string;
-  /** Where the application runs: on every node, so that each is ready to lead, or on the leader; see `appPlaceOf`. */
+  /**
+   * Whether the application runs on all nodes, so that each is ready to lead, or only on the leader. Default:
+   * see `appPlaceOf`.
+   */
   readonly app_on?: AppPlace;
-  /** The name of the application's version, the same on each node that runs it; absent: it follows from the program's files. */
+  /**
+   * The application's version, which must match on all nodes that run it. Default: a digest of the program's
+   * files.
+   */
   readonly app_version?: string;
-  /** What the application may call, as `NAME=COMMAND` or `NAME=URL`: tried until it is done or refused. */
+  /**
+   * Targets of outbound calls, as `NAME=COMMAND` or `NAME=URL`. A call is retried until it succeeds or is
+   * refused.
+   */
   readonly calls?: readonly string[];
-  /** Likewise, each begun once at most, for what must not happen twice and knows no keys. */
+  /**
+   * Like `calls`, but each call is started at most once. Use this for targets that do not support idempotency
+   * keys.
+   */
   readonly once_calls?: readonly string[];
-  /** How much the journal grows until the next snapshot is due, at least. */
+  /** Minimum journal growth between snapshots, in bytes. */
   readonly snapshot_log_bytes?: number;
-  /** What addresses a name has, by number; absent: as the system says. */
+  /** Resolves a host name to IP addresses. Default: the system resolver. */
   readonly lookup?: (name: string) => Promise<readonly string[]>;
-  /** Where `/healthz`, `/readyz` and `/status` are served; nowhere if absent. */
+  /** The address for `/healthz`, `/readyz` and `/status`. If absent, HTTP is disabled. */
   readonly http?: Address;
-  /** Whether requests are taken there, too: without a key, requests of everybody who reaches it. */
+  /** Also accept client requests over HTTP. Without a key, they are not authenticated. */
   readonly http_requests?: boolean;
-  /** Names under which others call that address, beside those that the node knows. */
+  /** Additional host names under which the HTTP address is reached. */
   readonly http_names?: readonly string[];
-  /** After how long without a request an HTTP connection is closed. */
+  /** Idle timeout of HTTP connections. */
   readonly http_idle_ms?: number;
   readonly heartbeat_ms?: number;
   readonly leader_timeout_ms?: number;
   readonly request_timeout_ms?: number;
-  /** Whether Done is obeyed from other machines too. */
+  /** Accept Done from other machines. */
   readonly allow_remote_done?: boolean;
-  /** Whether changes among the members are made for other machines than theirs, too. */
+  /** Accept membership changes from machines that are not members. */
   readonly allow_remote_members?: boolean;
-  /** The file that holds the cluster's key; none: the node serves everybody who reaches it. */
+  /** Path of the cluster key file. If absent, the node does not authenticate clients or peers. */
   readonly key?: string;
-  /** With a key: as which user the application runs, if its command changes that. */
+  /** The user as which the application runs, if its command switches users. Requires `key`. */
   readonly app_user?: string;
-  /** With a key: PEM files with a certificate of another authority and its private key, for clients that know that one. */
+  /**
+   * PEM files with a custom certificate and its private key, for clients that trust another CA. Requires
+   * `key`.
+   */
   readonly tls_cert?: string;
   readonly tls_key?: string;
-  /** With a key: more names by which clients reach the node, for the certificate that it makes itself. */
+  /** Additional host names for the certificate that the node generates. Requires `key`. */
   readonly tls_names?: readonly string[];
-  /** With a key: who may speak in plain text; absent: clients on this machine. `all`: other machines and members, too. */
+  /**
+   * Which connections may be unencrypted: `local` clients (the default), or `all` clients and members.
+   * Requires `key`.
+   */
   readonly plain?: 'local' | 'all';
-  /** With a key: what who shows no token may do; absent: nothing. */
+  /** The role of clients without a token. Default: no access. Requires `key`. */
   readonly anonymous?: Role;
-  /** With a key: whether only members and operators log values, as the log belongs to a program that they keep. */
+  /**
+   * Allow only members and operators to write, because the log belongs to a managed program. Requires `key`.
+   */
   readonly members_write?: boolean;
-  /** Without a key: that this is meant so. */
+  /** Suppress the warning about running without a key. */
   readonly insecure?: boolean;
   readonly limits?: Partial<ListenerLimits>;
   /** Size of new journal segments, in bytes. */
   readonly segment_bytes?: number;
-  /** How many bytes of memory the flight recorder may take; 0: there is none. */
+  /** Memory limit of the flight recorder, in bytes; 0 disables it. */
   readonly record_bytes?: number;
-  /** Where the agent's log lines go; nowhere if absent. */
+  /** Receives the agent's log lines. Default: they are discarded. */
   readonly log?: Log;
-  /** Whether lines of level `debug` are wanted: following every entry costs. */
+  /** Produce `debug` log lines, which adds overhead to every entry. */
   readonly log_debug?: boolean;
-  /** How far recovery is, in bytes. */
+  /** Reports the progress of journal recovery, in bytes. */
   readonly onRecovery?: (done: number, total: number) => void;
 }
 
-/** An option that can't be used; the message says which, why, and what would do. */
+/** An invalid option. The message names the option, the problem and the remedy. */
 export class OptionError extends Error {
   override readonly name: string = 'OptionError';
 }
 
-/** The address of --http can't be had now, and perhaps later. Until 0.2.0 this was an OptionError, and programs may go by that. */
+/**
+ * The `--http` address is unavailable, possibly only temporarily. Extends OptionError for compatibility with
+ * programs written for 0.2.0 and earlier.
+ */
 export class HttpAddressError extends OptionError {
   override readonly name = 'ListenError';
 }
 
-/** Reads `HOST:PORT`; HOST is an IPv4 address, a name, or an IPv6 address in brackets. Throws an OptionError that names `what`. */
+/**
+ * Parses `HOST:PORT`, where HOST is an IPv4 address, a host name or an IPv6 address in brackets. Throws an
+ * OptionError prefixed with `what`.
+ */
 export function parseAddress(text: string, what: string): Address {
   const [, host = '', port = ''] = /^(.*):([1-9][0-9]{0,4})$/.exec(text.trim()) ?? [];
   const address = readHost(host);
@@ -101,17 +133,17 @@ export function parseAddress(text: string, what: string): Address {
   );
 }
 
-/** As it is written everywhere, so that the same host is the same text; undefined: it is none. */
+/** Returns the canonical spelling of a host, so that hosts compare as strings; undefined if it is invalid. */
 function readHost(host: string): string | undefined {
   const [, bracketed = ''] = /^\[(.*)\]$/.exec(host) ?? [];
   if (isIPv6(bracketed) && !bracketed.includes('%'))
     return new URL(`http://[${bracketed}]`).hostname.slice(1, -1);
-  // What looks like numbers and is no address is a mistake, and no name.
+  // Digits and dots that are not a valid IPv4 address are a typo, not a host name.
   if (host.includes(':') || (/^[0-9.]*$/.test(host) && !isIPv4(host))) return undefined;
   return host.toLowerCase() === 'localhost' ? '127.0.0.1' : host.toLowerCase();
 }
 
-/** All members of a cluster, sorted: the node itself and its peers. Throws an OptionError. */
+/** Returns the sorted member list of a node and its peers. Throws an OptionError. */
 export function membersFrom(self: Address, peers: readonly Address[]): Address[] {
   if (peers.some((peer) => sameAddress(peer, self))) {
     throw new OptionError(`--peers: ${formatAddress(self)} is this node itself; name the others only`);
@@ -131,15 +163,18 @@ export interface Times {
 }
 
 /**
- * Where the application runs if nobody says so: on every node that has a machine of its own. On one machine several
- * applications would share a folder, and programs that expect to be alone there may write the same files.
+ * Returns the default for `app_on`: `all` if the node has its own machine, otherwise `leader`. Applications
+ * on one machine would share a working directory and could overwrite each other's files.
  */
 export function appPlaceOf(self: Address, agents: readonly Address[]): AppPlace {
   const isShared = agents.some((other) => other.address === self.address && other.port !== self.port);
   return isShared || isLoopback(self) ? 'leader' : 'all';
 }
 
-/** The timers asked for, or the base text's. Throws an OptionError if a leader would time out between its beats. */
+/**
+ * Returns the configured timeouts, with the defaults of the original specification. Throws an OptionError if
+ * one is out of range or the leader timeout does not exceed the heartbeat interval.
+ */
 export function timesFrom(options: AgentOptions): Times {
   const heartbeat_ms = options.heartbeat_ms ?? DEFAULT_TIMES.heartbeat_ms;
   const leader_timeout_ms = options.leader_timeout_ms ?? DEFAULT_TIMES.leader_timeout_ms;
@@ -159,15 +194,15 @@ export function timesFrom(options: AgentOptions): Times {
   return { heartbeat_ms, leader_timeout_ms, request_timeout_ms };
 }
 
-/** A day: anything longer is a mistake in the unit, and the platform's timers end at 24 of them. */
+/** One day. A longer value is probably in the wrong unit, and Node.js timers overflow after 24 days. */
 const MAX_TIME_MS = 24 * 3600 * 1000;
 
-/** The sender of a command. A sender has a role if the node has a key. */
+/** The sender of a command. `role` is set only if the node has a key. */
 type CommandSender = Pick<ClientConnection, 'is_local'> & Partial<Pick<ClientConnection, 'role'>>;
 
 /**
- * Whether the node obeys this sender's Done: always from this machine, and from elsewhere if that is allowed. A node with a key
- * obeys operators on any machine, and nobody else.
+ * Whether the sender may stop the node with Done. With a key, only operators may, from any machine. Without a
+ * key, local senders may, and remote ones with `allow_remote_done`.
  */
 export function acceptsDone(from: CommandSender, options: Pick<AgentOptions, 'allow_remote_done'>): boolean {
   if (from.role !== undefined) return from.role === 'operate';
@@ -175,9 +210,9 @@ export function acceptsDone(from: CommandSender, options: Pick<AgentOptions, 'al
 }
 
 /**
- * Whether the node obeys this sender's change of the members: always from a member's machine, as the command follows the leader
- * from one to the other, and from elsewhere if that is allowed. A node with a key obeys operators only. `members`: where they
- * were found, by number.
+ * Whether the sender may change the membership. With a key, only operators may. Without a key, any member's
+ * machine may, because the command follows redirects to the leader; other machines need
+ * `allow_remote_members`. `members` contains the members' IP addresses.
  */
 export function acceptsMemberChange(
   from: CommandSender & Pick<ClientConnection, 'remote'>,
@@ -189,10 +224,10 @@ export function acceptsMemberChange(
   return from.is_local || options.allow_remote_members === true || isMember;
 }
 
-/** The longest name of a version: it goes with each greeting. */
+/** Limited because the version is included in every greeting. */
 const MAX_VERSION_LENGTH = 64;
 
-/** Reads the name that an application's version is given by hand. Throws an OptionError. */
+/** Validates the value of `--app-version`. Throws an OptionError. */
 export function parseAppVersion(text: string): string {
   const fault =
     text === ''
@@ -206,7 +241,7 @@ export function parseAppVersion(text: string): string {
   throw new OptionError(`--app-version: ${fault}; write a name such as 2.4.1 or 3f2a91c0`);
 }
 
-/** On which nodes its application runs. */
+/** Returns the effective value of `app_on`. */
 export function appPlace({ self, agents }: Identity, { app_on }: AgentOptions): AppPlace {
   return app_on ?? appPlaceOf(self, agents);
 }

@@ -2,51 +2,50 @@ import { constants, fstatSync, openSync, readFileSync, writeSync } from 'node:fs
 import { isatty } from 'node:tty';
 import { describeError, hasCode } from '../../common/errors.js';
 
-/** How many characters may wait until there is room again: some ten thousand lines. */
+/** Buffer limit in characters: tens of thousands of lines. */
 const MAX_WAITING_LENGTH = 4 * 1024 * 1024;
 
 /**
- * How many characters are left when the oldest lines are dropped: to drop one for each new line would cost more than to write
- * it.
+ * Buffer size after dropping the oldest lines. Dropping one line per write would cost more than the write
+ * itself.
  */
 const LEFT_LENGTH = (MAX_WAITING_LENGTH / 8) * 7;
 
-/** How much is handed over at a time: what a pipe holds. */
+/** Size of one write: the capacity of a pipe. */
 const PART_LENGTH = 64 * 1024;
 
-/** A reader that only does something else for a moment is asked again at once; one that hangs, now and then. */
+/** Bounds of the retry backoff: quick for a briefly busy reader, slow for a stalled one. */
 const RETRY_MIN_MS = 1;
 const RETRY_MAX_MS = 100;
 
-/** How long the end of the process waits for a reader that takes nothing, and for one that takes a little at a time. */
+/** How long process exit waits for a stalled reader (`EXIT_IDLE_MS`) and for a slow one (`EXIT_FLUSH_MS`). */
 const EXIT_IDLE_MS = 1_000;
 const EXIT_FLUSH_MS = 5_000;
 const EXIT_RETRY_MS = 5;
 
-/** Back to the beginning of the line, and nothing is left of it. */
+/** Moves the cursor to the start of the line and erases the line. */
 const ERASE_LINE = '\r\u001b[K';
 
-/** Why a text isn't taken. */
 interface WriteFailure {
-  /** Whether it may be taken as soon as somebody reads on; everything else is an error. */
+  /** True if the write would block (EAGAIN); false for a real error. */
   readonly is_full: boolean;
   readonly error: unknown;
 }
 
 /**
- * Standard output or standard error, to which writing never makes the process wait: a full disk, a reader that hangs
- * or has gone, and a stopped terminal leave a server alone. A text is written within the caller's turn if it is taken.
- * Otherwise it waits here, up to a limit; beyond that the oldest are dropped and counted, and when there is room again
- * a line says how many. What still waits when the process ends gets a last chance, for a limited time.
+ * Non-blocking writer for standard output or standard error, so that a full disk, a stalled or closed reader
+ * or a suspended terminal cannot stall the server. Text is written synchronously when possible and buffered
+ * otherwise. When the buffer is full, the oldest lines are dropped, and a later line reports their number. At
+ * process exit the buffer is flushed, with a time limit.
  */
 export class Output {
-  /** The line that stands where `count` texts were dropped. */
+  /** Formats the line that replaces `count` dropped lines. */
   describeGap: (count: number, reason: string) => string = (count, reason) =>
     `(${count} lines are missing here: ${reason})\n`;
   readonly #descriptor: StandardDescriptor;
-  /** The descriptor that is written to; see `withoutWaiting`. */
+  /** The descriptor that is written to; see `openNonBlocking`. */
   #fd: number | undefined;
-  /** What was begun is written to its end, so that lines stay whole. */
+  /** The rest of a partial write. It is never dropped, so that lines stay intact. */
   #partial: Uint8Array = new Uint8Array();
   #waiting: string[] = [];
   #waiting_length = 0;
@@ -56,7 +55,7 @@ export class Output {
   #retry: NodeJS.Timeout | undefined;
   readonly #onExit = (): void => this.#finish();
   #footer = '';
-  /** Whether a footer stands on the terminal now, or would, if that took what is written. */
+  /** Whether the text written or buffered so far ends with a footer. */
   #has_footer = false;
   #had_footer = false;
 
@@ -65,15 +64,15 @@ export class Output {
   }
 
   /**
-   * A line that stays below all that is written, without a newline; empty: none. Only for terminals, and for one that others don't
-   * write to. Texts have to end their lines then.
+   * A status line, without a newline, that stays below all other output; empty for none. Use it only on a
+   * terminal that no other process writes to. While it is set, each write must end with a newline.
    */
   set footer(text: string) {
     if (text === this.#footer) return;
     if (!this.#had_footer) process.once('exit', () => (this.footer = ''));
     this.#had_footer = true;
     this.#footer = text;
-    // A terminal that takes nothing gets the latest with the next text.
+    // A blocked terminal receives the latest footer with the next write.
     if (this.#failure === undefined) this.write('');
   }
 
@@ -92,8 +91,8 @@ export class Output {
   }
 
   /**
-   * Resolves when everything was taken, however long the reader lets it wait. Rejects with the system's error if that
-   * is no matter of waiting; what waited is forgotten then.
+   * Resolves when the buffer has been written, however long that takes. On any error but EAGAIN, discards the
+   * buffer and rejects with that error.
    */
   async settled(): Promise<void> {
     while (this.#failure !== undefined) {
@@ -107,10 +106,10 @@ export class Output {
     }
   }
 
-  /** The last chance of what waits: the process stands still for it, as long as somebody reads, and not for long. */
+  /** Flushes at process exit. Blocks while the reader makes progress, up to a time limit. */
   #finish(): void {
     if (this.#flushBlocking(EXIT_FLUSH_MS) !== 'too-slow') return;
-    // So slow a reader gets the end at least, which says why.
+    // Give a very slow reader at least the last lines, which explain the exit.
     this.#drop(PART_LENGTH);
     this.#flushBlocking(EXIT_IDLE_MS);
   }
@@ -128,7 +127,7 @@ export class Output {
     }
   }
 
-  /** Writes what waits, as far as it is taken; returns whether any of it was. */
+  /** Writes as much of the buffer as possible without blocking. Returns whether anything was written. */
   #flush(): boolean {
     this.#fd ??= openNonBlocking(this.#descriptor);
     let any = false;
@@ -160,7 +159,7 @@ export class Output {
     return part;
   }
 
-  /** Drops the oldest of what waits; the latest is what one wants to know. */
+  /** Drops the oldest lines, because the newest are the most useful. */
   #drop(left_length: number): void {
     let length = this.#waiting_length;
     let count = 0;
@@ -198,44 +197,43 @@ export class Output {
   }
 }
 
-/** The process has one of each. */
+/** The process-wide writers. */
 export const standardOutput = new Output(1);
 export const standardError = new Output(2);
 
-/** Standard output or standard error. */
 type StandardDescriptor = 1 | 2;
 
 /**
- * A descriptor for the same file that says so when it would have to wait. Whether it does belongs to the opening of a
- * file and not to the descriptor, and the one that the process was given is shared with others, who may change it at
- * any time: so a pipe or a terminal is opened anew. Anything else is written to as it is: disks and devices don't wait
- * for readers, and of a socket the platform itself makes one that doesn't.
+ * Returns a non-blocking descriptor for the same file. O_NONBLOCK belongs to the open file description, which
+ * is shared with other processes that may change it at any time, so a pipe or terminal is reopened. Other
+ * files are used as they are: disks and devices do not wait for a reader, and Node.js makes sockets
+ * non-blocking.
  */
 function openNonBlocking(descriptor: StandardDescriptor): number {
   if (isatty(descriptor) || fstatSync(descriptor).isFIFO()) {
-    // A user who didn't open the terminal can open it by its general name only.
+    // A user who does not own the terminal device can open it only as /dev/tty.
     for (const path of [`/proc/self/fd/${descriptor}`, ...(isOwnTerminal(descriptor) ? ['/dev/tty'] : [])]) {
       try {
         return openSync(path, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
       } catch {
-        // Then as it is.
+        // Try the next path, then fall back to the inherited descriptor.
       }
     }
   }
   return standardStream(descriptor).fd;
 }
 
-/** Making the platform's stream is what makes a socket one that nobody waits for. */
+/** Accessing the Node.js stream makes a socket non-blocking as a side effect. */
 function standardStream(
   descriptor: StandardDescriptor,
 ): NodeJS.WriteStream & { readonly fd: StandardDescriptor } {
   return descriptor === 1 ? process.stdout : process.stderr;
 }
 
-/** Place of the controlling terminal's number in `/proc/self/stat`, behind the name of the program. */
+/** Index of `tty_nr` in `/proc/self/stat`, counted from the field after the program name. */
 const TERMINAL_FIELD = 4;
 
-/** Whether this is the terminal that the process belongs to. */
+/** Whether the descriptor refers to the controlling terminal of this process. */
 function isOwnTerminal(descriptor: StandardDescriptor): boolean {
   try {
     const stat = readFileSync('/proc/self/stat', 'latin1');

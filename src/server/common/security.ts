@@ -23,21 +23,24 @@ import { isWildcard, isLoopback, type LocalEndpoint } from '../../net/common/hos
 import type { Log } from '../../common/logging.js';
 import { OptionError, type AgentOptions } from './options.js';
 
-/** This file marks a data directory whose node had a key: without one the node would serve everybody. */
+/**
+ * Marks a data directory that has been used with a key, so that omitting `--key` cannot silently disable
+ * authentication.
+ */
 const KEY_MARKER = 'needs-key';
 
-/** Whether the node of a data directory has had a key. Throws if the system doesn't say: that is no "no". */
+/** Whether the data directory has been used with a key. Throws if the marker cannot be checked. */
 export function needsKey(directory: string): boolean {
   return statSync(join(directory, KEY_MARKER), { throwIfNoEntry: false }) !== undefined;
 }
 
-/** From now on the node of this directory isn't started without a key. */
+/** Makes the data directory require a key from now on. */
 export async function writeKeyMarker(directory: string): Promise<void> {
   await disk.replace(join(directory, KEY_MARKER), 'This node is started with --key.\n');
   await disk.syncDirectory(directory);
 }
 
-/** What everybody who can reach an open node may do, and how that ends. */
+/** Returns the warning for a node that is reachable from other machines and has no key. */
 export function noKeyWarning(place: Address): string {
   return (
     `${place.address} can be reached from other machines, and without a key anybody there can read, change and stop this cluster. ` +
@@ -46,7 +49,7 @@ export function noKeyWarning(place: Address): string {
   );
 }
 
-/** What follows files, if a node has any. */
+/** Watchers of the key file and the custom certificate. */
 interface Watches {
   readonly keys?: KeyringWatch;
   readonly given?: CertificateWatch | undefined;
@@ -54,21 +57,21 @@ interface Watches {
 
 export interface SecurityDeps {
   readonly state: AgentState;
-  /** Where this node listens, by number, and where others find it. */
+  /** The resolved listen address (`here`) and the advertised address (`place`). */
   readonly here: Address;
   readonly place: Address;
   readonly now_ms: () => number;
   readonly log: Log;
 }
 
-/** A node's key, if it has one, and all that follows from it for whom it hears. */
+/** A node's optional cluster key, and the authentication of peers and clients that derives from it. */
 export class Security {
   readonly trust: PeerAuth | undefined;
-  /** Whether other machines reach a node that serves everybody, and no operator has allowed that. */
+  /** Whether the node has no key, is reachable from other machines and was started without `--insecure`. */
   readonly is_open: boolean;
-  /** Lets clients and agents in; undefined: the node serves everybody. */
+  /** Authentication settings for clients and agents; undefined without a key. */
   readonly guard: AuthConfig | undefined;
-  /** Where this node is, and how it proves that it belongs to the cluster. */
+  /** This node's address, with the functions that locate peers and authenticate to them. */
   readonly here: LocalEndpoint;
   readonly #watches: readonly { readonly end: () => void }[];
   #routes: () => readonly Route[] = () => [];
@@ -90,7 +93,7 @@ export class Security {
     this.here = { address, port, prove, find };
   }
 
-  /** Reads the key that the node was given. Refuses to start without one where it had one before. */
+  /** Reads the key file. Throws an OptionError if the node has had a key before and none is given. */
   static async open(options: AgentOptions, surroundings: SecurityDeps): Promise<Security> {
     const { key, data_dir, plain = 'local' } = options;
     const { state, here, place, now_ms, log } = surroundings;
@@ -128,13 +131,13 @@ export class Security {
     return security;
   }
 
-  /** Another key file is in force. */
+  /** Switches to a reloaded key file. */
   take(keyring: Keyring): void {
     this.trust?.take(keyring);
     this.#onKeys();
   }
 
-  /** From now on other members are found by this, by number; and this is called when the keys have changed. */
+  /** Sets the source of resolved peer addresses, and the callback for key changes. */
   attach(routes: () => readonly Route[], onKeys: () => void): void {
     this.#routes = routes;
     this.#onKeys = onKeys;
@@ -169,7 +172,7 @@ async function requireAppUser({ key, app_user }: AgentOptions): Promise<void> {
     throw new OptionError(`--app-user: this machine knows no user "${app_user}"`);
 }
 
-/** The certificate that the node is given, if any. Throws an OptionError where it would never be shown. */
+/** Validates the TLS options and returns the custom certificate's files, if any. Throws an OptionError. */
 function certificateFiles({ key, tls_cert, tls_key, tls_names }: AgentOptions): CertificateFiles | undefined {
   const given = Object.entries({ '--tls-cert': tls_cert, '--tls-key': tls_key, '--tls-name': tls_names });
   const [flag] = given.find(([, value]) => value !== undefined) ?? [];
@@ -208,7 +211,7 @@ function guardOf(
     get keyring() {
       return trust.keyring;
     },
-    // A node that has the key belongs to the cluster, even if this node has yet to read of it in the log.
+    // Any node with the key counts as a peer, even if its membership has not reached this node's log yet.
     isPeer: (name) => name !== own && /^[1-9]\d{0,8}$/.test(name),
     isSelf: (name) => name === own,
     onSeal: (proven) => trust.accept(proven),

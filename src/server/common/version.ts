@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** The package's own folder: the nearest one above this file that holds a package.json. */
+/** Returns the package root: the nearest ancestor directory that contains a package.json. */
 export function packageFolder(): string {
   for (let folder = dirname(fileURLToPath(import.meta.url)); ; folder = dirname(folder)) {
     try {
@@ -14,7 +14,7 @@ export function packageFolder(): string {
   }
 }
 
-/** The package's version. */
+/** The version of paxosd. */
 export const VERSION: string = (
   JSON.parse(readFileSync(join(packageFolder(), 'package.json'), 'utf8')) as { version: string }
 ).version;
