@@ -27,40 +27,45 @@ import type { After } from '../../driver/ports.js';
 
 export interface MembershipChangesOptions {
   readonly state: AgentState;
-  /** The name of this node's own journal. */
+  /** The ID of this node's journal. */
   readonly journal: string;
   readonly peers: Pick<Peers, 'peerState' | 'journalOf' | 'whyNotAll'>;
-  /** How what an operator is to type is written. */
+  /** Formats commands that messages suggest to the operator. */
   readonly command: CommandLine;
   readonly driver: { dispatch(event: Event): void };
-  /** Has another member lead, as this one is to go. Resolves to whether the other one leads. */
+  /**
+   * Transfers leadership before this member leaves or moves. Resolves to whether another member now leads.
+   */
   readonly handOver: () => Promise<boolean>;
-  /** Draws so many bytes, as hexadecimal digits. */
+  /** Returns `bytes` random bytes in hexadecimal. */
   readonly drawHex: (bytes: number) => string;
   readonly after: After;
   readonly now_ms: () => number;
 }
 
-/** By then every member that runs has greeted again, even on a busy machine. */
+/** Every running member sends a greeting within this time, even on a busy machine. */
 const LIVENESS_CHECK_MS = 2_000;
 
-/** The outcome of a change: the member that it was about, or why nothing has changed. */
+/** The result of a membership change: the affected member, or the reason for the refusal. */
 export type ChangeResult =
   | {
       readonly ok: true;
       readonly member: number;
-      /** It runs already, and has only followed so far. */
+      /** The member is already running as a learner. */
       readonly is_here?: true;
     }
   | { readonly ok: false; readonly text: string }
-  /** Another member leads now, and is to be asked. */
+  /** Leadership has moved; the client must retry at the new leader. */
   | { readonly ok: false; readonly is_elsewhere: true };
 
-/** Members that come and go, as a leader sees to them (spec.md, "Membership changes"). The core logs what is decided here. */
+/** Plans membership changes on the leader and submits them to the core (spec.md, "Membership changes"). */
 export class MembershipChanges {
   readonly #options: MembershipChangesOptions;
   readonly #waiter: ConditionWaiter;
-  /** Since when the next step behind this change is thought of: those on whom it relies have to be heard after that. */
+  /**
+   * When planning of the step after change `no` began. The members that the step relies on must respond after
+   * this time.
+   */
   #liveness_check = { no: -1, since_ms: 0 };
 
   constructor(options: MembershipChangesOptions) {
@@ -76,7 +81,10 @@ export class MembershipChanges {
     return this.#options.state.learner.membership;
   }
 
-  /** Whether this node can log a change now: it leads among those who vote by now, and nothing else is on its way. */
+  /**
+   * Whether this node can propose a change: it leads the current set of voters and no other change is in
+   * flight.
+   */
   get #mayLog(): boolean {
     const { reign } = this.#options.state.proposer;
     const { generation, no } = this.#membership;
@@ -88,7 +96,7 @@ export class MembershipChanges {
     const index = indexOf(member);
     if (index === state.config.self) return { answers: true, journal };
     const { is_present, behind } = peers.peerState(index);
-    // A member of an older release doesn't say how far it is: its presence has to do.
+    // An older release does not report its progress, so being reachable is enough.
     const answers = is_present && (behind ?? 0) < CAUGHT_UP_ENTRIES;
     return {
       answers,
@@ -98,7 +106,10 @@ export class MembershipChanges {
     };
   };
 
-  /** As a leader, a member of an older release would pass over which version of the application decides, and what time it is. */
+  /**
+   * Rejects a member whose release would, as leader, ignore the active application version or the cluster
+   * time.
+   */
   #whyIncompatible(index: AgentIndex): string | undefined {
     const { state, peers } = this.#options;
     const { deciding, skips, time } = state.learner;
@@ -106,7 +117,10 @@ export class MembershipChanges {
     return format > FORMAT ? peers.whyNotAll(format, (peer) => peer !== index) : undefined;
   }
 
-  /** Only a member that was heard after this moment answers. A member that died a moment before still counts as present. */
+  /**
+   * Counts only members that have sent a message after `since_ms`. `is_present` alone stays true for a while
+   * after a crash.
+   */
   #activeSince(since_ms: number): Conditions {
     const { state, peers, now_ms } = this.#options;
     return (member) => {
@@ -121,7 +135,7 @@ export class MembershipChanges {
     return nextStep(this.#membership, this.#options.state.config.self + 1, conditions);
   }
 
-  /** What is under way, for people; undefined: nothing is. */
+  /** Describes the change in progress, if any. */
   get underWay(): string | undefined {
     const { members } = this.#membership;
     const leaving = members.find(({ leaving, role }) => leaving !== undefined && role === 'voter');
@@ -131,17 +145,19 @@ export class MembershipChanges {
     return `member ${leaving.leaving} takes the place of member ${leaving.id}`;
   }
 
-  /** Why it doesn't go on right now, as far as this node can tell; undefined: it does, or nothing is under way. */
+  /** Why the change in progress is blocked; undefined if it is not, or if this node does not lead. */
   get waitsFor(): string | undefined {
     const step = this.#options.state.proposer.reign === undefined ? undefined : this.#step();
     return step?.kind === 'wait' ? step.why : undefined;
   }
 
-  /** Goes on with what is under way, if this node leads. To be called now and then, and whenever the members have changed. */
+  /**
+   * Advances the change in progress if this node leads. Call periodically and after each membership change.
+   */
   poll(): void {
     this.#waiter.poll();
     const { state, handOver } = this.#options;
-    // This node leads, and was removed: the others need a leader of their own.
+    // A leader that has been removed must transfer leadership.
     if (state.proposer.reign !== undefined && !this.#membership.voters.includes(state.config.self))
       return void handOver();
     if (!this.#mayLog) return;
@@ -156,18 +172,18 @@ export class MembershipChanges {
 
   #log(members: MemberList): void {
     const { state, driver, drawHex, now_ms } = this.#options;
-    // The members that vote for this change are there, and can be relied on for the next one.
+    // Votes for this change prove that their senders are alive for the next step.
     this.#liveness_check = { no: this.#membership.no + 1, since_ms: now_ms() };
     const configuration = { ...nextConfiguration(state.learner, drawHex), list: members };
     driver.dispatch({ type: 'configure', configuration });
   }
 
-  /** Nobody is told anything any more. */
+  /** Cancels all pending waits. */
   stop(): void {
     this.#waiter.stop();
   }
 
-  /** Resolves to whether it has come to that in time. */
+  /** Resolves to whether `isOver` became true before the timeout. */
   #waitFor(
     isOver: () => boolean,
     timeout_ms = this.#options.state.config.request_timeout_ms,
@@ -175,7 +191,10 @@ export class MembershipChanges {
     return this.#waiter.holds(isOver, timeout_ms);
   }
 
-  /** Logs the list that was made of this one, and resolves to why that didn't come to pass; undefined: it did. */
+  /**
+   * Proposes `members` as the successor of the given membership. Resolves to an error message, or undefined
+   * on success.
+   */
   async #commit({ no }: Membership, members: MemberList): Promise<string | undefined> {
     const ready = await this.#waitFor(() => this.#mayLog || this.#membership.no > no);
     if (ready && this.#membership.no === no) this.#log(members);
@@ -186,7 +205,7 @@ export class MembershipChanges {
     return 'another change came first; try again';
   }
 
-  /** Adds a member, which then copies the log. Asked again, it says the same. */
+  /** Adds a member, which then catches up with the log. Idempotent. */
   async add(address: Address, role: 'joining' | 'learner', instead?: Member): Promise<ChangeResult> {
     const before = this.#membership;
     const { next, members } = before;
@@ -207,7 +226,7 @@ export class MembershipChanges {
     return text === undefined ? { ok: true, member: next } : { ok: false, text };
   }
 
-  /** One that has only followed is to vote. */
+  /** Starts promoting a learner to a voter. */
   async #promote({ id }: Member): Promise<ChangeResult> {
     const refusal = this.#whyBusy() ?? this.#whyTooOld();
     if (refusal !== undefined) return { ok: false, text: refusal };
@@ -244,12 +263,12 @@ export class MembershipChanges {
     return `${underWay}, and only one change is made at a time; wait with "${this.#command('members --wait')}"${way}`;
   }
 
-  /** A release that doesn't know changes of members would count votes of members that are gone. */
+  /** A release without support for membership changes would count the votes of removed members. */
   #whyTooOld(but?: Member): string | undefined {
     const { state, peers } = this.#options;
     const index = but && indexOf(but);
-    // Once all have said that they know this, members that are away needn't say it again. But one that is here may have gone
-    // back to an older release.
+    // Once the log has a configuration entry, all members have confirmed support, so unreachable ones are
+    // exempt. A reachable member is checked again because it may have been downgraded.
     const isAgreed = state.learner.configuration !== undefined;
     return peers.whyNotAll(
       FORMAT,
@@ -257,7 +276,10 @@ export class MembershipChanges {
     );
   }
 
-  /** Removes a member. Resolves when the others have a leader among themselves: only then it may be switched off. */
+  /**
+   * Removes a member. Resolves when the remaining members have a leader; only then is it safe to shut the
+   * member down.
+   */
   async remove(id: number): Promise<ChangeResult> {
     const before = this.#membership;
     const { members, next } = before;
@@ -294,7 +316,7 @@ export class MembershipChanges {
     return busy ?? this.#whyTooOld(member);
   }
 
-  /** Asks who is there before a voter goes. */
+  /** Checks that a quorum of the remaining voters is alive before a voter is removed. */
   async #whyNeeded(member: Member): Promise<string | undefined> {
     if (member.role !== 'voter' || member.leaving === true) return undefined;
     const heard = this.#activeSince(this.#options.now_ms());
@@ -302,7 +324,7 @@ export class MembershipChanges {
     return (await this.#waitFor(() => why() === undefined, LIVENESS_CHECK_MS)) ? undefined : why();
   }
 
-  /** Adds a member that takes the place of another one. */
+  /** Adds a member that replaces an existing voter. */
   replace(id: number, address: Address): Promise<ChangeResult> {
     const instead = this.#membership.members.find((member) => member.id === id && member.role !== 'gone');
     if (instead?.role === 'voter') return this.add(address, 'joining', instead);
@@ -313,7 +335,7 @@ export class MembershipChanges {
     return Promise.resolve({ ok: false, text });
   }
 
-  /** A member is to be found elsewhere from now on. Nobody else's vote depends on that. */
+  /** Changes a member's address. The set of voters is unchanged. */
   async move(id: number, address: Address): Promise<ChangeResult> {
     const before = this.#membership;
     const { next, members } = before;
@@ -325,7 +347,8 @@ export class MembershipChanges {
     const refusal =
       whyNotAt(address, others, known) ?? this.#whyTooOld(member) ?? (await this.#whyNoQuorumWithout(member));
     if (refusal !== undefined) return { ok: false, text: refusal };
-    // The others would look for the leader where it isn't yet, and notice only by its silence. So another member leads first.
+    // Transfer leadership first. Otherwise peers would send to the leader's new address and notice only after
+    // a timeout.
     if (this.#isSelf(member) && (await this.#options.handOver())) return { ok: false, is_elsewhere: true };
     const moved = members.map((one) => (one === member ? { ...one, address } : one));
     const text = await this.#commit(before, { next, members: moved });
@@ -336,7 +359,7 @@ export class MembershipChanges {
     return indexOf(member) === this.#options.state.config.self;
   }
 
-  /** A new address may be wrong: the others have to be able to log another one without this member. */
+  /** The new address may be wrong, so the other voters must form a quorum that can correct it. */
   async #whyNoQuorumWithout(member: Member): Promise<string | undefined> {
     const voters = votersOf(this.#membership);
     if (member.role !== 'voter' || voters.length === 1) return undefined;
@@ -350,7 +373,7 @@ export class MembershipChanges {
     );
   }
 
-  /** Answers a command that names no member. */
+  /** Returns the error message for an unknown member. */
   unknown(name: string): string {
     const ids = this.#membership.members.filter(({ role }) => role !== 'gone').map(({ id }) => id);
     const who = ids.length === 1 ? `the only member is ${list(ids)}` : `the members are ${list(ids)}`;
@@ -358,7 +381,9 @@ export class MembershipChanges {
   }
 }
 
-/** Why nobody can be at this address beside these members. `known`: who is there. */
+/**
+ * Why `address` cannot be used in a cluster with these members. `known` is the member that already has it.
+ */
 function whyNotAt(
   address: Address,
   members: readonly Member[],
@@ -377,7 +402,10 @@ function isAt({ address }: Member, wanted: Address): boolean {
   return sameAddress(address, wanted);
 }
 
-/** Removes a member that doesn't vote, or marks a voter as leaving. A member that was to take its place stays. */
+/**
+ * Removes a non-voting member, or marks a voter as leaving. A member that was added to replace the voter
+ * stays.
+ */
 function without(members: readonly Member[], { id, role }: Member): Member[] {
   if (role === 'voter')
     return members.map((member) => (member.id === id ? { ...member, leaving: true } : member));

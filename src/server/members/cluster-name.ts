@@ -2,18 +2,21 @@ import type { AgentState } from '../../core/state/state.js';
 import type { Event } from '../../core/types/event.js';
 import { nextConfiguration } from './plan.js';
 
-/** How soon a leader logs a name once more, if the log has none by then. */
+/** Interval between attempts to log the name. */
 const RETRY_MS = 500;
 
 export interface ClusterNameOptions {
   readonly state: AgentState;
   readonly dispatch: (event: Event) => void;
   readonly now_ms: () => number;
-  /** Draws so many bytes, as hexadecimal digits. */
+  /** Returns `bytes` random bytes in hexadecimal. */
   readonly drawHex: (bytes: number) => string;
 }
 
-/** The name of the cluster, which it has from its first configuration entry on. Nothing may need one before strangers are called. */
+/**
+ * Ensures that the cluster has a name, which its first configuration entry assigns. An outbound call may be
+ * the first thing that needs one.
+ */
 export class ClusterName {
   readonly #options: ClusterNameOptions;
   #proposed_ms = -Infinity;
@@ -22,7 +25,7 @@ export class ClusterName {
     this.#options = options;
   }
 
-  /** Whether the log has it. If not, the leader has it logged. */
+  /** Whether the name is in the log. If it is not and this node leads, proposes one. */
   isLogged(): boolean {
     const { state, dispatch, now_ms, drawHex } = this.#options;
     if (state.learner.configuration !== undefined) return true;

@@ -4,12 +4,12 @@ import type { AgentState } from '../../core/state/state.js';
 import type { Identity } from '../../journal/identity.js';
 import type { AgentOptions } from '../common/options.js';
 
-/** Writes a command about the members so that it works where it is read: `add 10.0.0.4:7001`, and whom it asks. */
+/** Expands a membership command such as `add 10.0.0.4:7001` into a complete command line for a message. */
 export type CommandLine = (words: string) => string;
 
 /**
- * Commands that ask this node. Without a node of its own machine at the usual port a command wouldn't know whom to ask, and a
- * cluster with a key wants to know who asks.
+ * Formats commands addressed to `node`. The address is explicit because the operator's machine may have no
+ * node on the default port. With a key, the command also needs credentials.
  */
 export function commandsVia(node: string, has_key: boolean): CommandLine {
   return (words) => {
@@ -19,11 +19,11 @@ export function commandsVia(node: string, has_key: boolean): CommandLine {
   };
 }
 
-/** This node was removed from its cluster, and the others do without it. */
+/** This node was removed from its cluster. */
 export class RemovedError extends Error {
   override readonly name = 'RemovedError';
 
-  /** `command` writes one that asks a member. */
+  /** `command` must address a remaining member. */
   constructor(member: number, address: Address, command: CommandLine) {
     super(
       `this was member ${member}, which was removed from the cluster. To join again run ` +
@@ -32,7 +32,7 @@ export class RemovedError extends Error {
   }
 }
 
-/** The error of a node that was removed. `other`: a member that can add it again. */
+/** Creates the error for a removed node. `other` is a member that can add it again. */
 export function removalOf(
   { config, learner }: AgentState,
   { self }: Identity,

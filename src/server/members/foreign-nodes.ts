@@ -4,29 +4,29 @@ import { quorumSize } from '../../core/types/quorum.js';
 import type { Log } from '../../common/logging.js';
 import { areSeparateClusters, differences, namesIn, describeOtherCluster } from '../common/member-lists.js';
 
-/** How long an agent that was made with another list is remembered after its last greeting. */
+/** How long a node counts as active after its last greeting. */
 export const GREETING_TTL_MS = 5_000;
 
-/** Strangers that are remembered at a time: as many as a cluster has members. */
+/** Limit on tracked nodes: the maximum size of a cluster. */
 const MAX_FOREIGN_NODES = 31;
 
-/** A node of another cluster that takes this one for a member of its own. */
+/** A node of another cluster that addresses this node as one of its members. */
 export interface ForeignNode {
   readonly address: string;
-  /** Which cluster that is, for people. */
+  /** A description of that cluster, for display. */
   readonly belongs_to: string;
 }
 
 export interface ForeignNodesOptions {
-  /** The list with which this agent was made. */
+  /** This node's founding member list. */
   readonly members: string;
-  /** How this agent is called. */
+  /** This node's address. */
   readonly own: () => string;
   readonly now_ms: () => number;
   readonly log: Log;
 }
 
-/** Agents that were made with another list of members, and take this one for one of theirs. */
+/** Tracks nodes that were initialised with a different member list and address this node as a member. */
 export class ForeignNodes {
   readonly #options: ForeignNodesOptions;
   readonly #seen = new Map<string, { readonly members: string; readonly at_ms: number }>();
@@ -35,7 +35,7 @@ export class ForeignNodes {
     this.#options = options;
   }
 
-  /** Those of other clusters that have greeted a moment ago: both clusters go on. */
+  /** Recently active nodes of independent clusters. They affect neither cluster's operation. */
   get neighbours(): readonly ForeignNode[] {
     const { members: ours, now_ms } = this.#options;
     return [...this.#seen]
@@ -47,7 +47,7 @@ export class ForeignNodes {
 
   meet(from: Address, { members }: Pick<Greeting, 'members'>): void {
     const { members: ours, own, now_ms, log } = this.#options;
-    // A node with the same list belongs to this cluster, or did until it was removed.
+    // A node with the same list is a current or former member of this cluster.
     if (members === ours) return;
     const isApart = areSeparateClusters(members, ours);
     if (!isApart && !namesIn(members).includes(own())) return;
@@ -64,8 +64,8 @@ export class ForeignNodes {
   }
 
   /**
-   * Why this agent steps aside: others can lead without it by another list, and are no fewer than those that go by its own, `own`
-   * of them. Undefined: it needn't.
+   * Why this node must stop participating: nodes with a different member list form a quorum of that list and
+   * are at least as many as the `own` nodes that share this node's list. Undefined otherwise.
    */
   whyAside(own: number): string | undefined {
     if (this.#seen.size === 0) return undefined;
@@ -73,7 +73,7 @@ export class ForeignNodes {
     for (const [name, { at_ms }] of this.#seen)
       if (now_ms() - at_ms > GREETING_TTL_MS) this.#seen.delete(name);
     for (const members of new Set([...this.#seen.values()].map((stranger) => stranger.members))) {
-      // Nobody has made a mistake there: both clusters go on.
+      // An independent cluster is not a configuration error.
       if (areSeparateClusters(members, ours)) continue;
       const names = [...this.#seen].flatMap(([name, of]) => (of.members === members ? [name] : []));
       if (names.length >= Math.max(own, quorumSize(namesIn(members).length)))

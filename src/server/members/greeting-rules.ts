@@ -12,33 +12,36 @@ import {
   type Origin,
 } from '../common/member-lists.js';
 
-/** What an agent knows of itself and of the others when it checks a greeting (spec.md, "Greetings"). */
+/** The local state against which a greeting is checked (spec.md, "Greetings"). */
 export interface GreetingContext extends Origin {
   readonly self: AgentIndex;
-  /** What the log says of a member; undefined: it is none. */
+  /** Looks up a member in the logged membership. */
   readonly memberOf: (agent: AgentIndex) => Member | undefined;
-  /** The name of its own journal, and how many groups that had when this life began. */
+  /**
+   * The ID of this node's journal. `life` identifies this incarnation, and `began` is the journal's batch
+   * count at its start.
+   */
   readonly journal: string;
   readonly life: string;
   readonly began: number;
   readonly notes: MemberMetadataMap;
-  /** How what an operator is to type is written. */
+  /** Formats commands that messages suggest to the operator. */
   readonly command: CommandLine;
 }
 
-/** Of a journal's name so much is told to others. */
+/** Length of the journal ID prefix that is sent to peers. */
 const SHORT_NAME = 8;
 
 const ADVICE = 'Put the right disk back, or give its place to a new member by "paxosd replace"';
 
-/** The journals that are remembered, the agent's own among them, in the order of the members. */
+/** Returns the known journal IDs, including this node's, in member order. */
 export function journalsOf({ agents, self, journal, notes }: GreetingContext): string {
   return agents
     .map((_, i) => (i === self ? journal : (notes.get(agentIndex(i))?.journal ?? '')).slice(0, SHORT_NAME))
     .join(',');
 }
 
-/** Why the votes of this peer can't count; undefined: nothing speaks against it. */
+/** Why this peer's votes must not be counted; undefined if the greeting is acceptable. */
 export function refusalOf(here: GreetingContext, from: AgentIndex, greeting: Greeting): string | undefined {
   const peer = nameOf(here, from);
   const ours = listOf(here);
@@ -51,7 +54,7 @@ export function refusalOf(here: GreetingContext, from: AgentIndex, greeting: Gre
   if (voted !== '' && !isSameJournal(voted, greeting.journal))
     return `${peer} comes with another journal than the one that it has voted with: its disk was replaced. Run "${here.command(`replace ${from + 1} ${peer}`)}", and make its data directory anew`;
   const note = here.notes.get(from);
-  // A member that has never voted may begin anew.
+  // A member that has never voted may start over with an empty journal.
   const isFresh = member?.role === 'joining' && voted === '';
   if (note !== undefined && !isFresh && !isSameJournal(note.journal, greeting.journal))
     return `${peer} comes with another journal than it had: its disk was replaced, and what it voted for is gone. ${ADVICE}`;
@@ -64,7 +67,9 @@ export function refusalOf(here: GreetingContext, from: AgentIndex, greeting: Gre
   return `${peer} knows another disk of ${nameOf(here, third.index)} than this node does: one of the two has voted with a replaced disk. Keep all data, and find out which`;
 }
 
-/** Why the peer takes this agent's disk for a wrong one; undefined: it doesn't. */
+/**
+ * Detects an identity conflict: the peer's records show that this node's disk was replaced or rolled back.
+ */
 export function identityConflictOf(
   here: GreetingContext,
   from: AgentIndex,
@@ -79,7 +84,7 @@ export function identityConflictOf(
   return `${peer} remembers ${greeting.noted} groups of records in this node's journal, which began with ${here.began}: an older copy of its disk was put back, or it lost its end. Put the last state back; until then the others go on without this node`;
 }
 
-/** Journals of members that neither of the two is, and of which this agent has heard nothing yet. */
+/** Returns the journal IDs of third members that the greeting contains and this node has not recorded yet. */
 export function newJournalsOf(
   here: GreetingContext,
   from: AgentIndex,
@@ -104,7 +109,7 @@ function others(here: GreetingContext, from: AgentIndex, greeting: Greeting): Th
   });
 }
 
-/** One of the two may be known by its beginning only. */
+/** Either ID may be only a prefix. */
 function isSameJournal(a: string, b: string): boolean {
   const length = Math.min(a.length, b.length);
   return a.slice(0, length) === b.slice(0, length);
@@ -115,7 +120,10 @@ export function nameOf({ memberOf }: Pick<GreetingContext, 'memberOf'>, index: A
   return member === undefined ? `member ${index + 1}` : formatAddress(member.address);
 }
 
-/** What to do about a member that doesn't know a format. `has_greeted`: it has said which ones it knows. */
+/**
+ * Returns the message for a member that is not known to support a format. `has_greeted`: it has reported its
+ * format.
+ */
 export function whyFormatUnsupported(name: string, has_greeted: boolean): string {
   return has_greeted
     ? `${name} runs an older release, which can't take this; update it`

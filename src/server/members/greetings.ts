@@ -19,46 +19,50 @@ import { areSeparateClusters, listOf } from '../common/member-lists.js';
 import { GREETING_TTL_MS, ForeignNodes, type ForeignNode } from './foreign-nodes.js';
 import type { After } from '../../driver/ports.js';
 
-/** Between two greetings, while a peer may not have noted this life yet. */
+/** Greeting interval until all peers have recorded this incarnation. */
 const STARTUP_BEAT_MS = 50;
 
-/** Between two greetings later, at most: leaders and others are to know soon who hears them. */
+/** Maximum greeting interval afterwards. It bounds how quickly unreachable peers are detected. */
 const MAX_BEAT_MS = 1_000;
 
-/** Answers to one peer that don't wait for the next beat. */
+/** Rate limit, per peer, for greetings sent as an immediate reply. */
 const ANSWER_RATE = { burst: 8, per_s: 20 };
 
-/** A member that speaks, and has not greeted for so many beats, has gone back to a release that doesn't greet. */
+/**
+ * A member that sends other messages but no greeting for this many intervals was downgraded to a release
+ * without greetings.
+ */
 const SILENT_BEATS = 2.5;
 
-/** Of what is in the way here so much is told to others. */
+/** Maximum length of the not-ready reason in a greeting. */
 const MAX_OBSTACLE_LENGTH = 300;
 
-/** How often the notes say how far the others' journals have come, if nothing else changes. */
+/** Interval at which the progress of the peers' journals is persisted if nothing else changes. */
 const PERSIST_INTERVAL_MS = 60_000;
 
 export interface GreetingsOptions extends Omit<GreetingContext, 'notes'> {
-  /** The other members. */
   readonly others: readonly AgentIndex[];
-  /** What was noted in earlier lives. */
+  /** Peer metadata recorded by earlier incarnations. */
   readonly notes: MemberMetadataMap;
   readonly heartbeat_ms: number;
-  /** How long a peer may take to note this life before it is taken for one that can't. */
+  /** How long to wait for a peer to record this incarnation before assuming that it cannot. */
   readonly patience_ms: number;
-  /** The first `count`; drawn at random, so that no greeting of an earlier life passes for an answer. */
+  /**
+   * The initial `count`. Random, so that a reply to an earlier incarnation is not mistaken for a current one.
+   */
   readonly first_count: number;
-  /** Groups that are durable in this agent's journal. */
+  /** Number of durable batches in this node's journal. */
   reached(): number;
-  /** Why a request would not be answered here now; empty: it would. */
+  /** Why this node is not ready; empty if it is. */
   obstacle(): string;
-  /** What members tell each other beside who they are. */
+  /** The greeting fields that describe this node's state rather than its identity. */
   peerState(): Pick<Greeting, 'committed' | 'changes' | 'release' | 'unfit'> & AppReport;
   greet(to: AgentIndex, greeting: Greeting): void;
-  /** Resolves when the notes are durable. */
+  /** Persists the peer metadata. Resolves when it is durable. */
   keep(notes: MemberMetadataMap): Promise<void>;
-  /** When anything came from a peer last; undefined: nothing has. */
+  /** When the last message from a peer arrived, if any. */
   heardAt?(peer: AgentIndex): number | undefined;
-  /** Called on every beat. */
+  /** Called once per greeting interval. */
   onBeat(): void;
   readonly after: After;
   readonly now_ms: () => number;
@@ -67,33 +71,34 @@ export interface GreetingsOptions extends Omit<GreetingContext, 'notes'> {
 
 interface Peer {
   readonly index: AgentIndex;
-  /** The life whose greeting was checked last; empty: none yet. */
+  /** The last verified incarnation of the peer; empty if there is none. */
   life: string;
-  /** A life that one was told of, and the first `count` whose echo proves it. */
+  /** An unverified incarnation, and the lowest `count` that it must echo to be verified. */
   doubt: { readonly life: string; readonly since: number } | undefined;
   /** The `count` of its last greeting. */
   count: number;
   greeted_ms: number | undefined;
-  /** Whether it has durably noted this agent's life. */
+  /** Whether the peer has durably recorded this node's incarnation. */
   knows_us: boolean;
   refusal: string | undefined;
   conflict: string | undefined;
-  /** Why it would not have a request answered, as it says; empty: it would. */
+  /** The not-ready reason that the peer reports; empty if it is ready. */
   obstacle: string;
-  /** The newest format of data directories that it knows; 0: the first. */
+  /** The newest data directory format that the peer supports; 0 is the first. */
   format: number;
-  /** The peer's life as this node has durably noted it, and how many groups its journal had then, at least. */
+  /** The peer's incarnation as durably recorded here, and a lower bound on its journal's batch count. */
   kept_life: string;
   kept_reached: number;
-  /** Whether what it says counts, and whether it may be sent more than greetings. */
+  /** Whether its messages are processed, and whether it may be sent messages other than greetings. */
   may_hear: boolean;
   may_address: boolean;
   readonly answers: TokenBucket;
 }
 
 /**
- * Learns who the others are, and whether they know this agent for what it is (spec.md, "Greetings"). Decides whose messages
- * count, and which peers may be sent any. It knows no socket and no disk.
+ * Exchanges greetings to verify the identity and journal of each peer, and to detect that peers reject this
+ * node's (spec.md, "Greetings"). Decides which peers' messages are processed and which peers may be sent
+ * messages. Performs no I/O itself.
  */
 export class Greetings {
   readonly #options: GreetingsOptions;
@@ -104,9 +109,9 @@ export class Greetings {
   readonly #started_ms: number;
   #count: number;
   #persisted_ms: number;
-  /** Whether a peer's journal has grown since the notes were kept. */
+  /** Whether a peer's journal has grown since the metadata was last persisted. */
   #grown = false;
-  /** The notes are being written; and are to be written once more after that. */
+  /** The metadata write in progress. `#persist_again` requests another one after it. */
   #persisting: Promise<void> | undefined;
   #persist_again = false;
   #obstacle: string | undefined;
@@ -128,7 +133,7 @@ export class Greetings {
     this.#peers = options.others.map((index) => this.#newPeer(index));
   }
 
-  /** Others belong to the cluster now. */
+  /** Updates the set of peers after a membership change. */
   follow(others: readonly AgentIndex[]): void {
     this.#peers = others.map((index) => this.#peer(index) ?? this.#newPeer(index));
     this.#updatePermissions();
@@ -154,18 +159,18 @@ export class Greetings {
     };
   }
 
-  /** Tells everybody at once what would be told at the next beat. */
+  /** Greets all peers immediately. */
   greetAll(): void {
     const alike = this.#commonFields();
     for (const peer of this.#peers) this.#greet(peer, alike);
   }
 
-  /** Greets everybody, now and from now on. */
+  /** Starts sending periodic greetings. */
   start(): void {
     this.#beat();
   }
 
-  /** Ends the greetings, and keeps what was learnt since the notes were kept last. */
+  /** Stops sending greetings and persists any unsaved metadata. */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#cancel?.();
@@ -190,26 +195,27 @@ export class Greetings {
     return this.#peers.every(({ knows_us }) => knows_us);
   }
 
-  /** Whether anything but greetings may be sent to this peer. */
+  /** Whether messages other than greetings may be sent to this peer. */
   mayAddress(to: AgentIndex): boolean {
     return this.#peer(to)?.may_address === true;
   }
 
-  /** Whether what this peer says counts. */
+  /** Whether this peer's messages may be processed. */
   mayHear(from: AgentIndex): boolean {
     return this.#peer(from)?.may_hear === true;
   }
 
-  /** Draws the conclusions from all that is known. */
+  /** Recomputes `#obstacle`, and `may_hear` and `may_address` for every peer. */
   #updatePermissions(): void {
     const { now_ms, patience_ms, began, cluster } = this.#options;
     this.#obstacle = this.#conflict() ?? this.#foreign.whyAside(this.#agreeingCount);
     const isOver = now_ms() - this.#started_ms >= patience_ms;
-    // A node with an empty journal may be a voter whose disk was replaced: all others are to see it first.
+    // A node with an empty journal may be a voter whose disk was replaced, so all peers must check it first.
     const isKnown = began > 0 || this.#isKnownToAll();
     for (const peer of this.#peers) {
       const { refusal, doubt, knows_us, life } = peer;
-      // All members of a rebuilt cluster greet: who hasn't may be of the one before, with the same ids and addresses.
+      // All members of a rebuilt cluster send greetings. A peer that has sent none may belong to the old
+      // cluster, which has the same IDs and addresses.
       const isMet = cluster === undefined || life !== '';
       const isWanted = this.#obstacle === undefined && refusal === undefined && isMet;
       peer.may_hear = isWanted && doubt === undefined;
@@ -221,19 +227,19 @@ export class Greetings {
     return this.#peers.find(({ conflict }) => conflict !== undefined)?.conflict;
   }
 
-  /** Why nothing of this peer counts; undefined: it does. */
+  /** Why this peer's messages are ignored, if they are. */
   refusal(of: AgentIndex): string | undefined {
     return this.#peer(of)?.refusal;
   }
 
-  /** Why this peer would not have a request answered, by its own account; empty: it would. */
+  /** The not-ready reason that this peer reports; empty if it is ready. */
   obstacleOf(peer: AgentIndex): string {
     return this.#peer(peer)?.obstacle ?? '';
   }
 
   /**
-   * Which peer, as it runs now, doesn't know this format as far as is known, and what to do; undefined: all know it, but those
-   * whose word isn't needed.
+   * Returns an error message naming a peer whose running release is not known to support `format`; undefined
+   * if all non-exempt peers support it.
    */
   whyNotAll(format: number, isExempt: (peer: AgentIndex) => boolean = () => false): string | undefined {
     const peer = this.#peers.find(
@@ -247,14 +253,20 @@ export class Greetings {
     return whyFormatUnsupported(this.#name(peer.index), peer.life !== '');
   }
 
-  /** Whether a member was removed, and is silent: nobody starts it again, and the log still names it until the voters change once more. */
+  /**
+   * Whether a member was removed and is unreachable. It will not be restarted, but stays in the membership
+   * until the voters change again.
+   */
   #isRetired({ index, greeted_ms }: Peer): boolean {
     const heard_ms = this.#options.heardAt?.(index) ?? greeted_ms ?? -Infinity;
     const isSilent = this.#options.now_ms() - heard_ms > GREETING_TTL_MS;
     return isSilent && this.#options.memberOf(index)?.role === 'gone';
   }
 
-  /** Whether a peer knew this format when it spoke last: by then it had greeted within this time. */
+  /**
+   * Whether a peer supports `format`, according to a greeting sent at most `within_ms` before its last
+   * message.
+   */
   knows(
     format: number,
     index: AgentIndex,
@@ -264,17 +276,17 @@ export class Greetings {
     return known >= format && (this.#options.heardAt?.(index) ?? greeted_ms) - greeted_ms <= within_ms;
   }
 
-  /** Why this agent may not take part; undefined: nothing is known against it. */
+  /** Why this node must not participate, if there is a reason. */
   get obstacle(): string | undefined {
     return this.#obstacle;
   }
 
-  /** Whether the peer introduces itself at all, and so will be heard while it is there. */
+  /** Whether the peer sends greetings, and therefore sends messages regularly while it is up. */
   greets(peer: AgentIndex): boolean {
     return this.#peer(peer)?.greeted_ms !== undefined;
   }
 
-  /** The journal that this peer has shown; empty: none yet. */
+  /** The journal ID that this peer has presented; empty if there is none yet. */
   journalOf(peer: AgentIndex): string {
     return this.#notes.get(peer)?.journal ?? '';
   }
@@ -291,7 +303,6 @@ export class Greetings {
     this.#options.greet(peer.index, this.#greeting(peer, alike));
   }
 
-  /** What all peers are told alike. */
   #commonFields(): Omit<Greeting, 'known' | 'noted' | 'count' | 'heard'> {
     const { journal, life, began } = this.#options;
     return {
@@ -315,12 +326,12 @@ export class Greetings {
     return { ...alike, known: kept_life, noted: kept_reached, count: this.#count, heard: count };
   }
 
-  /** Says who this agent is to somebody who asks over TCP. */
+  /** Returns the greeting with which this node identifies itself over TCP. */
   card({ count }: Pick<Greeting, 'count'>): Greeting {
     return this.#greeting({ kept_life: '', kept_reached: 0, count });
   }
 
-  /** A peer that is silent was asked over TCP. Its answer proves no more than its list of members. */
+  /** Handles the TCP greeting of a peer that is unreachable over UDP. Only its member list can be trusted. */
   answered(from: AgentIndex, greeting: Greeting): void {
     const peer = this.#peer(from);
     if (peer === undefined) return;
@@ -336,7 +347,7 @@ export class Greetings {
     this.#updatePermissions();
   }
 
-  /** A peer has introduced itself. */
+  /** Handles a UDP greeting from a peer. */
   receive(from: AgentIndex, greeting: Greeting): void {
     const peer = this.#peer(from);
     if (peer === undefined) return;
@@ -345,7 +356,8 @@ export class Greetings {
     const isKnown = greeting.life === peer.life;
     if (isKnown || this.#isProven(peer, greeting)) this.#accept(peer, greeting);
     this.#updatePermissions();
-    // A peer with a new life asks who this node is, or has to prove its own.
+    // Reply immediately to a new incarnation, which needs this node's greeting to verify it and to be
+    // verified.
     if (!isKnown && !this.#stopped && peer.answers.take()) this.#greet(peer);
   }
 
@@ -366,7 +378,10 @@ export class Greetings {
     if (peer.refusal === undefined) this.#recordPeer(peer, greeting);
   }
 
-  /** An old greeting may be sent again by anybody. So a new life has to answer a greeting that was sent since. */
+  /**
+   * An old greeting can be replayed, so a new incarnation must echo a `count` that was sent after it first
+   * appeared.
+   */
   #isProven(peer: Peer, { life, heard }: Greeting): boolean {
     if (peer.doubt?.life !== life) {
       peer.doubt = { life, since: this.#count + 1 };
@@ -443,18 +458,18 @@ export class Greetings {
     return nameOf(this.#options, index);
   }
 
-  /** An agent that isn't in this one's list, or has another one itself, takes this one for its own. */
+  /** Handles a greeting from a node that is not a member or has a different member list. */
   meet(from: Address, greeting: Greeting): void {
     this.#foreign.meet(from, greeting);
     this.#updatePermissions();
   }
 
-  /** Nodes of other clusters that have taken this one for a member of theirs a moment ago: both clusters go on. */
+  /** Nodes of independent clusters that recently addressed this node as one of their members. */
   get neighbours(): readonly ForeignNode[] {
     return this.#foreign.neighbours;
   }
 
-  /** How many agents go by the members of this one, itself among them. */
+  /** Number of recently active nodes, including this one, that use this node's member list. */
   get #agreeingCount(): number {
     const now_ms = this.#options.now_ms();
     const others = this.#peers.filter(

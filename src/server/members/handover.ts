@@ -7,7 +7,7 @@ import { whyNoSuccessor, whyUnfit } from './member-list.js';
 import type { Peers } from './peers.js';
 import type { After } from '../../driver/ports.js';
 
-/** However patient members are with a silent leader, a node that is to stop waits no longer for another one to lead. */
+/** Upper bound on the wait for a leadership transfer, regardless of the leader timeout. */
 const MAX_HAND_OVER_MS = 3_000;
 
 export interface HandoverOptions {
@@ -15,12 +15,12 @@ export interface HandoverOptions {
   readonly peers: Pick<Peers, 'peerState' | 'greetAll'>;
   readonly driver: { dispatch(event: Event): void };
   readonly after: After;
-  /** Why the application here couldn't go on in the place of the leader's; undefined: it could. */
+  /** Why this node's application could not replace the leader's; undefined if it could. */
   readonly noSubstitute: () => string | undefined;
   readonly now_ms: () => number;
 }
 
-/** What has come of it: who leads now, or why nobody else does. */
+/** The new leader, or the reason why the transfer failed. */
 export type Outcome =
   | { readonly ok: true; readonly leader: AgentIndex }
   | { readonly ok: false; readonly text: string };
@@ -28,16 +28,19 @@ export type Outcome =
 interface Attempt {
   readonly to: AgentIndex;
   readonly ended: Promise<AgentIndex | undefined>;
-  /** Undefined: nobody is known to lead. */
+  /** `leader` is undefined if no leader is known. */
   end(leader: AgentIndex | undefined): void;
 }
 
-/** Has another node lead: before this one stops, or on demand (spec.md, "Leadership transfer"). The core carries it out. */
+/**
+ * Transfers leadership before shutdown or on request (spec.md, "Leadership transfer"). The core performs the
+ * transfer.
+ */
 export class Handover {
   readonly #options: HandoverOptions;
   #attempt: Attempt | undefined;
   #is_stopping = false;
-  /** Since when this node leads with an application that can't answer. */
+  /** When this node began to lead with an application that cannot respond. */
   #stuck_ms: number | undefined;
 
   constructor(options: HandoverOptions) {
@@ -48,13 +51,16 @@ export class Handover {
     return this.#attempt !== undefined;
   }
 
-  /** Why this node should not be made the leader now; undefined: it may be. */
+  /** Why this node is ineligible for leadership; undefined if it is eligible. */
   get unfit(): string | undefined {
     const { state, noSubstitute } = this.#options;
     return whyUnfit(state, this.#is_stopping, noSubstitute());
   }
 
-  /** Resolves when another node leads, or won't in time. A node that doesn't lead, or has no successor, just stops. */
+  /**
+   * Resolves when another node leads or the transfer times out; immediately if this node does not lead or has
+   * no successor.
+   */
   async beforeStop(): Promise<void> {
     this.#is_stopping = true;
     this.#options.peers.greetAll();
@@ -65,8 +71,8 @@ export class Handover {
   }
 
   /**
-   * To be called now and then: a leader whose application hasn't been able to answer for as long as clients wait has one lead whose
-   * application is. It may have been elected before that one was there.
+   * Transfers leadership if the leader's application has been unable to respond for a request timeout. This
+   * node may have been elected before a node with a working application was available. Call periodically.
    */
   relieve(): void {
     const { state, now_ms, noSubstitute } = this.#options;
@@ -82,7 +88,7 @@ export class Handover {
     if (successor !== undefined) void this.#handOver(successor);
   }
 
-  /** To the member that is meant, counted from 0, or to the one that is furthest. */
+  /** Transfers leadership to the member with index `to`, or to the best successor if `to` is undefined. */
   async transfer(to: AgentIndex | undefined): Promise<Outcome> {
     const { self, leader_timeout_ms } = this.#options.state.config;
     if (to === self) return { ok: true, leader: self };
@@ -101,31 +107,35 @@ export class Handover {
     return refused(`${why}; ${who}`);
   }
 
-  /** Has this member lead, whatever it says of itself: what speaks against it may be over by now. */
+  /** Transfers leadership without checking the member's reported eligibility, which may be out of date. */
   give(to: AgentIndex): void {
     void this.#handOver(to);
   }
 
-  /** The core has done what it was asked to. */
+  /** Called when the core has finished the transfer. */
   over(leader: AgentIndex | undefined): void {
     this.#attempt?.end(leader);
   }
 
-  /** A member has said how it is. Nobody waits for one that is about to go itself, as when a whole cluster is stopped. */
+  /**
+   * Handles a peer's greeting. Aborts a transfer to a peer that has become ineligible, as happens when the
+   * entire cluster is being stopped.
+   */
   heard(from: AgentIndex): void {
     const { state, peers } = this.#options;
     if (this.#attempt?.to === from && peers.peerState(from).unfit !== undefined)
       this.#attempt.end(state.config.self);
   }
 
-  /** The node stops now, whatever comes of it. */
+  /** Aborts the transfer in progress. */
   stop(): void {
     this.#attempt?.end(undefined);
   }
 
   #handOver(to: AgentIndex): Promise<AgentIndex | undefined> {
     const { driver, after, state } = this.#options;
-    // To finish, to be followed, and to hear of it: each takes a leader timeout at most.
+    // Three steps take up to one leader timeout each: draining requests, the successor's election and its
+    // announcement.
     const limit_ms = Math.min(3 * state.config.leader_timeout_ms, MAX_HAND_OVER_MS);
     let tell: (leader: AgentIndex | undefined) => void = () => undefined;
     const ended = new Promise<AgentIndex | undefined>((resolve) => (tell = resolve));
@@ -151,7 +161,7 @@ export class Handover {
     return whyNoSuccessor(peer + 1, name, this.#options.peers.peerState(peer));
   }
 
-  /** The best successor: it has the whole log, as far as this node can tell, and was heard last, so it is alive. */
+  /** Returns the eligible, caught-up voter that sent a message most recently and so is most likely alive. */
   #best(): AgentIndex | undefined {
     const silenceOf = (peer: AgentIndex): number =>
       this.#options.peers.peerState(peer).heard_ms_ago ?? Infinity;

@@ -10,79 +10,93 @@ import type { ForeignNode } from './foreign-nodes.js';
 import type { PeerState } from './peer-state.js';
 import { VERSION } from '../common/version.js';
 
-/** A leader has so many entries in flight. A member that lacks fewer counts as caught up. */
+/** A member that lags by fewer entries counts as caught up, because a leader can have this many in flight. */
 export const CAUGHT_UP_ENTRIES = 1024;
 
-/** Why a member can't lead that is about to go. */
+/**
+ * The ineligibility reason of a member that is shutting down. Peers of all releases compare this exact text.
+ */
 export const STOPPING = 'it is stopping';
 
-/** How a member is there for others. Refused: what it says doesn't count. */
+/**
+ * Reachability of a member: reachable (`here`), unreachable (`silent`), never seen (`unheard`), or rejected
+ * (`refused`).
+ */
 export type Presence = 'here' | 'silent' | 'unheard' | 'refused';
 
-/** What a node knows of the members of its cluster, itself included (spec.md, "Cluster administration"). */
+/** One node's view of all members, including itself (spec.md, "Cluster administration"). */
 export interface MemberList {
-  /** The member that says so. */
+  /** The ID of the reporting member. */
   readonly self: number;
-  /** Null: none is known. */
+  /** Null if no leader is known. */
   readonly leader: number | null;
   readonly members: readonly MemberStatus[];
-  /** Members whose votes can be expected now, and how many of them may fail without stopping the cluster; negative: so many are lacking. */
+  /**
+   * The number of reachable voters, and how many more may fail without losing quorum (negative if quorum is
+   * lost).
+   */
   readonly answering: number;
   readonly may_fail: number;
-  /** The change that is under way, and why it doesn't go on now; null: none is, or it does. */
+  /** The membership change in progress, and the reason why it is blocked; each null if there is none. */
   readonly change: string | null;
   readonly waits_for: string | null;
-  /** The version of the application that decides; null: the log names none. Absent: the node that is asked knows of no versions. */
+  /**
+   * The active application version; null if the log names none, absent in releases without version support.
+   */
   readonly deciding?: string | null;
-  /** Why the leader answers nobody now; absent: it does, or none is known. */
+  /** Why the leader cannot serve requests; absent if it can or if no leader is known. */
   readonly unanswered?: string;
-  /** Nodes of other clusters that take the one that is asked for a member of theirs. Absent: it is of a release that doesn't tell. */
+  /**
+   * Nodes of other clusters that address the reporting node as one of their members. Absent in older
+   * releases.
+   */
   readonly neighbours?: readonly ForeignNode[];
 }
 
 export interface MemberStatus {
-  /** From 1 on, in the order in which members came. */
+  /** Assigned from 1 in the order in which members were added. */
   readonly id: number;
   readonly address: string;
   readonly role: Role;
   readonly presence: Presence;
-  /** What it does, for people. */
+  /** A description of its activity, for display. */
   readonly state: string;
-  /** Entries that it lacked when it was last heard to say; null: it hasn't said. */
+  /** Its lag in entries at its last report; null if it has not reported. */
   readonly behind: number | null;
-  /** Null: never in this node's life. */
+  /** Null if no message has arrived since the reporting node started. */
   readonly last_heard_ms_ago: number | null;
-  /** Null: it is of one that doesn't tell. */
+  /** Its paxosd version; null for releases that do not report it. */
   readonly release: string | null;
-  /** Which version of the application it runs; absent: it hasn't said one. */
+  /** Its application version, if reported. */
   readonly version?: string;
-  /** Its application waits to take over: how its answers compare with what clients were told; absent: it doesn't wait. */
+  /** If it runs a standby version: how that version's responses compare with those that clients received. */
   readonly standby?: string;
-  /** The program that the cluster keeps runs there; absent: it doesn't. */
+  /** Present if it runs the managed program. */
   readonly runs_program?: true;
-  /** How far its clock is ahead of the cluster's; absent: the log has no time, or the member hasn't said. */
+  /**
+   * Offset of its clock from the cluster time; absent if the log has no time or the member has not reported.
+   */
   readonly clock_ahead_ms?: number;
-  /** Why its votes don't count, and what to do; absent: they do. */
+  /** Why its votes are ignored, and the remedy; absent if they count. */
   readonly refusal?: string;
 }
 
-/** What else is known: a change among the members, and who else is about. */
+/** Inputs of `memberList` that are not part of the core's state. */
 export interface MemberListExtras {
-  /** The version of the application that runs on the node itself. */
+  /** The local application version. */
   readonly version?: string | undefined;
-  /** How the answers of that version compare with what clients were told, if it waits. */
+  /** The comparison summary, if the local version is a standby. */
   readonly standby?: string | undefined;
-  /** The epoch in which the kept program runs on the node itself; 0: it doesn't. */
+  /** The epoch in which this node runs the managed program; 0 if it does not. */
   readonly runs?: number;
   readonly unanswered?: string | undefined;
   readonly underWay?: string | undefined;
   readonly waitsFor?: string | undefined;
   readonly neighbours?: readonly ForeignNode[];
-  /** How far a member's clock is ahead of the cluster's; undefined: that isn't known, or doesn't matter. */
+  /** Offset of a member's clock from the cluster time; undefined if unknown or if the time is not in use. */
   readonly clockAhead_ms?: (member: AgentIndex) => number | undefined;
 }
 
-/** How the others are found. */
 export type PeerStateLookup = (peer: AgentIndex) => PeerState;
 
 export function memberList(
@@ -191,8 +205,8 @@ function activityOf({ unfit }: PeerState, leads: boolean, role: Role): string {
 }
 
 /**
- * Why this node should not be made the leader now; undefined: it may be. `no_substitute`: why its application couldn't go on in
- * the place of the leader's, as far as that is known.
+ * Why this node is ineligible for leadership; undefined if it is eligible. `no_substitute` is the reason, if
+ * any, why its application could not replace the leader's.
  */
 export function whyUnfit(
   state: AgentState,
@@ -207,7 +221,7 @@ export function whyUnfit(
   return hasReadyApp(state) ? undefined : "its application isn't ready";
 }
 
-/** Other clusters whose nodes take the one that is asked for a member of theirs, each with the addresses of these nodes. */
+/** Groups the addresses of foreign nodes by the description of their cluster. */
 export function foreignClusters({ neighbours = [] }: Pick<MemberList, 'neighbours'>): [string, string[]][] {
   const clusters = new Map<string, string[]>();
   for (const { address, belongs_to } of neighbours)
@@ -215,7 +229,7 @@ export function foreignClusters({ neighbours = [] }: Pick<MemberList, 'neighbour
   return [...clusters];
 }
 
-/** Why a member can't take the lead over now; undefined: it can. */
+/** Why leadership cannot be transferred to a member now; undefined if it can. */
 export function whyNoSuccessor(id: number, address: string, peerState: PeerState): string | undefined {
   const { refusal, is_present, heard_ms_ago, behind = 0, release, unfit } = peerState;
   const name = `member ${id}`;

@@ -18,21 +18,20 @@ import type { MemberList } from './member-list.js';
 import { acceptsMemberChange, type AgentOptions } from '../common/options.js';
 import { list } from './plan.js';
 
-/** The connection that asks. */
 type Requester = Pick<ClientConnection, 'send' | 'close' | 'is_local' | 'remote'> &
   Partial<Pick<ClientConnection, 'role'>>;
 
 type MembersRequest = ClientRequest & Required<Pick<ClientRequest, 'members'>>;
 
-/** Another version of the application decides, and so many answers that clients were given don't hold any more. */
+/** Result of `rewrite`: the newly active version, and the number of earlier responses that it invalidates. */
 export interface Rewritten {
   readonly version: string;
   readonly different: number;
 }
 
 /**
- * What an operator may decide about entries of the log. Each resolves to the reason if nothing has changed, and to undefined if another
- * node leads by now.
+ * Operator commands that concern one log entry. Each resolves to an error message if it is refused, or to
+ * undefined if leadership has moved.
  */
 export interface EntryDecisions {
   rewrite(entry: Entry): Promise<Rewritten | string | undefined>;
@@ -45,43 +44,49 @@ export interface MemberRequestsOptions {
   readonly decisions: EntryDecisions;
   readonly peers: Pick<Peers, 'hosts' | 'command'>;
   readonly keepers: Pick<Keepers, 'status' | 'holder' | 'move' | 'self'>;
-  /** How this node is. */
+  /** Returns this node's status report. */
   readonly report: () => object;
   readonly options: AgentOptions;
-  /** The clusters whose log this one goes on with; undefined: there is none. */
+  /** The clusters whose log this one continues, if any. */
   readonly before?: readonly Predecessor[] | undefined;
 }
 
-/** A log as a node knows it, for programs that copy it. */
+/** Describes a node's log for programs that copy it. */
 export interface LogDescription {
-  /** The member that says so. */
+  /** The ID of the reporting member. */
   readonly member: number;
   readonly leader: string | null;
-  /** The members that the cluster began with: others are named by their ids in the log. */
+  /** The founding members. Later members appear in the log by ID. */
   readonly agents: readonly string[];
   /** The cluster's name, if it was rebuilt. */
   readonly cluster?: string | undefined;
-  /** Those whose log it goes on with. */
+  /** The clusters whose log this one continues. */
   readonly before?: readonly Predecessor[] | undefined;
   readonly membership: object;
-  /** All entries below it are chosen. */
+  /** All entries below this index are chosen. */
   readonly committed: number;
-  /** The highest that it has heard of. */
+  /** The highest round that the node has seen. */
   readonly round: number;
 }
 
-/** The outcome of a command: the answer, or why the command is refused. */
+/** The result of a command: its response, or the reason for the refusal. */
 type Outcome = { readonly ok: true; readonly answer: object } | (ChangeResult & { readonly ok: false });
 
-/** A question or a wish about the members. It comes as a query, so that a node which knows of no such thing does no harm. */
+/**
+ * Whether the message is a membership command. These are encoded as queries, which are harmless to releases
+ * that do not support them.
+ */
 export function isMembersRequest(message: Message): message is MembersRequest {
   return message.type === MessageType.ClientRequest && message.request.noset && message.members !== undefined;
 }
 
-/** Answers `list`, `log` and `report` from what this node knows; all else is for the leader (spec.md, "Cluster administration"). */
+/**
+ * Handles membership commands (spec.md, "Cluster administration"). Any node serves `list`, `log` and
+ * `report`; the others are redirected.
+ */
 export class MemberRequests {
   readonly #options: MemberRequestsOptions;
-  /** Connections that wait for a change, and whether each has closed its sending side. */
+  /** Connections that wait for a result, and whether each is half-closed. */
   readonly #waiting = new Map<Requester, { has_ended: boolean }>();
 
   constructor(options: MemberRequestsOptions) {
@@ -97,7 +102,7 @@ export class MemberRequests {
     const command = this.#parseCommand(verb, words);
     if (command === undefined)
       return refuse(requester, message, 'change-refused', `this release can't do "${message.members}"`);
-    // A new node asks how to begin, and changes nothing by it.
+    // `join` only returns the initial configuration of a new node and changes nothing.
     if (verb !== 'join' && !acceptsMemberChange(requester, peers.hosts, options)) {
       const text =
         "this is obeyed from the members' machines only; start the nodes with --allow-remote-members to change that";
@@ -110,7 +115,7 @@ export class MemberRequests {
     this.#execute(requester, message, command);
   }
 
-  /** The node decides that runs the program. */
+  /** `move-program` is handled by the primary, not by the leader. */
   #moveProgram(requester: Requester, message: MembersRequest, command: () => Promise<Outcome>): void {
     const { status, holder, self } = this.#options.keepers;
     if (holder?.node === self) return this.#execute(requester, message, command);
@@ -135,14 +140,17 @@ export class MemberRequests {
     });
   }
 
-  /** A connection sends nothing more. Returns whether it waits for an answer from here, with which it ends. */
+  /**
+   * Handles a half-close. Returns true if a result is pending, in which case the connection is closed after
+   * it is sent.
+   */
   ended(requester: Requester): boolean {
     const waiting = this.#waiting.get(requester);
     if (waiting !== undefined) waiting.has_ended = true;
     return waiting !== undefined;
   }
 
-  /** Reads a command; undefined: this release doesn't know it. */
+  /** Returns the function that executes a command; undefined if this release does not support it. */
   #parseCommand(verb: string, words: readonly string[]): (() => Promise<Outcome>) | undefined {
     const { changes } = this.#options.members;
     const [first = '', second = '', ...rest] = words;
@@ -171,7 +179,7 @@ export class MemberRequests {
     change: (member: Pick<Member, 'id'>) => Promise<ChangeResult>,
   ): Promise<Outcome> {
     const { changes } = this.#options.members;
-    // One that is gone by now has an id all the same.
+    // Accept the ID of a member that has already been removed.
     const member =
       this.#memberNamed(name) ?? (/^[1-9][0-9]{0,8}$/.test(name) ? { id: Number(name) } : undefined);
     return member === undefined ? { ok: false, text: changes.unknown(name) } : changed(await change(member));
@@ -196,7 +204,7 @@ export class MemberRequests {
     return outcome.ok ? { ok: true, answer: { leader: outcome.leader + 1 } } : outcome;
   }
 
-  /** What is needed to read the log and understand who speaks in it. */
+  /** Returns the information needed to read the log and identify the members in it. */
   get #log(): LogDescription {
     const { state, before } = this.#options;
     const { config, learner, seen } = state;
@@ -214,7 +222,7 @@ export class MemberRequests {
     };
   }
 
-  /** Tells a new member what it needs to begin: its id, and the other members. */
+  /** Returns the initial configuration of a new member: its ID and the membership. */
   #joinInfo(address: Address): Outcome {
     const { state, peers, before } = this.#options;
     const { membership } = state.learner;
@@ -233,14 +241,14 @@ export class MemberRequests {
     return { ok: true, answer: { id: member.id, ...origin, membership: writeMembership(membership) } };
   }
 
-  /** By its id or its address; of two at one address, the later one. */
+  /** Finds a member by ID or address. If two have the same address, returns the newer one. */
   #memberNamed(name: string): Member | undefined {
     const { members } = this.#options.state.learner.membership;
     return members.findLast(({ id, address }) => name === String(id) || name === formatAddress(address));
   }
 }
 
-/** Why nothing can be changed among the members, and the next step that helps. */
+/** Returns the error message for a command that needs a leader when there is none. */
 function whyNoLeader({ members, self, may_fail }: MemberList): string {
   if (may_fail >= 0) return 'nobody leads now; try again';
   const away = members.filter(

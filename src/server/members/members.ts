@@ -14,29 +14,31 @@ import { afterTimeout, drawHex } from '../common/platform.js';
 
 export interface MembersOptions {
   readonly state: AgentState;
-  /** The name of this node's own journal. */
+  /** The ID of this node's journal. */
   readonly journal: string;
   readonly peers: Peers;
   readonly driver: Driver;
-  /** Keeps so many places for connections that come from these hosts. */
+  /** Reserves connection slots for the given hosts. */
   readonly reserve: ClientListener['reserve'];
-  /** Why the application here couldn't go on in the place of the leader's; undefined: it could. */
+  /** Why this node's application could not replace the leader's; undefined if it could. */
   readonly noSubstitute: () => string | undefined;
-  /** How far a member's clock is ahead of the cluster's; undefined: that isn't known, or doesn't matter. */
+  /** Offset of a member's clock from the cluster time; undefined if unknown or if the time is not in use. */
   readonly clockAhead_ms: MemberListExtras['clockAhead_ms'];
-  /** Tells clients where the members are by now. */
+  /** Sends the current member addresses to clients. */
   readonly notifyClients: () => void;
   readonly log: Log;
 }
 
-/** All that a node does about the members: `handover` has another one lead, `changes` adds and removes them. */
+/**
+ * Membership management of a node: `handover` transfers leadership, and `changes` adds and removes members.
+ */
 export class Members {
   readonly handover: Handover;
   readonly changes: MembershipChanges;
   readonly #address_changes: PendingAddressChanges;
-  /** Who belonged to the cluster when the log said so last. */
+  /** The members as of the last call of `follow`. */
   #members_json: string;
-  /** Where they were then. */
+  /** Their addresses at that time. */
   #addresses: string | undefined;
 
   constructor(private readonly options: MembersOptions) {
@@ -67,7 +69,7 @@ export class Members {
     });
   }
 
-  /** What this node knows of the members. */
+  /** Returns this node's view of the members. */
   list(): MemberList {
     const { state, peers, clockAhead_ms } = this.options;
     const { underWay, waitsFor } = this.changes;
@@ -77,7 +79,10 @@ export class Members {
     return memberList(state, (peer) => peers.peerState(peer), this.handover.unfit, around);
   }
 
-  /** Others belong to the cluster now; or the log has said something else of it, such as which version of the application answers. */
+  /**
+   * Call after each configuration entry. Some leave the membership unchanged, such as those that activate an
+   * application version.
+   */
   follow(): void {
     const { state, peers, log } = this.options;
     const { membership } = state.learner;
@@ -96,14 +101,14 @@ export class Members {
     this.changes.poll();
   }
 
-  /** The other members may connect however many clients there are. */
+  /** Reserves connection slots so that peers can connect even when clients have reached the limit. */
   reservePlaces(): void {
     const { state, peers, reserve } = this.options;
     const others = state.learner.membership.members.filter(({ id }) => id !== state.config.self + 1);
     reserve(peers.hosts, others.length);
   }
 
-  /** A member has said how it is. */
+  /** Call after each greeting from a member. */
   heard(from: AgentIndex): void {
     this.handover.heard(from);
     this.handover.relieve();

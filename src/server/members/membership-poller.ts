@@ -8,45 +8,45 @@ import { queryGreeting, queryMembership } from '../../net/agents/queries.js';
 import type { LocalEndpoint } from '../../net/common/hosts.js';
 import { listOf, type Origin } from '../common/member-lists.js';
 
-/** When a silent member is asked over TCP, and how often then. */
+/** Delay before unreachable members are first polled, and the interval afterwards. */
 const FIRST_POLL_MS = 2_000;
 const POLL_INTERVAL_MS = 10_000;
 
-/** The members of this cluster, as another one of them has read of them. */
+/** The membership of this cluster as reported by another member. */
 export interface MembershipUpdate {
-  /** The member that says so. */
+  /** The reporting member. */
   readonly from: AgentIndex;
   readonly membership: Membership;
-  /** All entries below it are chosen. */
+  /** Its commit index. */
   readonly committed: Entry;
 }
 
 export interface MembershipPollerOptions {
-  /** Where this node listens, by number. */
+  /** This node's resolved listen address. */
   readonly here: LocalEndpoint;
   /** The cluster that this node belongs to. */
   readonly origin: Origin;
-  /** Undefined: the cluster has no key. */
+  /** Returns undefined if the cluster has no key. */
   readonly keyring: () => Keyring | undefined;
-  /** The members to ask now, and where they were. */
+  /** The unreachable members and their last known addresses. */
   readonly silent: () => readonly { readonly index: AgentIndex; readonly address: Address }[];
-  /** What this node says of itself. */
+  /** Returns this node's greeting. */
   readonly card: () => Greeting;
-  /** Whether a greeting is of a member that has read of more changes among the members. */
+  /** Whether the greeting's sender has applied more membership changes than this node. */
   readonly isAhead: (greeting: Greeting) => boolean;
-  /** A silent member has said over TCP who it is. */
+  /** Called when an unreachable member returns a greeting over TCP. */
   readonly onGreeting: (from: AgentIndex, greeting: Greeting) => void;
   readonly onNews: (news: MembershipUpdate) => void;
   readonly now_ms: () => number;
 }
 
 /**
- * Questions over TCP to members of which nothing is heard. One may have been made without this node, or the cluster may go by other
- * members by now, of whom this node has yet to read: then nobody sends it anything.
+ * Polls unreachable members over TCP. A peer sends this node nothing if it was initialised without it, or if
+ * the membership has changed while this node was down.
  */
 export class MembershipPoller {
   readonly #options: MembershipPollerOptions;
-  /** When the silent members were asked last; and what ends the questions. */
+  /** Time of the last poll. `#pending` holds the cancel function of each open request. */
   #polled_ms: number;
   readonly #pending = new Map<AgentIndex, () => void>();
 
@@ -55,7 +55,7 @@ export class MembershipPoller {
     this.#polled_ms = options.now_ms() + FIRST_POLL_MS - POLL_INTERVAL_MS;
   }
 
-  /** To be called now and then. */
+  /** Call periodically. */
   poll(): void {
     const now_ms = this.#options.now_ms();
     if (now_ms - this.#polled_ms < POLL_INTERVAL_MS) return;
@@ -64,7 +64,7 @@ export class MembershipPoller {
     for (const { index, address } of this.#options.silent()) this.#ask(index, address);
   }
 
-  /** Nobody is told anything of the answers that are still to come. */
+  /** Cancels all open requests. */
   stop(): void {
     for (const end of this.#pending.values()) end();
     this.#pending.clear();
@@ -73,7 +73,8 @@ export class MembershipPoller {
   #ask(index: AgentIndex, address: Address): void {
     const { here, card, isAhead, onGreeting } = this.#options;
     const end = queryGreeting(here, address, card(), (greeting) => {
-      // No answer comes if another member is at that address by now: a node proves itself to one certain member.
+      // No greeting arrives if another member now has that address, because a node authenticates to one
+      // specific member.
       if (greeting === undefined || isAhead(greeting)) return this.#askMembership(index, address);
       this.#pending.delete(index);
       onGreeting(index, greeting);
@@ -93,7 +94,10 @@ export class MembershipPoller {
   }
 }
 
-/** Undefined for what is no answer to `log`, or is about another cluster than that of this list (spec.md, "Cluster administration"). */
+/**
+ * Parses the response to the `log` command (spec.md, "Cluster administration"). Returns undefined if it is
+ * malformed or describes a cluster other than `list`.
+ */
 export function parseMembershipUpdate(text: string, list: string): MembershipUpdate | undefined {
   try {
     const said = JSON.parse(text) as Readonly<Record<string, unknown>> | null;

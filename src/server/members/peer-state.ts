@@ -1,7 +1,7 @@
 import { entry as entryOf, type Entry } from '../../core/types/ids.js';
 import type { Greeting } from '../../core/types/message.js';
 
-/** What a greeting says of the sender's application. */
+/** The greeting fields that describe the sender's application. */
 export type AppReport = Pick<
   Greeting,
   | 'version'
@@ -16,42 +16,42 @@ export type AppReport = Pick<
   | 'answered'
 >;
 
-/** The version of the application that takes over soon. */
+/** The application version that is about to become active. */
 export interface NextVersion {
   readonly version: string;
   readonly state: Entry | undefined;
 }
 
-/** What a member has last said of itself, and how this node finds it. */
+/** A member's last reported state, and its reachability from this node. */
 export interface PeerState {
-  /** Why its votes don't count; undefined: they do. */
+  /** Why its votes are ignored; undefined if they count. */
   readonly refusal: string | undefined;
-  /** Whether its votes can be expected now. */
+  /** Whether it can be expected to vote. */
   readonly is_present: boolean;
-  /** Undefined: it was not heard in this life. */
+  /** Undefined if no message has arrived since this node started. */
   readonly heard_ms_ago: number | undefined;
-  /** How many entries it lacked when it said last how far it is; undefined: it never did. */
+  /** Its lag in entries at its last report; undefined if it has not reported. */
   readonly behind: number | undefined;
-  /** It knew all entries below this one chosen. */
+  /** Its commit index. */
   readonly committed?: Entry | undefined;
-  /** Undefined: it is of one that doesn't tell. */
+  /** Its paxosd version; undefined for releases that do not report it. */
   readonly release: string | undefined;
   readonly unfit: string | undefined;
-  /** Which version of the application it runs; undefined: it hasn't said one. */
+  /** Its application version, if reported. */
   readonly version: string | undefined;
-  /** The newest state of its application that it has saved is that of this entry; undefined: it has none. */
+  /** The entry of its newest snapshot, if it has one. */
   readonly saved?: Entry | undefined;
-  /** It has told clients nothing about this entry, or any later one; undefined: it can't tell. */
+  /** It has sent no response for this entry or any later one; undefined if unknown. */
   readonly silent_from?: Entry | undefined;
-  /** It leads, and has that version take over soon, with the state of that entry once it is saved; undefined: it has none. */
+  /** Set by a leader during a cutover: the next version and, once saved, the entry of its snapshot. */
   readonly next?: NextVersion | undefined;
-  /** Its application waits to take over from another version; undefined: it doesn't. */
+  /** Set if it runs a standby version. */
   readonly standby?: Greeting['standby'];
-  /** How it stands to the program that the cluster keeps; undefined: it keeps none. */
+  /** Its state with respect to the managed program, if it has one. */
   readonly keeps?: Greeting['keeps'];
 }
 
-/** What a member has said of itself. */
+/** The part of `PeerState` that comes from greetings. */
 export type ReportedState = Omit<PeerState, 'refusal' | 'is_present' | 'heard_ms_ago'>;
 
 export const NOTHING_REPORTED: ReportedState = {
@@ -61,7 +61,7 @@ export const NOTHING_REPORTED: ReportedState = {
   version: undefined,
 };
 
-/** `behind`: how many entries the sender lacked. */
+/** `behind` is the sender's lag in entries. */
 export function reportedBy(
   greeting: AppReport & Pick<Greeting, 'release' | 'unfit' | 'committed'>,
   behind: number,
@@ -83,7 +83,7 @@ export function reportedBy(
   };
 }
 
-/** Undefined for 0, which says nothing. */
+/** Decodes an entry that is sent as entry + 1, with 0 for none. */
 function entryBefore(count: number): Entry | undefined {
   return count > 0 ? entryOf(count - 1) : undefined;
 }

@@ -43,16 +43,19 @@ import { VERSION } from '../common/version.js';
 import { afterTimeout } from '../common/platform.js';
 import type { NotReadyReason } from '../../core/types/event.js';
 
-/** The longest time that a peer gets to note this life before it is taken for one that can't. */
+/** Upper bound on the wait for a peer to record this incarnation. */
 const MAX_GREETING_TIMEOUT_MS = 400;
 
 /**
- * The same in a cluster with a key: two nodes hear nothing of each other before they have agreed on a seal, and all of them
- * know greetings.
+ * The same wait in a cluster with a key. It is longer because peers must first agree on a seal, and all
+ * releases with keys support greetings.
  */
 const KEYED_GREETING_TIMEOUT_MS = 2_000;
 
-/** A process on a busy machine may be kept from speaking for so long, whatever the leader timeout is. */
+/**
+ * Minimum time before a peer counts as unreachable. A process on a busy machine can stall this long,
+ * regardless of the leader timeout.
+ */
 const MIN_SILENCE_MS = 800;
 
 const NOWHERE: Address = { address: '', port: '' };
@@ -62,49 +65,49 @@ export interface PeersOptions {
   readonly identity: Identity;
   readonly state: AgentState;
   readonly journal: Journal;
-  /** Groups that the journal had before this life. */
+  /** Number of batches in the journal at the start of this incarnation. */
   readonly began: number;
-  /** What was noted of the others in earlier lives. */
+  /** Peer metadata recorded by earlier incarnations. */
   readonly notes: MemberMetadataMap;
   readonly socket: AgentSocket;
-  /** Where this node listens, by number. */
+  /** This node's resolved listen address. */
   readonly here: LocalEndpoint;
   readonly clock: Clock;
   readonly log: Log;
-  /** Why a request would not be answered here now; undefined: it would. */
+  /** Why this node cannot serve requests; undefined if it is ready. */
   whyNotReady(): string | undefined;
-  /** Why this node should not be made the leader now; undefined: it may be. */
+  /** Why leadership should not be transferred to this node; undefined if it is eligible. */
   whyUnfit(): string | undefined;
-  /** Why this node may not lead, even if all others are there; undefined: it may. */
+  /** Why this node must not lead even with all peers reachable; undefined if it may. */
   whyBarred(): string | undefined;
-  /** What the others are told of the application here. */
+  /** The application state to include in greetings. */
   application(): AppReport;
-  /** Something is in the way of all requests, or (undefined) no longer is. */
+  /** Called when a condition starts to block all requests, and with undefined when it clears. */
   onObstacle(obstacle: NotReadyReason | undefined): void;
   readonly trust: Pick<PeerAuth, 'renew' | 'refusalOf' | 'keyring'> | undefined;
   readonly lookup: Lookup | undefined;
-  /** Members were found, or found elsewhere. */
+  /** Called when a member's address is first resolved or changes. */
   onMoved(): void;
-  /** `members` run a release that doesn't know today's format. Called when these are others than before. */
+  /** Called when the set of members whose release does not support the current format changes. */
   onOlder(members: readonly AgentIndex[]): void;
-  /** A member has more of the log: by its own account, or as it goes by others than this node knows. */
+  /** Called when a peer has a longer log, as shown by its commit index or by a newer membership. */
   onOutdated(peer: AgentIndex, committed: Entry): void;
-  /** The others, of whom one is here, go by members of whom this node is none any more. */
+  /** Called when the member at `other` reports a membership from which this node was removed. */
   onForgotten(other: Address | undefined): void;
 }
 
-/** The other members as this node finds them: who is heard, whose votes count, and whether there are enough of them. */
+/** Tracks the other members: which are reachable, whose votes count, and whether they form a quorum. */
 export class Peers {
   readonly #options: PeersOptions;
   readonly #greetings: Greetings;
   readonly #places: PeerResolver;
-  /** What each said last, a greeting or anything else. */
+  /** Type and arrival time of the last message from each peer, including greetings. */
   readonly #last_received = new Map<AgentIndex, { message: string; at_ms: number }>();
-  /** What each greeting said of its sender, and how far that was behind when it came. */
+  /** The state in each peer's last greeting, and its lag at that time. */
   readonly #reported = new Map<AgentIndex, ReportedState>();
-  /** Members that this node has yet to read of, and where they are. */
+  /** Addresses of members whose addition has not reached this node's log yet. */
   readonly #unlogged = new Map<AgentIndex, Address>();
-  /** What the log will say of the members, as one of them has told. */
+  /** A membership reported by a peer that is newer than the one in this node's log. */
   #newer_membership: Membership | undefined;
   readonly #started_ms: number;
   readonly #poller: MembershipPoller;
@@ -156,7 +159,7 @@ export class Peers {
           (index) => memberAt(state.learner.membership, index)?.role !== 'gone',
         );
         const silent = others.filter((index) => !this.#isRecentlyActive(index));
-        // A refused node may be another one, to which the name leads by mistake.
+        // Resolve rejected peers again too, because their name may point to the wrong node.
         this.#places.seek(
           others.filter((index) => silent.includes(index) || this.refusal(index) !== undefined),
         );
@@ -187,35 +190,35 @@ export class Peers {
     return { committed, changes: membership.no, release: VERSION, unfit, ...this.#options.application() };
   }
 
-  /** Writes a command that asks this node. */
+  /** Formats a command addressed to this node. */
   readonly command: CommandLine = (words) => {
     const { state, trust } = this.#options;
     const self = addressAt(state.learner.membership, state.config.self) ?? NOWHERE;
     return commandsVia(formatAddress(self), trust !== undefined)(words);
   };
 
-  /** Nodes of other clusters that take this one for a member of theirs, and which clusters those are. */
+  /** Nodes of other clusters that address this node as one of their members. */
   get neighbours(): readonly ForeignNode[] {
     return this.#greetings.neighbours;
   }
 
-  /** Which version of the application the others are told to run here. */
+  /** The application version that this node reports. */
   get version(): string | undefined {
     const { version } = this.#options.application();
     return version === '' ? undefined : version;
   }
 
-  /** The epoch in which the kept program runs here; 0: it doesn't. */
+  /** The epoch in which this node runs the managed program; 0 if it does not. */
   get runs(): number {
     return this.#options.application().keeps?.runs ?? 0;
   }
 
-  /** How the answers of that version compare with what clients were told; undefined: it decides. */
+  /** The comparison summary of the local standby version; undefined if the local version is active. */
   get standby(): string | undefined {
     return this.#options.application().standby?.about;
   }
 
-  /** Why the leader answers nobody; undefined or empty: it does, as far as this node knows. */
+  /** Why the leader cannot serve requests; undefined or empty if no reason is known. */
   get unanswered(): string | undefined {
     const { state } = this.#options;
     const leader = knownLeader(state);
@@ -228,7 +231,7 @@ export class Peers {
     this.#greetings.start();
   }
 
-  /** Others belong to the cluster, or are found elsewhere. */
+  /** Updates the routes after a change of the membership or of an address. */
   follow(): void {
     const { state, socket } = this.#options;
     const { members, next, no } = state.learner.membership;
@@ -237,7 +240,7 @@ export class Peers {
       this.#newer_membership = undefined;
     const unread = [...this.#unlogged].map(([index, address]) => ({ index, address }));
     const others = members.filter(({ id }) => id !== state.config.self + 1);
-    // A member that is gone has left its address to others.
+    // A removed member gets no route if its address has been reused.
     const isThere = ({ role, address }: Member): boolean =>
       role !== 'gone' ||
       !members.some((other) => other.role !== 'gone' && sameAddress(other.address, address));
@@ -252,17 +255,20 @@ export class Peers {
     this.#greetings.follow(this.#others);
   }
 
-  /** The newest state of a member, which may have moved since the last entry in this node's log. */
+  /**
+   * Returns the newest known record of a member, whose address may have changed after the last entry in this
+   * node's log.
+   */
   #newest(member: Member): Member {
     return (this.#newer_membership && memberAt(this.#newer_membership, indexOf(member))) ?? member;
   }
 
-  /** Where the other members were found, by number. */
+  /** The resolved addresses of the other members. */
   get routes(): readonly Route[] {
     return this.#places.found;
   }
 
-  /** From where members come, this node among them, by number. */
+  /** The IP addresses of all members, including this node. */
   get hosts(): string[] {
     const { state, here } = this.#options;
     const found = this.#places.found.filter(({ index }) => memberAt(state.learner.membership, index));
@@ -275,7 +281,7 @@ export class Peers {
     return [...all].filter((index) => index !== config.self);
   }
 
-  /** The journal that a member has shown; empty: none yet. */
+  /** The journal ID that a member has presented; empty if there is none yet. */
   journalOf(peer: AgentIndex): string {
     return this.#greetings.journalOf(peer);
   }
@@ -286,12 +292,12 @@ export class Peers {
     await this.#greetings.stop();
   }
 
-  /** Notes that a peer said something; gives back whether it counts. */
+  /** Records a message from a peer. Returns whether it may be processed. */
   hears(from: AgentIndex, message: PeerMessage): boolean {
     const { type } = message;
     this.#recordReceived(from, MESSAGE_NAMES[type] ?? '');
-    // This may be the first message of a member that has gone back to an older release: the core has to know that before it
-    // answers.
+    // This may be the first message after a downgrade of the peer. The core must know about the downgrade
+    // before it responds.
     if (type === MessageType.Prepare && !isLeadershipCheck(message.entry)) this.#checkReleases();
     return this.#greetings.mayHear(from);
   }
@@ -309,17 +315,17 @@ export class Peers {
     this.#greetings.receive(from, greeting);
     const { committed } = greeting;
     const { state } = this.#options;
-    // A member that doesn't lead may be the only one that still has the entries that are missing here.
+    // A follower may be the only member that still has the entries missing here.
     if (isBehind(state) && committed > state.learner.committed && this.#greetings.mayHear(from)) {
       this.#options.onOutdated(from, committed);
     }
-    // Entries that were logged after the greeting don't count as its lag.
+    // Compute the lag now, so that entries chosen after the greeting do not count.
     const known = Math.max(state.learner.committed, target(state));
     const behind = Math.max(0, known - committed);
     if (greeting.release !== '') this.#reported.set(from, reportedBy(greeting, behind));
   }
 
-  /** Tells all others at once how this node is, as it is about to go. */
+  /** Sends this node's state to all peers immediately, for example before shutdown. */
   greetAll(): void {
     this.#greetings.greetAll();
   }
@@ -335,14 +341,14 @@ export class Peers {
     };
   }
 
-  /** Says who this node is to somebody who introduces itself over TCP. */
+  /** Returns the reply to a greeting received over TCP. */
   answerTo(greeting: Greeting): Greeting {
     return this.#greetings.card(greeting);
   }
 
   /**
-   * Members of the list from which nothing comes that counts. A node that listens where another member is by now hears the
-   * others, but not what is meant for it.
+   * Members from which no acceptable message has arrived recently. A node that listens on an address now
+   * assigned to another member receives messages, but none that are meant for it.
    */
   get #unreachable(): { readonly index: AgentIndex; readonly address: Address }[] {
     const { membership } = this.#options.state.learner;
@@ -353,7 +359,9 @@ export class Peers {
     });
   }
 
-  /** The cluster has gone on without this node, perhaps for good. */
+  /**
+   * Handles a membership that changed while this node was out of contact. It may no longer include this node.
+   */
   #learn({ from, membership, committed }: MembershipUpdate): void {
     const { state } = this.#options;
     const { self } = state.config;
@@ -369,15 +377,15 @@ export class Peers {
     this.#options.onOutdated(from, committed);
   }
 
-  /** Whether the sender belongs to this cluster, and has read of more changes of its members than this node. */
+  /** Whether the sender belongs to this cluster and has applied more membership changes than this node. */
   #isAhead({ members, changes }: Greeting): boolean {
     const { config, learner } = this.#options.state;
     return members === listOf(config) && changes > learner.membership.no;
   }
 
   /**
-   * An agent that isn't known here takes this one for its own: it may have come while this node was away. Gives back whether it is of
-   * this cluster, or was until it was removed.
+   * Handles a greeting from an unknown sender, which may have joined while this node was down. Returns
+   * whether the sender is a current or former member of this cluster.
    */
   met({ name, address }: UnknownSender, greeting: Greeting): boolean {
     const index = indexOfName(this.#options.state.config.agents, name);
@@ -402,7 +410,7 @@ export class Peers {
     }
   }
 
-  /** Sends what may be sent: nothing to a peer that doesn't know this life yet, or that is refused. */
+  /** Drops the message if the peer is rejected or has not recorded this incarnation yet. */
   send(to: AgentIndex, message: PeerMessage, alone: boolean): void {
     if (this.#greetings.mayAddress(to)) this.#options.socket.send(to, message, alone);
   }
@@ -413,22 +421,28 @@ export class Peers {
     return { message: heard.message, ms_ago: Math.round(this.#options.clock.now_ms() - heard.at_ms) };
   }
 
-  /** Why the votes of this peer don't count; undefined: they do. */
+  /** Why this peer's votes are ignored; undefined if they count. */
   refusal(peer: AgentIndex): string | undefined {
     return this.#greetings.refusal(peer);
   }
 
-  /** Why this peer would not have a request answered, by its own account; empty: it would. */
+  /** The not-ready reason that this peer reports; empty if it is ready. */
   obstacleOf(peer: AgentIndex): string {
     return this.#greetings.obstacleOf(peer);
   }
 
-  /** Why not all others can read this format, as far as is known now; undefined: they can, but those whose word isn't needed. */
+  /**
+   * Returns an error message naming a peer that is not known to support `format`; undefined if all non-exempt
+   * peers support it.
+   */
   whyNotAll(format: number, isExempt?: (peer: AgentIndex) => boolean): string | undefined {
     return this.#greetings.whyNotAll(format, isExempt);
   }
 
-  /** Looks whether anything is in the way of all requests. After a pause the peers may have been heard, but not read. */
+  /**
+   * Reports changes of the not-ready reason. Drains the socket first, because after a pause of this process
+   * the peers' messages may still be queued.
+   */
   async #checkReadiness(): Promise<void> {
     if (this.#checking || this.#stopped) return;
     if (this.#notReadyReason()?.text === this.#obstacle?.text) return;
@@ -443,7 +457,7 @@ export class Peers {
     this.#options.onObstacle(obstacle);
   }
 
-  /** In a method, as the compiler takes a field for unchanged across an await. */
+  /** A method, because TypeScript keeps the narrowed type of a field across an await. */
   #hasStopped(): boolean {
     return this.#stopped;
   }
@@ -463,8 +477,8 @@ export class Peers {
   }
 
   /**
-   * Whether the votes of a peer can be expected. One that greets is heard at every beat; one of an earlier version may
-   * have nothing to say, and who was never heard may still be starting.
+   * Whether a peer can be expected to vote. A peer that sends greetings must have been active recently. An
+   * older release may be idle without sending anything, and a peer that was never seen may still be starting.
    */
   #isPresent(peer: AgentIndex): boolean {
     const { request_timeout_ms } = this.#options.state.config;
@@ -475,7 +489,6 @@ export class Peers {
     return !this.#greetings.greets(peer) || this.#isRecentlyActive(peer);
   }
 
-  /** Whether anything has come from there a moment ago. */
   #isRecentlyActive(peer: AgentIndex): boolean {
     const { leader_timeout_ms } = this.#options.state.config;
     const at_ms = this.#last_received.get(peer)?.at_ms ?? -Infinity;

@@ -4,12 +4,14 @@ import { indexOf, memberAt, type Membership } from '../../core/types/membership.
 import type { MemberListExtras } from './member-list.js';
 import type { Peers } from './peers.js';
 
-/** Members that have another address now, and were not heard there yet: their nodes may have to be started anew. */
+/**
+ * Tracks members whose address has changed and that have not responded since. Their nodes may need a restart.
+ */
 export class PendingAddressChanges {
   readonly #self: AgentIndex;
   readonly #now_ms: () => number;
   #membership: Membership;
-  /** Since when a member is expected elsewhere, by its id. */
+  /** Time of the address change, by member ID. */
   readonly #since_ms = new Map<number, number>();
 
   constructor(self: AgentIndex, membership: Membership, now_ms: () => number) {
@@ -18,7 +20,7 @@ export class PendingAddressChanges {
     this.#now_ms = now_ms;
   }
 
-  /** These are the members now. */
+  /** Call after each membership change. */
   follow(membership: Membership): void {
     for (const { id, address, role } of membership.members) {
       const before = memberAt(this.#membership, indexOf({ id }));
@@ -29,7 +31,7 @@ export class PendingAddressChanges {
     this.#membership = membership;
   }
 
-  /** The first of them that hasn't come yet, as a change that is under way. */
+  /** Describes the first pending address change, if any, as a membership change in progress. */
   poll(peers: Pick<Peers, 'peerState'>): Pick<MemberListExtras, 'underWay' | 'waitsFor'> {
     for (const [id, since_ms] of this.#since_ms) {
       const member = memberAt(this.#membership, indexOf({ id }));

@@ -4,39 +4,41 @@ import { CLUSTER_NAME_BYTES, FORMAT, type ConfigurationEntry } from '../../core/
 import { indexOf, type Member, type MemberList, type Membership } from '../../core/types/membership.js';
 import { quorumSize } from '../../core/types/quorum.js';
 
-/** How a leader finds a member. */
+/** The leader's view of a member. */
 export interface Condition {
-  /** Whether its vote can be expected for whatever is logged next: it is heard, and has all there is but for a moment's worth. */
+  /** Whether it can be expected to vote on the next entry: it is reachable and caught up. */
   readonly answers: boolean;
-  /** The journal that it has shown; empty: none yet. */
+  /** The journal ID that it has presented; empty if there is none yet. */
   readonly journal: string;
-  /** Nothing is heard of it; absent: it is there. */
+  /** True if it is unreachable. */
   readonly is_silent?: boolean;
-  /** Why it can't take what the log has; absent: it can. */
+  /** Why its release cannot process the log; absent if it can. */
   readonly too_old?: string | undefined;
 }
 
 export type Conditions = (member: Member) => Condition;
 
-/** What comes next of a change that is under way. */
+/** The next step of a membership change. */
 export type Step =
-  /** To be logged. */
+  /** Propose this member list. */
   | { readonly kind: 'log'; readonly list: MemberList }
-  /** The leader itself is to go: another one has to see to it. */
+  /** The leader itself is leaving, so another member must lead first. */
   | { readonly kind: 'hand-over' }
-  /** Nothing for now, for this reason. */
+  /** The change is blocked for the given reason. */
   | { readonly kind: 'wait'; readonly why: string };
 
 /**
- * The change that the log says is to come, one voter at a time (spec.md, "Membership changes"); undefined: there is none.
- * Each leader goes on with it, so that no death of a leader leaves it half done.
+ * Returns the next step of the change recorded in the log, one voter at a time (spec.md, "Membership
+ * changes"); undefined if no change is pending. Any leader can continue it, so a leader failure never leaves
+ * a change half done.
  */
 export function nextStep(membership: Membership, self: number, conditions: Conditions): Step | undefined {
   const { members } = membership;
   const leaving = members.find((member) => member.leaving !== undefined && member.role === 'voter');
   const joining = members.find(({ role }) => role === 'joining');
   if (leaving === undefined) return joining && admission(membership, joining, conditions);
-  // If the leaving member still answers, its successor gets a vote first: so the cluster is never weaker than it was.
+  // If the leaving member is still responsive, promote its replacement first, so that fault tolerance never
+  // decreases.
   const successor = leaving.leaving === joining?.id ? joining : undefined;
   if (successor !== undefined && !isCaughtUp(successor, conditions))
     return copying(successor, conditions(successor));
@@ -64,7 +66,8 @@ function admission(membership: Membership, member: Member, conditions: Condition
   if (!isCaughtUp(member, conditions)) return copying(member, conditions(member));
   const voters = votersOf(membership);
   const answering = voters.filter((voter) => conditions(voter).answers).length;
-  // The new one may prove bad in its first second: the others have to be enough without it. Of two, that can't be had.
+  // The new voter may fail immediately, so the existing voters must form a quorum without it. That is
+  // impossible when growing from one voter to two.
   const enough = voters.length === 1 ? 1 : quorumSize(voters.length + 1);
   if (answering < enough) {
     const why = `member ${member.id} gets its vote when ${enough} of the other voters answer; ${answering} do`;
@@ -79,18 +82,18 @@ function changeRole(
   role: Member['role'],
   conditions: Conditions,
 ): Step {
-  // The cluster has done without members that were gone before.
+  // Members removed by an earlier change are no longer needed in the list.
   const staying = members.filter((member) => member.role !== 'gone');
   const changed = staying.map((member) => (member.id === id ? withRole(member, role) : member));
   return { kind: 'log', list: { next, members: withJournals(changed, conditions) } };
 }
 
-/** Nothing is left to be done with it. */
+/** Also clears `leaving`. */
 function withRole({ id, address, journal }: Member, role: Member['role']): Member {
   return { id, address, journal, role };
 }
 
-/** Binds each voter to the disk that it has shown. */
+/** Binds each voter to the journal ID that it has presented. */
 export function withJournals(members: readonly Member[], conditions: Conditions): Member[] {
   return members.map((member) => {
     if (member.role !== 'voter' || member.journal !== '') return member;
@@ -102,7 +105,9 @@ export function votersOf({ members, voters }: Membership): Member[] {
   return members.filter((member) => voters.includes(indexOf(member)));
 }
 
-/** Why a voter can't go now: the others couldn't log anything without it. Undefined: it can. */
+/**
+ * Refuses to remove a voter if the remaining voters have no quorum. Returns undefined if the removal is safe.
+ */
 export function whyNotWithout(
   membership: Membership,
   member: Member,
@@ -120,12 +125,15 @@ export function whyNotWithout(
   );
 }
 
-/** `1, 2 and 3`. */
+/** Formats a list as `1, 2 and 3`. */
 export function list(items: readonly (number | string)[]): string {
   return items.length < 2 ? items.join('') : `${items.slice(0, -1).join(', ')} and ${items.at(-1) ?? ''}`;
 }
 
-/** The next configuration, for a leader to propose. `drawHex` draws so many bytes, as hexadecimal digits. */
+/**
+ * Returns the next configuration entry for a leader to propose. `drawHex` generates the cluster name if there
+ * is none yet.
+ */
 export function nextConfiguration(
   { membership, configuration }: Pick<LearnerState, 'membership' | 'configuration'>,
   drawHex: (bytes: number) => string,

@@ -3,10 +3,10 @@ import { quorumSize } from '../../core/types/quorum.js';
 import type { MemberList, MemberStatus } from './member-list.js';
 import { list as listed } from './plan.js';
 
-/** Of the reason why nobody is answered so much is shown. */
+/** Maximum displayed length of the leader's not-ready reason. */
 const MAX_REASON_LENGTH = 300;
 
-/** Says which versions of the application run where, if the members that are here and say one differ; for people. */
+/** Describes which application versions run where, if the versions reported by reachable members differ. */
 export function versionLines(list: MemberList): string[] {
   const known = new Map<string, MemberStatus[]>();
   for (const member of list.members) {
@@ -29,13 +29,13 @@ export function versionLines(list: MemberList): string[] {
   return [first, ...told, `Nobody is answered: ${printable(unanswered, MAX_REASON_LENGTH)}`];
 }
 
-/** How the answers of a version that waits compare; undefined: fresh processes of it have answered nothing yet. */
+/** Describes how a standby version's responses compare; undefined if its processes have not responded yet. */
 function describeComparison(version: string, waiting: readonly MemberStatus[]): string | undefined {
   const about = waiting.find(({ standby = '' }) => standby !== '')?.standby;
   return about === undefined ? undefined : `Version ${printable(version)} ${about}`;
 }
 
-/** No version is named before every voter has said its own: those of older releases can't. */
+/** No version becomes active until every voter has reported its own, which older releases cannot do. */
 function describeUnversioned(known: ReadonlyMap<string, unknown>, { members }: MemberList): string[] {
   const silent = members.filter(
     ({ role, presence, version }) => role === 'voter' && presence === 'here' && version === undefined,
@@ -72,7 +72,7 @@ function describeStandby(
       ? `when ${lacking} more ${lacking === 1 ? 'member has' : 'members have'} it`
       : 'as soon as these members are ready';
   const name = about === undefined ? `Version ${printable(version)}` : 'It';
-  // Whatever keeps its application from starting is said of the member itself.
+  // If the application cannot start, the reason is shown in the member's own row.
   const isReady = waiting.some(({ standby }) => standby !== undefined);
   return [
     ...(about === undefined ? [] : [about]),
