@@ -4,29 +4,34 @@ import type { CallsSummary } from '../calls/calls.js';
 import type { KeptStatus, ProgramMoved } from '../members/kept-program.js';
 import type { Presence } from '../members/member-list.js';
 
-/** The whole cluster as one of its nodes sees it, for people: what the page at `/` shows. Times in milliseconds. */
+/** One node's view of the cluster, as shown on the status page at `/`. Times are in milliseconds. */
 export interface ClusterView {
-  /** The member that was asked, by its id. */
+  /** The ID of the reporting member. */
   readonly asked: number;
-  /** Null: none is known. */
+  /** Null if no leader is known. */
   readonly leader: number | null;
-  /** How many members vote, how many of them answer, and how many of these may fail; negative: so many are lacking. */
+  /**
+   * The number of voters, how many are reachable, and how many more may fail (negative if quorum is lost).
+   */
   readonly voters: number;
   readonly answering: number;
   readonly may_fail: number;
   readonly members: readonly MemberView[];
-  /** The program that the cluster keeps; null: it keeps none. */
+  /** The managed program; null if there is none. */
   readonly kept: KeptView | null;
   readonly plots: Plots;
-  /** The latest first. */
+  /** Newest first. */
   readonly events: readonly EventView[];
-  /** What there is to say of versions of the application that differ: an upgrade is no trouble. */
+  /**
+   * Notes on differing application versions. They are separate from `troubles` because an upgrade is not a
+   * problem.
+   */
   readonly versions: readonly string[];
-  /** The alarms of the application in a few words; empty: there are none. */
+  /** Summary of the application's alarms; empty if there are none. */
   readonly alarms: string;
-  /** The open calls of the application in a sentence; empty: there are none. */
+  /** Summary of the application's pending calls; empty if there are none. */
   readonly calls: string;
-  /** The worst first; empty: nothing is wrong. */
+  /** Current problems, most severe first. */
   readonly troubles: readonly Problem[];
 }
 
@@ -34,30 +39,30 @@ export interface MemberView {
   readonly id: number;
   readonly address: string;
   readonly role: Role;
-  /** What it does, for people. */
+  /** A description of its activity, for display. */
   readonly state: string;
   readonly presence: Presence;
-  /** Whether it is as far as the others, for all that one can tell. */
+  /** Whether it is known to be caught up. */
   readonly keeps_up: boolean;
   readonly leads: boolean;
-  /** Entries that it lacks; null: it hasn't said. */
+  /** Its lag in entries; null if it has not reported. */
   readonly behind: number | null;
   readonly last_heard_ms_ago: number | null;
   readonly release: string | null;
-  /** The member's own report; null: it doesn't answer, or is of a release that can't say. */
+  /** The member's own report; null if it did not respond or its release has no reports. */
   readonly report: Pick<
     SelfReport,
     'ready' | 'connections' | 'journal_bytes' | 'disk' | 'flush_ms' | 'uptime_ms'
   > | null;
 }
 
-/** Where a kept program runs, and how. */
+/** Location and state of the managed program. */
 export interface KeptView extends Omit<KeptStatus, 'runs_on'> {
-  /** The member at which it runs; null: it runs nowhere. */
+  /** The ID of the primary; null if the program is not running. */
   readonly member: number | null;
 }
 
-/** One figure for each of the last seconds, the oldest first; null where nobody knows, or there was nothing to measure. */
+/** One value per second, oldest first; null if unknown or if there was nothing to measure. */
 export interface Plots {
   readonly answers: readonly (number | null)[];
   readonly median_ms: readonly (number | null)[];
@@ -70,37 +75,40 @@ export interface EventView {
   readonly text: string;
 }
 
-/** What is wrong, what to do, and what to type for it. */
+/** A problem, its remedy and an optional command for the operator. */
 export interface Problem {
   readonly text: string;
   readonly advice: string;
   readonly command?: string;
 }
 
-/** What a node says of itself to another one that shows the cluster (spec.md, "Cluster administration"). */
+/**
+ * The status report that a node sends to the node that serves the status page (spec.md, "Cluster
+ * administration").
+ */
 export interface SelfReport {
   readonly member: number;
   readonly ready: boolean;
-  /** Why a request that came to it now would not be answered; null: it would. */
+  /** Why the node is not ready; null if it is. */
   readonly reason: string | null;
   readonly committed: number;
   readonly uptime_ms: number;
   readonly connections: number;
   readonly journal_bytes: number;
-  /** Where its data are; null: it can't tell. */
+  /** Space on the file system of the data directory; null if unknown. */
   readonly disk: DiskSpace | null;
-  /** The slowest flush of the last minute, about. */
+  /** Approximate duration of the slowest flush in the last minute. */
   readonly flush_ms: number;
-  /** The first entry that its application has answered otherwise than clients were told; null: none is known. */
+  /** The first entry at which its application diverged; null if none is known. */
   readonly differs_at: number | null;
-  /** Whether everybody who reaches the node may do everything, and no operator has allowed that. */
+  /** Whether the node is reachable from other machines without a key and without `--insecure`. */
   readonly is_open: boolean;
-  /** The program that the cluster keeps; null: the node keeps none. */
+  /** The managed program; null if there is none. */
   readonly kept: KeptStatus | null;
   readonly alarms: AlarmsStatus;
-  /** The calls that it makes for the application. */
+  /** The application's pending calls. */
   readonly calls: readonly CallsSummary[];
-  /** As in Plots; `chosen`: by how many entries its log has grown. */
+  /** Per-second history as in `Plots`, plus the number of entries chosen in each second. */
   readonly seconds: Seconds;
   readonly events: readonly (NodeEvent & { readonly ago_ms: number })[];
 }
@@ -114,19 +122,19 @@ export interface Seconds extends Plots {
   readonly chosen: readonly (number | null)[];
 }
 
-/** What a node remembers of the last minutes. Members are named by their ids. */
+/** An event in a node's recent history. Members are identified by ID. */
 export type NodeEvent =
   | { readonly kind: 'started' }
-  /** It leads. `after_ms`: since the leader before it was last heard. */
+  /** The node became leader, `after_ms` after the last message from the previous leader. */
   | { readonly kind: 'took-over'; readonly from: number | null; readonly after_ms: number | null }
-  /** The kept program runs there from now on; as with `took-over`. */
+  /** The node became the primary of the managed program. The fields are as in `took-over`. */
   | ({ readonly kind: 'program-runs' } & ProgramMoved)
   | { readonly kind: 'gave-way'; readonly text: string }
-  /** No request would be answered through it, and that has lasted; or they would again. */
+  /** The leader has been unable to serve requests for several seconds; `serves` marks the recovery. */
   | { readonly kind: 'hindered'; readonly text: string }
   | { readonly kind: 'serves' }
-  /** As its leader sees another member. */
+  /** The leader lost (`silent`) or regained (`heard`) contact with a member. */
   | { readonly kind: 'silent'; readonly member: number }
   | { readonly kind: 'heard'; readonly member: number }
-  /** The slowest write, and in how many minutes in a row there were such, if in several. */
+  /** The slowest flush, and the number of consecutive minutes with a slow flush if there were several. */
   | { readonly kind: 'slow-disk'; readonly flush_ms: number; readonly times?: number };

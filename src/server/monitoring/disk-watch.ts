@@ -1,24 +1,23 @@
 import type { Log } from '../../common/logging.js';
 
-/** How often the disk is looked at within a leader timeout. */
 const POLLS_PER_TIMEOUT = 4;
 
-/** A flush that is found under way so often has taken half of a leader timeout: little is left for all that waits for it. */
+/** A flush seen in progress by this many polls has taken at least half of the leader timeout. */
 const SLOW_POLLS = 3;
 
-/** A new leader needs some flushes in a row, its own and others', before it can show that it lives. */
+/** A new leader needs several consecutive flushes, its own and its peers', before its first heartbeat. */
 const TIMEOUT_PER_FLUSH = 5;
 
-/** A flush that takes this long is told of before it ends; it may never do so. */
+/** A flush that takes this long is reported before it completes, because it may never complete. */
 const STUCK_MS = 10_000;
 
-/** A slow disk stays slow: one line in this time is enough. */
+/** Minimum interval between warnings. */
 const QUIET_MS = 60_000;
 
 /**
- * Names a disk that is too slow for the leader timeout, since all that one sees of it otherwise is that leaders come
- * and go. It counts how often it finds the same flush under way, and never looks at a clock: so the time in which this
- * process stood still isn't blamed on the disk.
+ * Warns about a disk that is too slow for the leader timeout, whose only other symptom is frequent elections.
+ * It counts polls during a flush instead of reading a clock, so that a pause of this process is not
+ * attributed to the disk.
  */
 export class DiskWatch {
   readonly #leader_timeout_ms: number;
@@ -26,9 +25,9 @@ export class DiskWatch {
   readonly #poll_ms: number;
   readonly #timer: NodeJS.Timeout;
   #flushing = false;
-  /** Of the flush that is under way. */
+  /** Number of polls during the current flush. */
   #polls = 0;
-  /** The slowest flush that wasn't told of. */
+  /** The slowest flush that has not been reported yet. */
   #slowest_ms = 0;
   #quiet_ms = 0;
 
@@ -43,18 +42,18 @@ export class DiskWatch {
     clearInterval(this.#timer);
   }
 
-  /** Something is about to be written and flushed. */
+  /** Call before a batch is written and flushed. */
   writing(): void {
     this.#flushing = true;
     this.#polls = 0;
   }
 
-  /** It is on the disk. */
+  /** Call when the batch is durable. */
   durable(): void {
     this.#flushing = false;
   }
 
-  /** Is called LOOKS_PER_TIMEOUT times in a leader timeout. */
+  /** Runs `POLLS_PER_TIMEOUT` times per leader timeout. */
   poll(): void {
     this.#quiet_ms -= this.#poll_ms;
     if (this.#flushing) this.#polls++;
@@ -62,7 +61,7 @@ export class DiskWatch {
     const isSlow = this.#flushing && this.#polls >= SLOW_POLLS;
     if (isSlow) this.#slowest_ms = Math.max(this.#slowest_ms, flush_ms);
     if (this.#slowest_ms === 0 || this.#quiet_ms > 0) return;
-    // While the slowest is under way it grows.
+    // Wait for the slow flush to complete, so that its full duration is reported.
     if (isSlow && flush_ms < STUCK_MS) return;
     this.#report(this.#slowest_ms);
     this.#slowest_ms = 0;
@@ -80,7 +79,7 @@ export class DiskWatch {
   }
 }
 
-/** Up to the next number that people would write down. */
+/** Rounds up to two significant digits. */
 function rounded(ms: number): number {
   const unit = 10 ** Math.max(0, Math.floor(Math.log10(ms)) - 1);
   return Math.ceil(ms / unit) * unit;

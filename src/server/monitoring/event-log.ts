@@ -1,29 +1,29 @@
 import type { NodeEvent } from './cluster-view.js';
 
-/** More than a page shows; a node that comes and goes forgets the oldest. */
+/** More than the status page shows. Older events are dropped. */
 const MAX_EVENTS = 40;
 
-/** An obstacle that lasts longer than an election is worth a line. */
+/** A not-ready state is recorded only if it lasts longer than an election. */
 const LASTING_TICKS = 3;
 
-/** A flush that takes such a part of the leader timeout leaves little for all that waits for it. */
+/** A flush counts as slow from this fraction of the leader timeout. */
 export const SLOW_FLUSH_SHARE = 0.5;
 
-/** A slow disk stays slow: one line in so many seconds is enough. */
+/** Minimum interval between slow-disk events, in seconds. */
 const QUIET_TICKS = 60;
 
-/** How a node is, once a second. */
+/** A node's state, sampled once per second. */
 export interface NodeSample {
-  /** Why a request would not be answered here; undefined: it would. */
+  /** Why the node is not ready; undefined if it is. */
   readonly reason: string | undefined;
-  /** The other members, if this node leads: those that are there, and those that aren't. */
+  /** Reachability of the other members, by ID; undefined unless this node leads. */
   readonly others: ReadonlyMap<number, boolean> | undefined;
-  /** The slowest flush of this second, and what is too slow. */
+  /** The slowest flush of this second, and the threshold for a slow flush. */
   readonly flush_ms: number;
   readonly slow_ms: number;
 }
 
-/** What has happened to a node of late, for people. */
+/** A node's recent events, for the status page. */
 export class EventLog {
   readonly #now_ms: () => number;
   readonly #events: { readonly at_ms: number; readonly happening: NodeEvent }[] = [];
@@ -41,14 +41,14 @@ export class EventLog {
     if (this.#events.length > MAX_EVENTS) this.#events.shift();
   }
 
-  /** Notes what has changed since it was last asked to look. */
+  /** Records the changes since the previous sample. */
   poll({ reason, others, flush_ms, slow_ms }: NodeSample): void {
     this.#trackReadiness(reason, others !== undefined);
     for (const [member, isThere] of others ?? []) {
       const wasThere = this.#others.get(member) ?? true;
       if (wasThere !== isThere) this.note({ kind: isThere ? 'heard' : 'silent', member });
     }
-    // The next leader has seen the same, and tells what follows.
+    // Only the leader reports reachability; after a step-down the next leader does.
     this.#others = others ?? new Map();
     this.#quiet_ticks--;
     if (flush_ms < slow_ms || this.#quiet_ticks > 0) return;
@@ -56,7 +56,7 @@ export class EventLog {
     this.#recordSlowDisk(Math.round(flush_ms));
   }
 
-  /** A disk that stays slow is one event as long as nothing else happens, so it doesn't push others out. */
+  /** Merges consecutive slow-disk events, so that they do not evict other events. */
   #recordSlowDisk(flush_ms: number): void {
     const last = this.#events.at(-1)?.happening;
     if (last?.kind !== 'slow-disk') return this.note({ kind: 'slow-disk', flush_ms });
@@ -65,7 +65,10 @@ export class EventLog {
     this.note({ kind: 'slow-disk', flush_ms: Math.max(flush_ms, last.flush_ms), times });
   }
 
-  /** An obstacle of the leader is one for all, so the leader alone tells it. A node that starts isn't ready, which is no news. */
+  /**
+   * Only the leader records that it is not ready, because that affects all nodes. The initial not-ready state
+   * after startup is ignored.
+   */
   #trackReadiness(reason: string | undefined, leads: boolean): void {
     if (!leads) this.#not_ready_ticks = 0;
     if (reason === undefined) {

@@ -2,12 +2,15 @@ import type { Metric as LibraryMetric, Registry } from 'prom-client';
 import { BOUNDS_S, type Durations } from '../../common/durations.js';
 import type { Metric } from './metrics.js';
 
-/** What a request can reasonably take; between these every third bound or so is told, as each costs a time series. */
+/**
+ * Range of exported histogram buckets. Only about every third bound is exported, because each costs a time
+ * series.
+ */
 const SHORTEST_S = 0.0001;
 const LONGEST_S = 10;
 const EXPORTED_BOUNDS = /^(1|25|5)0*$/;
 
-/** Figures of the platform that call themselves counters and aren't. */
+/** Default Node.js metrics that are gauges but have the suffix of a counter. */
 const MISNAMED = [
   'nodejs_active_handles_total',
   'nodejs_active_requests_total',
@@ -18,7 +21,10 @@ type Library = typeof import('prom-client');
 
 let library: Promise<{ readonly made: Library; readonly platform: Registry }> | undefined;
 
-/** Loaded when somebody asks first, as most nodes are never asked, and it begins to watch the event loop then. */
+/**
+ * Loads prom-client on the first scrape. Most nodes are never scraped, and loading starts event loop
+ * monitoring.
+ */
 async function load(): Promise<{ readonly made: Library; readonly platform: Registry }> {
   const made = await import('prom-client');
   const platform = new made.Registry();
@@ -27,7 +33,10 @@ async function load(): Promise<{ readonly made: Library; readonly platform: Regi
   return { made, platform };
 }
 
-/** Metrics in the text format of Prometheus, those of the process and its event loop among them; and what that is called. */
+/**
+ * Returns the metrics, plus the default process metrics, in the Prometheus text format, with its content
+ * type.
+ */
 export async function expose(metrics: readonly Metric[]): Promise<{ type: string; body: string }> {
   const { made, platform } = await (library ??= load());
   const registry = new made.Registry();
@@ -40,7 +49,7 @@ function register({ Counter, Gauge }: Library, registry: Registry, metric: Metri
   const { name, help } = metric;
   if (metric.type === 'histogram') return registry.registerMetric(histogram(metric));
   const { values } = metric;
-  // Without one the library would say 0, of nobody.
+  // prom-client would export a 0 without labels.
   if (values.length === 0) return;
   const options = { name, help, registers: [registry], labelNames: Object.keys(values[0]?.labels ?? {}) };
   if (metric.type === 'counter') {
@@ -52,7 +61,10 @@ function register({ Counter, Gauge }: Library, registry: Registry, metric: Metri
   }
 }
 
-/** The library's own histogram can't be given what was counted elsewhere; a registry only wants to know what it stands at. */
+/**
+ * prom-client's Histogram cannot import existing counts, so this builds the minimal object that a registry
+ * accepts.
+ */
 function histogram({ name, help, durations }: Metric & { type: 'histogram' }): LibraryMetric {
   const values = [
     ...buckets(durations).map(({ le, count }) => ({
@@ -68,7 +80,7 @@ function histogram({ name, help, durations }: Metric & { type: 'histogram' }): L
   return metric as unknown as LibraryMetric;
 }
 
-/** How many durations were no longer than each bound. */
+/** Returns cumulative counts for the exported bucket bounds. */
 function buckets({ counts, count }: Durations): { le: string; count: number }[] {
   let sum = 0;
   const told = BOUNDS_S.flatMap((bound, place) => {

@@ -1,12 +1,12 @@
 import type { EventView, NodeEvent, SelfReport } from './cluster-view.js';
 
-/** More than fits on a page is no news. */
+/** The number of events that fits on the page. */
 const MAX_EVENTS = 30;
 
-/** A leader that was heard so shortly before has handed over, and has not failed. */
+/** A shorter gap after the previous leader's last message indicates a leadership transfer, not a failure. */
 const HANDED_OVER_MS = 100;
 
-/** What the members remember, in words, the latest first. */
+/** Merges and formats the events of all members, newest first. */
 export function formatEvents(reports: Iterable<Pick<SelfReport, 'member' | 'events'>>): EventView[] {
   const all = [...reports]
     .flatMap(({ member, events }) => events.map((event) => ({ member, event, ago_ms: event.ago_ms })))
@@ -17,7 +17,7 @@ export function formatEvents(reports: Iterable<Pick<SelfReport, 'member' | 'even
     const isSlow = event.kind === 'slow-disk';
     slow = isSlow ? [...slow, { member, event }] : [];
     const text = isSlow ? formatSlowDisks(slow) : formatEvent(member, event);
-    // Slow disks in a row are one line, as old as the latest of them.
+    // Consecutive slow-disk events form one line with the time of the newest.
     const last = told.at(-1);
     if (slow.length > 1 && last !== undefined) told[told.length - 1] = { ...last, text };
     else told.push({ ago_ms: Math.round(ago_ms), kind: event.kind, text });
@@ -37,7 +37,7 @@ function formatSlowDisks(all: readonly Slow[]): string {
   return `${disks} took ${times === 1 ? '' : 'up to '}${flush_ms} ms for a write${times === 1 ? '' : `, ${times} times`}`;
 }
 
-/** `the disks of nodes 1, 2 and 3`, each once. */
+/** Formats `the disks of nodes 1, 2 and 3`, without duplicates. */
 export function disksOf(members: readonly number[]): string {
   const ids = [...new Set(members)].sort((a, b) => a - b);
   const last = ids.pop();

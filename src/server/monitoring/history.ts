@@ -1,23 +1,23 @@
 import type { Seconds } from './cluster-view.js';
 import type { Stopwatch } from './stopwatch.js';
 
-/** How far back a node remembers how it was. */
+/** Length of the history. */
 export const HISTORY_S = 300;
 
-/** Digits that a plot can show. */
+/** Significant digits needed for a plot. */
 const DIGITS = 3;
 
 type Second = { readonly [Name in keyof Seconds]: number | null } & { readonly flush_ms: number };
 
-/** What was answered in each of the last seconds, and how quickly. */
+/** Per-second history of throughput and latency. */
 export class History {
   readonly #seconds: Second[] = [];
   #answers = 0;
   #chosen: number | undefined;
 
   /**
-   * A second is over. `chosen`: how many entries are known chosen; undefined while the node fetches what it has missed, as that
-   * says nothing about how fast the cluster is.
+   * Records the past second. `chosen` is the commit index; undefined during catch-up, which does not reflect
+   * the cluster's throughput.
    */
   tick(stopwatch: Stopwatch, chosen: number | undefined): void {
     const { answers, flushing_ms, recent } = stopwatch;
@@ -44,7 +44,7 @@ export class History {
     };
   }
 
-  /** The slowest flush of the last seconds, about. */
+  /** Approximate duration of the slowest flush in the last `seconds`. */
   slowestFlush_ms(seconds: number): number {
     return rounded(Math.max(0, ...this.#seconds.slice(-seconds).map(({ flush_ms }) => flush_ms))) ?? 0;
   }

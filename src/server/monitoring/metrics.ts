@@ -8,7 +8,10 @@ import { REQUEST_KINDS, type Stopwatch } from './stopwatch.js';
 
 type Labels = Readonly<Record<string, string>>;
 
-/** A metric and what it stands at, by the conventions of Prometheus: base units, and counters that end in `_total`. */
+/**
+ * A metric and its current values. Names follow the Prometheus conventions: base units, and `_total` for
+ * counters.
+ */
 export type Metric =
   | {
       readonly type: 'counter' | 'gauge';
@@ -26,7 +29,7 @@ export type Metric =
 export interface MetricSources {
   readonly status: AgentStatus;
   readonly list: MemberList;
-  /** Undefined: the node keeps no program. */
+  /** Undefined if the node has no managed program. */
   readonly kept: KeeperReport | undefined;
   readonly stopwatch: Stopwatch;
   readonly alarm_delay: Durations;
@@ -43,7 +46,9 @@ const number = (type: 'counter' | 'gauge', name: string, help: string, value: nu
 const counter = number.bind(undefined, 'counter');
 const gauge = number.bind(undefined, 'gauge');
 
-/** Everything that a node has to tell in figures. The labels are its own words and its members, so there are never many. */
+/**
+ * Returns all metrics of a node. Labels come from fixed sets and the member list, so cardinality stays low.
+ */
 export function metricsOf(sources: MetricSources): Metric[] {
   return [
     ...service(sources),
@@ -151,7 +156,7 @@ function members({ members: all, self, answering, may_fail }: MemberList): Metri
   ];
 }
 
-/** Where no application wants to be told the time, there are none. */
+/** Exported only if an application uses the cluster time. */
 function clocks(all: readonly MemberStatus[]): Metric[] {
   const values = all.flatMap(({ id, address, clock_ahead_ms }) =>
     clock_ahead_ms === undefined
@@ -187,7 +192,7 @@ function storage({ status, disk, flush_ms }: MetricSources): Metric[] {
   ];
 }
 
-/** A label is all that there is to say. */
+/** An info metric: the value is always 1, and the label carries the information. */
 function info(name: string, help: string, version: string | null | undefined): Metric[] {
   const values = version === null || version === undefined ? [] : [{ value: 1, labels: { version } }];
   return [{ type: 'gauge', name: `paxosd_${name}`, help, values }];
@@ -236,7 +241,7 @@ function alarms({ status, alarm_delay: durations }: MetricSources): Metric[] {
   ];
 }
 
-/** Nodes that have nobody to call have no such metrics. */
+/** Exported only by nodes that have call targets or pending calls. */
 function calls({ calls: made }: AgentStatus): Metric[] {
   if (made === undefined) return [];
   return [
@@ -254,7 +259,7 @@ function calls({ calls: made }: AgentStatus): Metric[] {
   ];
 }
 
-/** Nodes that keep no program have no such metrics. */
+/** Exported only by nodes with a managed program. */
 function keptProgram({ status, kept }: MetricSources): Metric[] {
   if (kept === undefined) return [];
   const { address, kept: seen } = status;

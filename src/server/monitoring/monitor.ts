@@ -20,10 +20,10 @@ import { StatusCollector } from './status-collector.js';
 
 const TICK_MS = 1_000;
 
-/** How often the file system is asked how much room it has, in ticks. */
+/** Interval between checks of free disk space, in ticks. */
 const DISK_EVERY = 10;
 
-/** Over so many seconds the slowest flush is told of. */
+/** The window over which the slowest flush is reported. */
 const FLUSH_S = 60;
 
 export interface MonitorOptions {
@@ -31,19 +31,19 @@ export interface MonitorOptions {
   readonly now_ms: () => number;
   readonly state: AgentState;
   readonly status: () => AgentStatus;
-  /** Where this node listens, and the other members as it finds them. */
+  /** This node's resolved listen address. */
   readonly here: LocalEndpoint;
   readonly peers: Pick<Peers, 'peerState' | 'routes'>;
   readonly list: () => MemberList;
-  /** What the keeper of this node says; undefined: it keeps no program. */
+  /** The managed program's statistics; undefined if there is none. */
   readonly kept: () => KeeperReport | undefined;
-  /** From the time of each alarm until the application has heard it here. */
+  /** Latency from an alarm's due time to its delivery to the local application. */
   readonly alarmDelay: () => Durations;
 }
 
 /**
- * How a node is, and was in the last minutes: what it counts, what has happened, and how much room its disk has. It shows that to
- * those who look at the node, at the whole cluster, or at its metrics.
+ * Tracks a node's counters, recent events and free disk space, and serves them as its status report, the
+ * cluster view and the metrics.
  */
 export class Monitor {
   readonly stopwatch: Stopwatch;
@@ -54,7 +54,7 @@ export class Monitor {
   #timer: NodeJS.Timeout | undefined;
   #ticks = 0;
   #disk: DiskSpace | null = null;
-  /** The last leader that this node knew, and whether this node still leads. */
+  /** The last known leader. `#leads` is whether this node still leads. */
   #leader: AgentIndex | undefined;
   #leads = false;
 
@@ -75,7 +75,7 @@ export class Monitor {
     });
   }
 
-  /** The node takes part from now on. */
+  /** Call when the node joins the cluster. */
   start(): void {
     this.#event_log.note({ kind: 'started' });
     void this.#measureDisk();
@@ -87,10 +87,10 @@ export class Monitor {
     this.#collector.stop();
   }
 
-  /** The whole cluster, as JSON. */
+  /** Returns the cluster view as JSON. */
   readonly cluster = (): Promise<string> => this.#collector.collect();
 
-  /** Everything in figures, for Prometheus. */
+  /** Returns the metrics in the Prometheus text format. */
   readonly metrics = (): ReturnType<typeof expose> => {
     const { status, list, kept, alarmDelay } = this.#options;
     const flush_ms = this.#history.slowestFlush_ms(FLUSH_S);
@@ -100,7 +100,10 @@ export class Monitor {
     return expose(metricsOf({ ...said, stopwatch, disk, flush_ms }));
   };
 
-  /** Another leader is known, or none. A reign that begins anew among other voters is none that others have to hear of. */
+  /**
+   * Call when the known leader changes. A leader that starts a new term because the voters changed records no
+   * event.
+   */
   follow(leader: AgentIndex | undefined): void {
     if (leader === undefined) return;
     const { state, peers } = this.#options;
@@ -115,13 +118,13 @@ export class Monitor {
     this.#leader = leader;
   }
 
-  /** This node leads no longer. */
+  /** Records that this node stepped down. */
   giveWay(reason: string): void {
     this.#leads = false;
     this.#event_log.note({ kind: 'gave-way', text: reason });
   }
 
-  /** The program that the cluster keeps runs at this node from now on. */
+  /** Records that this node became the primary of the managed program. */
   programRuns(moved: ProgramMoved): void {
     this.#event_log.note({ kind: 'program-runs', ...moved });
   }

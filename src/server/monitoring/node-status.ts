@@ -20,7 +20,7 @@ import type { Security } from '../common/security.js';
 import { statusOf, type AgentStatus } from './status.js';
 import { VERSION } from '../common/version.js';
 
-/** The parts of a node that have something to tell. */
+/** The components that contribute to a node's status. */
 export interface NodeSources {
   readonly journal: Journal;
   readonly peers: Peers;
@@ -28,7 +28,7 @@ export interface NodeSources {
   readonly application: Application;
   readonly comparison: Comparison;
   readonly versions: Pick<Versions, 'obstacle'>;
-  /** What the node knows of the members. */
+  /** Returns this node's view of the members. */
   readonly list: () => MemberList;
   readonly listener: ClientListener;
   readonly watches: Pick<Watches, 'size'>;
@@ -40,7 +40,7 @@ export interface NodeSources {
   readonly started_ms: number;
 }
 
-/** Collects the facts that decide whether a request would be answered, beside the protocol's state. */
+/** Collects the inputs of `whyNotReady` that are not part of the core's state. */
 export function readinessInputsOf({
   application,
   comparison,
@@ -58,7 +58,7 @@ export function readinessInputsOf({
   };
 }
 
-/** A node as `/status` shows it. */
+/** Returns the status served at `/status`. */
 export function nodeStatus(state: AgentState, sources: NodeSources): AgentStatus {
   const { journal, peers, snapshots, listener, watches, keepers, due, calls } = sources;
   const { security, refused, started_ms } = sources;
@@ -90,7 +90,7 @@ export function nodeStatus(state: AgentState, sources: NodeSources): AgentStatus
   });
 }
 
-/** The same of a node that still reads its journal: it has heard nobody yet, and nobody has asked it anything. */
+/** Returns the status of a node that is still reading its journal, and so has no peers or clients yet. */
 export function statusInRecovery(state: AgentState, started_ms: number): AgentStatus {
   return statusOf(state, {
     lastHeard: () => undefined,

@@ -14,24 +14,24 @@ import type { SelfReport, Problem } from './cluster-view.js';
 import { disksOf } from './format-events.js';
 import { SLOW_FLUSH_SHARE } from './event-log.js';
 
-/** An operator should make room on a disk that is fuller than this, before it stops the node. */
+/** Warn below this fraction of free space, because a full disk stops the node. */
 const MIN_FREE_SHARE = 0.1;
 
-/** A new leader needs some flushes in a row before it can show that it lives. */
+/** A new leader needs several consecutive flushes before its first heartbeat. */
 const TIMEOUT_PER_FLUSH = 5;
 
 export interface ProblemInputs {
   readonly list: MemberList;
-  /** What those say who answer, by their ids. */
+  /** The reports of the members that responded, by ID. */
   readonly reports: ReadonlyMap<number, SelfReport>;
-  /** Why the votes of a member don't count; undefined: they do. */
+  /** Why a member's votes are ignored; undefined if they count. */
   readonly refusalOf: (member: number) => string | undefined;
   readonly leader_timeout_ms: number;
-  /** Whether a command has to say who asks. */
+  /** Whether suggested commands need credentials. */
   readonly has_key: boolean;
 }
 
-/** Lists the troubles of a cluster, the worst first, and says what an operator can do about each. */
+/** Lists the problems of a cluster, most severe first, each with a remedy. */
 export function problemsOf(findings: ProblemInputs): Problem[] {
   const { list, reports } = findings;
   const one = list.members.find(({ id }) => id === (list.leader ?? list.self));
@@ -69,7 +69,7 @@ function withoutLeader({ leader, may_fail }: MemberList): Problem[] {
   return [{ text: 'No node leads at the moment, so requests wait.', advice }];
 }
 
-/** A program that can't run waits for the same on all nodes, or each has a reason of its own. */
+/** Reports a managed program that is not running. Nodes with the same reason are listed together. */
 function withoutProgram({ list, reports }: ProblemInputs): Problem[] {
   const kept = [...reports.values()].flatMap(({ member, kept: one }) => (one ? [{ member, ...one }] : []));
   if (list.leader === null || kept.length === 0 || kept.some(({ runs_on }) => runs_on !== null)) return [];
@@ -98,7 +98,7 @@ function absence(member: MemberStatus, { refusalOf }: ProblemInputs, command: Co
         command: command(`replace ${id} HOST:PORT`),
       },
     ];
-  // The change that waits for a joining member tells of it.
+  // A joining member is covered by `stalledChange`.
   if (role === 'joining' || presence === 'here') return [];
   return [
     {
@@ -129,7 +129,7 @@ function condition(member: MemberStatus, report: SelfReport | undefined, finding
         'It is of another version than the others, or isn’t deterministic. Start that node with the program that was there before.',
     });
   }
-  // An obstacle of the leader is one for all, and told once.
+  // A problem of the leader affects all nodes and is reported only once.
   const { leader } = findings.list;
   const isTold = leader === null || (behind ?? 0) >= CAUGHT_UP_ENTRIES;
   const isLeaders = id !== leader && findings.reports.get(leader ?? 0)?.ready === false;
@@ -139,7 +139,7 @@ function condition(member: MemberStatus, report: SelfReport | undefined, finding
       id === leader
         ? 'Requests wait meanwhile. If this stays, its log says more.'
         : 'Clients go to the others meanwhile. If this stays, its log says more.';
-    // The reason may end with what an operator can type.
+    // The reason may end with a suggested command, which is shown separately.
     const [typed = '', wish] = /(?:, or type)?: paxosd ((?:rewrite|skip) \d+)$/.exec(reason) ?? [];
     const command = wish === undefined ? {} : { command: commandsVia(address, findings.has_key)(wish) };
     const why = reason.slice(0, reason.length - typed.length);
@@ -148,7 +148,7 @@ function condition(member: MemberStatus, report: SelfReport | undefined, finding
   return found;
 }
 
-/** A clock that the others outvote does no harm, as long as they are a majority. */
+/** Reports skewed clocks. They are harmless while the clocks of a majority agree. */
 function clocks({ members }: MemberList): Problem[] {
   return members.flatMap(({ id, clock_ahead_ms = 0 }) => {
     if (Math.abs(clock_ahead_ms) <= AGREEMENT_MS) return [];
@@ -173,7 +173,7 @@ function span(ms: number): string {
   return `${count.toLocaleString('en')} ${unit}${count === 1 ? '' : 's'}`;
 }
 
-/** The advice is the same for all disks, so it is given once. */
+/** Reports full and slow disks, with one entry of each kind for all affected nodes. */
 function disks({ reports, leader_timeout_ms }: ProblemInputs): Problem[] {
   const found: Problem[] = [];
   const all = [...reports.values()];
@@ -208,7 +208,10 @@ function theDisks(nodes: readonly { readonly member: number }[]): string {
   return disksOf(nodes.map(({ member }) => member)).replace('the', 'The');
 }
 
-/** Nobody has made a mistake there, but each of the two clusters has a member that doesn't answer. */
+/**
+ * Reports independent clusters that share an address. This is not an error, but each of them has an
+ * unreachable member.
+ */
 function neighbours(known: MemberList, has_key: boolean): Problem[] {
   const { members, self } = known;
   const own = members.find(({ id }) => id === self)?.address ?? '';

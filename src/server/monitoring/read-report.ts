@@ -11,7 +11,7 @@ const fieldsOf = (value: unknown): Fields =>
 const listOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? (value as unknown[]) : []);
 const figures = (value: unknown): (number | null)[] => listOf(value).map(numberOrNull);
 
-/** The fields of each kind of event. An event that lacks one, or is of a later release, is left out. */
+/** Validators for each event kind. Events with missing fields or of an unknown kind are dropped. */
 const KINDS: { readonly [Kind in NodeEvent['kind']]: (event: Fields) => boolean } = {
   started: () => true,
   'took-over': () => true,
@@ -80,7 +80,9 @@ function callsIn(value: unknown): SelfReport['calls'] {
   });
 }
 
-/** Reads the report of another member. It may run another release: fields that it leaves out count as nothing. */
+/**
+ * Parses another member's report. Missing fields get defaults, because the member may run another release.
+ */
 export function readReport(text: string): SelfReport | undefined {
   let value: unknown;
   try {

@@ -1,29 +1,31 @@
 import type { Durations } from '../../common/durations.js';
 
-/** As many groups as entries can be in flight. If there are more, the rest gets the time of the latest group. */
+/**
+ * Equals the maximum number of entries in flight. Further entries join the newest group and share its time.
+ */
 const MAX_GROUPS = 1024;
 
 /**
- * How long entries take from one point of their way to another. They pass both in order and in groups, so that one look at the
- * clock serves a whole group, and still each entry counts.
+ * Measures the latency of entries between two stages. Entries pass both stages in order and in groups, so one
+ * clock reading serves a group while each entry is still counted.
  */
 export class StageTimer {
-  /** The groups on the way, as a ring: below which entry each ends, and when it came. */
+  /** Ring buffer of the groups in progress: the end index and the arrival time of each. */
   readonly #ends = new Float64Array(MAX_GROUPS);
   readonly #came_ms = new Float64Array(MAX_GROUPS);
   #first = 0;
   #groups = 0;
-  /** Entries below it have come, and have gone. */
+  /** Entries below `#came` have entered, and those below `#gone` have left. */
   #came = 0;
   #gone = 0;
 
-  /** Nothing is on its way: what comes next begins here. */
+  /** Discards the groups in progress and continues at entry `at`. */
   restart(at: number): void {
     this.#groups = 0;
     this.#came = this.#gone = at;
   }
 
-  /** All entries below `end` have come. */
+  /** All entries below `end` have reached the first stage. */
   enter(end: number, now_ms: number): void {
     if (end <= this.#came) return;
     this.#came = end;
@@ -34,7 +36,7 @@ export class StageTimer {
     } else this.#ends[(this.#first + MAX_GROUPS - 1) % MAX_GROUPS] = end;
   }
 
-  /** All entries below `end` are through. */
+  /** All entries below `end` have reached the second stage. Adds their latencies to `durations`. */
   leave(end: number, now_ms: number, durations: Durations): void {
     while (this.#groups > 0 && this.#gone < end) {
       const group_end = this.#ends[this.#first] ?? 0;
@@ -47,7 +49,7 @@ export class StageTimer {
     }
   }
 
-  /** Below which entry all have come, and all have gone. */
+  /** Entries below `came` have entered, and those below `gone` have left. */
   get came(): number {
     return this.#came;
   }

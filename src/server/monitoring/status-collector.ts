@@ -12,26 +12,26 @@ import { readReport } from './read-report.js';
 import { Timeline } from './timeline.js';
 import { problemsOf } from './problems.js';
 
-/** Requests within this time get the same answer: a hundred pages cost what one does. */
+/** Requests within this time share one result, so many open pages cost no more than one. */
 const CACHE_MS = 800;
 
-/** After this time the report of a member is outdated, except for the events in it. */
+/** An older report is ignored, except for its events. */
 const STALE_MS = 5_000;
 
-/** Members that are there answer within milliseconds. Those that take longer are shown as they were last. */
+/** A healthy member responds within milliseconds. For slower ones, the previous report is used. */
 const REPORT_TIMEOUT_MS = 400;
 
 export interface StatusCollectorOptions {
   readonly state: AgentState;
-  /** What this node knows of the members without asking them. */
+  /** Returns this node's own view of the members. */
   readonly list: () => MemberList;
   readonly peerState: (peer: AgentIndex) => PeerState;
-  /** Where the other members are found, by number. */
+  /** The resolved addresses of the other members. */
   readonly routes: () => readonly { readonly index: AgentIndex; readonly address: Address }[];
   readonly self: () => SelfReport;
   /** Whether the cluster has a key. */
   readonly has_key: boolean;
-  /** Asks a member how it is; calls back once, with `undefined` if it doesn't say. */
+  /** Requests a member's report. Calls `onAnswer` once, with undefined on failure. */
   readonly ask: (peer: Address, onAnswer: (report: string | undefined) => void) => () => void;
   readonly now_ms: () => number;
 }
@@ -41,13 +41,13 @@ interface Answer {
   readonly at_ms: number;
 }
 
-/** Puts together what all members say of themselves, when somebody wants to see the cluster, and only then. */
+/** Collects the reports of all members on demand and combines them into a `ClusterView`. */
 export class StatusCollector {
   readonly #options: StatusCollectorOptions;
   readonly #timeline = new Timeline();
-  /** What each member said last, by its id. */
+  /** The last report of each member, by ID. */
   readonly #answers = new Map<number, Answer>();
-  /** Those that were asked and haven't answered yet, and what ends each question. */
+  /** The cancel function of each open request. */
   readonly #asked = new Map<AgentIndex, () => void>();
   #has_stopped = false;
   #last: { readonly at_ms: number; readonly text: Promise<string> } | undefined;
@@ -56,7 +56,7 @@ export class StatusCollector {
     this.#options = options;
   }
 
-  /** The cluster as JSON, made once for all who ask at about the same time. */
+  /** Returns the cluster view as JSON, cached for `CACHE_MS`. */
   collect(): Promise<string> {
     const now_ms = this.#options.now_ms();
     if (this.#last === undefined || now_ms - this.#last.at_ms > CACHE_MS)
@@ -77,7 +77,7 @@ export class StatusCollector {
     return this.#view(now_ms());
   }
 
-  /** Resolves when all have answered, or the patience is over. */
+  /** Resolves when all members have responded, or after `REPORT_TIMEOUT_MS`. */
   #askAll(routes: readonly { readonly index: AgentIndex; readonly address: Address }[]): Promise<void> {
     return new Promise((resolve) => {
       const timer = setTimeout(resolve, REPORT_TIMEOUT_MS);
@@ -159,7 +159,7 @@ function memberView(
   return { ...place, report: { ready, connections, journal_bytes, disk, flush_ms, uptime_ms } };
 }
 
-/** The node at which the program runs knows most of it; the one that is asked knows where clients come in here. */
+/** Combines the primary's statistics with the reporting node's own fields, such as its proxy ports. */
 function keptView(reports: ReadonlyMap<number, SelfReport>, { self, members }: MemberList): KeptView | null {
   const asked = reports.get(self)?.kept;
   if (asked === undefined || asked === null) return null;

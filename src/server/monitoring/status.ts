@@ -12,93 +12,98 @@ import type { CallsStatus } from '../calls/calls.js';
 import type { SnapshotStatus } from '../snapshots/node-snapshots.js';
 import { whyNotReady, type Circumstances } from './readiness.js';
 
-/** What a node says about itself over HTTP and in `paxosd status`. Times in milliseconds. */
+/** A node's status, as served at `/status` and shown by `paxosd status`. Times are in milliseconds. */
 export interface AgentStatus {
   readonly address: string;
   readonly role: 'leader' | 'candidate' | 'follower';
-  /** The leader's address as far as this node knows; null: none is known. */
+  /** The leader's address; null if no leader is known. */
   readonly leader: string | null;
-  /** Whether a request that comes to this node now would be answered. */
+  /** Whether a request sent to this node now would be served. */
   readonly ready: boolean;
-  /** Why it would not; null: it would. */
+  /** Why the node is not ready; null if it is. */
   readonly reason: string | null;
-  /** The round promised here; −1 before the first. */
+  /** The highest round promised by this node; −1 before the first promise. */
   readonly promised_round: number;
   readonly entries: {
-    /** One more than the last entry accepted here. */
+    /** One more than the highest entry accepted by this node. */
     readonly accepted: number;
-    /** Entries known chosen without a hole. */
+    /** The commit index: all entries below it are known to be chosen. */
     readonly chosen: number;
-    /** Entries that the application has been given; null where none runs here. */
+    /** Number of entries sent to the application; null if none runs on this node. */
     readonly applied: number | null;
-    /** The highest commit index heard from anyone. */
+    /** The highest commit index reported by any member. */
     readonly known_chosen_elsewhere: number;
   };
   readonly peers: readonly PeerStatus[];
   readonly journal: JournalStatus;
-  /** Absent: the node is of a release that makes none. */
+  /** Absent in releases without snapshots. */
   readonly snapshots?: SnapshotStatus;
   readonly app: AppSummary;
-  /** The version of the application that decides; null: the log names none. Absent: the node is of a release that knows of none. */
+  /**
+   * The active application version; null if the log names none, absent in releases without version support.
+   */
   readonly deciding?: string | null;
-  /** What there is to say of versions that differ, for people. Absent: the node is of a release that says nothing of them. */
+  /** Notes on differing application versions, for display. Absent in older releases. */
   readonly versions?: readonly string[];
-  /** The program that the cluster keeps, with its database; absent: this node keeps none. */
+  /** The managed program and its database; absent if this node has none. */
   readonly kept?: KeptStatus;
-  /** The alarms of the application, at the leader. Absent: the node is of a release that knows none. */
+  /** The application's alarms, reported by the leader. Absent in releases without alarms. */
   readonly alarms?: AlarmsStatus;
-  /** The calls that the node makes for the application; absent: it has nobody to call. */
+  /** The application's outbound calls; absent if the node has no call targets and no pending calls. */
   readonly calls?: CallsStatus;
-  /** Absent: the node is of a release that knows no keys. */
+  /** Absent in releases without keys. */
   readonly security?: SecurityStatus;
   readonly clients: {
     readonly connections: number;
     readonly sessions: number;
     readonly waiting: number;
-    /** Reads that are answered again whenever their answer changes. */
+    /** Number of active watches. */
     readonly watches: number;
   };
-  /** How often input was refused or ignored, by code. */
+  /** Counts of rejected or ignored input, by code. */
   readonly refused: Readonly<Record<string, number>>;
   readonly uptime_ms: number;
   readonly pid: number;
   readonly version: string;
 }
 
-/** The journal's files, how many of them hold records, their bytes, and how many records aren't durable yet. */
+/**
+ * The journal's segment count, the number of segments with records, their size, and the number of records
+ * that are not yet durable.
+ */
 export type JournalStatus = JournalSize & { readonly unflushed: number };
 
-/** How the node keeps strangers out. */
+/** A node's authentication and encryption state. */
 export interface SecurityStatus {
-  /** The newest key of the cluster, by its name; null: the node has none, and serves everybody who reaches it. */
+  /** The name of the newest cluster key; null if the node has no key and so no authentication. */
   readonly key: string | null;
-  /** Whether a node without a key can be reached from other machines, and nobody has said that this is meant so. */
+  /** Whether the node is reachable from other machines without a key and without `--insecure`. */
   readonly is_open: boolean;
-  /** Members with which there is no seal: nothing is heard of them, or in plain text. */
+  /** Members with which no seal is established: they are unreachable or use plain text. */
   readonly unsealed: readonly string[];
-  /** How many connections there are by each key, by its name. */
+  /** Number of connections, by key name. */
   readonly keys: Readonly<Record<string, number>>;
-  /** Some hosts from which clients come that speak in plain text, or show no token. */
+  /** Samples of the hosts whose clients connect without TLS (`plain`) or without a token (`anonymous`). */
   readonly plain: readonly string[];
   readonly anonymous: readonly string[];
 }
 
-/** What this node last heard of another one. */
+/** This node's latest information about a peer. */
 export interface PeerStatus {
   readonly address: string;
-  /** The type of its last message; null: nothing was heard of it in this life. */
+  /** The type of its last message; null if none has arrived since this node started. */
   readonly last_message: string | null;
   readonly last_heard_ms_ago: number | null;
-  /** The commit index that it last told. */
+  /** The commit index that it last reported. */
   readonly committed: number;
-  /** Why its votes don't count; null: they do. */
+  /** Why its votes are ignored; null if they count. */
   readonly refused: string | null;
 }
 
-/** The parts of the status that the core doesn't know. */
+/** Inputs of `statusOf` that are not part of the core's state. */
 export interface StatusSources extends Circumstances {
   readonly lastHeard: (peer: AgentIndex) => { readonly message: string; readonly ms_ago: number } | undefined;
-  /** Why the votes of a peer don't count. */
+  /** Why a peer's votes are ignored, if they are. */
   readonly refusal: (peer: AgentIndex) => string | undefined;
   readonly journal: JournalStatus;
   readonly snapshots: Omit<SnapshotStatus, 'log_from'>;

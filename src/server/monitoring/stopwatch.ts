@@ -6,41 +6,47 @@ import { Counters } from '../../common/counters.js';
 import { Durations } from '../../common/durations.js';
 import { StageTimer } from './stage-timer.js';
 
-/** The first requests of a second are timed one by one. Of the others one in so many is timed, and counts for as many. */
+/**
+ * The first `TIMED_PER_SECOND` requests of each second are all timed. The rest are sampled and weighted
+ * accordingly.
+ */
 const TIMED_PER_SECOND = 500;
 const SAMPLED_ONE_IN = 64;
 
 export const REQUEST_KINDS = ['write', 'read', 'query'] as const;
 export type RequestKind = (typeof REQUEST_KINDS)[number];
 
-/** A request that is timed. */
+/** A request that is being timed. */
 interface Timed {
   readonly no: number;
   readonly came_ms: number;
-  /** How many requests it stands for. */
+  /** The number of requests that this sample represents. */
   readonly weight: number;
 }
 
 /**
- * Counts what a node does and how long it takes. The driver calls it for every request, so it writes plain numbers only; others
- * make of them what is shown.
+ * Counters and latencies of a node. The driver calls it for every request, so it only updates numbers and
+ * leaves formatting to others.
  */
 export class Stopwatch {
   readonly requests: Record<RequestKind, number> = { write: 0, read: 0, query: 0 };
   answers = 0;
-  /** Errors that the protocol answered with, by code. */
+  /** Error responses, by code. */
   readonly errors = new Counters<string>();
-  /** Tries to lead, and those that came to it. */
+  /** Elections started (`tries`) and won (`reigns`). */
   tries = 0;
   reigns = 0;
-  /** From a request's arrival to its answer. */
+  /** Latency from the arrival of a request to its response. */
   readonly whole = new Durations();
-  /** From an entry's proposal until it is known chosen; and from there to the application's answer. */
+  /**
+   * Latency from proposing an entry until it is chosen (`quorum`), and from then to the application's
+   * response.
+   */
   readonly quorum = new Durations();
   readonly application = new Durations();
   readonly flush = new Durations();
 
-  /** The same of the second that is under way. */
+  /** Latencies of the current second only. */
   readonly recent = { whole: new Durations(), flush: new Durations() };
 
   readonly #now_ms: () => number;
@@ -56,7 +62,7 @@ export class Stopwatch {
     this.#now_ms = now_ms;
   }
 
-  /** A client has said something. */
+  /** Call for each client message. */
   asked(connection: ConnectionId, message: ClientConnectRequest | ClientRequest): void {
     if (message.type !== MessageType.ClientRequest) return;
     const { request } = message;
@@ -74,13 +80,13 @@ export class Stopwatch {
     else others.push(timed);
   }
 
-  /** A client is answered. */
+  /** Call for each reply to a client. */
   replied(connection: ConnectionId, message: ClientReply): void {
     const isAnswer = message.type === MessageType.ClientResponse;
     if (isAnswer) this.answers++;
     else if (message.type === MessageType.Error) this.errors.count(message.error.split(':', 1)[0] ?? '');
     else {
-      // It asks somebody else from now on.
+      // A redirected client continues at another node.
       if (message.type === MessageType.ClientRedirect) this.#timed.delete(connection);
       return;
     }
@@ -105,7 +111,7 @@ export class Stopwatch {
     this.#timed.delete(connection);
   }
 
-  /** Events were handled: entries may have got further. */
+  /** Call after each batch of events, to track the progress of entries. */
   handled({ proposer, learner, clients }: AgentState): void {
     if (proposer.used !== this.#used) {
       if (this.#used !== undefined) this.tries++;
@@ -132,7 +138,7 @@ export class Stopwatch {
     else if (isAnswered) this.#applied.leave(answers.answered, now_ms, this.application);
   }
 
-  /** Records are about to be written; and they are on the disk. */
+  /** Call before a batch is written, and `durable` after it is flushed. */
   writing(): void {
     this.#flushing_ms = this.#now_ms();
   }
@@ -145,12 +151,12 @@ export class Stopwatch {
     this.recent.flush.note(took_ms);
   }
 
-  /** How long the flush that is under way has taken so far; 0: none is. */
+  /** Duration of the current flush so far; 0 if none is in progress. */
   get flushing_ms(): number {
     return this.#flushing_ms === undefined ? 0 : this.#now_ms() - this.#flushing_ms;
   }
 
-  /** Another second begins, with requests that are timed one by one. */
+  /** Starts a new second, which resets sampling and the recent latencies. */
   tick(): void {
     this.#asked = 0;
     this.recent.whole.clear();

@@ -9,14 +9,14 @@ interface Second {
 }
 
 /**
- * The last minutes of a whole cluster, put together of what its members say of theirs. What one has said stays when it is gone, so
- * that a plot shows how it was until then.
+ * Merges the per-second histories of all members. A member's data is retained after it fails, so that plots
+ * cover the time before the failure.
  */
 export class Timeline {
   /** By member, then by second of this node's clock. */
   readonly #members = new Map<number, Map<number, Second>>();
 
-  /** A member has said how its last seconds were. */
+  /** Merges a member's reported history. */
   add(member: number, { answers, median_ms, p99_ms, chosen }: Seconds, now_ms: number): void {
     const now_s = Math.floor(now_ms / 1000);
     const known = this.#members.get(member) ?? new Map<number, Second>();
@@ -54,7 +54,8 @@ export class Timeline {
       const answers = said.reduce((sum, one) => sum + (one.answers ?? 0), 0);
       return { answers, median_ms: busiest.median_ms, p99_ms: busiest.p99_ms };
     }
-    // The member that answered then may be gone. The chosen entries tell about how many answers there were.
+    // The member that served requests in that second may be down. Estimate the responses from the chosen
+    // entries.
     const chosen = said.flatMap((one) => one.chosen ?? []);
     return { answers: chosen.length === 0 ? null : Math.max(...chosen), median_ms: null, p99_ms: null };
   }
