@@ -201,7 +201,7 @@ function handle(agent: AgentState, out: Outbox, event: Event): void {
 
 function onFetched(agent: AgentState, out: Outbox, event: Event & { type: 'fetched' }): void {
   if (!catchup.onFetched(agent, out, event.peer, event.entry, event.decrees)) {
-    stepDown(agent, out, 'an entry that it proposed is chosen otherwise');
+    stepDown(agent, out, 'a different value was chosen for an entry that it proposed');
     election.scheduleElection(agent, out);
   }
   if (agent.proposer.candidate !== undefined) agent.proposer.candidate.progress = true;
@@ -212,7 +212,10 @@ function onFetched(agent: AgentState, out: Outbox, event: Event & { type: 'fetch
 function onMessage(agent: AgentState, out: Outbox, event: Event & { type: 'message' }): void {
   const { from, message } = event;
   if (!isPlausible(message.round, agent.acceptor.promised)) {
-    return out.ignore('implausible-round', 'a round lies too far ahead', { from, round: message.round });
+    return out.ignore('implausible-round', 'ignoring a message whose round is implausibly high', {
+      from,
+      round: message.round,
+    });
   }
   agent.seen = higher(agent.seen, message.round);
   const asksAcceptor = message.type === MessageType.Prepare || message.type === MessageType.AcceptRequest;
@@ -244,16 +247,21 @@ function receivePrepare(agent: AgentState, out: Outbox, from: AgentIndex, m: Pre
   // If all had promised among voters that only a dead leader knew, nobody could stand there, nor among those before.
   if (isNew && hasNewerGeneration(agent, m)) {
     catchup.onNewerMembership(agent, out, from);
-    return out.ignore('unread-members', 'a Prepare goes by members that are not read here yet', { from });
+    return out.ignore(
+      'unread-members',
+      'ignoring a Prepare for a membership that this node has not applied yet',
+      { from },
+    );
   }
   if (isNew && isLeftBehind(agent, from, m.entry)) {
-    const text = 'lets no member lead whose release can not be given what it lacks: update it, or replace it';
+    const text =
+      'ignoring a Prepare from a member whose older release cannot receive the entries that it is missing; upgrade or replace it';
     return out.note('info', 'left-behind', text, { from, entry: m.entry });
   }
   if (isNew && election.hasLiveLeader(agent, from)) return sendNack(agent, out, from, m);
   const { candidate } = agent.proposer;
   if (isNew && candidate !== undefined && outranks(candidate.round, m.round)) {
-    return out.ignore('outranked-prepare', 'a candidate does not promise below its own round', { from });
+    return out.ignore('outranked-prepare', 'ignoring a Prepare below the round of this candidate', { from });
   }
   if (onPrepare(agent, out, from, m) !== undefined) return sendNack(agent, out, from, m);
   if (isNew) election.onPromiseGiven(agent, out, from, m.round);
@@ -288,7 +296,10 @@ function receiveNack(agent: AgentState, out: Outbox, from: AgentIndex, m: Nack):
   if (hasNewerGeneration(agent, m)) catchup.onNewerMembership(agent, out, from);
   const isOutstanding = m.round === candidate?.round || m.round === reign?.round;
   if (!isOutstanding || !isPlausible(m.promised, agent.acceptor.promised)) {
-    return out.ignore('stale-nack', 'a Nack is for no outstanding round', { from, round: m.round });
+    return out.ignore('stale-nack', 'ignoring a Nack for a round that is no longer active', {
+      from,
+      round: m.round,
+    });
   }
   agent.seen = higher(agent.seen, m.promised);
   const { agents, self } = agent.config;
@@ -381,12 +392,12 @@ export function isForgotten({ learner, config }: Pick<AgentState, 'learner' | 'c
 function onSnapshotOffered(agent: AgentState, out: Outbox, peer: AgentIndex): void {
   if (agent.catchup.source !== peer) return;
   agent.catchup.installs = true;
-  stepDownAndWait(agent, out, 'the others have compacted what it lacks');
+  stepDownAndWait(agent, out, 'its peers have compacted the entries that it is missing');
 }
 
 /** A snapshot tells less than the notices of a leader say: an agent that takes one over doesn't lead, and its try ends. */
 function onInstalled(agent: AgentState, out: Outbox, snapshot: Snapshot): void {
-  stepDownAndWait(agent, out, 'it takes over a snapshot');
+  stepDownAndWait(agent, out, 'it is installing a snapshot');
   agent.catchup.installs = false;
   const { deciding, skips } = agent.learner;
   install(agent, snapshot);
@@ -471,7 +482,7 @@ function afterEvent(agent: AgentState, out: Outbox): void {
   const decided = proposer.campaignOutcome(agent);
   if (decided === 'won') becomeLeader(agent, out);
   else if (decided === 'lost' && state.reign === undefined) failCampaign(agent, out, false);
-  else if (decided === 'lost') stepDownAndWait(agent, out, 'too many follow another leader');
+  else if (decided === 'lost') stepDownAndWait(agent, out, 'too many voters follow another leader');
 
   proposer.proposeInherited(agent, out);
   if (mutants.response_before_earlier) respondTooEarly(agent, out);
@@ -487,7 +498,7 @@ function afterEvent(agent: AgentState, out: Outbox): void {
   reads.advanceReads(agent, out);
   handover.advance(agent, out);
   if (state.reign !== undefined && hasExhaustedIds(state.reign)) {
-    stepDown(agent, out, 'its session ids are spent');
+    stepDown(agent, out, 'the session ids of its round are exhausted');
     startElection(agent, out);
   }
   renewLeadership(agent, out);

@@ -33,7 +33,7 @@ export function begin(agent: AgentState, out: Outbox, successor?: AgentIndex): v
   }
   election.handover = { to: successor, round: proposer.reign.round, finished: false };
   if (successor === undefined) return;
-  out.note('info', 'hands-over', 'takes up nothing new, so that another agent can lead', { successor });
+  out.note('info', 'hands-over', 'leadership transfer started; pausing new proposals', { successor });
   out.setTimer('hand-over', config.leader_timeout_ms);
 }
 
@@ -110,8 +110,10 @@ export function onTimer(agent: AgentState, out: Outbox): void {
   agent.election.successor = undefined;
   if (handover?.to === undefined || reign === undefined || !isHandingOver(agent)) return;
   if (!handover.finished && isFinished(reign)) return finish(agent, out);
-  const why = handover.finished ? 'the successor has not come' : 'what is proposed is not chosen';
-  out.note('warn', 'leads-on', `leads on: ${why} within the leader timeout`, { successor: handover.to });
+  const why = handover.finished ? 'the successor did not take over' : 'the pending proposals were not chosen';
+  out.note('warn', 'leads-on', `leadership transfer cancelled: ${why} within the leader timeout`, {
+    successor: handover.to,
+  });
   end(agent, out, agent.config.self);
 }
 
@@ -125,7 +127,7 @@ export function onTransferHeartbeat(agent: AgentState, out: Outbox, from: AgentI
   onLeaderAlive(agent, out, from, m);
   if (!isMeant) return allowSuccessor(agent, out, successor);
   if (obstacle?.bars === true || agent.catchup.installs) return;
-  out.note('info', 'called', 'is called to lead', { from });
+  out.note('info', 'called', 'starting an election at the request of the leader', { from });
   forgetLeader(agent, out);
   startElection(agent, out);
 }

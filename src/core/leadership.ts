@@ -40,7 +40,7 @@ export function startElection(agent: AgentState, out: Outbox): void {
   if (!election.isVoter(agent)) return election.scheduleElection(agent, out);
   proposer.startCampaign(agent, out);
   election.scheduleCampaignTimeout(agent, out);
-  announceCampaign(agent, out, 'asks for promises');
+  announceCampaign(agent, out, 'starting an election');
 }
 
 function announceCampaign(agent: AgentState, out: Outbox, text: string): void {
@@ -58,7 +58,7 @@ export function renewLeadership(agent: AgentState, out: Outbox): void {
   if (!election.isVoter(agent) || election.isHandingOver(agent)) return;
   sendHeartbeat(agent, out);
   proposer.startCampaign(agent, out);
-  announceCampaign(agent, out, 'the voters have changed: asks those of today for promises');
+  announceCampaign(agent, out, 'voters changed; starting an election among the new voters');
   // It may be the only one, and has promised already.
   if (election.isAlone(agent)) endTermForRenewal(agent, out);
 }
@@ -79,7 +79,7 @@ export function dropCampaign(agent: AgentState, out: Outbox): void {
   proposer.endCampaign(agent);
   out.clearTimer('try');
   out.clearTimer('prepare');
-  if (agent.election.renews !== undefined) stepDown(agent, out, 'it was not elected again');
+  if (agent.election.renews !== undefined) stepDown(agent, out, 'it was not re-elected');
 }
 
 export function failCampaign(agent: AgentState, out: Outbox, counts: boolean): void {
@@ -93,7 +93,7 @@ export function becomeLeader(agent: AgentState, out: Outbox): void {
   out.clearTimer('try');
   out.clearTimer('prepare');
   out.push({ type: 'reign', round: reign.round });
-  out.note('info', 'leading', 'leads from now on', {
+  out.note('info', 'leading', 'elected leader', {
     round: reign.round,
     committed: agent.learner.committed,
     gap: reign.gap,
@@ -123,7 +123,7 @@ export function stepDown(agent: AgentState, out: Outbox, reason: string): void {
   proposer.endTerm(agent);
   if (candidate !== undefined) dropCampaign(agent, out);
   for (const timer of ['heartbeat', 'accept', 'progress'] as const) out.clearTimer(timer);
-  const why = isHandingOver ? `it hands over: ${reason}` : reason;
+  const why = isHandingOver ? `leadership transfer: ${reason}` : reason;
   out.push({ type: 'abdicate', round, reason: why });
   out.push({ type: 'follow', leader: undefined });
   if (isHandingOver) keepUnproposed(agent, out);
@@ -170,7 +170,11 @@ export function onProgressTimer(agent: AgentState, out: Outbox): void {
   const stalled = election.hasStalled(agent, hasWork);
   if (stalled === undefined) return out.setTimer('progress', agent.config.leader_timeout_ms);
   const onlyLacks = lacks && stalled === 'no-progress' && reign.in_flight.size === 0;
-  stepDown(agent, out, stalled === 'silent-disk' ? 'its disk is silent' : 'nothing it proposed was chosen');
+  stepDown(
+    agent,
+    out,
+    stalled === 'silent-disk' ? 'its disk is not completing writes' : 'none of its proposals were chosen',
+  );
   if (onlyLacks) startElection(agent, out);
   else out.setTimer('leader', agent.config.leader_timeout_ms);
 }

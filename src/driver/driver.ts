@@ -161,7 +161,12 @@ export class Driver {
     const { state, log } = this.#options;
     const address = addressAt(state.learner.membership, leader);
     const name = address === undefined ? 'its address' : formatAddress(address);
-    log('info', 'leader-gone', `nobody listens at ${name} any more: waits for it no longer`, { leader });
+    log(
+      'info',
+      'leader-gone',
+      `the leader at ${name} refuses connections; not waiting for the leader timeout`,
+      { leader },
+    );
     this.#timers.expire('leader');
   }
 
@@ -336,7 +341,10 @@ export class Driver {
     for (const [id, connection] of this.#connections) {
       const known = this.#options.state.clients.connections.get(id);
       if (known === undefined || known.outstanding + known.waiting.length === 0) continue;
-      connection.refuse('stopping', 'this node is stopping; ask another one again with the same id and no');
+      connection.refuse(
+        'stopping',
+        'this node is stopping; retry on another node with the same "id" and "no"',
+      );
     }
   }
 

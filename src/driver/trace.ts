@@ -10,24 +10,24 @@ export function traceEvent(log: Log, event: Event): void {
   switch (event.type) {
     case 'message': {
       const { message, from } = event;
-      return log('debug', 'receive', `receives ${nameOf(message)}`, { from, ...fieldsOf(message) });
+      return log('debug', 'receive', `received ${nameOf(message)}`, { from, ...fieldsOf(message) });
     }
     case 'client': {
       const { message, connection } = event;
-      return log('debug', 'request', `a client sends ${nameOf(message)}`, {
+      return log('debug', 'request', `client sent ${nameOf(message)}`, {
         connection,
         ...fieldsOf(message),
       });
     }
     case 'app-response':
-      return log('debug', 'app-response', 'the application has answered', { entry: event.entry });
+      return log('debug', 'app-response', 'application responded', { entry: event.entry });
     case 'read-answered':
-      return log('debug', 'read-answered', 'the application has answered a read', { ticket: event.ticket });
+      return log('debug', 'read-answered', 'application responded to a read', { ticket: event.ticket });
     case 'several':
       for (const one of event.events) traceEvent(log, one);
       return;
     case 'durable':
-      return log('debug', 'durable', 'is on the disk', { position: event.position });
+      return log('debug', 'durable', 'journal flushed', { position: event.position });
     default:
       return;
   }
@@ -38,22 +38,22 @@ export function traceEffect(log: Log, effect: Effect): void {
     case 'persist': {
       const { record, position } = effect;
       const code = `persist-${record.verdict}`;
-      return log('debug', code, `appends "${record.verdict}"`, { position, ...fieldsOf(record) });
+      return log('debug', code, `appending "${record.verdict}"`, { position, ...fieldsOf(record) });
     }
     case 'send': {
       const { message, to, after } = effect;
-      return log('debug', 'send', `sends ${nameOf(message)}`, { to, after, ...fieldsOf(message) });
+      return log('debug', 'send', `sending ${nameOf(message)}`, { to, after, ...fieldsOf(message) });
     }
     case 'reply': {
       const { message, connection } = effect;
-      return log('debug', 'reply', `replies ${nameOf(message)}`, { connection, ...fieldsOf(message) });
+      return log('debug', 'reply', `replying with ${nameOf(message)}`, { connection, ...fieldsOf(message) });
     }
     case 'read': {
       const { index, reads } = effect;
-      return log('debug', 'read', 'has the application answer reads', { index, reads: reads.length });
+      return log('debug', 'read', 'submitting reads to the application', { index, reads: reads.length });
     }
     case 'committed':
-      return log('debug', 'committed', 'knows every entry below chosen', { committed: effect.committed });
+      return log('debug', 'committed', 'commit index advanced', { committed: effect.committed });
     default:
       return;
   }

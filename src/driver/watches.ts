@@ -122,7 +122,11 @@ export class Watches {
     const watcher = { port, request, value, least: undefined, had: undefined, is_full: false };
     if (!canAnswer) this.#end(watcher, ...noApplicationError(state.clients.answers.app === 'expected'));
     else if (this.#size >= MAX_WATCHES)
-      this.#end(watcher, 'overloaded', `${MAX_WATCHES} reads are watched here already; ask another node`);
+      this.#end(
+        watcher,
+        'overloaded',
+        `${MAX_WATCHES} watches are already open on this node; use another node`,
+      );
     else {
       if (!this.has(port.id)) this.#tellMembers(port);
       this.#add(watcher, entry);
@@ -172,7 +176,7 @@ export class Watches {
 
   /** The node stops. */
   stop(): void {
-    this.#endAll('stopping', 'this node is stopping; go on at another one');
+    this.#endAll('stopping', 'this node is stopping; resume the watch on another node');
     this.#cancelTimeout?.();
     this.#poller.stop();
   }
@@ -242,7 +246,7 @@ export class Watches {
       const { port, request, least, had } = watcher;
       if (least === undefined || entry < least || had === digest) continue;
       if (text === undefined)
-        this.#end(watcher, 'answer-too-large', "the application's answer is too large to be sent");
+        this.#end(watcher, 'answer-too-large', "the application's response is too large to send");
       else if (!port.writable) this.#awaitDrain(watcher);
       else {
         watcher.had = digest;
@@ -266,7 +270,7 @@ export class Watches {
   /* --- the end --------------------------------------------------------------------------------------------------- */
 
   #onTimeout(value: string): void {
-    const text = `no answer of the application within ${this.#options.state.config.request_timeout_ms} ms; go on at another node`;
+    const text = `no response from the application within ${this.#options.state.config.request_timeout_ms} ms; resume the watch on another node`;
     for (const watcher of [...(this.#watchers.get(value) ?? [])]) this.#end(watcher, 'timeout', text);
   }
 
@@ -285,12 +289,12 @@ export class Watches {
     if (knownLeader(state) !== undefined && state.obstacle === undefined) {
       this.#endAll(
         'app-left',
-        `no application has answered reads here for ${WATCH_UNAVAILABLE_TIMEOUT_MS} ms`,
+        `no application on this node has served reads for ${WATCH_UNAVAILABLE_TIMEOUT_MS} ms`,
       );
     } else
       this.#endAll(
         'no-leader',
-        `no leader was heard here for ${WATCH_UNAVAILABLE_TIMEOUT_MS} ms; go on at another node`,
+        `no contact with a leader for ${WATCH_UNAVAILABLE_TIMEOUT_MS} ms; resume the watch on another node`,
       );
   }
 
@@ -344,14 +348,14 @@ export class Watches {
 /** Whatever a client of this cluster has seen, its leader knows. */
 function describeForeignEntry(seen: Entry, known: Entry): string {
   return (
-    `the client has seen an answer that rests on ${seen} entries, and this log has ${known}: it was another cluster's, or this one ` +
-    'was restored since; begin without `entry`'
+    `the client has seen a response based on ${seen} entries, but this log has ${known}: it came from another cluster, or this one ` +
+    'has been restored since; start the watch without `entry`'
   );
 }
 
 /** What is said where this node leads, and has no application to ask. */
 function noApplicationError(isComing: boolean): [ErrorCode, string] {
   return isComing
-    ? ['app-left', 'the application is being started here; ask again']
-    : ['not-connected', 'no application here answers reads, so there is nothing to watch'];
+    ? ['app-left', 'the application on this node is starting; retry']
+    : ['not-connected', 'cannot watch: no application on this node serves reads'];
 }

@@ -163,7 +163,7 @@ export class EntryReader {
     const room = length > READ_AHEAD_BYTES ? Buffer.allocUnsafe(length) : this.spareBuffer();
     const bytes = room.subarray(0, length);
     const damaged = (at: number): JournalError =>
-      corruption(path, run.start + at, 'a record that was whole is damaged now');
+      corruption(path, run.start + at, 'a previously valid record is now damaged');
     const count = await this.fill(path, bytes, run.start);
     if (count < length) throw damaged(count);
     const lines = latestLines(bytes, run.first, run.until, damaged);
@@ -232,7 +232,7 @@ export class EntryReader {
     const parsed = parseRecord(bytes.toString('utf8', start + CHECKSUM_BYTES, end - 1), this.members);
     const stored = parsed.ok ? storedEntry(parsed.record) : undefined;
     if (stored?.entry === entry) return stored;
-    const reason = parsed.ok ? `another record stands where entry ${entry} was` : parsed.reason;
+    const reason = parsed.ok ? `found another record in place of entry ${entry}` : parsed.reason;
     throw corruption(segmentPath(this.directory, run.segment), run.start + start, reason);
   }
 }

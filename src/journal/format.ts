@@ -130,7 +130,7 @@ export function differenceOfHeader(
   const text = end < 0 ? undefined : textOfLine(bytes.subarray(0, end + 1));
   if (text === undefined) return { kind: 'damaged' };
   const parts = SEGMENT_HEADER.exec(text);
-  const reason = parts ? reasonOfDifference(parts, stamp, number) : 'it begins with no segment header';
+  const reason = parts ? reasonOfDifference(parts, stamp, number) : 'it has no segment header';
   if (reason !== undefined) return { kind: 'foreign', reason };
   const found = Number(parts?.[3]);
   if (found > first) return { kind: 'groups-missing', first: found };
@@ -140,7 +140,7 @@ export function differenceOfHeader(
 function reasonOfDifference(parts: RegExpExecArray, stamp: Stamp, number: number): string | undefined {
   const [, version, segment, , node, journal] = parts;
   if (Number(version) !== FORMAT_VERSION) {
-    return `it is of format ${String(version)}, and this program knows format ${FORMAT_VERSION}`;
+    return `it has format ${String(version)}, but this release supports format ${FORMAT_VERSION}`;
   }
   if (node !== formatAddress(stamp.node)) return `it belongs to the node ${String(node)}`;
   if (journal !== stamp.journal) return 'it belongs to another journal of this node, initialised separately';

@@ -121,7 +121,7 @@ export async function initialise(directory: string, options: InitialiseOptions):
   if (problem !== undefined) throw new RangeError(problem);
   if (cluster !== undefined && !isClusterName(cluster))
     throw new RangeError(
-      `"${String(cluster)}" is no name of a rebuilt cluster, which has 32 hexadecimal digits.`,
+      `"${String(cluster)}" is not a valid name for a rebuilt cluster: expected 32 hexadecimal digits.`,
     );
   const { outermost, claim } = await makeEmptyDirectory(directory);
   const journal = randomBytes(JOURNAL_ID_BYTES).toString('hex');
@@ -146,10 +146,10 @@ export async function initialise(directory: string, options: InitialiseOptions):
     await disk.syncDirectory(dirname(resolve(directory)));
   } catch (error) {
     const advice = await removeMember(directory, outermost).then(
-      () => 'Nothing is left of it: try again once that is put right.',
-      () => 'Remove what is in it, put that right, and try again.',
+      () => 'The partial files were removed. Fix the cause and try again.',
+      () => 'Remove its contents, fix the cause and try again.',
     );
-    const message = `${directory} could not be made a data directory: ${describeError(error)}. ${advice}`;
+    const message = `${directory} could not be initialised as a data directory: ${describeError(error)}. ${advice}`;
     throw new JournalError('unreadable', message, directory);
   } finally {
     await claim.close();
@@ -175,7 +175,10 @@ async function makeEmptyDirectory(directory: string): Promise<{ outermost?: stri
   /* Directories on the way that didn't exist are synced too, outermost first. */
   const outermost = await mkdir(directory, { recursive: true }).catch((error: unknown) => {
     if (!hasCode(error, 'EEXIST') && !hasCode(error, 'ENOTDIR')) throw unreadable(directory, error);
-    throw new JournalError('not-a-file', `${directory} is not a directory. Name one that is empty, or new.`);
+    throw new JournalError(
+      'not-a-file',
+      `${directory} is not a directory. Specify an empty or new directory.`,
+    );
   });
   if (outermost !== undefined) await syncUpwards(directory, dirname(resolve(outermost)));
   const before = await namesIn(directory);
@@ -203,9 +206,13 @@ async function namesIn(directory: string): Promise<string[]> {
 function notEmpty(directory: string, found: readonly string[]): JournalError {
   const shown = found.slice(0, MAX_NAMES_LISTED).join(', ') + (found.length > MAX_NAMES_LISTED ? ', …' : '');
   const advice = found.includes('identity.json')
-    ? 'It is a member already: start it with "paxosd start".'
-    : 'Name an empty directory, or a new one.';
-  return new JournalError('not-empty', `${directory} is not empty: it holds ${shown}. ${advice}`, directory);
+    ? 'It is already initialised: start it with "paxosd start".'
+    : 'Specify an empty or new directory.';
+  return new JournalError(
+    'not-empty',
+    `${directory} is not empty: it contains ${shown}. ${advice}`,
+    directory,
+  );
 }
 
 /** Syncs the parents of `directory` up to `last`. */
@@ -225,7 +232,7 @@ function validateMembers(self: Address, agents: readonly Address[]): string | un
   const twice = agents.find((agent, index) =>
     agents.slice(index + 1).some((other) => sameAddress(agent, other)),
   );
-  return twice && `The agent ${formatAddress(twice)} is named twice.`;
+  return twice && `The agent ${formatAddress(twice)} is listed twice.`;
 }
 
 /** The identity in `directory`. Refuses one that is missing, damaged, or of a program with other constants. */
@@ -238,9 +245,9 @@ export async function readIdentity(directory: string, storage: Storage = disk): 
 
 function withoutIdentity(directory: string, path: string): JournalError {
   const message =
-    `${directory} is no member's data directory: ${path} is missing. ` +
+    `${directory} is not an initialised data directory: ${path} is missing. ` +
     'For a new member run "paxosd init" on an empty directory first. ' +
-    `If this node has been a member before, its votes are gone with that file. ${RESTORE_ADVICE}`;
+    `If this node was a member before, its votes were lost with that file. ${RESTORE_ADVICE}`;
   return new JournalError('missing', message, path);
 }
 
@@ -297,22 +304,24 @@ function decodeIdentity(text: string, path: string): Identity {
   if (checksum !== checksumOf(body)) throw damaged(path, 'its checksum is wrong');
   const format = body['version'];
   if (format !== FORMAT_VERSION && format !== RAISED_VERSION && format !== VERSIONS_FORMAT) {
-    throw foreign(path, `it is of format ${String(format)}, and this program knows ${VERSIONS_FORMAT}`);
+    throw foreign(
+      path,
+      `it has format ${String(format)}, but this release supports formats up to ${VERSIONS_FORMAT}`,
+    );
   }
   const constants = isObject(body['constants']) ? body['constants'] : {};
   for (const [name, value] of Object.entries(FORMAT_CONSTANTS)) {
     if (constants[name] === value) continue;
-    throw foreign(path, `its ${name} is ${String(constants[name])}, and this program's is ${value}`);
+    throw foreign(path, `its ${name} is ${String(constants[name])}, but this release uses ${value}`);
   }
   const { self, agents, journal, cluster } = body;
   const own = readAddress(self);
   const all = Array.isArray(agents) ? agents.flatMap((agent: unknown) => readAddress(agent) ?? []) : [];
   const joined = body['joined'] === undefined ? undefined : readJoined(body['joined'], path);
   if (!own || (joined === undefined && !all.some((agent) => sameAddress(agent, own))))
-    throw damaged(path, 'its addresses make no sense');
-  if (typeof journal !== 'string') throw damaged(path, 'it names no journal');
-  if (cluster !== undefined && !isClusterName(cluster))
-    throw damaged(path, "its cluster's name makes no sense");
+    throw damaged(path, 'its addresses are invalid');
+  if (typeof journal !== 'string') throw damaged(path, 'it has no journal id');
+  if (cluster !== undefined && !isClusterName(cluster)) throw damaged(path, 'its cluster name is invalid');
   const listen = readAddress(body['listen']);
   const before = body['before'] === undefined ? undefined : readPredecessors(body['before'], path);
   const later = {
@@ -330,8 +339,7 @@ function decodeIdentity(text: string, path: string): Identity {
 function readJoined(input: unknown, path: string): Joined {
   const membership = readMembership(input);
   const { id } = input as { readonly id?: unknown };
-  if (membership === undefined || !isId(id))
-    throw damaged(path, 'what it says of the members makes no sense');
+  if (membership === undefined || !isId(id)) throw damaged(path, 'its member list is invalid');
   return { id, membership };
 }
 
@@ -339,7 +347,7 @@ function readPredecessors(input: unknown, path: string): Predecessor[] {
   return (Array.isArray(input) ? (input as unknown[]) : [input]).map((one) => {
     const { cluster, entry } = (one ?? {}) as Readonly<Record<string, unknown>>;
     if (!isClusterName(cluster) || !Number.isSafeInteger(entry))
-      throw damaged(path, 'what it says of earlier clusters makes no sense');
+      throw damaged(path, 'its list of earlier clusters is invalid');
     return { cluster, entry: Number(entry) };
   });
 }
@@ -382,5 +390,9 @@ function damaged(path: string, what: string): JournalError {
 function foreign(path: string, what: string): JournalError {
   const advice =
     'Run the release of paxosd that the cluster runs; agents that differ here could disagree on the log.';
-  return new JournalError('foreign', `${path} is of another release: ${what}. ${advice}`, path);
+  return new JournalError(
+    'foreign',
+    `${path} was written by an incompatible release: ${what}. ${advice}`,
+    path,
+  );
 }

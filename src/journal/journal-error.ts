@@ -33,8 +33,8 @@ export class JournalError extends Error {
 
 /** What to do about a node whose votes may be lost. */
 export const RESTORE_ADVICE =
-  'Restore the whole data directory from a backup of this very node taken after it last stopped, or have a new ' +
-  'member take its place, by "paxosd replace" on another one: a member must not vote without its journal.';
+  'Restore the whole data directory from a backup of this same node taken after it last stopped, or replace the ' +
+  'member by running "paxosd replace" on another node: a member must not vote without its journal.';
 
 /** A file whose bytes are damaged, named with the offset. */
 export function corruption(file: string, offset: number, what: string): JournalError {

@@ -136,7 +136,7 @@ function requireSameCluster(directory: string, identity: Identity, agents: reado
   const [theirs, ours] = [identity.agents, sorted].map((list) => list.map(formatAddress).join(', '));
   throw new JournalError(
     'foreign',
-    `${path} belongs to the cluster of ${String(theirs)}, not to that of ${String(ours)}. Name this node's own directory.`,
+    `${path} belongs to the cluster of ${String(theirs)}, not to that of ${String(ours)}. Specify this node's own directory.`,
     path,
   );
 }
@@ -246,7 +246,10 @@ class GroupCommitJournal implements Journal {
   async read(entry: Entry): Promise<StoredEntry> {
     const [stored] = await this.readRange(entry, { entries: 1, bytes: 0 });
     if (stored) return stored;
-    throw new JournalError('missing', `The journal in ${this.options.directory} holds no entry ${entry}.`);
+    throw new JournalError(
+      'missing',
+      `The journal in ${this.options.directory} does not contain entry ${entry}.`,
+    );
   }
 
   async readRange(first: Entry, limit: ReadLimit): Promise<StoredEntry[]> {
@@ -291,7 +294,7 @@ class GroupCommitJournal implements Journal {
     ledger.forgetBefore(begun.segment);
     await this.writer.removeBefore(begun.segment);
     await this.reader.closeIdle();
-    log('info', 'journal-compacted', 'The journal begins later now.', {
+    log('info', 'journal-compacted', 'Compacted the journal.', {
       entry: first,
       segment: begun.segment,
     });
@@ -337,7 +340,7 @@ class GroupCommitJournal implements Journal {
     if (last && mostBytes(record) <= room) return last;
     const bytes = lineBytes(record);
     if (bytes > MAX_RECORD_BYTES) {
-      throw new RangeError(`a record of ${bytes} bytes is larger than the journal takes`);
+      throw new RangeError(`a record of ${bytes} bytes exceeds the journal's record size limit`);
     }
     if (last && bytes <= room) return last;
     const group = this.spares.pop() ?? new Group();
@@ -431,7 +434,7 @@ class GroupCommitJournal implements Journal {
     const { storage, directory, log } = this.options;
     const { file, offset } = this.writer.place;
     const words = describeError(error);
-    log('error', 'journal-failed', "The journal can't be written; the node stops.", {
+    log('error', 'journal-failed', 'Cannot write to the journal; stopping the node.', {
       file,
       offset,
       error: words,
@@ -439,7 +442,7 @@ class GroupCommitJournal implements Journal {
     try {
       await writeFailureMarker(storage, directory, file, offset, error);
     } catch (why) {
-      log('error', 'journal-mark', 'No mark of the failure could be left.', { error: describeError(why) });
+      log('error', 'journal-mark', 'Cannot write the failure marker.', { error: describeError(why) });
     }
     return new Error(`${file}, offset ${offset}: ${words}`, { cause: error });
   }

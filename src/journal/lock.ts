@@ -23,8 +23,8 @@ export async function lockDirectory(directory: string): Promise<Lock> {
     if (!hasCode(error, 'ENOENT')) throw unreadable(path, error);
     throw new JournalError(
       'missing',
-      `${directory} doesn't exist. Make a data directory with "paxosd init". If this node had one, and its disk is gone, a new ` +
-        'member takes its place: type "paxosd replace" on another one first.',
+      `${directory} doesn't exist. Create a data directory with "paxosd init". If this node had one and lost its disk, replace ` +
+        'the member: run "paxosd replace" on another node first.',
       directory,
     );
   });

@@ -65,7 +65,7 @@ function parse(text: string, path: string): Readonly<Record<string, MemberMetada
     // Refused below, like any other text that this program doesn't write.
   }
   const what =
-    `${path} is damaged: it tells the other members' disks from replaced ones. ` +
+    `${path} is damaged: it is used to detect members whose disks were replaced. ` +
     'Restore it from a copy, or remove it if no disk of the cluster was replaced or restored.';
   throw new JournalError('corrupt', what, path);
 }

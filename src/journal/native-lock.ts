@@ -82,7 +82,7 @@ function load(): NativeExtensions {
     if (found !== undefined) return found;
     throw new JournalError(
       'unsupported',
-      `Files can't be locked on this ${process.arch} machine: the native part of ${PACKAGE} can't be ` +
+      `Files can't be locked on this ${process.arch} machine: the native module of ${PACKAGE} can't be ` +
         `loaded (${firstLine(error)}). Run the node on Linux with an x64 or arm64 processor, and install with npm there.`,
     );
   }

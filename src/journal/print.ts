@@ -84,7 +84,7 @@ export async function* printJournal(
 }
 
 function describeBase({ first }: Base): string {
-  return `entries below ${first} are compacted: a snapshot holds what they led to`;
+  return `entries below ${first} are compacted into a snapshot`;
 }
 
 function faultOf({ file, offset, reason }: { file: string; offset: number; reason: string }): Fault {
@@ -117,7 +117,7 @@ class Tally {
     }
     this.segment = group.segment;
     this.groups++;
-    const torn = group.torn ? ', torn behind them' : '';
+    const torn = group.torn ? ', followed by a torn write' : '';
     yield `${place(group.offset)} group ${group.sequence}: ${group.lines.length} records${torn}`;
     const body = group.offset + GROUP_HEADER_BYTES;
     for (const { start, text } of group.lines) {
@@ -156,9 +156,9 @@ class Tally {
   private describe(record: JournalRecord): string {
     switch (record.verdict) {
       case 'used':
-        return `round ${record.round} is spent, for entries from ${record.entry} on`;
+        return `round ${record.round} is used, for entries from ${record.entry} on`;
       case 'promised':
-        return `round ${record.round} to ${this.name(record.owner)}, who asked from entry ${record.entry} on`;
+        return `round ${record.round} to ${this.name(record.owner)}, requested from entry ${record.entry} on`;
       case 'accepted': {
         const { entry, round, owner, decree } = record;
         return `entry ${entry} at round ${round} from ${this.name(owner)}: ${describeDecree(decree)}`;
@@ -193,9 +193,9 @@ function* summarise(found: Verification): Generator<string> {
   yield `promised: ${promise}; chosen: every entry below ${committed}`;
   if (torn) {
     const where = `${basename(torn.file ?? '')}, offset ${String(torn.offset)}`;
-    yield `unfinished: ${where}: ${torn.text}. A crash tore it, or a node is writing it now; it was never acknowledged.`;
+    yield `unfinished: ${where}: ${torn.text}. The write was torn by a crash or is still in progress; it was never acknowledged.`;
   }
-  yield damage ? `DAMAGED: ${escapeControls(damage.text)}` : 'whole: every checksum is right';
+  yield damage ? `DAMAGED: ${escapeControls(damage.text)}` : 'whole: all checksums are valid';
 }
 
 /** Width of an offset: segments of up to 9,999,999,999 bytes line up. */
@@ -221,10 +221,10 @@ function describeDecree(decree: Decree): string {
 }
 
 function describeSystemEntry({ time_ms, of, outcome, begins, calls_from }: SystemEntry): string {
-  const since = calls_from === undefined ? '' : `, and nobody is called for entries below ${calls_from}`;
+  const since = calls_from === undefined ? '' : `, with no calls for entries below ${calls_from}`;
   const at = `the time is ${new Date(time_ms).toISOString()}${since}`;
   if (of === undefined) return at;
-  const what = begins === undefined ? `has come to "${outcome}"` : `is about to be called in round ${begins}`;
+  const what = begins === undefined ? `ended as "${outcome}"` : `is about to be called in round ${begins}`;
   return `${at}; ${of} ${outcome === undefined && begins === undefined ? 'is due' : what}`;
 }
 
@@ -235,15 +235,14 @@ function describeConfiguration({ cluster, format, list, app, skip }: Configurati
   });
   const who = members === undefined ? '' : `; its members are ${members.join('; ')}`;
   const version = app === undefined ? '' : `; ${describeVersion(app)}`;
-  const without = skip === undefined ? '' : `; entry ${skip} is passed over`;
+  const without = skip === undefined ? '' : `; entry ${skip} is skipped`;
   return `the cluster is ${cluster}, of format ${format}${who}${version}${without}`;
 }
 
 function describeVersion({ version, from, void_from }: VersionChange): string {
-  const start = from === undefined ? '' : `, on the state of entry ${from}`;
-  const end =
-    void_from === undefined ? '' : `; what clients were told from entry ${void_from} on doesn't hold`;
-  return `version ${version} of the application answers${start}${end}`;
+  const start = from === undefined ? '' : `, starting from the state at entry ${from}`;
+  const end = void_from === undefined ? '' : `; responses from entry ${void_from} on are void`;
+  return `version ${version} of the application is active${start}${end}`;
 }
 
 /** What a terminal might act upon: control characters beyond those that JSON escapes, and marks of direction. */

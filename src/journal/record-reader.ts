@@ -118,7 +118,7 @@ export function parseRecord(text: string, members: Members): Parsed {
   if (!decoded.ok) return refused(`its message can't be read (${decoded.text})`);
   const { message, from } = decoded;
   const sender = from && indexOfName(members.agents, from);
-  if (sender === undefined) return refused('its message comes from nobody in the cluster');
+  if (sender === undefined) return refused('the sender of its message is not a member of the cluster');
   if (message.type === MessageType.Prepare) {
     const { entry, round, generation } = message;
     if (verdict === 'promised') {
@@ -145,12 +145,12 @@ export function parseRecord(text: string, members: Members): Parsed {
       },
     };
   }
-  return refused(`"${verdict}" is no verdict of this node on a message of type ${message.type}`);
+  return refused(`"${verdict}" is not a valid verdict of this node for a message of type ${message.type}`);
 }
 
 function parseCommitted(source: string): Parsed {
   const committed = Number(COMMITTED.exec(source)?.[1] ?? NaN);
-  if (!Number.isSafeInteger(committed)) return refused('it is no commit index');
+  if (!Number.isSafeInteger(committed)) return refused('its commit index is invalid');
   return { ok: true, record: { verdict: 'committed', committed: entry(committed) } };
 }
 

@@ -70,7 +70,7 @@ export async function recoverJournal(options: RecoverOptions): Promise<Recovered
   const file = segmentPath(directory, result.segment);
   if (result.torn) {
     const { file, offset, reason } = result.torn;
-    log('warn', 'journal-torn', 'Cut what a crash tore before it was acknowledged.', {
+    log('warn', 'journal-torn', 'Discarded a torn, unacknowledged write at the end of the journal.', {
       file,
       offset,
       reason,
@@ -81,7 +81,10 @@ export async function recoverJournal(options: RecoverOptions): Promise<Recovered
     size = Math.max(size, options.segment_bytes);
     await copySegment(options, result, torn_lines, size);
     const after = mark === undefined ? 'a crash in mid-write' : mark.trim();
-    log('warn', 'journal-copied', 'Copied the whole records into a new file.', { file, after });
+    log('warn', 'journal-copied', 'Copied the valid records of the last segment to a new file.', {
+      file,
+      after,
+    });
   } else {
     await writeLastGroupAgain(options, result);
   }
@@ -140,7 +143,7 @@ function replayGroup(
       onRecord(record);
     } catch (error) {
       /* Every record is whole, so no crash did this: the file was put together from several, or forged. */
-      const what = `"${record.verdict}" contradicts what stands before it (${describeError(error)})`;
+      const what = `"${record.verdict}" contradicts earlier records (${describeError(error)})`;
       throw corruption(group.file, body + start, what);
     }
   }

@@ -189,7 +189,7 @@ export class ResponseDigests {
   }
 
   #report(error: unknown): void {
-    const text = `can't keep what clients were answered; goes on without: ${describeError(error)}`;
+    const text = `cannot access the response digest file; continuing without it: ${describeError(error)}`;
     if (!this.#isFailing) this.log('warn', 'answer-record', text);
     this.#isFailing = true;
   }

@@ -197,10 +197,10 @@ class Scan {
   private misplaced(file: string, difference: Exclude<HeaderDifference, { kind: 'damaged' }>): JournalError {
     if (difference.kind === 'groups-missing') {
       const { segment, end, next_sequence } = this.at;
-      const what = `groups ${next_sequence} to ${difference.first - 1} are missing; ${file} goes on behind them`;
+      const what = `groups ${next_sequence} to ${difference.first - 1} are missing; ${file} continues after them`;
       return corruption(segmentPath(this.directory, segment), end, what);
     }
-    const message = `${file} doesn't belong here: ${difference.reason}. Put this node's own file back, unchanged.`;
+    const message = `${file} doesn't belong here: ${difference.reason}. Restore this node's own file, unchanged.`;
     return new JournalError('foreign', message, file, 0);
   }
 
@@ -212,7 +212,7 @@ class Scan {
       const head = await reader.view(offset, GROUP_HEADER_BYTES);
       const header = parseGroupHeader(head);
       if (header && header.sequence !== sequence) {
-        const what = `group ${header.sequence} stands where group ${sequence} was expected`;
+        const what = `group ${header.sequence} was found where group ${sequence} was expected`;
         throw corruption(reader.path, offset, what);
       }
       if (!header) {
@@ -265,16 +265,12 @@ class Scan {
   ): Promise<void> {
     const later_write = await this.findLaterWrite(reader, sequence, bad);
     if (later_write !== undefined) {
-      const what = `${bad.reason}, and more was written behind it, at offset ${later_write}`;
+      const what = `${bad.reason}, and later writes follow it, at offset ${later_write}`;
       throw corruption(reader.path, bad.start, what);
     }
     await this.requireNothingAfter(number, corruption(reader.path, bad.start, bad.reason));
     if (!(await this.looksTorn(reader, bad))) {
-      throw corruption(
-        reader.path,
-        bad.start,
-        `${bad.reason}, and not as a crash in mid-write would leave it`,
-      );
+      throw corruption(reader.path, bad.start, `${bad.reason}, and the damage is not a torn write`);
     }
     this.at.torn = { file: reader.path, offset: bad.start, reason: bad.reason };
   }

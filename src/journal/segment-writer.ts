@@ -163,7 +163,7 @@ export class SegmentWriter {
     // A record that is larger than a whole segment makes it longer.
     this.total_bytes += Math.max(0, this.end - this.size);
     this.sequence++;
-    log('debug', 'journal-segment', 'Began a segment.', { segment });
+    log('debug', 'journal-segment', 'Started a new journal segment.', { segment });
     this.hurried = false;
     this.preparation = this.prepare();
     return { segment, offset: header.length, group: this.groups };
@@ -185,12 +185,13 @@ export class SegmentWriter {
         this.total_bytes += segment_bytes;
       }
       const file = await storage.open(segmentPath(directory, number), 'write');
-      if (is_repeated) log('info', 'journal-prepared', 'The next segment is prepared.', { segment: number });
+      if (is_repeated)
+        log('info', 'journal-prepared', 'Preallocated the next journal segment.', { segment: number });
       return { ok: true, file };
     } catch (error) {
       this.unprepared_at = this.end;
       const text =
-        "The next segment can't be prepared; the node stops when this one is full. Make room on the disk.";
+        'Cannot preallocate the next journal segment; the node will stop when the current one is full. Free disk space.';
       // It is tried again and again while this segment fills: one line says so.
       const level = this.last_logged_failure < number ? 'error' : 'debug';
       this.last_logged_failure = number;

@@ -56,12 +56,12 @@ export async function listSegments(storage: Storage, directory: string, first: n
   all.sort((a, b) => a - b);
   const numbers = all.filter((number) => number >= first);
   if (numbers.length === 0) {
-    throw new JournalError('missing', `${path} holds no segment. ${RESTORE_ADVICE}`, path);
+    throw new JournalError('missing', `${path} contains no segment. ${RESTORE_ADVICE}`, path);
   }
   const gap = numbers.findIndex((number, index) => number !== first + index);
   if (gap >= 0) {
     const missing = segmentPath(directory, first + gap);
-    const message = `${missing} is missing, though later segments are there. ${RESTORE_ADVICE}`;
+    const message = `${missing} is missing, although later segments exist. ${RESTORE_ADVICE}`;
     throw new JournalError('missing', message, missing);
   }
   const unfinished = names.filter((name) => UNFINISHED_NAME.test(name)).map((name) => join(path, name));
@@ -156,5 +156,5 @@ export async function removeIfExists(storage: Storage, path: string): Promise<vo
 
 /** A segment under its own name that has no bytes: it was written whole before it got that name. */
 export function emptied(path: string): JournalError {
-  return corruption(path, 0, 'the file is empty, and no crash leaves it so');
+  return corruption(path, 0, 'the file is empty, which a crash cannot cause');
 }

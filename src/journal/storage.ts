@@ -124,7 +124,7 @@ export async function requireRegularFile(path: string): Promise<void> {
   const kind = kinds.find(([is]) => is)?.[1] ?? 'a device or socket';
   throw new JournalError(
     'not-a-file',
-    `${path} is ${kind}, and should be a regular file. Put the file itself there.`,
+    `${path} is ${kind}, and should be a regular file. Replace it with the file itself.`,
     path,
   );
 }
@@ -222,7 +222,7 @@ export function writeFullySync(file: StorageFile, bytes: Uint8Array, offset: num
 
 function requireFullWrite(written: number, bytes: Uint8Array): void {
   if (written === bytes.length) return;
-  throw new Error(`short write: ${written} of ${bytes.length} bytes were taken (is the disk full?)`);
+  throw new Error(`short write: ${written} of ${bytes.length} bytes were written (is the disk full?)`);
 }
 
 /** Reads a small file as text; undefined if there is none. Refuses one larger than `max_bytes`. */
@@ -243,7 +243,7 @@ export async function readSmallFile(
       throw unreadable(path, error);
     });
     if (length > max_bytes) {
-      throw new JournalError('corrupt', `${path} is larger than the ${max_bytes} bytes it can have.`, path);
+      throw new JournalError('corrupt', `${path} exceeds its size limit of ${max_bytes} bytes.`, path);
     }
     return bytes.toString('utf8', 0, length);
   } finally {
@@ -259,6 +259,7 @@ export function unreadable(path: string, error: unknown): JournalError {
 
 /** The same of what is to be written. */
 export function unwritable(path: string, error: unknown): JournalError {
-  const advice = 'Make room if the disk is full; or else check the disk, the path and the permissions.';
+  const advice =
+    'Free disk space if the disk is full; otherwise check the disk, the path and the permissions.';
   return new JournalError('unreadable', `${path} can't be written: ${describeError(error)}. ${advice}`, path);
 }

@@ -24,7 +24,7 @@ export async function claimDirectory(directory: string): Promise<FileHandle> {
   try {
     const there = tryClaim(file.fd) ? await stat(path).catch(() => undefined) : undefined;
     if (there?.ino === (await file.stat()).ino) return file;
-    const text = `${directory} is just being made a data directory by another process.`;
+    const text = `${directory} is being initialised by another process.`;
     throw new JournalError('in-use', text, directory);
   } catch (error) {
     await file.close();

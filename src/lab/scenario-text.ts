@@ -158,7 +158,7 @@ export function showEffect(
       return `${self} is not needed any more`;
     case 'note':
       if (effect.level === 'info') return undefined;
-      return `${self} ${effect.level === 'debug' ? 'ignores' : effect.level === 'warn' ? 'warns' : 'ALARM'}: ${effect.text}`;
+      return `${self} ${effect.level === 'debug' ? 'ignores' : effect.level === 'warn' ? 'warns' : 'ALARM'}: ${effect.text.replace(/^ignoring /, '')}`;
     case 'send':
     case 'load':
       return undefined;

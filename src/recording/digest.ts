@@ -18,8 +18,23 @@ export type Digest = number;
 const VERDICTS = ['used', 'promised', 'accepted', 'learnt', 'committed'] as const;
 
 const OTHERS = [
-  ...['close', 'set-timer', 'clear-timer', 'load', 'fetch', 'cancel-fetch', 'open-way', 'committed', 'read'],
-  ...['reign', 'abdicate', 'follow', 'handed-over', 'members', 'removed', 'note', 'finished'],
+  'close',
+  'set-timer',
+  'clear-timer',
+  'load',
+  'fetch',
+  'cancel-fetch',
+  'open-way',
+  'committed',
+  'read',
+  'reign',
+  'abdicate',
+  'follow',
+  'handed-over',
+  'members',
+  'removed',
+  'note',
+  'finished',
 ] as const satisfies readonly Effect['type'][];
 
 const FIRST_SENT = VERDICTS.length;
@@ -36,7 +51,7 @@ const KINDS: readonly string[] = [
 
 /** What an effect was, of which only the digest is left. */
 export function kindOf(digest: Digest): string {
-  return KINDS[digest >>> 24] ?? 'something unknown';
+  return KINDS[digest >>> 24] ?? 'unknown effect';
 }
 
 /**
@@ -181,4 +196,10 @@ function sumOfOther(effect: Other): number {
     case 'removed':
       return 0;
   }
+}
+
+/** Whether the digest of this effect depends on the wording of a message. */
+export function coversText(effect: Effect): boolean {
+  if (effect.type === 'reply') return effect.message.type === MessageType.Error;
+  return effect.type === 'note' || effect.type === 'abdicate';
 }

@@ -93,6 +93,6 @@ export function restorePart({ acceptor, learner, clients }: AgentState, name: st
       for (const { entry, value } of things as Large['answers'][]) clients.answers.given.keep(entry, value);
       return;
     default:
-      throw new TypeError(`nobody knows what ${name} are`);
+      throw new TypeError(`unknown collection ${name}`);
   }
 }

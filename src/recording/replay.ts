@@ -2,7 +2,7 @@ import { step as stepOf } from '../core/agent.js';
 import type { AgentState } from '../core/state/state.js';
 import type { Effect } from '../core/types/effect.js';
 import type { Event } from '../core/types/event.js';
-import { digestOf, type Digest } from './digest.js';
+import { coversText, digestOf, kindOf, type Digest } from './digest.js';
 import { isEvent, type RecordedStep, type Recording } from './recording.js';
 import { WITHHELD } from './text.js';
 
@@ -33,10 +33,12 @@ export interface Difference {
  */
 export class Replay {
   readonly states: AgentState[];
+  readonly #is_reworded: boolean;
   #next = 0;
 
   constructor(readonly recording: Recording) {
     this.states = recording.nodes.map(({ begin }) => begin());
+    this.#is_reworded = EARLIER_WORDING.test(recording.release);
   }
 
   /** Steps that were taken. */
@@ -52,7 +54,7 @@ export class Replay {
     const index = this.#next++;
     if (isEvent(step)) {
       const { effects, failure } = attempt(state, step.event);
-      const difference = compare(step.effects, effects, step.failure, failure);
+      const difference = compare(step.effects, effects, step.failure, failure, this.#is_reworded);
       return { index, step, effects, ...(failure && { failure }), ...(difference && { difference }) };
     }
     this.states[step.node] = step.begin();
@@ -74,13 +76,26 @@ function compare(
   replayed: readonly Effect[],
   failed: string | undefined,
   fails: Error | undefined,
+  is_reworded: boolean,
 ): Difference | undefined {
-  const isSame = failed === WITHHELD ? fails !== undefined : failed === fails?.message;
+  const ignoresText = failed === WITHHELD || (is_reworded && failed !== undefined);
+  const isSame = ignoresText ? fails !== undefined : failed === fails?.message;
   if (!isSame) return { place: 0, recorded: recorded[0], replayed: replayed[0] };
   for (let place = 0; place < Math.max(recorded.length, replayed.length); place++) {
     const effect = replayed[place];
-    if (effect === undefined || digestOf(effect) !== recorded[place])
+    if (effect === undefined || !matches(effect, recorded[place], is_reworded))
       return { place, recorded: recorded[place], replayed: effect };
   }
   return undefined;
+}
+
+/**
+ * Releases whose log messages and errors had other texts. A digest mixes the text with the other fields, so in their recordings an effect with a text is compared by its kind only.
+ */
+const EARLIER_WORDING = /^0\.[1-3]\./;
+
+function matches(effect: Effect, recorded: Digest | undefined, is_reworded: boolean): boolean {
+  if (recorded === undefined) return false;
+  const digest = digestOf(effect);
+  return is_reworded && coversText(effect) ? kindOf(digest) === kindOf(recorded) : digest === recorded;
 }

@@ -37,7 +37,7 @@ export class StepRecorder {
       this.#nodes.set(name, { node, state });
       return node;
     }
-    if (known.state !== state) this.writer.state(known.node, at_ms, state, 'it has started again');
+    if (known.state !== state) this.writer.state(known.node, at_ms, state, 'it restarted');
     known.state = state;
     return known.node;
   }

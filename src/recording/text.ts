@@ -53,7 +53,10 @@ export class RecordingWriter {
     const is_hidden = this.redact !== undefined;
     const head: Head = {
       recording: RECORDING_FORMAT,
-      ...{ release, made, why: is_hidden ? withoutValues(why) : why, is_veiled: is_veiled || is_hidden },
+      release,
+      made,
+      why: is_hidden ? withoutValues(why) : why,
+      is_veiled: is_veiled || is_hidden,
     };
     this.write(`${JSON.stringify(head)}\n`);
   }
@@ -159,9 +162,7 @@ export function readRecording(text: string): Recording {
   }
   const last = lines.length < 2 ? {} : parse(lines.at(-1) ?? '', lines.length - 1);
   if (last.lines !== lines.length - 2 || nodes.length === 0)
-    throw new RecordingError(
-      `line ${lines.length}: the recording is cut off there; have it made or copied again`,
-    );
+    throw new RecordingError(`line ${lines.length}: the recording is truncated; record or copy it again`);
   return { ...origin, nodes, steps };
 }
 
@@ -172,8 +173,8 @@ function readHead(line: string): Origin {
   if (recording === RECORDING_FORMAT)
     return { release: String(release), made: String(made), why: String(why), is_veiled: is_veiled === true };
   throw new RecordingError(
-    `it was recorded by release ${String(release)} in format ${String(recording)}, and this one reads format ` +
-      `${RECORDING_FORMAT} only; take "paxosd replay" of that release`,
+    `it was recorded by release ${String(release)} in format ${String(recording)}, but this release reads format ` +
+      `${RECORDING_FORMAT} only; use "paxosd replay" of that release`,
   );
 }
 
@@ -184,7 +185,7 @@ function parseHead(line: string): Partial<Head> {
   } catch {
     // It is something else altogether.
   }
-  throw new RecordingError('that is no recording; "paxosd record" makes one');
+  throw new RecordingError('not a recording; create one with "paxosd record"');
 }
 
 function parse(line: string, no: number): Line {
@@ -194,22 +195,25 @@ function parse(line: string, no: number): Line {
   } catch {
     // As for any other that isn't an object.
   }
-  throw damaged(no, 'it is no JSON object');
+  throw damaged(no, 'it is not a JSON object');
 }
 
 function damaged(no: number, what: string): RecordingError {
-  return new RecordingError(`line ${no + 1}: ${what}; the file was changed or cut off, have it made again`);
+  return new RecordingError(`line ${no + 1}: ${what}; the file was modified or truncated; record it again`);
 }
 
 function stepIn(line: Line, no: number, nodes: number, parts: readonly Part[]): RecordedStep {
   const { node = -1, at, event, effects, failure, cause } = line;
-  if (!(node >= 0 && node < nodes)) throw damaged(no, 'it names no node');
+  if (!(node >= 0 && node < nodes)) throw damaged(no, 'it has no valid node index');
   if (typeof at !== 'number') throw damaged(no, 'it has no time');
   if (cause !== undefined)
     return { node, at_ms: at, cause, begin: stateIn(line, no, parts) } satisfies RecordedState;
-  if (!Array.isArray(effects) || !isTyped(event)) throw damaged(no, 'it is no step');
+  if (!Array.isArray(effects) || !isTyped(event)) throw damaged(no, 'it is not a valid step');
   return {
-    ...{ node, at_ms: at, event: unpackAt(no, event) as Event, effects: effects as Digest[] },
+    node,
+    at_ms: at,
+    event: unpackAt(no, event) as Event,
+    effects: effects as Digest[],
     ...(failure !== undefined && { failure }),
   };
 }

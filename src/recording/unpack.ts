@@ -47,8 +47,7 @@ class Unpacker {
     if (packed.$answers !== undefined) return new ResponseCache(packed.$answers.map(answerIn));
     if (packed.$late !== undefined) return rawValue(packed.$late);
     if (packed.$ref !== undefined) return this.#known[packed.$ref];
-    if (packed.$entries === undefined)
-      throw new TypeError(`nobody knows what ${Object.keys(packed)[0] ?? ''} is`);
+    if (packed.$entries === undefined) throw new TypeError(`unknown tag ${Object.keys(packed)[0] ?? ''}`);
     const [, ...held] = packed.$entries;
     return new EntryMap(pairs<Entry>(held));
   }

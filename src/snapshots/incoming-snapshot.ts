@@ -81,7 +81,9 @@ export class IncomingSnapshot {
     const { file: due, offset: end } = this.#at;
     if (file === 'node' && due === 'app') return false;
     if (file !== due || offset > end || (bytes.length === 0 && offset < end)) {
-      throw new Error(`${file} from byte ${offset} on came where ${due} from byte ${end} on was due`);
+      throw new Error(
+        `received the ${file} file at offset ${offset}, but expected the ${due} file at offset ${end}`,
+      );
     }
     const fresh = bytes.subarray(end - offset);
     if (fresh.length > 0) {
@@ -129,7 +131,8 @@ export class IncomingSnapshot {
     await this.close();
     if (this.#at.file === 'app') return true;
     const contents = await readNodePart(this.storage, unfinishedPath(this.directory, this.name));
-    if (typeof contents === 'string') throw new Error(`the snapshot ${this.name} came damaged: ${contents}`);
+    if (typeof contents === 'string')
+      throw new Error(`the snapshot ${this.name} was damaged when received: ${contents}`);
     this.#total_bytes = contents.app_bytes;
     this.#at = { file: 'app', offset: 0 };
     return false;

@@ -117,7 +117,7 @@ export class Snapshots {
   }
 
   #logUnreadable({ file = this.options.directory, message: reason }: JournalError): void {
-    const text = "A snapshot can't be read now, and was left as it is.";
+    const text = 'Cannot read a snapshot; leaving its files in place.';
     this.options.log('warn', 'snapshot-unreadable', text, { file, reason });
   }
 
@@ -148,7 +148,7 @@ export class Snapshots {
   async #quarantine(name: string, reason: string): Promise<void> {
     const { storage, directory, log } = this.options;
     const file = nodePath(directory, name);
-    log('error', 'snapshot-damaged', 'A snapshot is damaged, and was set aside.', { file, reason });
+    log('error', 'snapshot-damaged', 'A snapshot is damaged; renaming its files to *.bad.', { file, reason });
     this.#whole = this.#whole.filter((whole) => whole.name !== name);
     for (const path of [file, appPath(directory, name)]) {
       await storage.rename(path, `${path}.bad`).catch((error: unknown) => {
@@ -215,9 +215,9 @@ export class Snapshots {
    */
   async receive(name: string): Promise<IncomingSnapshot> {
     const { storage, directory } = this.options;
-    if (partOf(`${name}.node`) === undefined) throw new Error(`"${name}" is no name of a snapshot`);
+    if (partOf(`${name}.node`) === undefined) throw new Error(`"${name}" is not a valid snapshot name`);
     if (this.#incoming.has(name) || this.#whole.some((whole) => whole.name === name)) {
-      throw new Error(`the snapshot ${name} is here, or is coming already`);
+      throw new Error(`the snapshot ${name} already exists or is being received`);
     }
     this.#incoming.add(name);
     this.#refused.delete(name);
@@ -262,7 +262,7 @@ export class Snapshots {
     if (fault === undefined && typeof contents !== 'string')
       return { whole: await this.#put(name, contents.app_bytes), snapshot: contents.snapshot };
     await this.discard({ name });
-    throw new Error(`the snapshot ${name} came damaged: ${fault ?? ''}`);
+    throw new Error(`the snapshot ${name} was damaged when received: ${fault ?? ''}`);
   }
 
   /** The folder for snapshots; before the first one there is none. */

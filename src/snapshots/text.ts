@@ -48,7 +48,12 @@ export function* linesOf({ snapshot, app_bytes, parts }: Contents): Generator<Bu
   const time = time_ms !== undefined && { time_ms };
   const app = { ...(deciding && { app: deciding }), ...(skips && { skips }), ...time };
   yield line('paxosd-snapshot', {
-    ...{ version: VERSION, entry, ...configuration, ...members, floor, app_bytes },
+    version: VERSION,
+    entry,
+    ...configuration,
+    ...members,
+    floor,
+    app_bytes,
     ...app,
   });
   for (const session of sessions) yield line('session', session);
@@ -88,7 +93,7 @@ export class SnapshotReader {
     if (text === undefined) return `line ${this.#lines + 1} is damaged`;
     const space = text.indexOf(' ');
     const problem = this.#ended
-      ? 'something stands behind its end'
+      ? 'data follows its last line'
       : this.#tryWord(text.slice(0, space), text.slice(space + 1));
     this.#lines++;
     return problem;
@@ -98,17 +103,17 @@ export class SnapshotReader {
     try {
       return this.#takeWord(word, json);
     } catch {
-      return `line ${this.#lines + 1} makes no sense`;
+      return `line ${this.#lines + 1} is invalid`;
     }
   }
 
   #takeWord(word: string, json: string): string | undefined {
-    if (this.#head === undefined && word !== 'paxosd-snapshot') return 'it is no snapshot';
+    if (this.#head === undefined && word !== 'paxosd-snapshot') return 'it is not a snapshot';
     switch (word) {
       case 'paxosd-snapshot':
         this.#head = JSON.parse(json) as Head;
         if (this.#head.version === VERSION) return undefined;
-        return `it is of version ${this.#head.version}, and this program knows ${VERSION}`;
+        return `it has version ${this.#head.version}, but this release supports ${VERSION}`;
       case 'session':
         this.#sessions.push(JSON.parse(json) as SavedSession);
         return undefined;
@@ -145,7 +150,8 @@ export class SnapshotReader {
     const membership = readMembership(this.#head);
     const deciding = readActiveVersion(app);
     const known = {
-      ...{ ...(deciding && { deciding }), ...(membership && { membership }) },
+      ...(deciding && { deciding }),
+      ...(membership && { membership }),
       ...(skips !== undefined && { skips: readSkips(skips) }),
       ...(time_ms !== undefined && { time_ms }),
     };

@@ -124,7 +124,9 @@ describe('a cluster that was rebuilt', () => {
         );
         await rm(beside, { recursive: true });
         await rebuild([one], self, mounted, true);
-        expect(await rebuild([one], self, mounted).catch(String)).to.include('Name an empty directory');
+        expect(await rebuild([one], self, mounted).catch(String)).to.include(
+          'Specify an empty or new directory',
+        );
       } finally {
         await one.close();
       }

@@ -152,7 +152,7 @@ describe('paxosd start refuses', function () {
       1,
       path('a', 'journal'),
       "doesn't belong here",
-      "Put this node's own file back",
+      "Restore this node's own file",
     );
   });
 
@@ -245,7 +245,7 @@ describe('paxosd start refuses', function () {
     expectRefusal(await init(path('a')), 1, `${path('a')} is not empty`, 'paxosd start');
     await mkdir(path('b'));
     await appendFile(path('b', 'notes.txt'), 'x');
-    expectRefusal(await init(path('b')), 1, 'it holds notes.txt', 'empty directory');
+    expectRefusal(await init(path('b')), 1, 'it contains notes.txt', 'empty or new directory');
     expectRefusal(await init(path('b', 'notes.txt')), 1, 'is not a directory');
   });
 
@@ -274,7 +274,7 @@ describe('paxosd after a first attempt that failed', function () {
     expectRefusal(
       await cramped(...init),
       1,
-      `${path('a')} could not be made a data directory: short write`,
+      `${path('a')} could not be initialised as a data directory: short write`,
       'try again',
     );
     expect(await readdir(path())).to.not.include('a');
@@ -284,7 +284,7 @@ describe('paxosd after a first attempt that failed', function () {
   it('makes a cluster where nothing is left of it', async () => {
     const [port = 0] = await freePorts(1);
     const cluster = ['cluster', '--nodes', '2', '--base-port', `${port}`, '--data-dir', path('c')];
-    expectRefusal(await cramped(...cluster), 1, 'could not be made a data directory: short write');
+    expectRefusal(await cramped(...cluster), 1, 'could not be initialised as a data directory: short write');
     expect(await readdir(path())).to.not.include('c');
   });
 });

@@ -166,7 +166,7 @@ describe('core, election (spec.md, "Liveness")', () => {
       one.timer('progress').timer('progress');
       expect(one.of('abdicate')).to.be.empty;
       one.timer('progress');
-      expect(one.of('abdicate')[0]).to.include({ reason: 'nothing it proposed was chosen' });
+      expect(one.of('abdicate')[0]).to.include({ reason: 'none of its proposals were chosen' });
       expect(one.told()).to.deep.equal(['1: leadership-lost']);
       expect(set(one, 'leader')).to.deep.equal([400, 400]);
       expect(one.timer('heartbeat').of('send')).to.be.empty;
@@ -200,7 +200,7 @@ describe('core, election (spec.md, "Liveness")', () => {
         );
       }
       expect(one.committed).to.be.above(2);
-      expect(reasons).to.deep.equal(['its disk is silent']);
+      expect(reasons).to.deep.equal(['its disk is not completing writes']);
     });
 
     it('measures a new reign by itself, not by an earlier one', () => {

@@ -114,11 +114,11 @@ describe('core, invariants (docs/explanation/safety-proof.md)', () => {
         'nothing is durable before it is appended',
         (s) => (s.journal.durable = position(s.journal.appended + 1)),
       ],
-      ['the journal never knows more chosen than the learner', (s) => (s.learner.recorded = entry(1))],
+      ['the recorded commit index never exceeds the commit index', (s) => (s.learner.recorded = entry(1))],
       ['only committed entries leave memory', (s) => (s.learner.retained = entry(1))],
-      ['a reign is at the round spent last', (s) => (s.proposer.used = round(7))],
-      ['a leader reigns only while', (s) => (s.acceptor.promised = { round: round(9), owner: agent(0) })],
-      ['a leader reigns only while', (s) => (s.acceptor.promised = { round: round(0), owner: agent(2) })],
+      ['a leader leads in the last round that it used', (s) => (s.proposer.used = round(7))],
+      ['a leader leads only while', (s) => (s.acceptor.promised = { round: round(9), owner: agent(0) })],
+      ['a leader leads only while', (s) => (s.acceptor.promised = { round: round(0), owner: agent(2) })],
     ];
     for (const [invariant, spoil] of broken) {
       const { state } = new OneAgent(0).lead();
@@ -132,9 +132,9 @@ describe('core, invariants (docs/explanation/safety-proof.md)', () => {
     const { state } = new OneAgent(0).stand();
     checkState(state);
     state.proposer.used = round(3);
-    expectBroken('a candidate stands at the round it spent last', () => checkState(state));
+    expectBroken('a candidate campaigns in the last round that it used', () => checkState(state));
     state.proposer.reign = new OneAgent(0).lead().state.proposer.reign;
-    expectBroken('a candidate does not reign', () => checkState(state));
+    expectBroken('a leader is a candidate only while', () => checkState(state));
   });
 
   it('of two states forbid that anything goes back', () => {
@@ -168,7 +168,7 @@ describe('core, invariants (docs/explanation/safety-proof.md)', () => {
   it('are asserted in every step', () => {
     const one = new OneAgent(0).lead();
     one.state.proposer.used = round(9);
-    expectBroken('a reign is at the round spent last', () =>
+    expectBroken('a leader leads in the last round that it used', () =>
       step(one.state, { type: 'timer', timer: 'requests' }),
     );
   });

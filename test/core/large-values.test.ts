@@ -66,7 +66,7 @@ describe('core, large values (spec.md, "Large values")', () => {
     it('are refused with the limit, and with what is in the way', () => {
       const one = asked().client(1, ask(2, 'small'));
       const replies = one.step({ type: 'way', refusal: '10.0.0.1:7002 runs an older release' }).replies();
-      const text = `a value may cost ${MAX_VALUE_COST} at most for now: 10.0.0.1:7002 runs an older release`;
+      const text = `the value exceeds the current limit of ${MAX_VALUE_COST} bytes as escaped JSON: 10.0.0.1:7002 runs an older release`;
       expect(replies.map((reply) => 'error' in reply && reply.error)).to.deep.equal([
         errorText('value-too-large', text),
       ]);

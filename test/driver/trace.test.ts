@@ -22,13 +22,13 @@ describe('driver, what an entry goes through, in the log', () => {
       const { log, lines } = recordingLog();
       traceEvent(log, { type: 'message', from: agentIndex(0), message });
       const details = { from: 0, entry: 7, round: 2, committed: 5, id: 65_537, no: 3 };
-      expect(lines.all[0]).to.deep.include({ code: 'receive', text: 'receives AcceptRequest', details });
+      expect(lines.all[0]).to.deep.include({ code: 'receive', text: 'received AcceptRequest', details });
     }
     const { log, lines } = recordingLog();
     const message = accepted(7, 2, decree('x', 65_537, 3));
     traceEffect(log, { type: 'send', to: agentIndex(0), message, after: position(9), alone: false });
     const details = { to: 0, after: 9, entry: 7, round: 2, id: 65_537, no: 3 };
-    expect(lines.all[0]).to.deep.include({ code: 'send', text: 'sends Accepted', details });
+    expect(lines.all[0]).to.deep.include({ code: 'send', text: 'sending Accepted', details });
   });
 
   it('is told of records, and of connections', () => {

@@ -53,7 +53,7 @@ describe('integration: exactly once', function () {
       ] as const) {
         const refusal = await raw.request(no, value).next();
         expect(errorCode(refusal)).to.equal('number-reused');
-        expect(refusal.error).to.match(/go on from number 101$/);
+        expect(refusal.error).to.match(/continue from number 101$/);
         expect(refusal.entry).to.equal(fresh.find(({ request }) => request?.no === no)!.entry);
       }
     });

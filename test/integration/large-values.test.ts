@@ -71,7 +71,7 @@ describe('integration: values of 1 MiB', function () {
     expect(refusal).to.be.instanceOf(DefiniteError);
     expect(refusal).to.include({ code: 'value-too-large' });
     expect((refusal as Error).message)
-      .to.include(`${SMALL_COST} at most for now`)
+      .to.include(`current limit of ${SMALL_COST} bytes`)
       .and.to.include(`${all.nodes[2]!.name} has not said that it can take this`);
     const small = 'x'.repeat(SMALL_COST);
     expect((await client.request(small)).value === small, 'what was always taken').to.equal(true);

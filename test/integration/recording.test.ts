@@ -68,6 +68,6 @@ describe('integration: recordings', function () {
     const [journal = ''] = await readdir(join(node!.directory, 'journal'));
     const broken = await run('replay', join(node!.directory, 'journal', journal));
     expect(broken.code).to.equal(1);
-    expect(broken.stderr).to.match(/that is no recording; "paxosd record" makes one\n$/);
+    expect(broken.stderr).to.match(/not a recording; create one with "paxosd record"\n$/);
   });
 });

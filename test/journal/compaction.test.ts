@@ -248,7 +248,7 @@ describe('a journal that is compacted (spec.md, "Compaction")', () => {
     const printing = printJournal(DIRECTORY, storage);
     let next = await printing.next();
     for (; next.done !== true; next = await printing.next()) lines.push(next.value);
-    expect(lines[1]).to.equal('entries below 31 are compacted: a snapshot holds what they led to');
+    expect(lines[1]).to.equal('entries below 31 are compacted into a snapshot');
     expect(next.value).to.include({ ok: true, committed: 40 });
     expect(next.value.promised).to.deep.include({ round: 119 });
   });

@@ -90,7 +90,7 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
       program,
     ];
     const { stdout } = await promisify(execFile)('sh', words);
-    expect(stdout).to.include(`${file} can't be written: EFBIG`).and.to.include('Make room');
+    expect(stdout).to.include(`${file} can't be written: EFBIG`).and.to.include('Free disk space');
     expect(await readFile(file, 'utf8')).to.equal('old');
     expect(await readdir(base)).to.deep.equal(['small']);
   });
@@ -134,7 +134,7 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
     const other = await refusal(initialise(full, { self: SELF, agents: AGENTS }));
     expect(other.message)
       .to.include('file0, file1, file2, file3, file4, …')
-      .and.to.include('empty directory');
+      .and.to.include('empty or new directory');
     const file = await refusal(initialise(join(full, 'file0'), { self: SELF, agents: AGENTS }));
     expect(file.code).to.equal('not-a-file');
   });
@@ -176,7 +176,7 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
       expect(error?.message).to.include(text);
     };
     await rejects({ address: '9.9.9.9', port: '1' }, AGENTS, 'not among the agents');
-    await rejects(SELF, [...AGENTS, AGENTS[0]!], 'named twice');
+    await rejects(SELF, [...AGENTS, AGENTS[0]!], 'listed twice');
     const many = Array.from({ length: 32 }, (_, n) => ({ address: '127.0.0.1', port: String(7000 + n) }));
     await rejects(SELF, many, 'at most 31');
   });
@@ -191,7 +191,7 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
     await rm(journalPath(directory), { recursive: true });
     expect((await refusal(open(directory))).message).to.match(/journal is missing/);
     await mkdir(journalPath(directory));
-    expect((await refusal(open(directory))).message).to.match(/holds no segment/);
+    expect((await refusal(open(directory))).message).to.match(/contains no segment/);
   });
 
   it('is refused if its identity has any byte changed, or is cut', async () => {
@@ -204,7 +204,8 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
       await writeFile(path, changed);
       const error = await readIdentity(directory).catch((why: unknown) => why as Error);
       /* A blank that becomes another blank changes nothing. */
-      if (error instanceof Error) expect(error.message).to.match(/is damaged|is of another release/);
+      if (error instanceof Error)
+        expect(error.message).to.match(/is damaged|was written by an incompatible release/);
       else expect(String.fromCharCode(text[at]!)).to.match(/\s/);
     }
     for (const cut of [
@@ -218,7 +219,7 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
       expect(await refusal(readIdentity(directory))).to.include({ code: 'corrupt', file: path });
     }
     await writeFile(path, Buffer.alloc(1024 * 1024));
-    expect((await refusal(readIdentity(directory))).message).to.include('larger than');
+    expect((await refusal(readIdentity(directory))).message).to.include('exceeds its size limit');
   });
 
   it('is refused if another release with other constants made it', async () => {
@@ -242,20 +243,22 @@ describe('a member’s data directory (spec.md, "Durability")', () => {
     ]);
     for (const name of Object.keys(constants)) {
       const message = await rewrite((body) => (body['constants'] = { ...constants, [name]: 7 }));
-      expect(message).to.include(`its ${name} is 7`).and.to.include('another release');
+      expect(message).to.include(`its ${name} is 7`).and.to.include('incompatible release');
     }
     expect(await rewrite((body) => delete body['constants'])).to.include('is undefined');
-    expect(await rewrite((body) => (body['version'] = 4))).to.include('of format 4');
-    expect(await rewrite((body) => (body['agents'] = ['x']))).to.include('make no sense');
-    expect(await rewrite((body) => (body['self'] = '1.2.3.4:5'))).to.include('make no sense');
-    expect(await rewrite((body) => delete body['journal'])).to.include('names no journal');
+    expect(await rewrite((body) => (body['version'] = 4))).to.include('has format 4');
+    expect(await rewrite((body) => (body['agents'] = ['x']))).to.include('addresses are invalid');
+    expect(await rewrite((body) => (body['self'] = '1.2.3.4:5'))).to.include('addresses are invalid');
+    expect(await rewrite((body) => delete body['journal'])).to.include('has no journal id');
   });
 
   it('keeps the name of a cluster that was rebuilt, which has to be one', async () => {
     const cluster = '8c1f0a5e6d7b4c3f9e2d1a0b5c4d3e2f';
     const directory = join(base, 'data');
     const wrong = initialise(directory, { self: SELF, agents: AGENTS, cluster: 'ours' });
-    expect(await wrong.catch(String)).to.match(/^RangeError: "ours" is no name of a rebuilt cluster/);
+    expect(await wrong.catch(String)).to.match(
+      /^RangeError: "ours" is not a valid name for a rebuilt cluster/,
+    );
     const before = [{ cluster: cluster.replace('8', '9'), entry: 7 }];
     await initialise(directory, { self: SELF, agents: AGENTS, cluster, before, segment_bytes: SMALL });
     await saveListenAddress(disk, directory, { ...SELF, port: '7999' });

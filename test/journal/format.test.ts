@@ -147,16 +147,19 @@ describe('journal format (spec.md, "Durability")', () => {
   it('refuses records that no agent of this cluster could have written', () => {
     const cases: [string, RegExp][] = [
       ['accepted {"type":4', /can't be read/],
-      ['accepted {"type":4,"fromaddress":"9.9.9.9","fromport":"1","request":{}}', /nobody in the cluster/],
-      ['accepted {"type":4,"request":{}}', /nobody in the cluster|can't be read/],
+      [
+        'accepted {"type":4,"fromaddress":"9.9.9.9","fromport":"1","request":{}}',
+        /not a member of the cluster/,
+      ],
+      ['accepted {"type":4,"request":{}}', /not a member of the cluster|can't be read/],
       [
         'used {"type":1,"fromaddress":"127.0.0.1","fromport":"7001","request":{},"round":3}',
-        /no verdict of this node/,
+        /not a valid verdict of this node/,
       ],
-      ['promised {"type":12,"fromaddress":"127.0.0.1","fromport":"7001"}', /no verdict/],
-      ['shrugged {"type":1,"fromaddress":"127.0.0.1","fromport":"7001","request":{}}', /no verdict/],
-      ['committed {"committed":-1}', /no commit index/],
-      ['committed {"committed":9999999999999999}', /no commit index/],
+      ['promised {"type":12,"fromaddress":"127.0.0.1","fromport":"7001"}', /not a valid verdict/],
+      ['shrugged {"type":1,"fromaddress":"127.0.0.1","fromport":"7001","request":{}}', /not a valid verdict/],
+      ['committed {"committed":-1}', /commit index is invalid/],
+      ['committed {"committed":9999999999999999}', /commit index is invalid/],
       ['', /can't be read/],
     ];
     for (const [text, reason] of cases) {

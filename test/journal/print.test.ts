@@ -56,7 +56,7 @@ describe('printing a journal (spec.md, "Durability")', () => {
     const text = lines.join('\n');
     expect(text).to.include('journal of 127.0.0.1:7002');
     expect(text).to.match(/ \d+ group 2: 3 records/);
-    expect(text).to.match(/used +round 4 is spent, for entries from 0 on {2}\{"type":1/);
+    expect(text).to.match(/used +round 4 is used, for entries from 0 on {2}\{"type":1/);
     expect(text).to.match(/promised +round 4 to 127.0.0.1:7002/);
     expect(text).to.match(
       /accepted +entry 0 at round 4 from 127.0.0.1:7001: request 1 of session 65537, "hello"/,
@@ -139,7 +139,7 @@ describe('printing a journal (spec.md, "Durability")', () => {
     for (; !next.done; next = await printing.next()) lines.push(next.value);
     expect(next.value).to.include({ ok: true, damage: undefined });
     expect(next.value.entries).to.be.within(10, 30);
-    expect(lines).to.include('entries below 30 are compacted: a snapshot holds what they led to');
+    expect(lines).to.include('entries below 30 are compacted into a snapshot');
     await opened.journal.close();
   });
 
@@ -181,10 +181,10 @@ describe('printing a journal (spec.md, "Durability")', () => {
       { ...about, no: 3, skip: entry(7) },
     ].map((one, i) => ({ ...accepted(i), decree: decreeOfConfiguration(one) }) as JournalRecord);
     const text = (await print(await diskWith(said))).lines.join('\n');
-    expect(text).to.include('of format 3; version one of the application answers  {');
+    expect(text).to.include('of format 3; version one of the application is active  {');
     expect(text).to.include(
-      "; version two of the application answers, on the state of entry 9; what clients were told from entry 5 on doesn't hold  {",
+      '; version two of the application is active, starting from the state at entry 9; responses from entry 5 on are void  {',
     );
-    expect(text).to.include('of format 3; entry 7 is passed over  {');
+    expect(text).to.include('of format 3; entry 7 is skipped  {');
   });
 });

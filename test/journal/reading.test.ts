@@ -262,7 +262,7 @@ describe('reading old entries back (spec.md, "Durability")', () => {
 
   it('rejects what it doesn’t hold, and what was damaged since, with file and offset', async () => {
     const { storage, opened } = await fifty();
-    expect((await refusal(opened.journal.read(entry(50)))).message).to.include('holds no entry 50');
+    expect((await refusal(opened.journal.read(entry(50)))).message).to.include('does not contain entry 50');
     const bytes = storage.bytes(segment(2));
     const at = bytes.indexOf('value');
     bytes[at]! ^= 1;

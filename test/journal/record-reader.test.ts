@@ -67,7 +67,7 @@ describe('journal: records from the bytes of their lines', () => {
         const stranger = text.replace(`"fromport":"${agent.port}"`, '"fromport":"9"');
         expect(reader.read(lineOf(stranger))).to.deep.equal({
           ok: false,
-          reason: 'its message comes from nobody in the cluster',
+          reason: 'the sender of its message is not a member of the cluster',
         });
       }
     });

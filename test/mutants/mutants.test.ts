@@ -171,7 +171,7 @@ const TOLD: Readonly<Partial<Record<Mutant, Told>>> = {
 const DRAWN: Readonly<Partial<Record<Mutant, RegExp>>> = {
   two_changes_in_reign: /two values are chosen|among voters that nobody has agreed on/,
   new_voters_in_old_reign: /takes for chosen what is not/,
-  promised_unread: /who has promised among voters has read who they are/,
+  promised_unread: /the fence never exceeds the applied generation of voters/,
 };
 
 /** Mistakes that other tests turn on themselves, by the names of these. */

@@ -118,6 +118,15 @@ describe('recordings', () => {
     expect(replayAll(recording).differences).to.deep.equal([]);
   });
 
+  it('of release 0.3.0 are replayed although messages were reworded since', () => {
+    const recording = readRecording(readFileSync(urlOf('test/recording/release-0.3.0.recording'), 'utf8'));
+    expect(replayAll(recording).differences).to.deep.equal([]);
+    // Texts still count in recordings of later releases, and effects count in all of them.
+    expect(replayAll({ ...recording, release: '0.4.0' }).differences).to.have.length(3);
+    const steps = recording.steps.filter((_, index) => index !== 4);
+    expect(replayAll({ ...recording, steps }).differences).to.have.length(1);
+  });
+
   it('say in which line something is wrong', async () => {
     const { text } = await record(drawPlan(5, LONGEST_MS));
     const lines = text.split('\n');
@@ -133,18 +142,18 @@ describe('recordings', () => {
     const withLine = (no: number, line: string): string => lines.with(no, line).join('\n');
     const step = lines.findIndex((line) => line.includes('"event"'));
     expect(refused(text)).to.equal('nothing is wrong');
-    expect(refused('')).to.match(/^that is no recording; "paxosd record" makes one/);
-    expect(refused('{"type":1}\n')).to.match(/^that is no recording/);
+    expect(refused('')).to.match(/^not a recording; create one with "paxosd record"/);
+    expect(refused('{"type":1}\n')).to.match(/^not a recording/);
     expect(refused('{"recording":2,"release":"9.0.0"}\n')).to.match(
-      /release 9\.0\.0 in format 2, and this one reads/,
+      /release 9\.0\.0 in format 2, but this release reads/,
     );
-    expect(refused(lines[0]!)).to.match(/^line 1: the recording is cut off/);
-    expect(refused(lines.slice(0, -2).join('\n'))).to.match(/cut off there/);
+    expect(refused(lines[0]!)).to.match(/^line 1: the recording is truncated/);
+    expect(refused(lines.slice(0, -2).join('\n'))).to.match(/is truncated/);
     expect(refused(withLine(step, '{"node":0,"at":1'))).to.match(
-      new RegExp(`^line ${step + 1}: it is no JSON`),
+      new RegExp(`^line ${step + 1}: it is not a JSON`),
     );
-    expect(refused(withLine(step, '{"node":99,"at":1}'))).to.match(/it names no node/);
-    expect(refused(withLine(step, '{"node":0,"at":1,"event":7}'))).to.match(/it is no step/);
+    expect(refused(withLine(step, '{"node":99,"at":1}'))).to.match(/it has no valid node index/);
+    expect(refused(withLine(step, '{"node":0,"at":1,"event":7}'))).to.match(/it is not a valid step/);
     expect(refused(withLine(1, '{"node":0,"address":"x","state":{}}'))).to.match(/^line 2: it has no state/);
     const unknown = '{"node":0,"at":1,"event":{"type":"recalled","answers":{"$heap":1}},"effects":[]}';
     expect(refused(withLine(step, unknown))).to.match(/nobody knows what \$heap is/);

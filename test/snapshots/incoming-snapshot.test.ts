@@ -102,7 +102,7 @@ describe('a snapshot that is being received', () => {
     }
     expect([arrival.app_bytes, arrival.total_bytes]).to.deep.equal([PART_BYTES, STATE.length]);
     const gap = await arrival.take('app', 2 * PART_BYTES, STATE.subarray(2 * PART_BYTES)).catch(String);
-    expect(gap).to.contain('where app from byte 98304 on was due');
+    expect(gap).to.contain('expected the app file at offset 98304');
     await receive(arrival, snapshot);
     expect(storage.bytes(appPath(DIRECTORY, snapshot.name)).equals(STATE)).to.equal(true);
   });
@@ -114,6 +114,6 @@ describe('a snapshot that is being received', () => {
     damaged[20]! ^= 1;
     await arrival.take('node', 0, damaged);
     const refusal = await arrival.take('node', node.length, Buffer.alloc(0)).catch(String);
-    expect(refusal).to.contain(`the snapshot ${name} came damaged: line 1`);
+    expect(refusal).to.contain(`the snapshot ${name} was damaged when received: line 1`);
   });
 });

@@ -194,7 +194,7 @@ export class Bag {
       if (effect.type === 'abdicate') this.counts.abdications++;
       if (effect.type === 'reply') this.counts.answers++;
       if (effect.type === 'persist' && effect.record.verdict === 'learnt') this.counts.learnt++;
-      if (effect.type === 'note' && effect.text.includes('voters have changed')) this.counts.renewals++;
+      if (effect.type === 'note' && effect.text.includes('voters changed')) this.counts.renewals++;
       if (effect.type !== 'reign') continue;
       this.counts.reigns++;
       for (const decree of node.state.proposer.reign?.inherited ?? []) {

@@ -62,9 +62,9 @@ export function handle(agent: AgentState, out: Outbox, event: AppEvent): void {
 function onAttached(agent: AgentState, out: Outbox, event: Attached): void {
   const { deciding, skips } = agent.learner;
   if (deciding !== undefined && !mayServe(deciding, event))
-    return out.ignore('waiting-version', 'an application is of another version than the one that decides');
+    return out.ignore('waiting-version', 'ignoring an application that does not run the active version');
   if (!respectsSkips(skips, event.state ?? event.first))
-    return out.ignore('skipped-entry', 'an application has executed an entry that is passed over');
+    return out.ignore('skipped-entry', 'ignoring an application whose state includes a skipped entry');
   onAppAttached(agent, out, event.first);
   reads.onReaderAttached(agent, out, event.reads === true);
 }

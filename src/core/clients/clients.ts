@@ -90,7 +90,7 @@ function onSessionlessRead(
   if (!servesReads(agent)) {
     if (agent.proposer.reign === undefined) return redirectRequest(agent, out, connection, message);
     const text =
-      'no application here answers reads; connect with {"type":11}, and it is logged like any request';
+      'no application on this node serves reads; open a session with {"type":11} to send the read through the log';
     return fail(agent, out, connection.name, request, 'not-connected', text);
   }
   if (connection.outstanding > MAX_REQUESTS_PER_CLIENT)
@@ -219,7 +219,7 @@ function whyNotResumed(
     return ['no-such-session', `no leader has issued the id ${id}; connect without an id to get one`];
   }
   if (isForgotten(agent.learner.sessions, id)) {
-    return ['session-expired', `session ${id} is forgotten; connect without an id to begin a new one`];
+    return ['session-expired', `session ${id} has expired; connect without an id to start a new one`];
   }
   return undefined;
 }
@@ -229,7 +229,7 @@ function takeOver(agent: ClientContext, out: Outbox, id: ClientId, by: Connectio
   const { bound } = agent.clients;
   const earlier = bound.get(id);
   if (earlier === undefined || earlier === by.name) return;
-  const text = `session ${id} goes on over another connection`;
+  const text = `session ${id} was resumed on another connection`;
   const request = { ...NO_REQUEST, id };
   const error = errorText('session-taken-over', text);
   out.reply(earlier, { type: MessageType.Error, error, request, entry: entryOf(0) });
@@ -248,7 +248,7 @@ function onRequest(
 ): void {
   const { request } = message;
   if (request.id !== NO_CLIENT && request.id !== connection.session) {
-    const text = `this connection speaks for session ${connection.session}, not for ${request.id}`;
+    const text = `this connection is bound to session ${connection.session}, not to ${request.id}`;
     return fail(agent, out, connection.name, request, 'foreign-id', text);
   }
   const own: Request = { id: connection.session, no: request.no, noset: false };
@@ -273,7 +273,7 @@ function handleDuplicate(agent: ClientContext, out: Outbox, connection: Connecti
   const underWay = agent.clients.proposed.get(id)?.get(no);
   if (known.kind === 'executed') respondToDuplicate(agent, out, connection.name, decree, known.entry);
   else if (known.kind === 'forgotten') {
-    const text = `request ${no} of session ${id} lies too far back to tell whether it was executed`;
+    const text = `request ${no} of session ${id} is too old to determine whether it was executed`;
     fail(agent, out, connection.name, requestOf(decree), 'session-expired', text);
   } else if (underWay !== undefined) awaitEntry(agent, out, connection.name, decree, underWay);
   else return false;
@@ -288,7 +288,7 @@ function refuseTooManyRequests(
 ): void {
   const isQueued = agent.clients.queue.some(({ decree }) => sameRequest(decree, request));
   const code = isQueued || mayHaveHappened(agent, request) ? 'timeout' : 'too-many-requests';
-  const text = `${MAX_REQUESTS_PER_CLIENT} requests of this connection wait already; read their answers, then ask again`;
+  const text = `${MAX_REQUESTS_PER_CLIENT} requests are already pending on this connection; read their responses, then retry`;
   fail(agent, out, connection.name, request, code, text);
 }
 
@@ -318,7 +318,7 @@ function enqueue(agent: ClientContext, out: Outbox, reign: LeaderState, queued: 
   if (queue.length + said.length === 0 && isSettled(reign) && hasCapacity(reign) && !isProposingPaused(agent))
     return proposeRequest(agent, out, reign, queued);
   if (queue.length >= MAX_REQUESTS_QUEUED) {
-    const text = `${MAX_REQUESTS_QUEUED} requests wait for a place in the log already; try again later`;
+    const text = `${MAX_REQUESTS_QUEUED} requests are already queued for the log; try again later`;
     return failQueued(agent, out, queued, ['overloaded', 'timeout'], text);
   }
   queue.push(queued);
@@ -435,9 +435,9 @@ function whyQueued({ learner, clients, config }: ClientContext): [[ErrorCode, Er
   if (runsActiveVersion({ learner, clients }) || deciding === undefined)
     return [
       ['overloaded', 'timeout'],
-      `no place in the log within ${config.request_timeout_ms} ms; try again later`,
+      `the request could not be proposed within ${config.request_timeout_ms} ms; try again later`,
     ];
-  const text = `version ${deciding.version} of the application decides, and the leader runs another one; try again`;
+  const text = `version ${deciding.version} of the application is active, but the leader runs a different one; try again`;
   return [['no-leader', 'timeout'], text];
 }
 
@@ -445,7 +445,7 @@ function whyQueued({ learner, clients, config }: ClientContext): [[ErrorCode, Er
 function whyUnproposed({ proposer: { reign }, learner }: ClientContext): [ErrorCode, string] {
   if (reign === undefined) return ['no-leader', 'no leader was elected'];
   if (learner.committed < reign.gap) return ['no-leader', 'the leader did not catch up with the log'];
-  return ['overloaded', 'no way for large values to a majority was found'];
+  return ['overloaded', 'no TCP transport for large values to a majority was established'];
 }
 
 /**

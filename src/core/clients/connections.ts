@@ -74,7 +74,7 @@ export function wait(
   const { obstacle } = agent;
   if (obstacle !== undefined) return refuse(agent, out, connection, message, 'no-leader', obstacle.text);
   if (connection.waiting.length >= MAX_REQUESTS_PER_CLIENT) {
-    const text = `${MAX_REQUESTS_PER_CLIENT} messages of this connection wait for a leader already`;
+    const text = `${MAX_REQUESTS_PER_CLIENT} messages on this connection are already waiting for a leader`;
     return refuse(agent, out, connection, message, 'too-many-requests', text);
   }
   connection.waiting.push({ message: withoutChunk(message), ticks: 0 });

@@ -44,8 +44,9 @@ export function whyTooLarge(
   message: ClientRequest,
   decree: Decree,
 ): string | undefined {
-  if (!fitsLog(decree.value)) return `a value may cost ${MAX_LARGE_VALUE_COST} at most`;
+  if (!fitsLog(decree.value))
+    return `the value exceeds the limit of ${MAX_LARGE_VALUE_COST} bytes as escaped JSON`;
   const refusal = clients.way.said?.refusal;
   if (refusal === undefined || !isLargeRequest(message)) return undefined;
-  return `a value may cost ${MAX_VALUE_COST} at most for now: ${refusal}`;
+  return `the value exceeds the current limit of ${MAX_VALUE_COST} bytes as escaped JSON: ${refusal}`;
 }

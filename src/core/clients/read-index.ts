@@ -71,7 +71,10 @@ export function cancelReadIndexRequest({ clients }: ReadIndexContext): void {
 /** Another agent asks. It is answered with the next probe, as reads are that come here. */
 export function onReadIndexRequest(agent: ReadIndexContext, out: Outbox, from: AgentIndex, no: number): void {
   const { reign } = agent.proposer;
-  if (reign === undefined) return out.ignore('not-leading', 'a question is for the leader', { from });
+  if (reign === undefined)
+    return out.ignore('not-leading', 'ignoring a read index request because this node is not the leader', {
+      from,
+    });
   if (mutants.question_unprobed) return sendReadIndex(agent, out, from, no);
   agent.clients.reads.asking.set(from, no);
 }

@@ -66,11 +66,11 @@ export function admitRead(
   const { reads } = agent.clients;
   if (request.id !== NO_CLIENT && isForgotten(agent.learner.sessions, request.id)) {
     // It would be answered all the same; but a client that only reads learns of it now, and not with its first write.
-    const text = `session ${request.id} is forgotten; connect without an id to begin a new one`;
+    const text = `session ${request.id} has expired; connect without an id to start a new one`;
     return fail(agent, out, connection, request, 'session-expired', text);
   }
   if (openReads(reads) >= MAX_OPEN_READS) {
-    const text = `${MAX_OPEN_READS} reads wait already; try again later`;
+    const text = `${MAX_OPEN_READS} reads are already pending; try again later`;
     return fail(agent, out, connection, request, 'overloaded', text);
   }
   const ticket = readTicket(++reads.tickets);
@@ -288,7 +288,7 @@ function respondToRead(
 ): void {
   if (!agent.clients.connections.has(connection)) return;
   if (answer === undefined) {
-    const text = "the application's answer is too large to be sent";
+    const text = "the application's response is too large to send";
     return fail(agent, out, connection, request, 'answer-too-large', text);
   }
   const type = MessageType.ClientResponse;
@@ -309,13 +309,18 @@ export function onReaderAttached(agent: ReadContext, out: Outbox, known: boolean
       agent,
       out,
       'app-left',
-      'the application that is here now answers no reads; ask again, and it is logged',
+      'the current application does not serve reads; retry to send the read through the log',
     );
 }
 
 /** No other application is coming. */
 export function onReaderGone(agent: ReadContext, out: Outbox): void {
-  failReads(agent, out, 'app-left', 'the application left before it answered; nothing has changed by it');
+  failReads(
+    agent,
+    out,
+    'app-left',
+    'the application disconnected before it responded; the read had no effect',
+  );
 }
 
 /* --- their end ------------------------------------------------------------------------------------------------- */
@@ -327,7 +332,7 @@ export function dropReads(agent: ReadContext, out: Outbox): void {
     agent,
     out,
     'leadership-lost',
-    'this node lost its leadership; nothing has changed by it: ask the new leader',
+    'this node lost its leadership; the read had no effect: retry on the new leader',
   );
 }
 
@@ -350,7 +355,7 @@ export function expireReads(agent: ReadContext, out: Outbox): boolean {
     if (read.ticks++ < TICKS_PER_TIMEOUT) return true;
     const missing =
       reads.asked.has(read.ticket) && answers.app === 'attached' ? 'the application' : 'a majority';
-    const text = `no answer of ${missing} within ${agent.config.request_timeout_ms} ms; nothing has changed by it: ask again`;
+    const text = `no response from ${missing} within ${agent.config.request_timeout_ms} ms; the read had no effect: retry`;
     fail(agent, out, read.connection, read.request, 'timeout', text);
     return false;
   };

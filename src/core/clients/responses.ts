@@ -63,7 +63,7 @@ export function answerQuery(
   const { request, entry } = message;
   if (isCompacted(agent, entry)) {
     const { first } = agent.learner;
-    const text = `entry ${entry} is in a snapshot only; the log of this node begins with entry ${first}`;
+    const text = `entry ${entry} has been compacted; the log of this node starts at entry ${first}`;
     return fail(agent, out, connection.name, request, 'compacted', text, first);
   }
   const accepted = agent.acceptor.accepted.get(entry);
@@ -71,11 +71,11 @@ export function answerQuery(
     return respond(agent, out, connection.name, request, entry, accepted.decree.value);
   }
   if (!isCommitted(agent, entry)) {
-    const text = `entry ${entry} is not known to be chosen here; ${agent.learner.committed} entries are`;
+    const text = `entry ${entry} is not known to be chosen on this node, whose commit index is ${agent.learner.committed}`;
     return fail(agent, out, connection.name, request, 'not-known-chosen', text, entry);
   }
   if (mustBeLoaded(agent, entry) && connection.outstanding > MAX_REQUESTS_PER_CLIENT) {
-    const text = `${MAX_REQUESTS_PER_CLIENT} requests of this connection wait already; read their answers first`;
+    const text = `${MAX_REQUESTS_PER_CLIENT} requests are already pending on this connection; read their responses first`;
     return fail(agent, out, connection.name, request, 'too-many-requests', text, entry);
   }
   if (mustBeLoaded(agent, entry)) return load(out, entry, connection.name, message);
@@ -124,7 +124,7 @@ function failSkipped(
   request: Request,
   entry: Entry,
 ): void {
-  const text = `entry ${entry} is passed over, as it ended the application; nothing came of request ${request.no}`;
+  const text = `entry ${entry} was skipped because it crashed the application; request ${request.no} had no effect`;
   fail(agent, out, connection, request, 'skipped', text, entry);
 }
 
@@ -162,7 +162,7 @@ function failEvicted(
   request: Request,
   entry: Entry,
 ): void {
-  const text = `request ${request.no} was executed at entry ${entry}; its answer is no longer kept`;
+  const text = `request ${request.no} was executed at entry ${entry}; its response is no longer cached`;
   fail(agent, out, connection, request, 'answer-forgotten', text, entry);
 }
 
@@ -188,8 +188,8 @@ function refuseReused(
 ): void {
   const { id, no } = asked;
   const text =
-    `number ${no} of session ${id} was used for another value, at entry ${entry}, and nothing came of this one; ` +
-    `go on from number ${unusedNumber(agent, id)}`;
+    `number ${no} of session ${id} was used for another value, at entry ${entry}, so this request had no effect; ` +
+    `continue from number ${unusedNumber(agent, id)}`;
   fail(agent, out, connection, requestOf(asked), 'number-reused', text, entry);
 }
 
@@ -220,7 +220,7 @@ function sendResponse(
   value: Value | undefined,
 ): void {
   if (value !== undefined) return respond(agent, out, connection, request, entry, value);
-  const text = `the request was executed at entry ${entry}; the application's answer is too large to be sent`;
+  const text = `the request was executed at entry ${entry}; the application's response is too large to send`;
   fail(agent, out, connection, request, 'answer-too-large', text, entry);
 }
 
@@ -262,7 +262,7 @@ export function onApplied(agent: ResponseContext, out: Outbox, folded: Folded): 
         break;
       case 'forgotten':
       case 'no-op': {
-        const text = `request ${asked.no} came too late to be told from an earlier one; it was not executed now`;
+        const text = `request ${asked.no} is too old for duplicate detection and was not executed this time`;
         fail(agent, out, connection, requestOf(asked), 'session-expired', text, entry);
       }
     }
@@ -281,7 +281,7 @@ function matchesWaiter(
 ): boolean {
   const { entry, decree, verdict } = folded;
   if (!sameRequest(asked, decree)) {
-    const text = `another leader has filled entry ${entry} otherwise; ask again with the same id and no`;
+    const text = `another leader chose a different value for entry ${entry}; retry with the same "id" and "no"`;
     fail(agent, out, connection, requestOf(asked), 'leadership-lost', text);
     return false;
   }
@@ -335,7 +335,7 @@ export function onAppDetached(agent: ResponseContext, out: Outbox, expected: boo
   for (const [entry, waiters] of [...answers.waiters]) {
     if (!isCommitted(agent, entry)) continue;
     answers.waiters.delete(entry);
-    const text = 'the application left before it answered';
+    const text = 'the application disconnected before it responded';
     for (const { connection, asked } of waiters)
       fail(agent, out, connection, requestOf(asked), 'app-left', text, entry);
   }
@@ -346,7 +346,7 @@ export function dropWaiters(agent: ResponseContext, out: Outbox): void {
   const { answers } = agent.clients;
   const all = [...answers.waiters.values()].flat();
   answers.waiters.clear();
-  const text = 'this node lost its leadership; ask the new leader again with the same id and no';
+  const text = 'this node lost its leadership; retry on the new leader with the same "id" and "no"';
   for (const { connection, asked } of all)
     fail(agent, out, connection, requestOf(asked), 'leadership-lost', text);
 }
@@ -362,7 +362,7 @@ export function expireWaiters(agent: ResponseContext, out: Outbox): boolean {
     if (young.length > 0) waiters.set(entry, young);
     else waiters.delete(entry);
     for (const { connection, asked } of old) {
-      const text = `no answer within ${agent.config.request_timeout_ms} ms; ask again with the same id and no`;
+      const text = `no response within ${agent.config.request_timeout_ms} ms; retry with the same "id" and "no"`;
       fail(agent, out, connection, requestOf(asked), 'timeout', text);
     }
   }

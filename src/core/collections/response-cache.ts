@@ -202,7 +202,7 @@ class TextPages {
 
   #find(place: number): [Uint8Array, number, Page] {
     const page = this.#pages[Math.floor(place / PAGE_BYTES)];
-    if (page === undefined) throw new RangeError(`there is no text at ${place}`);
+    if (page === undefined) throw new RangeError(`no cached response at offset ${place}`);
     return [page.bytes, place % PAGE_BYTES, page];
   }
 

@@ -101,7 +101,7 @@ export function onFetched(
 ): boolean {
   const { catchup } = agent;
   if (catchup.source !== peer) {
-    out.ignore('stray-entry', 'an entry arrived from a stream that is not wanted', { peer, entry: first });
+    out.ignore('stray-entry', 'ignoring an entry from a cancelled catch-up stream', { peer, entry: first });
     return true;
   }
   return decrees.every((decree, i) => onFetchedEntry(agent, out, peer, entryOf(first + i), decree));
@@ -145,7 +145,7 @@ export function settleFetch(agent: CatchupContext, out: Outbox): void {
 export function onFetchEnded(agent: CatchupContext, out: Outbox, peer: AgentIndex, reason: string): void {
   const { catchup } = agent;
   if (catchup.source !== peer) return;
-  out.note('info', 'catch-up-ended', `the stream of the log ended: ${reason}`, {
+  out.note('info', 'catch-up-ended', `catch-up stream ended: ${reason}`, {
     peer,
     received: catchup.received,
   });

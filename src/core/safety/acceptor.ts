@@ -159,14 +159,14 @@ export function onAcceptRequest(
     return undefined;
   }
   if (m.entry >= Math.max(learner.committed, m.committed) + ACCEPT_WINDOW_ENTRIES) {
-    out.ignore('beyond-window', 'an AcceptRequest lies too far ahead of what is known chosen', {
+    out.ignore('beyond-window', 'ignoring an AcceptRequest too far beyond the commit index', {
       entry: m.entry,
     });
     return undefined;
   }
   const decree = decreeOf(m.request, m.value);
   if (!fitsLog(decree.value)) {
-    out.ignore('value-too-large', 'an AcceptRequest carries a value that no log may hold', {
+    out.ignore('value-too-large', 'ignoring an AcceptRequest whose value exceeds the size limit', {
       entry: m.entry,
     });
     return undefined;
@@ -180,13 +180,17 @@ export function onAcceptRequest(
   }
   if (before === undefined && isFull(acceptor) && isDeferrable(agent, m.entry, decree)) {
     // It is fetched like the rest (spec.md, "Limits").
-    out.ignore('too-far-behind', 'more was proposed while this agent catches up than it holds in memory', {
-      entry: m.entry,
-    });
+    out.ignore(
+      'too-far-behind',
+      'ignoring an AcceptRequest during catch-up: too many accepted entries in memory',
+      {
+        entry: m.entry,
+      },
+    );
     return undefined;
   }
   if (isKnownChosen(agent, m.entry) && !isChosen(agent, m.entry, decree) && !mutants.accept_over_chosen) {
-    out.note('warn', 'chosen-otherwise', 'a deposed leader proposes over an entry that is chosen', {
+    out.note('warn', 'chosen-otherwise', 'a deposed leader proposed a different value for a chosen entry', {
       entry: m.entry,
       round: m.round,
       from,

@@ -17,7 +17,7 @@ export function snapshotOf(
   answers: Snapshot['answers'],
 ): Snapshot {
   const { committed: entry, membership, deciding, skips, time } = learner;
-  assertInvariant(!learner.is_membership_ahead, 'a snapshot says who the members were at its entry', {
+  assertInvariant(!learner.is_membership_ahead, 'a snapshot contains the membership as of its entry', {
     entry,
   });
   const named = mutants.snapshot_names_no_version ? undefined : deciding;
@@ -65,7 +65,7 @@ export function install(agent: Pick<AgentState, 'learner' | 'acceptor'>, snapsho
  */
 export function restore(agent: AgentState, facts: JournalSummary, snapshot: Snapshot): void {
   const { acceptor, learner, proposer } = agent;
-  assertInvariant(learner.committed === 0 && proposer.used < 0, 'what is restored is new');
+  assertInvariant(learner.committed === 0 && proposer.used < 0, 'only a new agent is restored');
   proposer.used = facts.used;
   acceptor.promised = facts.promised;
   acceptor.fence = facts.fence;

@@ -62,10 +62,10 @@ type ProposerContext = Pick<
 /** Spends a new round above all seen and asks every other agent for its promise. */
 export function startCampaign(agent: ProposerContext, out: Outbox): void {
   const { config, acceptor, learner, proposer } = agent;
-  assertInvariant(proposer.candidate === undefined, 'one try at a time');
+  assertInvariant(proposer.candidate === undefined, 'one campaign at a time');
   const { generation, voters } = learner.membership;
   const place = voters.indexOf(config.self);
-  assertInvariant(place >= 0, 'only voters stand');
+  assertInvariant(place >= 0, 'only voters start elections');
   const seen = higher(higher(agent.seen, acceptor.promised.round), proposer.used);
   const isUnasked = mutants.leader_at_round_zero && seen === NO_ROUND;
   const round = isUnasked ? (0 as Round) : nextOwnRound(place, voters.length, seen);
@@ -131,7 +131,10 @@ function isComplete(candidate: Candidate, known: Report): boolean {
 export function onPromise(agent: ProposerContext, out: Outbox, from: AgentIndex, m: Promise): boolean {
   const { candidate } = agent.proposer;
   if (candidate === undefined || (candidate.round !== m.round && !mutants.stale_promise_counted)) {
-    out.ignore('stale-promise', 'a Promise is for no outstanding round', { from, round: m.round });
+    out.ignore('stale-promise', 'ignoring a Promise for a round that is no longer active', {
+      from,
+      round: m.round,
+    });
     return false;
   }
   const accepted_here = outranks(m.roundvalue.round, NO_ROUND);
@@ -213,7 +216,7 @@ export function beginTerm(agent: ProposerContext): LeaderState {
   const { candidate } = proposer;
   assertInvariant(
     candidate !== undefined && campaignOutcome(agent) === 'won',
-    'a reign begins with a quorum',
+    'a leadership term starts with a quorum',
   );
   const gap = highestCommitted(candidate);
   let length: number = gap;
@@ -357,7 +360,7 @@ function acceptRequest(round: Round, entry: Entry, decree: Decree, committed: En
 export function onAccepted(agent: ProposerContext, out: Outbox, from: AgentIndex, m: Accepted): void {
   const { reign } = agent.proposer;
   if (reign?.round !== m.round)
-    return out.ignore('stale-accepted', 'an Accepted is for no reign of this agent', {
+    return out.ignore('stale-accepted', 'ignoring an Accepted for a round in which this node does not lead', {
       from,
       round: m.round,
     });

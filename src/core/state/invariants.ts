@@ -57,31 +57,34 @@ function isSuccessor({ own_promise, electorate }: Candidate, reign: LeaderState)
 export function checkState(agent: AgentState): void {
   const { acceptor, proposer, learner, journal, config } = agent;
   assertInvariant(journal.durable <= journal.appended, 'nothing is durable before it is appended');
-  assertInvariant(journal.promised <= journal.appended, 'a promise rests on a record');
+  assertInvariant(journal.promised <= journal.appended, 'the promise has a journal record');
   assertInvariant(
     learner.recorded <= learner.committed,
-    'the journal never knows more chosen than the learner',
+    'the recorded commit index never exceeds the commit index',
   );
   assertInvariant(learner.retained <= learner.committed, 'only committed entries leave memory');
   assertInvariant(
     acceptor.fence <= learner.membership.generation,
-    'who has promised among voters has read who they are',
+    'the fence never exceeds the applied generation of voters',
   );
-  assertInvariant(learner.first <= learner.retained, 'what is compacted has left memory');
+  assertInvariant(learner.first <= learner.retained, 'compacted entries are not in memory');
   const { candidate, reign } = proposer;
   assertInvariant(
     candidate === undefined || reign === undefined || isSuccessor(candidate, reign),
-    'a candidate does not reign, but until it follows itself',
+    'a leader is a candidate only while it renews its term',
   );
   if (candidate !== undefined) {
-    assertInvariant(candidate.round === proposer.used, 'a candidate stands at the round it spent last');
+    assertInvariant(
+      candidate.round === proposer.used,
+      'a candidate campaigns in the last round that it used',
+    );
   }
   if (reign !== undefined) {
     const isLast = candidate === undefined ? reign.round === proposer.used : reign.round < candidate.round;
-    assertInvariant(isLast, 'a reign is at the round spent last, but for that of its next one');
+    assertInvariant(isLast, 'a leader leads in the last round that it used, except during a renewal');
     assertInvariant(
       acceptor.promised.round === reign.round && acceptor.promised.owner === config.self,
-      'a leader reigns only while its own acceptor is promised to it',
+      'a leader leads only while its own acceptor is promised to it',
     );
   }
 }

@@ -77,7 +77,7 @@ describe('explorer: members that come and go', function () {
     ['two_changes_in_reign', replaced, [], /round 0 has two leaders/],
     ['new_voters_in_old_reign', { ...removed, entries: 2 }, [], /takes .* for chosen/],
     ['last_change_counts', rivals, RIVALS, UNAGREED],
-    ['promised_unread', replaced, [], /who has promised among voters has read who they are/],
+    ['promised_unread', replaced, [], /the fence never exceeds the applied generation of voters/],
   ];
   for (const [mutant, bounds, landmarks, what] of MUTANTS) {
     it(`sees ${mutant.replaceAll('_', ' ')}`, () => {
