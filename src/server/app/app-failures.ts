@@ -2,18 +2,18 @@ import type { Entry } from '../../core/types/ids.js';
 import type { AppProblem } from '../../net/log/app-problem.js';
 
 /**
- * Decides which failures of an application end the reign of its node. An application that ended, or owes an answer for as long as
- * clients wait, answers nobody for a while; those of other nodes may. An entry that ends every application changes the leader once on
- * each node. Where only the leader runs one, a new application here is as quick as one on another node: so only the second end at the
- * same entry counts.
+ * Decides which application failures make the leader step down. An application that has exited, or has not
+ * responded within the request timeout, serves no clients for a while, whereas another node's may. An entry
+ * that crashes every application causes at most one step-down per node. If only the leader runs the
+ * application, a local restart is as fast as a failover, so only the second exit at the same entry counts.
  */
 export class AppFailures {
-  /** The entry at which a failure last ended a reign here: if it fails there again, that is no reason any more. */
+  /** The entry at which a failure last caused a step-down. Another failure at the same entry causes none. */
   #failed_at: Entry | 'start' | undefined;
-  /** Where it ended last. */
+  /** The entry at which the application last exited. */
   #ended_at: Entry | 'start' | undefined;
 
-  /** Returns whether others had better lead. `is_everywhere`: their nodes run applications, too. */
+  /** Returns whether the leader should step down. `is_everywhere`: followers run the application too. */
   isReason({ kind, entry }: AppProblem, leads: boolean, is_everywhere: boolean): boolean {
     if (kind !== 'exited' && kind !== 'hanging') return false;
     const at = entry ?? 'start';
@@ -24,7 +24,7 @@ export class AppFailures {
     return true;
   }
 
-  /** The application has answered an entry. */
+  /** Call when the application has responded to an entry. */
   gotPast(entry: Entry): void {
     if (this.#failed_at === undefined) return;
     if (this.#failed_at === 'start' || entry >= this.#failed_at) this.#failed_at = undefined;

@@ -12,44 +12,47 @@ import type { DivergenceHandler } from './divergence/divergence-handler.js';
 import type { Standby } from './divergence/standby.js';
 
 export interface AppRoleOptions {
-  /** The version of the application here; undefined: that can't be told. */
+  /** The local application version, if known. */
   readonly version: () => string | undefined;
-  /** The version that decides, as the log says; undefined: the log names none. */
+  /** The active version according to the log, if there is one. */
   readonly deciding: () => ActiveVersion | undefined;
-  /** The entries that are passed over, as the log says. */
+  /** The skipped entries according to the log. */
   readonly skips: () => readonly Skip[];
   readonly divergence: DivergenceHandler;
   readonly standby: Standby;
   readonly driver: { dispatch(event: Event): void };
-  /** Every entry below this is dealt with by the application that is there. */
+  /** The connected application has processed all entries below this one. */
   readonly done: () => Entry | undefined;
-  /** The first entry that it has not been sent. */
+  /** The first entry that has not been sent to it. */
   readonly next: () => Entry | undefined;
-  /** What clients were told about this entry and later ones doesn't hold any more. */
+  /** Discards the recorded responses for this entry and all later ones. */
   readonly forget: (entry: Entry) => void;
-  /** Has the application begin anew. */
+  /** Restarts the application. */
   readonly reload: () => void;
 }
 
-/** An application that is there: it has begun with the state of that entry. */
+/** A connected application. `state` is the entry from which it started. */
 interface Run {
   readonly state: Entry;
   readonly reads: boolean;
 }
 
 /**
- * Whether the application here answers clients, or waits to take over from another version (spec.md, "Application versions").
- * The core hears only of one that answers.
+ * Tracks whether the local application is the active version, which serves clients, or a standby (spec.md,
+ * "Application versions"). The core is informed only about an active one.
  */
 export class AppRole {
   readonly #options: AppRoleOptions;
-  /** The application that is there; undefined: none is. */
+  /** Undefined while no application is connected. */
   #run: Run | undefined;
-  /** The version that decided when this was looked at last. */
+  /** The active version at the last poll. */
   #deciding: ActiveVersion | undefined;
-  /** Whether the one here was that one: of a large program that is known only after it has begun. */
+  /**
+   * Whether the local version was active at the last poll. The version of a large program may be known only
+   * after it has started.
+   */
   #decided = true;
-  /** The same of the entries that are passed over. */
+  /** The skipped entries at the last poll. */
   #skips: readonly Skip[];
 
   constructor(options: AppRoleOptions) {
@@ -58,25 +61,28 @@ export class AppRole {
     this.#skips = options.skips();
   }
 
-  /** Whether the application that is there only waits. */
+  /** Whether the connected application is a standby. */
   get waits(): boolean {
     return this.#options.standby.life !== undefined;
   }
 
-  /** Whether the version that runs here decides, or would if it ran. */
+  /** Whether the local version is the active one, whether or not it is running. */
   get decides(): boolean {
     const { deciding, version } = this.#options;
     return isActiveVersion(deciding(), version());
   }
 
-  /** Whether an application that begins now may begin with the state of this entry. One that waits tries any. */
+  /**
+   * Whether an application that starts now may load the snapshot of this entry. A standby may load one of any
+   * version.
+   */
   mayBeginWith = (state: Entry): boolean => {
     if (!respectsSkips(this.#options.skips(), state)) return false;
     const current = this.#options.deciding();
     return current === undefined || !this.decides || mayBegin(current, state);
   };
 
-  /** An application is there, and has begun with the state of the entry `first`. */
+  /** Call when an application has connected with the state at entry `first`. */
   attached(first: Entry, reads: boolean): void {
     this.#deciding = this.#options.deciding();
     this.#decided = this.decides;
@@ -91,7 +97,9 @@ export class AppRole {
     this.#options.divergence.detached();
   }
 
-  /** Whether an answer may be passed on. `wishes`: a digest of what it wishes. */
+  /**
+   * Returns whether a response may be forwarded to the core. `wishes` is the digest of its scheduled actions.
+   */
   passes(entry: Entry, answer: Value | undefined, wishes = 0): boolean {
     const { standby, divergence } = this.#options;
     if (!this.waits) return divergence.passes(entry, answer, wishes);
@@ -99,7 +107,10 @@ export class AppRole {
     return false;
   }
 
-  /** To be called when the log has grown, and when another version is known to run here. Returns whether anything follows from that. */
+  /**
+   * Call when the log grows or the local version changes. Returns whether the active version or the local
+   * role changed.
+   */
   poll(): boolean {
     this.#applySkips();
     const current = this.#options.deciding();
@@ -113,7 +124,10 @@ export class AppRole {
     return true;
   }
 
-  /** An application that was sent what is passed over by now begins anew; and one that waits to be started again waits no longer. */
+  /**
+   * Restarts an application that has received an entry that is now skipped. A pending restart happens
+   * immediately.
+   */
   #applySkips(): void {
     const { skips, next, forget, reload } = this.#options;
     const before = this.#skips.length;
@@ -126,18 +140,18 @@ export class AppRole {
   #change(life: Run): void {
     const { standby, divergence, driver, done, reload } = this.#options;
     if (!this.decides) {
-      // It goes on beside the new one, as long as nobody starts another.
+      // The old version keeps running as a standby until it is replaced.
       if (this.waits) return;
       divergence.detached();
       const state = done() ?? life.state;
       const { from = 0 } = this.#deciding ?? {};
-      // What it has executed behind that, the other one decides: its state is no longer what the log has led to.
+      // It has executed entries that now belong to the new version, so its state no longer matches the log.
       if (state > from) reload();
       else standby.begin(state, life.reads);
       return;
     }
     if (!this.waits) {
-      // If another version has decided in between, and this one does so again, the application has missed what that one did.
+      // If another version was active in between, this application lacks that version's changes.
       const current = this.#deciding;
       if (current !== undefined && !mayBegin(current, life.state)) reload();
       return;

@@ -3,11 +3,16 @@ import type { AppStatus } from './runner/app-process.js';
 import type { LogReaders } from '../../net/log/app-readers.js';
 import type { Comparisons } from './divergence/standby.js';
 
-/** The application here: none, one that connected by itself, or the process that `--app` runs. */
+/**
+ * The state of a node's application: none, one that connected on its own, or the process started by `--app`.
+ */
 export type AppSummary = AppWork & {
-  /** Which version of its program runs here, or would run; absent: that can't be told. */
+  /** The version that runs or would run on this node; absent if unknown. */
   readonly version?: string;
-  /** Another version decides: how the answers of this one compare with what clients were told; absent: it decides. */
+  /**
+   * For a standby version: how its responses compare with those that clients received. Absent for the active
+   * version.
+   */
   readonly standby?: Comparisons;
 };
 
@@ -24,27 +29,27 @@ type AppWork =
   | (Omit<AppStatus, 'next' | 'done' | 'busy' | 'failing_entry' | 'hanging_entry'> & {
       readonly next: number | null;
       readonly done: number | null;
-      /** Whether it reads or writes its state now, and may answer nothing meanwhile. */
+      /** Whether it is loading or saving a snapshot, during which it may not respond. */
       readonly busy: 'loading' | 'saving' | null;
-      /** How long the state is that it reads; absent: it reads none. */
+      /** The size of the snapshot that it is loading, if any. */
       readonly state_bytes?: number;
-      /** How much of the log it is being given again; absent: it has had that. */
+      /** The end of the log replay in progress; absent when replay is complete. */
       readonly replay_to?: number;
       readonly failing_entry: number | null;
       readonly hanging_entry: number | null;
-      /** Why a request that this node got now wouldn't be answered, as far as the application goes; null: it would. */
+      /** Why the application could not serve a request now; null if it could. */
       readonly obstacle: string | null;
-      /** The first entry that it has answered otherwise than clients were told. */
+      /** The first entry for which its response differed from the one that clients received. */
       readonly differs_at?: number;
     });
 
-/** What a node knows of any application. */
+/** Inputs shared by both kinds of application. */
 interface CommonInputs {
   readonly version: string | undefined;
   readonly standby: Comparisons | undefined;
-  /** How much of the log there was when it asked for it. */
+  /** The length of the log when the application connected. */
   readonly replay_to: Entry;
-  /** What is in the way of all requests as long as it is here; undefined: nothing. */
+  /** A condition that blocks all requests while this application runs, if any. */
   readonly obstacle: string | undefined;
 }
 
@@ -54,7 +59,7 @@ function versionOf({ version, standby }: CommonInputs): Pick<AppSummary, 'versio
   return { ...(version !== undefined && { version }), ...comparisons };
 }
 
-/** Of the process that `--app` runs. */
+/** Summarizes the process started by `--app`. */
 export function summaryOfProcess(
   status: AppStatus,
   about: CommonInputs & {
@@ -81,7 +86,7 @@ export function summaryOfProcess(
   };
 }
 
-/** Of an application that has connected by itself; `app` is undefined if none has. */
+/** Summarizes an application that connected on its own. `app` is undefined if none is connected. */
 export function summaryOfConnection(app: LogReaders['app'], about: CommonInputs): AppSummary {
   if (app === undefined) return { state: 'none', ...versionOf(about) };
   const { next, done, unanswered, hanging } = app;
@@ -91,20 +96,22 @@ export function summaryOfConnection(app: LogReaders['app'], about: CommonInputs)
   return { state, next, done, unanswered, hanging_entry: hanging ?? null, obstacle, ...versionOf(about) };
 }
 
-/** The progress of an application, whether the node runs it or it connected by itself. */
+/** The progress of either kind of application. */
 export interface AppProgress extends Partial<Pick<AppStatus, 'last_end' | 'failing_entry'>> {
   readonly state: AppStatus['state'];
-  /** Every entry below this is dealt with; undefined while it isn't connected. */
+  /** It has processed all entries below this one; undefined while it is not connected. */
   readonly done: Entry | undefined;
   readonly hanging_entry: Entry | undefined;
   readonly busy?: 'loading' | 'saving' | undefined;
-  /** How much of the log there was when it asked for it: only behind that come the requests of today. */
+  /** The length of the log when it connected. It serves new requests only after replaying up to here. */
   readonly replay_to: Entry;
-  /** Another version decides: that one has got past whatever ends this one. */
+  /**
+   * Whether another version is active. That version has already processed any entry that crashes this one.
+   */
   readonly is_other?: boolean;
 }
 
-/** Why the application wouldn't answer a request that came now, for people; undefined: it would. */
+/** Why the application could not serve a request now; undefined if it could. */
 export function appObstacle(app: AppProgress): string | undefined {
   const { done = 0, replay_to, last_end = '', failing_entry, hanging_entry } = app;
   switch (app.state) {
@@ -132,9 +139,9 @@ export function appObstacle(app: AppProgress): string | undefined {
 }
 
 /**
- * Why the application of a node that follows couldn't go on in the place of the leader's, for people; undefined: it could, or
- * the node runs none. One that writes its state is soon done. `follows`: whether it runs while others lead. `is_compared`: whether
- * its answers were held against the leader's.
+ * Why a follower's application could not replace the leader's; undefined if it could or if the node runs
+ * none. Saving a snapshot does not count, because it ends soon. `follows`: the application also runs on
+ * followers. `is_compared`: its responses have been compared with the leader's.
  */
 export function whyNoSubstitute(
   app: AppSummary,
@@ -150,7 +157,7 @@ export function whyNoSubstitute(
   return is_compared ? undefined : "the application's answers are being compared with the leader's";
 }
 
-/** Why a version that waits can never take over, for people; undefined: it can, once a majority has it. */
+/** Why a standby version cannot become active; undefined if it can once a majority runs it. */
 export function whyNoTakeover(app: AppSummary): string | undefined {
   if (!('saves' in app)) return undefined;
   const { version = '', saves, standby, obstacle } = app;

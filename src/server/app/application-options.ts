@@ -8,7 +8,7 @@ import type { AppExchange } from './runner/app-exchange.js';
 import type { AppProgramOptions } from './runner/app-program.js';
 import type { SentResponses } from './divergence/sent-responses.js';
 
-/** Runs the program that `--app` names. */
+/** Runs the `--app` program. */
 export type AppRunner = Pick<
   AppProcess,
   'status' | 'start' | 'stop' | 'hurry' | 'restart' | 'save' | 'wake' | 'read'
@@ -16,24 +16,24 @@ export type AppRunner = Pick<
   Partial<Pick<AppProcess, 'wishes'>>;
 
 export interface ApplicationOptions extends AppProgramOptions {
-  /** Where it runs. */
+  /** Which nodes run the application. */
   readonly place: AppPlace;
-  /** Whether only processes of this node's own user may be the application. */
+  /** Whether to check the owner of the process that connects as the application. */
   readonly is_guarded?: boolean;
-  /** Whose processes are the application's then, beside the node's own user's. */
+  /** A user who may own that process, in addition to the node's own. */
   readonly user?: string | undefined;
-  /** How long an answer may be due before the application is reported hanging: as long as clients wait for it. */
+  /** How long a response may be outstanding before the application counts as hung: the request timeout. */
   readonly hang_ms: number;
-  /** What it can begin with. */
+  /** The snapshots from which it can start. */
   readonly states?: Pick<SnapshotSelector, 'choose' | 'failed'>;
-  /** The answers that clients got, with which the application has to agree, and the file that keeps them. */
+  /** The responses that clients received, which the application must reproduce. `path` is their file. */
   readonly told?: SentResponses & { cut(entry: Entry): void };
   readonly path?: string;
-  /** What the last life of the node says of it. */
+  /** Application metadata that persists across restarts of the node. */
   readonly note?: Pick<ApplicationMetadata, 'is_foreign' | 'keep'>;
-  /** Where files change hands with it, if it is another user's. */
+  /** Exchanges snapshot files with an application that runs as another user. */
   readonly exchange?: Pick<AppExchange, 'receive' | 'takeBack' | 'close'> | undefined;
-  /** What runs the program, and waits: a simulation has its own. */
+  /** Replacements for the process runner and the timers, for the simulator. */
   readonly run?: (options: AppProcessOptions) => AppRunner;
   readonly after?: After;
 }

@@ -26,40 +26,40 @@ import { ApplyBatcher } from './apply-batcher.js';
 import { Latch } from '../common/latch.js';
 import { openOwnerCheckedListener } from './runner/owner-checked-listener.js';
 
-/** What the log says of the application. */
+/** The active version and the skipped entries, according to the log. */
 type LoggedAppState = Pick<LearnerState, 'deciding' | 'skips'>;
 
-/** An application that is further behind is still being given the log again. */
+/** An application that lags by more entries counts as replaying the log. */
 const MAX_LACKING_ENTRIES = 4096;
 
 /**
- * Everything that reads the log: the application, as a process of ours or as a connection, and the log readers and
- * catching-up agents beside it (spec.md, "Applications").
+ * Manages all consumers of the log: the application, whether a child process or a connection, as well as log
+ * readers and agents that are catching up (spec.md, "Applications").
  */
 export class Application {
   readonly #options: ApplicationOptions;
-  /** Holds the application against what clients were answered. */
+  /** Checks the application's responses against those that clients received. */
   readonly answers: ResponseCheck;
   readonly #program: AppProgram;
-  /** Its answers, while another version decides. */
+  /** Compares its responses while another version is active. */
   readonly standby: Standby;
   #divergence: DivergenceHandler | undefined;
   #role: AppRole | undefined;
   #process: AppRunner | undefined;
   #driver: Dispatcher | undefined;
-  /** A fresh process waits there. */
+  /** Holds back a prestarted process until its snapshot is chosen; see `refresh`. */
   #latch: Latch | undefined;
   #readers: LogReaders | undefined;
   #source: AppSource | undefined;
-  /** How many applications have asked for the log so far. */
+  /** Number of application runs that have requested the log. */
   #runs = 0;
-  /** How much of the log there was when the application asked for it. */
+  /** The length of the log when the application connected. */
   #replay_to = entry(0);
-  /** The first entry that it asked for: its own state covers the entries before. */
+  /** The first entry that it requested. Its own state covers the earlier ones. */
   #first = entry(0);
-  /** Up to where entries are known to be chosen. */
+  /** Returns the highest known commit index. */
   #known = (): Entry => entry(0);
-  /** How long the state is that it begins with. */
+  /** The size of the snapshot from which it starts. */
   #state_bytes = 0;
   #lacks_state = false;
   #leads = false;
@@ -87,27 +87,27 @@ export class Application {
     });
   }
 
-  /** Refuses a command that can't be run, with an OptionError, before the node joins anything. */
+  /** Rejects with an OptionError if the command cannot be run. Call before the node joins the cluster. */
   check(): Promise<void> {
     return this.#program.check();
   }
 
   /**
-   * The version of the program that runs here, or would run; known when `check` has resolved. Undefined: none was given, and there
-   * is nothing to tell it by.
+   * The version that runs or would run on this node, available once `check` has resolved. Undefined if none
+   * was given and none can be derived.
    */
   get version(): string | undefined {
     return this.#program.versions.version;
   }
 
-  /** Whether that is known of the process that runs. */
+  /** Whether `version` is confirmed for the running process. */
   get is_version_sure(): boolean {
     return this.#program.versions.is_sure;
   }
 
   /**
-   * Connects the log on one side with the driver on the other. `known`: up to where entries are known to be chosen. `said`: what the log
-   * says of the application.
+   * Connects the application to the log and the driver. `known` returns the highest known commit index, and
+   * `said` is the application state in the log.
    */
   attach(
     source: AppSource,
@@ -194,10 +194,11 @@ export class Application {
         ...source,
         committed: () => {
           if (this.#isWithheld) return this.#first;
-          // Otherwise each answer would fetch the newly chosen entries, a few at a time.
+          // Followers expose entries in batches. Otherwise every response would fetch the few newly chosen
+          // entries.
           return this.#leads ? source.committed() : this.#batcher.end;
         },
-        // Answers are compared with what clients were told, also those that nobody may ask for any more.
+        // Also request the responses that no client can retrieve any more, so that they can be compared.
         isRemembered: (entry, decree) =>
           role.waits || source.isRemembered(entry, decree) || told.get(entry) !== 0,
       },
@@ -209,17 +210,18 @@ export class Application {
     });
   }
 
-  /** The application has asked for the log, and can begin with a state. */
+  /** Chooses the snapshot for an application that has requested the log. */
   async #chooseState(driver: Dispatcher, role: AppRole): Promise<LoadFile | undefined> {
     const { states, note } = this.#options;
     await this.#latch?.passed();
     const state = await states?.choose(role.mayBeginWith);
-    // Files of its own say what another version makes of the entries from now on, or are made anew.
+    // A standby's own files will reflect an inactive version. Loading a snapshot as the active version
+    // rebuilds them.
     if (!role.decides) await note?.keep({ is_foreign: true });
     else if (state !== undefined) await note?.keep({ is_foreign: false });
     this.#state_bytes = state?.bytes ?? 0;
     this.#lacks_state = state === undefined && (this.#source?.first() ?? 0) > 0;
-    // The application won't give them again.
+    // The application will not repeat the responses to the entries in the snapshot.
     if (state !== undefined) driver.dispatch({ type: 'recalled', answers: state.answers });
     return state;
   }
@@ -236,7 +238,7 @@ export class Application {
       },
       onDetached: () => {
         role.detached();
-        // Whether it was stopped or died: an application of ours is always to be expected again.
+        // A child process is always restarted, whether it was stopped or crashed.
         driver.dispatch({ type: 'app-detached', expected: true });
       },
       onLoadFailed: (state) => states?.failed(state),
@@ -263,22 +265,29 @@ export class Application {
     };
   }
 
-  /** Whether it wants to be told the time, as it has said when it asked for the log last; undefined: none has asked so far. */
+  /**
+   * Whether the application requested the cluster time when it last connected; undefined before the first
+   * connection.
+   */
   get wants_time(): boolean | undefined {
     return this.#wants_time;
   }
 
-  /** What an application that answers clients has wished and not heard of yet; undefined: none is there. */
+  /** The pending alarms and calls of the active application; undefined if none is connected. */
   get wishes(): PendingActions | undefined {
     if (this.waits || !this.answers.mayAnswer) return undefined;
     return this.#process === undefined ? this.#readers?.wishes : this.#process.wishes;
   }
 
-  /** Every entry below this is dealt with by the application; undefined: none is there, or it is still being given the log again. */
+  /**
+   * The application has processed all entries below this one; undefined if it is not connected or is still
+   * replaying the log.
+   */
   get done(): Entry | undefined {
     const done = this.#process === undefined ? this.#readers?.app?.done : this.#process.status.done;
     const { void_from, at } = this.#logged.deciding ?? {};
-    // Where an operator has had another version decide, that entry says for what nobody is called any more.
+    // After `paxosd rewrite`, wait for the rewrite entry, which determines the calls that must not be made
+    // again.
     const known = Math.max(this.#replay_to, void_from === undefined || at === undefined ? 0 : at + 1);
     return done === undefined || done < known ? undefined : done;
   }
@@ -287,38 +296,44 @@ export class Application {
     return this.#runs;
   }
 
-  /** Whether another version decides, and the application here only waits to take over. */
+  /** Whether the local application is a standby because another version is active. */
   get waits(): boolean {
     return this.#role?.waits === true;
   }
 
-  /** Whether it waits, and has a state of its own that nothing could put right again: that one stays as it is. */
+  /**
+   * Whether to withhold entries from a standby that has its own state and cannot load a snapshot, because
+   * that state could not be repaired.
+   */
   get #isWithheld(): boolean {
     return this.waits && this.#first > 0 && this.#process?.status.saves === false;
   }
 
-  /** Whether it has been given all that was logged when it began. */
+  /** Whether it has replayed the log as it was when it connected. */
   get has_begun(): boolean {
     const { done } = this.#process?.status ?? {};
     return done !== undefined && done >= this.#replay_to;
   }
 
-  /** Whether it runs on nodes that follow, too. */
+  /** Whether followers run the application too. */
   get is_everywhere(): boolean {
     return this.#options.place === 'all';
   }
 
-  /** What is in the way of all requests as long as this application is here; undefined: nothing. */
+  /** A condition that blocks all requests while this application runs, if any. */
   get obstacle(): string | undefined {
     return this.#divergence?.obstacle;
   }
 
-  /** The first answer of a version that waits of which this node doesn't know what clients were told; undefined: there is none. */
+  /**
+   * The first entry processed by the standby for which the response that clients received is unknown here, if
+   * any.
+   */
   get unknown(): Entry | undefined {
     return this.standby.unknown;
   }
 
-  /** It has answered an entry otherwise than the leader's. */
+  /** Reports a response that differs from the leader's. */
   differ(difference: Difference): void {
     this.#divergence?.differ(difference);
   }
@@ -342,20 +357,23 @@ export class Application {
     });
   }
 
-  /** The node takes part from now on. */
+  /** Call when the node joins the cluster. */
   start(): void {
     this.#run();
     this.#batcher.now();
   }
 
-  /** Where applications run on leaders only, one whose version waits to take over has to show itself all the same. */
+  /**
+   * Starts or stops the process as needed. A standby version also runs on followers, so that it can be
+   * compared.
+   */
   #run(): void {
     const isWanted = this.is_everywhere || this.#leads || this.#role?.decides === false;
     if (isWanted && !this.#isHeld) this.#process?.start();
     else void this.#process?.stop();
   }
 
-  /** Ends the application, and starts none until the function is called that this gives back. */
+  /** Stops the application until the returned function is called. */
   hold(): () => void {
     this.#isHeld = true;
     this.#run();
@@ -365,7 +383,7 @@ export class Application {
     };
   }
 
-  /** Leadership is gained: clients wait for the application's answers now. */
+  /** Call when this node becomes leader. Clients now wait for the application's responses. */
   lead(): void {
     this.#leads = true;
     this.#run();
@@ -375,7 +393,10 @@ export class Application {
     this.#batcher.now();
   }
 
-  /** An application that has the state of an older cluster takes new entries for done. */
+  /**
+   * Warns if the application's state is ahead of the log. With the state of an earlier cluster it would skip
+   * new entries.
+   */
   #checkState(): void {
     const logged = this.#known();
     if (this.#first <= logged) return;
@@ -385,7 +406,10 @@ export class Application {
     this.#options.log('warn', 'app-state-file', text);
   }
 
-  /** Leadership is lost. What the application has seen was chosen, so there is nothing that it would have to undo. */
+  /**
+   * Call when this node steps down. The application has seen only chosen entries, so there is nothing to
+   * undo.
+   */
   follow(): void {
     this.#leads = false;
     this.#divergence?.turn();
@@ -393,7 +417,7 @@ export class Application {
     this.#run();
   }
 
-  /** The commit index has moved. */
+  /** Call when the commit index advances. */
   wake(): void {
     if (this.#role?.poll() === true) this.#run();
     if (this.#leads) this.#process?.wake();
@@ -401,19 +425,19 @@ export class Application {
     this.#readers?.wake();
   }
 
-  /** Whether it could write its state now: it has said that it can, and isn't far behind. */
+  /** Whether the application supports snapshots and is close enough to the end of the log to save one now. */
   get can_save(): boolean {
     const { state, saves = false, busy, next } = this.#process?.status ?? {};
     const lacks = (this.#source?.committed() ?? 0) - (next ?? 0);
     const isReady = state === 'connected' && busy === undefined && lacks < MAX_LACKING_ENTRIES;
-    // A wrong state must not reach other nodes.
+    // An incorrect state must not reach other nodes.
     const isRight = !this.waits || mutants.waiting_saves;
     return isReady && saves && isRight && this.answers.difference === undefined;
   }
 
   /**
-   * Has it write its state after all entries below `entry`, which is as much as is committed. Resolves to what it had wished by then and
-   * not heard of.
+   * Saves the state after all entries below `entry`, which must be the commit index. Resolves to the alarms
+   * and calls that are pending at that point.
    */
   save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
     const saves = (path: string): Promise<readonly PendingAction[]> =>
@@ -424,24 +448,31 @@ export class Application {
     return saved;
   }
 
-  /** Starts a fresh process, which waits for `reload` to tell it with what state it begins: so nobody waits for its start then. */
+  /**
+   * Prestarts a process that waits until `reload` chooses its snapshot, so that its startup time does not
+   * delay clients.
+   */
   refresh(): void {
     if (this.#latch !== undefined) return;
     this.#latch = new Latch();
     this.#process?.restart();
   }
 
-  /** Whether such a process is there, and has asked for the log. */
+  /** Whether a prestarted process is connected and waiting. */
   get is_fresh(): boolean {
     return this.#latch?.is_awaited === true;
   }
 
-  /** Whether it can't begin: the log lacks its beginning, and no state is here with which the application may begin. */
+  /**
+   * Whether the application cannot start because the log is compacted and no usable snapshot is available.
+   */
   get lacks_state(): boolean {
     return this.#lacks_state;
   }
 
-  /** There is a state that it should begin with: it begins again with that. */
+  /**
+   * Restarts the application from the best available snapshot, using the prestarted process if there is one.
+   */
   reload(): void {
     const latch = this.#latch;
     this.#latch = undefined;
@@ -450,7 +481,7 @@ export class Application {
     this.#process?.restart();
   }
 
-  /** Clients read: the application gets their questions when it has got all entries below `index`. */
+  /** Sends reads to the application once it has received all entries below `index`. */
   read(index: Entry, reads: readonly AppRead[]): void {
     if (this.#process === undefined) return this.#readers?.read(index, reads);
     this.#process.read(index, reads);
@@ -469,12 +500,12 @@ export class Application {
     this.#readers?.ended(connection.id);
   }
 
-  /** A message of this connection was refused: if it is the application's, the log says so. */
+  /** Reports a rejected message, which is logged if it came from the application. */
   refused(connection: ClientConnection, code: ClientRefusal, why: string): void {
     this.#readers?.refused(connection.id, code, why);
   }
 
-  /** A connection sent an object that says nothing. */
+  /** Reports that a connection sent an empty message. */
   empty(connection: ClientConnection): void {
     this.#readers?.empty(connection.id);
   }
@@ -483,7 +514,7 @@ export class Application {
     this.#readers?.closed(connection.id);
   }
 
-  /** The node stops: streams end, and the process is gone when this resolves. */
+  /** Closes all streams. Resolves when the process has exited. */
   async end(): Promise<void> {
     this.#batcher.stop();
     this.#readers?.stop();

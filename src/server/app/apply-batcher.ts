@@ -3,44 +3,47 @@ import type { After } from '../../driver/ports.js';
 import { afterTimeout } from '../common/platform.js';
 
 /**
- * A follower gives chosen entries to its application after this time, in groups, which cost less. Nobody waits for them, and
- * the application is never further behind when its node begins to lead.
+ * A follower sends chosen entries to its application in batches at this interval, which is cheaper. It also
+ * bounds the application's lag when the node becomes leader.
  */
 const FOLLOWER_BATCH_MS = 20;
 
-/** How much of the log the application of a follower may get by now. */
+/** Controls how much of the log a follower's application may receive. */
 export class ApplyBatcher {
   #cancel: (() => void) | undefined;
   #end = entryOf(0);
-  /** Reads wait for the entries below this one. */
+  /** Pending reads need the entries below this one. */
   #wanted = entryOf(0);
 
-  /** `committed`: up to where the log goes. `wake`: the application gets more. */
+  /** `committed` returns the commit index, and `wake` sends more entries to the application. */
   constructor(
     private readonly committed: () => Entry,
     private readonly wake: () => void,
     private readonly after: After = afterTimeout,
   ) {}
 
-  /** It may get all entries below this one. */
+  /** The application may receive all entries below this one. */
   get end(): Entry {
     return this.#end;
   }
 
-  /** It gets all that there is. */
+  /** Releases all committed entries. */
   now(): void {
     this.stop();
     this.#end = this.committed();
     this.wake();
   }
 
-  /** The log has grown: the application gets it soon, or at once if clients wait for that. */
+  /**
+   * Call when the log grows. Releases the entries after a delay, or immediately if a read is waiting for
+   * them.
+   */
   soon(): void {
     if (this.#isWanted) this.now();
     else this.#cancel ??= this.after(FOLLOWER_BATCH_MS, () => this.now());
   }
 
-  /** Reads wait for the entries below this one. */
+  /** Registers a read that needs the entries below `index`. */
   want(index: Entry): void {
     this.#wanted = entryOf(Math.max(this.#wanted, index));
     if (this.#isWanted) this.now();

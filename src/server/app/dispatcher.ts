@@ -9,14 +9,14 @@ import { CatchUpThrottle } from '../../net/log/catch-up-throttle.js';
 import { limitedLog, type Log } from '../../common/logging.js';
 import type { ReaderCallbacks } from '../../net/log/registered-app.js';
 
-/** The driver, as the application uses it. */
+/** The part of the driver that the application uses. */
 export interface Dispatcher {
-  /** Requests of clients that wait here. */
+  /** Number of pending client requests. */
   readonly open_requests: number;
-  /** Whether they wait for others that fetch something here. */
+  /** Whether those requests are waiting for peers to catch up from this node. */
   readonly is_resting: boolean;
   dispatch(event: Event): void;
-  /** As `dispatch`, and perhaps together with what comes behind it at once. */
+  /** Like `dispatch`, but may be batched with the events that immediately follow. */
   dispatchSoon(event: Event): void;
   together(handle: () => void): void;
   dispatchClient(connection: ClientConnection, event: Event & { type: 'client' }): void;
@@ -24,14 +24,14 @@ export interface Dispatcher {
   clientClosed(connection: ClientConnection): void;
 }
 
-/** Those that only read the log give way to clients. */
+/** Creates the throttle that gives clients priority over log readers. */
 export function newPace(driver: Dispatcher): CatchUpThrottle {
   const whole = { entries: SHORT_READ_AHEAD_ENTRIES, bytes: READ_AHEAD_BYTES };
   const isBusy = (): boolean => driver.open_requests > 0 && !driver.is_resting;
   return new CatchUpThrottle(whole, { isBusy, now_ms: () => performance.now() });
 }
 
-/** An application may be a client, too. */
+/** Forwards the client traffic of an application, which may also act as a client. */
 export function clientCallbacks(driver: Dispatcher): AppClientCallbacks {
   return {
     onClientMessage: (connection, message) => relay(driver, connection, message),
@@ -41,13 +41,13 @@ export function clientCallbacks(driver: Dispatcher): AppClientCallbacks {
   };
 }
 
-/** The application says hello as a client does, and may ask as one. */
+/** An application opens a session and sends requests like any other client. */
 function relay(driver: Dispatcher, connection: ClientConnection, message: ClientMessage): void {
   if (message.type !== MessageType.ClientRequest && message.type !== MessageType.ClientConnectRequest) return;
   driver.dispatchClient(connection, { type: 'client', connection: connection.id, message });
 }
 
-/** What an application says that has connected by itself. */
+/** Callbacks for an application that connected on its own. */
 export function readerCallbacks(driver: Dispatcher, log: Log): Omit<ReaderCallbacks, 'onAttached'> {
   const limited = limitedLog(log, () => performance.now());
   return {
@@ -61,7 +61,7 @@ export function readerCallbacks(driver: Dispatcher, log: Log): Omit<ReaderCallba
   };
 }
 
-/** `wishes`: a digest of what the answer wishes; 0: nothing. */
+/** `wishes` is the digest of the response's scheduled actions; 0 if there are none. */
 export function answerEvent(entry: Entry, value: Value, wishes: number): Event {
   return { type: 'app-response', entry, value, ...(wishes !== 0 && { wishes }) };
 }

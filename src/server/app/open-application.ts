@@ -9,7 +9,10 @@ import { AppExchange } from './runner/app-exchange.js';
 import { Application } from './application.js';
 import { appPlace, parseAppVersion, timesFrom, type AgentOptions } from '../common/options.js';
 
-/** The application of a node, before it begins, and what clients were answered so far. Throws an OptionError if it can't be run. */
+/**
+ * Creates a node's application without starting it, and opens the response digest file. Throws an OptionError
+ * if the command cannot be run.
+ */
 export async function openApplication(
   identity: Identity,
   options: AgentOptions,

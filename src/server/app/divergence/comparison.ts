@@ -8,31 +8,37 @@ import { differenceAt, type ResponseCheck, type Difference } from './response-ch
 import { digestsOf, MAX_DIGESTS, readDigests } from './digests.js';
 import { peerAddress } from '../../common/listening.js';
 
-/** A node that is further behind skips the entries between, and comes back to them if later answers differ. */
+/** A node that lags further skips entries, and returns to them if a later response differs. */
 const MAX_LAG_ENTRIES = 16 * MAX_DIGESTS;
 
 /**
- * The pause between two comparisons, and the shorter one while the node waits for their result. If all nodes stop, only the
- * leader knows the answers since the last comparison.
+ * The interval between comparisons, and the shorter one used while the node waits for the result. If all
+ * nodes stop, only the leader has the digests since the last comparison.
  */
 const PAUSE_MS = 200;
 const SEARCH_PAUSE_MS = 10;
 
-/** With more answers than that in a millisecond, most aren't compared anyway: then the pause is longer, as clients wait for the processors. */
+/**
+ * Above this rate most responses are skipped anyway, so the interval is lengthened to leave the CPU to
+ * clients.
+ */
 const MANY_PER_MS = 2 * (MAX_DIGESTS / PAUSE_MS);
 const BUSY_PAUSE_MS = 1_000;
 
-/** The application here. */
+/** The local application. */
 export interface ComparedApp {
-  /** How many have begun here so far. */
+  /** Number of runs so far. */
   readonly lives: number;
-  /** Whether this one has been given all that was logged when it began. */
+  /** Whether this run has replayed the log as it was when it connected. */
   readonly has_begun: boolean;
-  /** The first answer of a version that waits of which nobody here knows yet what clients were told; undefined: there is none. */
+  /**
+   * The first entry processed by the standby for which the response that clients received is unknown here, if
+   * any.
+   */
   readonly unknown?: Entry | undefined;
-  /** It has answered an entry otherwise than clients were told. */
+  /** Reports a response that differs from the one that clients received. */
   differ(difference: Difference): void;
-  /** It is to begin anew, with the newest state that it can load. */
+  /** Restarts the application from the newest snapshot that it can load. */
   reload(): void;
 }
 
@@ -40,56 +46,56 @@ export interface ComparisonOptions {
   readonly state: AgentState;
   readonly app: ComparedApp;
   readonly check: Pick<ResponseCheck, 'difference' | 'verdict' | 'clear'>;
-  /** What clients were answered: what the leader says is that. */
+  /** The response digest file. The leader's digests are authoritative. */
   readonly record: Pick<ResponseDigests, 'end' | 'set' | 'cut'>;
-  /** All entries below this one have led to the newest state with which the application can begin. */
+  /** Returns the entry of the newest snapshot. */
   readonly newestState: () => Entry;
   readonly ask: typeof queryDigests;
-  /** Notes what is answered while this node leads. */
+  /** Records the responses while this node leads. */
   readonly keeper: Pick<ResponseRecorder, 'start' | 'stop'>;
-  /** Where this node listens, by number. */
+  /** This node's resolved listen address. */
   readonly here: LocalEndpoint;
 }
 
 /**
- * Learns from the leader what clients are answered, and notices that the application here answers otherwise, and from which entry
- * on (spec.md, "Response digests").
+ * Fetches response digests from the leader and finds the first entry at which the local application diverges
+ * (spec.md, "Response digests").
  */
 export class Comparison {
   readonly #options: ComparisonOptions;
   #timer: NodeJS.Timeout | undefined;
   #stopped = false;
   #cancelRequest: (() => void) | undefined;
-  /** The next entry to compare; all below `#agreed` are compared, or can't be. */
+  /** The next entry to compare. All entries below `#agreed` have been compared or cannot be. */
   #next = entryOf(0);
   #agreed = entryOf(0);
-  /** Up to where the log went before the last pause. */
+  /** The commit index at the start of the last interval. */
   #paused_at = entryOf(0);
-  /** A difference, behind entries that were left out. */
+  /** A divergence found after skipped entries, so an earlier one may exist. */
   #suspect: Difference | undefined;
-  /** The answers before this entry are known, or can't be asked for any more. */
+  /** The digests below this entry are known or no longer available. */
   #learnt = entryOf(0);
-  /** The newest state that was there when the application last began anew on account of one. */
+  /** The snapshot from which the application was last restarted to get past a divergence. */
   #tried_state = entryOf(0);
-  /** The life of the application that has been compared as far as it could be when it had begun. */
+  /** The last run whose initial replay has been compared as far as possible. */
   #compared_run = 0;
 
   constructor(options: ComparisonOptions) {
     this.#options = options;
   }
 
-  /** Whether all is compared that the application here has been given at its beginning. */
+  /** Whether the initial replay of the current run has been compared. */
   get is_over(): boolean {
     return this.#compared_run === this.#options.app.lives;
   }
 
-  /** Compares from time to time. */
+  /** Starts periodic comparisons. */
   start(): void {
     this.#options.keeper.start();
     this.#wait(PAUSE_MS);
   }
 
-  /** All that clients were answered is on the disk when this resolves. */
+  /** Resolves when all recorded digests are durable. */
   async stop(): Promise<void> {
     this.#stopped = true;
     clearTimeout(this.#timer);
@@ -111,7 +117,7 @@ export class Comparison {
     this.#timer.unref();
   }
 
-  /** Compares a stretch. Resolves to whether there is more to compare. */
+  /** Compares one range of entries. Resolves to whether more remain. */
   async poll(): Promise<boolean> {
     const { state, app, check } = this.#options;
     const { leader } = state.election;
@@ -151,12 +157,13 @@ export class Comparison {
     return isMore;
   }
 
-  /** No application is here to be compared: what clients are answered is noted for the next one. */
+  /** Records the leader's digests for a later run while no active application is connected. */
   async #learn(leader: AgentIndex): Promise<boolean> {
     const { state, record, app } = this.#options;
     const { committed } = state.learner;
     const next = Math.max(this.#learnt, record.end, committed - MAX_LAG_ENTRIES);
-    // The leader may have learnt since it was asked what a version that waits here has to know.
+    // Request the standby's unknown entry again, because the leader may have obtained its digest in the
+    // meantime.
     const first = entryOf(Math.min(next, app.unknown ?? next));
     if (first >= committed) return false;
     const theirs = await this.#ask(leader, first, Math.min(MAX_DIGESTS, committed - first));
@@ -165,7 +172,9 @@ export class Comparison {
     return first === next && theirs.length > 0 && this.#learnt < committed;
   }
 
-  /** This node leads, and its application waits: members that led before know what clients were told. */
+  /**
+   * A leader whose application is a standby fetches the digests from all voters, some of which led earlier.
+   */
   async #learnFromAll(first: Entry): Promise<boolean> {
     const { state, app } = this.#options;
     const { voters } = state.learner.membership;
@@ -179,8 +188,8 @@ export class Comparison {
   }
 
   /**
-   * The application here is another program than the leader's. It is right after all if the leader answers like it by now; and it
-   * can go on from a state that was saved behind the difference.
+   * Tries to recover from a `changed` verdict. The local program is correct if the leader now gives the same
+   * response; otherwise it can restart from a snapshot taken after the divergence.
    */
   async #recheck(leader: AgentIndex, { entry, digest }: Difference): Promise<boolean> {
     const { app, check, record, newestState } = this.#options;
@@ -198,7 +207,7 @@ export class Comparison {
     return false;
   }
 
-  /** Never resolves when this has been stopped. None: the leader doesn't say. */
+  /** Resolves to an empty list if the peer does not respond. Never resolves after `stop`. */
   #ask(leader: AgentIndex, entry: Entry, digests: number): Promise<readonly number[]> {
     const { state, ask, here } = this.#options;
     const peer = peerAddress(state, here, leader);
@@ -208,7 +217,7 @@ export class Comparison {
     });
   }
 
-  /** Of an application that has just begun, all is compared. */
+  /** Skips ahead when lagging, except during the initial replay, which is compared completely. */
   #skip(answered: Entry): void {
     if (this.#suspect !== undefined || !this.is_over || answered - this.#next <= MAX_LAG_ENTRIES) return;
     this.#next = entryOf(answered - MAX_DIGESTS);
@@ -217,11 +226,11 @@ export class Comparison {
   #agree(end: Entry): void {
     this.#next = end;
     this.#agreed = end;
-    // One of the two nodes has forgotten the answer meanwhile.
+    // One of the two nodes has evicted the suspect response in the meantime.
     if (this.#suspect !== undefined && end > this.#suspect.entry) this.#report(this.#suspect);
   }
 
-  /** `isFirst`: nothing before that was left out. */
+  /** `isFirst`: no earlier entries were skipped. */
   #differ(difference: Difference, isFirst: boolean): void {
     if (isFirst) return this.#report(difference);
     this.#suspect = difference;

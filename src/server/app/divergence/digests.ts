@@ -13,17 +13,17 @@ import {
   type Message,
 } from '../../../core/types/message.js';
 
-/** So many answers are compared at once. */
+/** Maximum number of digests per request. */
 export const MAX_DIGESTS = 1024;
 
-/** Of each answer, in hexadecimal digits. */
+/** Length of one digest, in hexadecimal digits. */
 const DIGEST_LENGTH = 8;
 
 const BACKSLASH = 0x5c;
 
 /**
- * Digests of an application's answers to so many entries from `first` on, one behind the other; fewer, if it hasn't answered
- * them all. None is kept of an entry that it wasn't to answer, or long ago. `told`: what clients were told in earlier lives of the node.
+ * Returns the concatenated digests of up to `count` responses from entry `first`. The digest is 0 if the
+ * entry has no response or it was evicted. `told` supplies the digests recorded by earlier incarnations.
  */
 export function digestsOf(
   { given, answered }: Pick<ResponsesState, 'given' | 'answered'>,
@@ -40,7 +40,7 @@ export function digestsOf(
   return digests.toString('hex');
 }
 
-/** The digests in such a text; 0 stands for an entry without an answer. */
+/** Parses concatenated digests. 0 means that the response is unknown. */
 export function readDigests(text: string): number[] {
   const bytes = Buffer.from(text, 'hex');
   return Array.from({ length: Math.floor(bytes.length / 4) }, (_, i) => bytes.readUInt32BE(4 * i));
@@ -54,12 +54,15 @@ export function asksForAnswer(message: Message): message is ClientRequest {
   return message.type === MessageType.ClientRequest && message.request.noset && message.answer === true;
 }
 
-/** Tells what the application has answered to an entry, as far as that is kept; empty: it isn't. */
+/** Returns the cached response to an entry; its value is empty if none is cached. */
 export function answerFor({ request, entry }: ClientRequest, { given }: ResponsesState): ClientResponse {
   return { type: MessageType.ClientResponse, request, entry, value: given.get(entry) ?? '', answer: true };
 }
 
-/** The same as another node is told: what clients were answered, as far as this node knows. */
+/**
+ * Returns the digests that this node reports to peers: those of the responses that clients received, as far
+ * as known.
+ */
 export function sentDigests(state: AgentState, first: Entry, count: number, told: SentResponses): string {
   const answers = hasReadVersion(state)
     ? state.clients.answers
@@ -67,7 +70,7 @@ export function sentDigests(state: AgentState, first: Entry, count: number, told
   return digestsOf(answers, first, count, told);
 }
 
-/** Answers another node, whose application should have answered alike. */
+/** Serves a peer's request for digests. */
 export function digestsFor(
   { request, entry, digests = 0 }: ClientRequest,
   state: AgentState,
@@ -77,28 +80,28 @@ export function digestsFor(
   return { type: MessageType.ClientResponse, request, entry, value, digests };
 }
 
-/** In the place of 0, which says that no answer is known: the checksum of an empty text is 0. */
+/** Replaces a checksum of 0, such as that of the empty string, because 0 means unknown. */
 const EMPTY = 1;
 
-/** Of the text, however the application has escaped it, behind what it wishes. */
+/** CRC-32 of the unescaped response text, seeded with the digest of its scheduled actions. */
 export function digestOf(answer: Value, wishes = 0): number {
   return crc32(textOf(answer), wishes) || EMPTY;
 }
 
-/** The remainders of all bytes, by which a checksum is taken one byte after the other. They are signed, as such numbers are quicker. */
+/** Lookup table for bytewise CRC-32. Signed integers are faster in V8. */
 const REMAINDERS = Int32Array.from({ length: 256 }, (_, byte) => {
   let remainder = byte;
   for (let bit = 0; bit < 8; bit++) remainder = (remainder >>> 1) ^ (remainder & 1 ? 0xedb88320 : 0);
   return remainder;
 });
 
-/** Of shorter texts the checksum is taken here: to have the platform read or sum them up costs more than the rest. */
+/** Shorter texts are summed in JavaScript, because a native call costs more than the computation. */
 const SHORT_BYTES = 256;
 
 const QUOTE = 0x22;
 const SLASH = 0x2f;
 
-/** Of the answer that is kept to an entry; 0 if none is. */
+/** Returns the digest of the cached response to an entry; 0 if there is none. */
 export function digestAt(given: ResponseCache, entry: Entry): number {
   const wishes = given.wishesOf(entry);
   const sum = wishes === 0 ? rawSum(given.textOf(entry)) : undefined;
@@ -107,22 +110,22 @@ export function digestAt(given: ResponseCache, entry: Entry): number {
   return answer === undefined ? 0 : digestOf(answer, wishes);
 }
 
-/** Of an answer that is kept as it came; undefined if it has to be read for that. */
+/** Computes the checksum of a raw JSON string; undefined if it must be parsed first. */
 function rawSum(text: Uint8Array | undefined): number | undefined {
   if (text === undefined) return undefined;
   if (text.length <= SHORT_BYTES) return shortSum(text);
-  // Without an escape, the bytes within the quotes are the answer.
+  // Without escapes, the bytes between the quotes are the response.
   return text.includes(BACKSLASH) ? undefined : crc32(text.subarray(1, -1));
 }
 
-/** Of what a text in quotes says; undefined if that isn't read here. */
+/** Computes the checksum of a short raw JSON string; undefined if it contains an unsupported escape. */
 function shortSum(text: Uint8Array): number | undefined {
   let sum = -1;
   for (let i = 1; i < text.length - 1; i++) {
     let byte = text[i] ?? 0;
     if (byte === BACKSLASH) {
       byte = text[++i] ?? 0;
-      // All else that can stand there stands for something.
+      // All other escapes need decoding.
       if (byte !== QUOTE && byte !== BACKSLASH && byte !== SLASH) return undefined;
     }
     sum = (sum >>> 8) ^ (REMAINDERS[(sum ^ byte) & 0xff] ?? 0);

@@ -9,42 +9,45 @@ export interface DivergenceHandlerOptions {
   readonly driver: { dispatch(event: Event): void };
   /** Whether this node leads. */
   readonly leads: () => boolean;
-  /** Every entry below this is dealt with by the application that is there. */
+  /** The connected application has processed all entries below this one. */
   readonly done: () => Entry | undefined;
-  /** The version of the application; undefined: that can't be told. */
+  /** The local application version, if known. */
   readonly version: () => string | undefined;
-  /** Has the application begin anew. */
+  /** Restarts the application. */
   readonly reload: () => void;
-  /** The file in which is kept what clients were answered. */
+  /** The path of the response digest file. */
   readonly path: string;
   readonly log: Log;
 }
 
 /**
- * Deals with an application that answers otherwise than clients were told. It gets no reads. If it is another program than
- * before, none of its answers are passed on (spec.md, "Response digests").
+ * Handles an application whose responses differ from those that clients received. It is sent no reads, and if
+ * it is a changed program, none of its responses are forwarded (spec.md, "Response digests").
  */
 export class DivergenceHandler {
   readonly #options: DivergenceHandlerOptions;
-  /** Whether the application that is there answers reads; undefined: none is there. */
+  /** Whether the connected application supports reads; undefined if none is connected. */
   #reads: boolean | undefined;
-  /** It has begun with the state of this entry. */
+  /** The entry from which it started. */
   #state: Entry | undefined;
-  /** Whether the core was told that it can rely on it. */
+  /** Whether the core currently regards the application as usable. */
   #isOffered = true;
 
   constructor(options: DivergenceHandlerOptions) {
     this.#options = options;
   }
 
-  /** What is in the way of all requests as long as this application is here; undefined: nothing. */
+  /** A condition that blocks all requests while this application runs, if any. */
   get obstacle(): string | undefined {
     const { verdict, difference } = this.#options.check;
     if (verdict !== 'changed' || difference === undefined) return undefined;
     return `the application answers entry ${difference.entry} otherwise than clients were told`;
   }
 
-  /** One is there, and answers for the entries from `first` on. It has begun with the state of the entry `state`. */
+  /**
+   * Call when an application connects. It responds from entry `first` and started from the state at entry
+   * `state`.
+   */
   attached(first: Entry, reads: boolean, state: Entry): void {
     this.#options.check.begin(first);
     this.#reads = reads;
@@ -54,11 +57,14 @@ export class DivergenceHandler {
 
   detached(): void {
     this.#reads = undefined;
-    // The core expects the next one to be as good as any.
+    // The core assumes that the next run is usable.
     this.#isOffered = true;
   }
 
-  /** This node leads from now on, or no longer. A leader has to use its application as it is. */
+  /**
+   * Call when this node gains or loses leadership. A leader must use its application even if it is
+   * nondeterministic.
+   */
   turn(): void {
     if (this.#reads !== undefined && this.#isTrusted !== this.#isOffered) this.#offer(this.#options.done());
   }
@@ -75,21 +81,23 @@ export class DivergenceHandler {
     const reads = this.#reads === true && isTrusted;
     const state = this.#state ?? first;
     driver.dispatch({ type: 'app-attached', first, reads, version: version(), state });
-    // Others had better lead.
+    // Reporting it as busy makes other nodes preferable as leader.
     if (isTrusted !== this.#isOffered) driver.dispatch({ type: 'app-busy', busy: !isTrusted });
     this.#isOffered = isTrusted;
   }
 
-  /** Whether an answer may be passed on. `wishes`: a digest of what it wishes. */
+  /**
+   * Returns whether a response may be forwarded to the core. `wishes` is the digest of its scheduled actions.
+   */
   passes(entry: Entry, answer: Value | undefined, wishes = 0): boolean {
     const { check } = this.#options;
     this.#conclude(check.verify(entry, answer, wishes));
-    // This life has answered alike where the last one didn't.
+    // This run has matched at the entry where the previous one diverged.
     if (!this.#isOffered && check.difference === undefined) this.turn();
     return check.mayAnswer;
   }
 
-  /** The application has answered an entry otherwise than the leader's. */
+  /** Reports a response that differs from the leader's. */
   differ(difference: Difference): void {
     this.#conclude(this.#options.check.differ(difference));
   }
@@ -105,7 +113,7 @@ export class DivergenceHandler {
     switch (verdict) {
       case 'suspected':
         log('warn', 'app-diverged', `${what}; it is started again, to see whether it always does`, details);
-        // The caller still handles the answer.
+        // Deferred, because the caller is still processing the response.
         return queueMicrotask(reload);
       case 'unsteady':
         log('error', 'app-diverged', `${what}: it depends on more than the log, and saves no state`, details);

@@ -3,22 +3,22 @@ import { textOf, type Value } from '../../../core/types/value.js';
 import { digestOf } from './digests.js';
 import type { SentResponses } from './sent-responses.js';
 
-/** An answer that isn't what clients were told. */
+/** A response that differs from the one that clients received. */
 export interface Difference {
   readonly entry: Entry;
   readonly digest: number;
-  /** The beginning of it, for people. */
+  /** A prefix of the response, for display. */
   readonly answer: string;
 }
 
 const MAX_SHOWN_LENGTH = 200;
 
-/** A copy: a slice of a text would keep all of it in memory. */
+/** Copies the prefix, because a slice would retain the entire string. */
 function beginningOf(text: string): string {
   return text.length <= MAX_SHOWN_LENGTH ? text : Buffer.from(text.slice(0, MAX_SHOWN_LENGTH)).toString();
 }
 
-/** An answer of the application that is here. */
+/** Describes a response of the local application. */
 export function differenceAt(entry: Entry, answer: Value, wishes = 0): Difference {
   const text = textOf(answer);
   const shown = `${beginningOf(text)}${wishes === 0 ? '' : ' (and something to hear later)'}`;
@@ -26,30 +26,31 @@ export function differenceAt(entry: Entry, answer: Value, wishes = 0): Differenc
 }
 
 /**
- * The verdict on an application after a difference. `suspected`: it is to answer once more, from the beginning. `changed`: it
- * has answered the same again, and so is another program than the one that clients were answered by. `unsteady`: it has
- * answered a third thing, and depends on more than the log.
+ * The diagnosis after a divergence.
+ * - `suspected`: the application is restarted to see whether the response repeats.
+ * - `changed`: it repeated, so this is a different program from the one that served the clients.
+ * - `unsteady`: the response differed again, so the application is nondeterministic.
  */
 export type Verdict = 'suspected' | 'changed' | 'unsteady';
 
-/** An application that is suspected more often gives the same answers only now and then. */
+/** An application that is suspected more often counts as nondeterministic. */
 const MAX_SUSPICIONS = 2;
 
 /**
- * Holds each life of an application against what clients were answered. A program with other rules must not answer in the place
- * of the one before it: confirmed answers wouldn't hold any more. One that answers by a clock or by chance never could be held to
- * anything, and goes on. A second life tells the two apart.
+ * Checks each run of the application against the responses that clients received. A changed program must not
+ * replace its predecessor, because acknowledged responses would become invalid. A nondeterministic program
+ * never offered that guarantee and may continue. A second run distinguishes the two cases.
  */
 export class ResponseCheck {
   #difference: Difference | undefined;
   #verdict: Verdict | undefined;
   #suspicions = 0;
-  /** Whether this life has answered otherwise: its later answers rest on the wrong one. */
+  /** Whether this run has diverged. Its later responses depend on the incorrect one. */
   #isSuppressed = false;
 
   constructor(private readonly told: SentResponses) {}
 
-  /** The first answer that isn't what clients were told; undefined: none is known. */
+  /** The first known divergent response. */
   get difference(): Difference | undefined {
     return this.#difference;
   }
@@ -58,30 +59,33 @@ export class ResponseCheck {
     return this.#verdict;
   }
 
-  /** Whether the answers of this life may be passed on. */
+  /** Whether the responses of this run may be forwarded. */
   get mayAnswer(): boolean {
     return !this.#isSuppressed;
   }
 
-  /** Another life begins, and is given the log from this entry on. */
+  /** Call when a new run starts at entry `first`. */
   begin(first: Entry): void {
-    // It has begun with a state from behind the difference.
+    // The run starts from a snapshot taken after the divergence.
     if (this.#difference !== undefined && this.#difference.entry < first) this.clear();
     this.#isSuppressed = this.#verdict === 'changed';
   }
 
-  /** Looks at the next answer. `wishes`: a digest of what it wishes. Returns the verdict if it is a new one. */
+  /**
+   * Checks the next response. `wishes` is the digest of its scheduled actions. Returns the verdict if there
+   * is a new one.
+   */
   verify(entry: Entry, answer: Value | undefined, wishes = 0): Verdict | undefined {
     if (entry >= this.told.end || this.#isSuppressed || this.#verdict === 'unsteady') return undefined;
     const told = this.told.get(entry);
     const digest = told === 0 || answer === undefined ? 0 : digestOf(answer, wishes);
     if (digest !== 0 && digest !== told) return this.differ(differenceAt(entry, answer ?? '', wishes));
-    // It was mended meanwhile, or answers alike only now and then.
+    // The program has been fixed, or it diverges only intermittently.
     if (this.#difference !== undefined && entry >= this.#difference.entry) this.clear();
     return undefined;
   }
 
-  /** The application has answered an entry otherwise than clients were told. */
+  /** Records a divergent response. Returns the verdict if there is a new one. */
   differ(difference: Difference): Verdict | undefined {
     const before = this.#difference;
     if (this.#verdict === 'unsteady' || this.#isSuppressed) return undefined;
@@ -96,7 +100,7 @@ export class ResponseCheck {
     return this.#verdict;
   }
 
-  /** Nothing is held against it any more. */
+  /** Discards the recorded divergence and its verdict. */
   clear(): void {
     this.#difference = undefined;
     this.#verdict = undefined;

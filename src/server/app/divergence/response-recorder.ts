@@ -6,22 +6,33 @@ import type { After } from '../../../driver/ports.js';
 import { afterTimeout } from '../../common/platform.js';
 import { digestAt } from './digests.js';
 
-/** How long answers wait to be noted. If a process is killed under load, its answers since the last note are unknown. */
+/**
+ * Delay before responses are recorded. If the process is killed under load, the digests of this interval are
+ * lost.
+ */
 const RECORD_DELAY_MS = 100;
 
-/** So many answers are noted at a time: 20,000 in a second, which takes it a hundredth of its time. Of more, some are left out. */
+/**
+ * Responses recorded per interval: 20,000 per second, about 1% of the CPU time. At higher rates some are
+ * omitted.
+ */
 const MAX_AT_ONCE = 2_000;
 
-/** So few answers are noted before clients get them: so many times in a row, and once in this time if they go on coming. */
+/**
+ * Up to this many responses are recorded before they are sent, at most `SYNC_BURST` times in a burst and then
+ * once per `SYNC_INTERVAL_MS`.
+ */
 const MAX_SYNC_RESPONSES = 64;
 const SYNC_BURST = 10;
 const SYNC_INTERVAL_MS = 10;
 
-/** Notes what the application of a leader has answered to clients. A follower learns these answers from the leader. */
+/**
+ * Records digests of the responses that the leader sends to clients. Followers obtain them from the leader.
+ */
 export class ResponseRecorder {
   #next = entryOf(0);
   #led = false;
-  /** Each note puts this off; one is made as long as it is past. */
+  /** Rate limiter: a synchronous write is allowed once this time has passed, and each one advances it. */
   #next_sync_ms = -Infinity;
   #cancel: (() => void) | undefined;
 
@@ -40,7 +51,7 @@ export class ResponseRecorder {
     this.record.onChange = () => this.#wake();
   }
 
-  /** There is something to be noted, or to be written. */
+  /** Schedules recording and writing. */
   #wake(): void {
     this.#cancel ??= this.after(RECORD_DELAY_MS, () => {
       this.recordUpTo(MAX_AT_ONCE);
@@ -50,7 +61,7 @@ export class ResponseRecorder {
     });
   }
 
-  /** Events were handled, and clients are told answers next. */
+  /** Call after each batch of events, before the responses are sent. */
   soon(): void {
     const leads = this.state.proposer.reign !== undefined;
     const { to } = this.state.clients.answers.given;
@@ -68,19 +79,19 @@ export class ResponseRecorder {
     const { config, proposer, clients } = this.state;
     const { given } = clients.answers;
     const leads = proposer.reign !== undefined && config.has_app && hasReadVersion(this.state);
-    // What it has answered last is noted when it leads no longer.
+    // The last responses are still recorded after a step-down.
     if (leads || this.#led) {
       const first = Math.max(this.#next, given.from);
       const end = Math.min(given.to, first + count);
       for (let entry = entryOf(first); entry < end; entry = entryOf(entry + 1))
-        // The client that asked first has that answer.
+        // Keep an existing digest: it is the response that the first client received.
         if (this.record.get(entry) === 0) this.record.set(entry, digestAt(given, entry));
       this.#next = entryOf(Math.max(first, end));
     }
     this.#led = leads;
   }
 
-  /** All that is left is noted, and on the disk, when this resolves. */
+  /** Records all remaining responses. Resolves when they are durable. */
   async stop(): Promise<void> {
     this.#cancel?.();
     this.recordUpTo(Infinity);

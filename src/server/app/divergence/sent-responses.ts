@@ -1,10 +1,10 @@
 import { entry as entryOf, type Entry } from '../../../core/types/ids.js';
 
-/** The answers that clients got, as far as they are known. `AnswerRecord` implements this. */
+/** Digests of the responses that clients received, as far as this node knows them. */
 export interface SentResponses {
-  /** Nothing is known of this entry, or of any behind it. */
+  /** No digest is known for this entry or any later one. */
   readonly end: Entry;
-  /** 0: it isn't known. */
+  /** Returns 0 if the digest is unknown. */
   get(entry: Entry): number;
 }
 

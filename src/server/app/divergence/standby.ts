@@ -6,44 +6,44 @@ import { printable } from '../../../common/logging.js';
 import { differenceAt, type Difference } from './response-check.js';
 import { type SentResponses } from './sent-responses.js';
 
-/** So many answers wait to be compared. If there are more, the oldest ones are never compared. */
+/** Maximum number of responses awaiting comparison. Beyond it, the oldest are dropped. */
 const MAX_WAITING = 100_000;
 
-/** The answer that an application of another version gives, where it isn't the one that clients were told. */
+/** A response of a standby version that differs from the one that clients received. */
 export interface Divergence extends Difference {
-  /** What the request said, and what clients were told; undefined: that can't be told any more. */
+  /** The request, and the response that clients received; undefined if no longer available. */
   readonly asked?: string | undefined;
   readonly told?: string | undefined;
 }
 
-/** How the answers of a version that doesn't decide compare with what clients were told. */
+/** How a standby version's responses compare with those that clients received. */
 export interface Comparisons {
   readonly compared: number;
   readonly different: number;
   readonly first?: Divergence;
 }
 
-/** For people: nothing is decided by it. */
+/** Statistics for display only; no decision depends on them. */
 interface Seen {
   compared: number;
   different: number;
   first: Divergence | undefined;
-  /** No entry from here on was compared. */
+  /** No entry at or after this one has been counted. */
   end: Entry;
 }
 
 const NOTHING_SEEN: Seen = { compared: 0, different: 0, first: undefined, end: entryOf(0) };
 
-/** A life of an application that waits to take over. */
+/** One run of a standby application. */
 interface StandbyRun {
-  /** It has begun with the state to which the entries below this one led. */
+  /** The entry from which it started. */
   readonly state: Entry;
   readonly reads: boolean;
-  /** Its latest answers, for clients that ask again once it decides. */
+  /** Its recent responses, for clients that retry after it becomes active. */
   readonly answers: ResponseCache;
-  /** Answers of which this node doesn't know yet what clients were told, in the order of their entries. */
+  /** Responses, in entry order, for which the digest that clients received is not known yet. */
   readonly waiting: Map<Entry, Difference>;
-  /** Whether some answer can never be compared any more. */
+  /** Whether some response can no longer be compared. */
   is_incomplete: boolean;
   compared: number;
   different: number;
@@ -51,18 +51,18 @@ interface StandbyRun {
 }
 
 /**
- * Holds the answers of an application whose version doesn't decide against what clients were told (spec.md, "Application
- * versions"). Nobody is told any of them.
+ * Compares the responses of a standby version with those that clients received (spec.md, "Application
+ * versions"). The standby's responses are never sent to clients.
  */
 export class Standby {
   #run: StandbyRun | undefined;
-  /** What was compared in this life and in earlier ones: an application that waits begins anew with each state that is saved. */
+  /** Totals across runs, because a standby restarts from each new snapshot. */
   #seen: Seen = { ...NOTHING_SEEN };
 
-  /** `told`: what clients were told, as far as this node knows. */
+  /** `told` supplies the digests of the responses that clients received. */
   constructor(private readonly told: Pick<SentResponses, 'get'>) {}
 
-  /** An application is there that has begun with the state of this entry. `reads`: it answers reads. */
+  /** Call when a standby connects with the state at entry `state`. `reads`: it supports reads. */
   begin(state: Entry, reads: boolean): void {
     const figures = { is_incomplete: false, compared: 0, different: 0, first: undefined };
     this.#run = { state, reads, answers: new ResponseCache(), waiting: new Map(), ...figures };
@@ -72,28 +72,28 @@ export class Standby {
     this.#run = undefined;
   }
 
-  /** Another version decides by now, or another one waits. */
+  /** Resets the totals after the active or the standby version has changed. */
   forget(): void {
     this.#seen = { ...NOTHING_SEEN };
   }
 
-  /** All that was compared since then. */
+  /** The totals since the last `forget`. */
   get seen(): Comparisons {
     const { compared, different, first } = this.#seen;
     return { compared, different, ...(first && { first }) };
   }
 
-  /** The application that waits; undefined: none does. */
+  /** The current run; undefined if no standby is connected. */
   get life(): (Comparisons & Pick<StandbyRun, 'state' | 'reads' | 'answers'>) | undefined {
     return this.#run;
   }
 
-  /** `wishes`: a digest of what the answer wishes. */
+  /** `wishes` is the digest of the response's scheduled actions. */
   take(entry: Entry, answer: Value | undefined, wishes = 0): void {
     const life = this.#run;
     if (life === undefined) return;
     life.answers.keep(entry, answer, wishes);
-    // An answer that is too large to be passed on has no digest.
+    // A response that is too large to forward has no digest.
     if (answer === undefined) life.is_incomplete = true;
     else life.waiting.set(entry, differenceAt(entry, answer, wishes));
     if (life.waiting.size <= MAX_WAITING) return;
@@ -103,8 +103,8 @@ export class Standby {
   }
 
   /**
-   * Compares as far as this node knows by now what clients were told. `silent_from`: they were told nothing about this entry, or about any
-   * later one; undefined: that isn't known.
+   * Compares all responses whose digest is now known. `silent_from` is the entry from which clients have
+   * received no responses; undefined if unknown.
    */
   compare(silent_from: Entry | undefined): void {
     const life = this.#run;
@@ -134,24 +134,27 @@ export class Standby {
     seen.first ??= difference;
   }
 
-  /** The first answer of which this node doesn't know what clients were told; undefined: there is none. */
+  /** The first entry for which the response that clients received is unknown, if any. */
   get unknown(): Entry | undefined {
     const [first] = this.#run?.waiting.keys() ?? [];
     return first;
   }
 
-  /** Whether no answer is known to be another one than clients were told, and none was lost from sight. */
+  /** Whether this run has no known divergence and no response was dropped from comparison. */
   get is_alike(): boolean {
     return this.#run !== undefined && this.#run.first === undefined && !this.#run.is_incomplete;
   }
 
-  /** Both are found out later. */
+  /** Adds the request and the original response to a divergence. Both are fetched after it is detected. */
   explain(entry: Entry, more: Pick<Divergence, 'asked' | 'told'>): void {
     for (const found of [this.#run, this.#seen])
       if (found?.first?.entry === entry) found.first = { ...found.first, ...more };
   }
 
-  /** All entries below this one it has answered as clients were told, from its state on. `done`: those below this are answered. */
+  /**
+   * Returns the entry below which all responses of this run are known to match. `done` is the application's
+   * progress.
+   */
   agreed(done: Entry): Entry {
     const life = this.#run;
     if (life === undefined) return entryOf(0);
@@ -161,10 +164,10 @@ export class Standby {
   }
 }
 
-/** Of a text so much is shown. */
+/** Maximum displayed length of a request or response. */
 const MAX_TEXT_LENGTH = 60;
 
-/** How the answers of the version `own` compare with those of the version that decides, for people. */
+/** Describes how the responses of version `own` compare with those of the active version. */
 export function describe({ compared, different, first }: Comparisons, deciding = '', own = ''): string {
   const count = (n: number): string => n.toLocaleString('en');
   const alike = `has answered ${count(compared - different)} of ${count(compared)} requests alike`;
@@ -176,7 +179,7 @@ export function describe({ compared, different, first }: Comparisons, deciding =
   return [what, ...(told === '' ? [] : [line(deciding, told)]), line(own, answer)].join('\n');
 }
 
-/** A text of a client or an application, in a line for people. */
+/** Escapes and truncates a request or response for display. */
 export function short(text: string): string {
   return printable(text, MAX_TEXT_LENGTH);
 }

@@ -7,7 +7,7 @@ import { userNumber } from '../../../process/owner.js';
 import type { LoadFile } from '../../../net/log/app-files.js';
 import type { SnapshotSelector } from '../../snapshots/snapshot-selector.js';
 
-/** As a node's own files are. */
+/** The mode of the node's own files. */
 const FILE_MODE = 0o640;
 
 const ROOT = 0;
@@ -15,9 +15,9 @@ const ROOT = 0;
 type States = Pick<SnapshotSelector, 'choose' | 'failed'>;
 
 /**
- * Exchanges the files of a state with an application that runs as another user. That user usually can't read the data
- * directory, and the node can't read the files of that user. Each file has a folder of its own, which both may change, and
- * whose name only the two know.
+ * Exchanges snapshot files with an application that runs as another user. That user usually cannot read the
+ * data directory, and the node cannot read that user's files. Each file therefore gets its own directory,
+ * which both can write and whose name only they know.
  */
 export class AppExchange {
   #folder: string | undefined;
@@ -28,18 +28,21 @@ export class AppExchange {
     private readonly user: number,
   ) {}
 
-  /** For the application of this user; undefined if it is the node's own, or may do everything. */
+  /** Returns undefined if `app_user` is absent, root or the node's own user. */
   static async for(directory: string, app_user: string | undefined): Promise<AppExchange | undefined> {
     const user = app_user === undefined ? undefined : await userNumber(app_user);
     if (user === undefined || user === ROOT || user === process.getuid?.()) return undefined;
     return new AppExchange(directory, user);
   }
 
-  /** In the data directory if that user gets there, or else among temporary files. */
+  /**
+   * Creates the exchange directory: in the data directory if the user can reach it, otherwise in the
+   * temporary directory.
+   */
   async #open(): Promise<void> {
     if (this.#folder !== undefined) return;
     const own = join(this.directory, 'exchange');
-    // A killed process has left it.
+    // A killed process may have left it behind.
     await rm(own, { recursive: true, force: true });
     const isOpen = await mayEnter(await realpath(this.directory), this.user);
     const folder = isOpen ? own : await mkdtemp(join(tmpdir(), 'paxosd-'));
@@ -48,7 +51,10 @@ export class AppExchange {
     this.#folder = folder;
   }
 
-  /** Gives the application an empty file in the place of `file`, and puts what it has written there as soon as `saves` ends well. */
+  /**
+   * Calls `saves` with an empty file that the application can write, and on success moves the result to
+   * `file`.
+   */
   async receive<Of>(file: string, saves: (offered: string) => Promise<Of>): Promise<Of> {
     const offered = this.#offer();
     try {
@@ -71,7 +77,7 @@ export class AppExchange {
     if (this.#folder === undefined) throw new Error('there is no folder for the files of the application');
     const room = join(this.#folder, randomBytes(16).toString('hex'));
     mkdirSync(room);
-    // Whatever the node's umask is.
+    // Set explicitly, to override the umask.
     chmodSync(room, 0o777);
     return join(room, 'state');
   }
@@ -89,7 +95,7 @@ export class AppExchange {
     await chmod(file, FILE_MODE);
   }
 
-  /** The same states, each as a copy that the application can read. */
+  /** Wraps `states` so that each snapshot is provided as a copy that the application can read. */
   lending(states: States): States {
     let chosen: LoadFile | undefined;
     return {
@@ -112,7 +118,7 @@ export class AppExchange {
     return copy;
   }
 
-  /** The application has read what it was lent, or won't. */
+  /** Removes the copy once the application no longer needs it. */
   async takeBack(): Promise<void> {
     const lent = this.#shared;
     this.#shared = undefined;
@@ -126,12 +132,14 @@ export class AppExchange {
   }
 }
 
-/** Removes a file with the folder that it has for itself. What can't be removed now goes with all others. */
+/** Removes a file and its private directory. Anything that cannot be removed now is removed by `close`. */
 async function drop(file: string): Promise<void> {
   await rm(dirname(file), { recursive: true, force: true }).catch(() => undefined);
 }
 
-/** Whether a user gets to a folder, by its own rights or everybody's. */
+/**
+ * Whether a user can traverse the path to a directory, as its owner or through the permissions for others.
+ */
 async function mayEnter(folder: string, user: number): Promise<boolean> {
   const { mode, uid } = await stat(folder);
   if ((mode & (uid === user ? 0o100 : 0o001)) === 0) return false;

@@ -20,19 +20,25 @@ import type { PendingActions } from '../../../net/log/pending-actions.js';
 import { limitedLog, type Log } from '../../../common/logging.js';
 import type { Value } from '../../../core/types/value.js';
 
-/** The first wait before a restart: short beside a failover, long enough that a crash loop leaves the machine usable. */
+/**
+ * Initial restart delay: short compared with a failover, yet long enough that a crash loop does not saturate
+ * the machine.
+ */
 export const RESTART_MIN_MS = 100;
 
-/** The longest wait before a restart: a repaired program is picked up soon enough. */
+/** Maximum restart delay, so that a fixed program is picked up quickly. */
 export const RESTART_MAX_MS = 5000;
 
-/** An application connected for this long was well: the next restart waits as little as the first. */
+/** A run that stays connected this long counts as healthy and resets the restart delay. */
 export const APP_STEADY_MS = 10_000;
 
-/** How long an application waits whose program is being copied: most are there by then, and it looks again. */
+/**
+ * Restart delay while the program files are being replaced. Most copies finish within it, and the check is
+ * repeated.
+ */
 const COPY_PAUSE_MS = 500;
 
-/** Deaths in a row at one entry after which it is named: one can be chance, two a coincidence. */
+/** Consecutive crashes at one entry after which that entry is reported as the cause. */
 export const CRASH_LOOP_THRESHOLD = 3;
 
 export interface AppProcessTiming extends AppTiming {
@@ -54,36 +60,38 @@ export const DEFAULT_APP_TIMING: AppProcessTiming = {
 
 export interface AppProcessCallbacks extends AppClientCallbacks {
   /**
-   * The application is there and will answer for every entry from `first` on; and reads, if it has said so. `later`: it wants to be told
-   * the time.
+   * The application has connected and responds to every entry from `first`. `reads`: it supports reads.
+   * `later`: it requests the cluster time.
    */
   onAttached(first: Entry, reads: boolean, later?: boolean): void;
-  /** It left. `expected`: it is being restarted, and answers are still to come. */
+  /** The application disconnected. `expected`: it is being restarted, so responses will resume. */
   onDetached(expected: boolean): void;
-  /** The answer for an entry, in order. `wishes`: a digest of what it wishes; 0: nothing. */
+  /**
+   * Delivers responses in entry order. `wishes` is the digest of the scheduled actions; 0 if there are none.
+   */
   onAnswer(entry: Entry, answer: Value, wishes: number): void;
-  /** The entry was executed, and its answer can't be passed on. */
+  /** The entry was executed, but its response is too large to forward. */
   onAnswerTooLarge(entry: Entry): void;
-  /** It could not begin with this state. */
+  /** The application failed to load this snapshot. */
   onLoadFailed?(state: LoadFile): void;
-  /** It reads or writes its state, or is done with that. */
+  /** The application started or finished loading or saving a snapshot. */
   onBusy?(busy: boolean): void;
-  /** The answer to a read; undefined if it can't be passed on. */
+  /** `answer` is undefined if it is too large to forward. */
   onReadAnswered(ticket: ReadTicket, answer: Value | undefined): void;
-  /** For counting; a line of the log has been written already, at a limited rate. */
+  /** Reports a problem that has already been logged, subject to rate limiting. */
   onTrouble(trouble: AppProblem): void;
 }
 
 export interface AppProcessOptions {
   readonly command: CommandOptions;
-  /** A listener other than the usual one, for tests. */
+  /** Replaces the default listener. */
   readonly openListener?: OpenAppListener;
   readonly source: AppSource;
-  /** The state that it begins with, if it can load one; asked before each start. */
+  /** Chooses the snapshot to load, if the application supports snapshots. Called for each run. */
   readonly chooseState?: () => Promise<LoadFile | undefined>;
-  /** Whether an application that has a state of its own, up to this entry, has to begin with another one. */
+  /** Whether an application with its own state up to the given entry must load a snapshot instead. */
   readonly mustLoad?: AppRunOptions['mustLoad'];
-  /** What tells whether its program changes while it starts. */
+  /** Detects changes of the program files during startup. */
   readonly watch?: AppRunOptions['watch'];
   readonly callbacks: AppProcessCallbacks;
   readonly log: Log;
@@ -91,9 +99,13 @@ export interface AppProcessOptions {
 }
 
 /**
- * `stopped`: not wanted, or ending. `starting`: the process runs and has not asked for the log. `connected`: it
- * executes entries. `restarting`: it has ended and is started again soon. `failing`: it has died at the same entry
- * again and again; it is still restarted, and the state lasts until it has answered that entry.
+ * The state of the application process.
+ * - `stopped`: not needed, or shutting down.
+ * - `starting`: running, but has not requested the log yet.
+ * - `connected`: executing entries.
+ * - `restarting`: exited and waiting for the restart delay.
+ * - `failing`: crashed repeatedly at the same entry. It is still restarted, and this state lasts until it
+ *   gets past that entry.
  */
 export type AppState = 'stopped' | 'starting' | 'connected' | 'restarting' | 'failing';
 
@@ -101,29 +113,32 @@ export interface AppStatus {
   readonly state: AppState;
   readonly command: string;
   readonly pid: number | undefined;
-  /** How often it was started again after it had ended by itself. */
+  /** Number of restarts after an unrequested exit. */
   readonly restarts: number;
-  /** The first entry that it has not been sent; undefined while it isn't connected. */
+  /** The first entry that has not been sent to it; undefined while it is not connected. */
   readonly next: Entry | undefined;
-  /** Every entry below this has been answered, or isn't to be; undefined while it isn't connected. */
+  /** All entries below this one have a response or need none; undefined while it is not connected. */
   readonly done: Entry | undefined;
-  /** How many answers are awaited. */
+  /** Number of outstanding responses. */
   readonly unanswered: number;
-  /** Whether it has said that it can write its state, and read it. */
+  /** Whether it supports saving and loading snapshots. */
   readonly saves: boolean;
-  /** What keeps it from answering now. */
+  /** The snapshot operation that currently prevents it from responding. */
   readonly busy: 'loading' | 'saving' | undefined;
-  /** The entry that kills it, in state `failing`. */
+  /** The entry at which it crashes, in state `failing`. */
   readonly failing_entry: Entry | undefined;
-  /** The entry whose answer is overdue. */
+  /** The entry whose response is overdue. */
   readonly hanging_entry: Entry | undefined;
-  /** How it ended last, as in "the application …"; empty if it never did, or if it has only begun anew since it was well. */
+  /**
+   * How it last exited, completing "the application …". Empty if it never exited, or was only restarted on
+   * purpose after a healthy run.
+   */
   readonly last_end: string;
 }
 
 /**
- * The `--app` program: started when wanted, restarted with a growing back-off whenever it ends, ended when it isn't
- * wanted any more (spec.md, "Applications"). Nothing that it does or fails to do reaches further than the callbacks.
+ * Supervises the `--app` program: starts it when needed, restarts it with exponential backoff and stops it
+ * when it is no longer needed (spec.md, "Applications"). Its failures surface only through the callbacks.
  */
 export class AppProcess {
   readonly #options: AppProcessOptions;
@@ -133,7 +148,7 @@ export class AppProcess {
   #wanted = false;
   #restartTimer: NodeJS.Timeout | undefined;
   #restarts = 0;
-  /** Ends since it was last well. */
+  /** Number of exits since the last healthy run. */
   #failedRuns = 0;
   #crashEntry: Entry | undefined;
   #crashes = 0;
@@ -165,12 +180,12 @@ export class AppProcess {
     };
   }
 
-  /** What the application has wished and not heard of yet; undefined: none is there. */
+  /** The application's pending alarms and calls; undefined if it is not connected. */
   get wishes(): PendingActions | undefined {
     return this.#run?.wishes;
   }
 
-  /** The application is wanted: it is started, once a previous run has ended, and kept running until `stop`. */
+  /** Starts the application, after any previous run has ended, and keeps it running until `stop`. */
   start(): void {
     if (this.#wanted) return;
     this.#wanted = true;
@@ -178,7 +193,7 @@ export class AppProcess {
     if (this.#run === undefined) this.#begin();
   }
 
-  /** It is needed now: one that waits to be started again waits no longer. */
+  /** Skips the remaining restart delay. */
   hurry(): void {
     if (!this.#wanted || this.#run !== undefined) return;
     clearTimeout(this.#restartTimer);
@@ -187,8 +202,8 @@ export class AppProcess {
   }
 
   /**
-   * The application is not wanted any more: it is detached at once, told to end, and made to after a grace. Resolves
-   * when its process is gone; also when `start` was called again meanwhile.
+   * Detaches the application immediately, asks it to exit and kills it after a grace period. Resolves when
+   * the process has exited, even if `start` was called again in the meantime.
    */
   stop(): Promise<void> {
     this.#wanted = false;
@@ -200,31 +215,34 @@ export class AppProcess {
   }
 
   /**
-   * Has it write its state after all entries below `entry`. Resolves to what it had wished by then and not heard of; rejects if nothing
-   * comes of it.
+   * Saves the state after all entries below `entry`. Resolves to the alarms and calls pending at that point;
+   * rejects on failure.
    */
   save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
     return this.#run?.save(entry, file) ?? Promise.reject(new Error('no application is there'));
   }
 
-  /** If it is wanted, it is started anew, with another state: what it knows is older than the log. */
+  /** Restarts the application if it is needed, so that it loads another snapshot. */
   restart(): void {
     if (!this.#wanted) return;
     void this.stop();
     this.start();
   }
 
-  /** To be called when `committed` has grown. */
+  /** Call when the commit index advances. */
   wake(): void {
     this.#run?.wake();
   }
 
-  /** To be asked when it has been sent every entry below `index`; not at all if it isn't connected. */
+  /**
+   * Sends the reads once the application has been sent all entries below `index`. Drops them if it is not
+   * connected.
+   */
   read(index: Entry, reads: readonly AppRead[]): void {
     this.#run?.read(index, reads);
   }
 
-  /** The entry that kills it, until it has got past that; it may be passed over meanwhile. */
+  /** The entry that crashes the application, until the application gets past it or the entry is skipped. */
   get #failing_entry(): Entry | undefined {
     const isPast = this.#crashEntry !== undefined && (this.#run?.app?.done ?? 0) > this.#crashEntry;
     return this.#crashes >= CRASH_LOOP_THRESHOLD && !isPast ? this.#crashEntry : undefined;
@@ -280,7 +298,7 @@ export class AppProcess {
     });
   }
 
-  /** It has got past what killed it. */
+  /** Resets the crash count once the application gets past the entry at which it crashed. */
   #onExecuted(entry: Entry): void {
     if (this.#crashEntry !== undefined && entry >= this.#crashEntry) this.#resetCrashes();
   }
@@ -295,7 +313,8 @@ export class AppProcess {
     const listeners = this.#stopListeners;
     this.#stopListeners = [];
     if (listeners.length > 0) {
-      // One that begins anew with another state hasn't failed. What it failed by before still says why it isn't there, unless it was well since.
+      // A requested restart is not a failure. Keep the previous exit reason, which still explains the
+      // downtime, unless this run was healthy.
       if (!this.#wanted) this.#lastEnd = end.reason;
       else if ((end.connected_ms ?? 0) >= this.#timing.steady_ms) this.#lastEnd = '';
       this.#options.log('info', 'app-stopped', `the application was stopped: it ${end.reason}`);
@@ -323,7 +342,7 @@ export class AppProcess {
     this.#begin();
   }
 
-  /** The wait before the next start: doubled by each end, as little as ever after a time of being well. */
+  /** Returns the restart delay, which doubles with each exit and is reset by a healthy run. */
   #nextDelay({ connected_ms = 0 }: AppRunEnd): number {
     const { restart_min_ms, restart_max_ms, steady_ms } = this.#timing;
     if (connected_ms >= steady_ms) this.#failedRuns = 0;
@@ -333,7 +352,8 @@ export class AppProcess {
   }
 
   #countCrash({ entry, connected_ms }: AppRunEnd): void {
-    // One that never connected says nothing about an entry; one that owed no answer has got past them all.
+    // A run that never connected implicates no entry. A run with no outstanding response has got past all of
+    // them.
     if (connected_ms === undefined) return;
     if (entry === undefined) {
       this.#resetCrashes();

@@ -6,31 +6,31 @@ import type { Log } from '../../../common/logging.js';
 import { OptionError } from '../../common/options.js';
 import { packageFolder } from '../../common/version.js';
 
-/** For people who start containers: only process 1 can clear away the processes that others leave, and Node doesn't. */
+/** In a container, only process 1 can reap orphaned processes, and Node.js does not. */
 const INIT_ADVICE =
   'this node is process 1 of its container, where ended processes that an application has started stay for ever: ' +
   'have an init in front of it (docker run --init, or tini)';
 
 export interface AppProgramOptions {
-  /** The `--app` command; undefined: the application connects by itself. */
+  /** The `--app` command; undefined if the application connects on its own. */
   readonly command: string | undefined;
-  /** By which flag it was given, if not by `--app`. */
+  /** The flag to name in errors, if it is not `--app`. */
   readonly flag?: string;
-  /** The name that its version was given by hand. */
+  /** The explicit version (`--app-version`). */
   readonly version?: string | undefined;
   readonly log: Log;
-  /** This process's id; for tests. */
+  /** Overrides the process ID in tests. */
   readonly pid?: number;
 }
 
-/** The program that `--app` names, and its version. */
+/** The `--app` program and its version. */
 export class AppProgram {
-  /** Undefined: the application connects by itself. */
+  /** Undefined if the application connects on its own. */
   readonly command: CommandOptions | undefined;
-  /** Tells which version of it runs. */
+  /** Determines the version that runs. */
   readonly versions: VersionWatch;
 
-  /** `onVersion`: it is of another version from now on; undefined: of one that can't be told. */
+  /** `onVersion` is called when the version changes, with undefined if it can no longer be determined. */
   constructor(
     private readonly options: AppProgramOptions,
     onVersion: (version: string | undefined) => void,
@@ -41,8 +41,8 @@ export class AppProgram {
   }
 
   /**
-   * Refuses a command that can't be run, with an OptionError, before the node joins anything, and names what may go
-   * wrong with it.
+   * Rejects with an OptionError if the command cannot be run, and logs likely problems. Call before the node
+   * joins the cluster.
    */
   async check(): Promise<void> {
     if (this.command !== undefined) {

@@ -28,34 +28,37 @@ import type { Batch } from '../../../net/common/batch.js';
 import { APP_TYPES, openClientListener } from '../../../net/clients/client-listener.js';
 import type { Log } from '../../../common/logging.js';
 
-/** How long a new process may take until it asks for the log: interpreters and virtual machines start within it. */
+/** Time for a new process to request the log, including the startup of an interpreter or virtual machine. */
 export const APP_CONNECT_TIMEOUT_MS = 10_000;
 
-/** How long the connection of a process that is gone is read on: its last answers have arrived already. */
+/** How long to keep reading from an exited process, whose last responses may still be buffered. */
 const EXIT_DRAIN_MS = 1000;
 
-/** How long the private listener waits for connections to close when the process is gone: descendants may hold one. */
+/**
+ * How long the private listener waits for connections to close after the exit. Descendants of the process may
+ * hold one.
+ */
 const LISTENER_GRACE_MS = 200;
 
-/** Connections of one application: its own, and room for a few that follow the log beside it. */
+/** Connection limit of one application: its own and a few log readers. */
 const MAX_APP_CONNECTIONS = 16;
 
-/** Others on this machine that are told so at a time: each takes a descriptor until it has gone. */
+/** Limit on excess connections that are being sent a rejection, each of which holds a file descriptor. */
 const MAX_REJECTED = 8;
 
-/** A listener on the loopback, made for one process alone; `ClientListener` is one. */
+/** A private loopback listener for one process, implemented by `ClientListener`. */
 export interface AppListener {
   readonly address: Address;
-  /** How many connections are open. */
+  /** Number of open connections. */
   readonly connections: number;
-  /** Ends every connection and frees the port. */
+  /** Closes all connections and the port. */
   close(grace_ms?: number): Promise<void>;
 }
 
-/** Opens a listener on a free port of the loopback; who connects there is the application. */
+/** Opens a listener on a free loopback port. A process that connects to it is treated as the application. */
 export type OpenAppListener = (handlers: ConnectionHandlers, log: Log) => Promise<AppListener>;
 
-/** The usual one: whoever is on this machine and knows the port is heard. */
+/** The default listener, which accepts any local process that knows the port. */
 export const openAppListener: OpenAppListener = (handlers, log) =>
   openClientListener({
     ...handlers,
@@ -71,52 +74,54 @@ export interface AppTiming {
   readonly hang_ms: number;
 }
 
-/** What the private listener brings beside ClientApp and AppResponse; as of any client's connection. */
+/**
+ * Callbacks for ordinary client traffic on the private listener: everything but ClientApp and AppResponse.
+ */
 export interface AppClientCallbacks {
   onClientMessage(connection: ClientConnection, message: ClientMessage): void;
   onClientEnded(connection: ClientConnection): void;
-  /** Told of every connection of the private listener, also of those that said nothing else. */
+  /** Called for every connection of the private listener, even one that sent no client message. */
   onClientClosed(connection: ClientConnection): void;
   readonly together?: Batch;
 }
 
-/** How a life ended. */
+/** How a run ended. */
 export interface AppRunEnd {
-  /** The rest of a sentence that begins with "the application". */
+  /** Completes a sentence that begins with "the application". */
   readonly reason: string;
-  /** The entry whose answer was due when the application left; undefined if none was. */
+  /** The entry whose response was outstanding at the disconnect, if any. */
   readonly entry: Entry | undefined;
-  /** That entry, and all others that may have been the cause. */
+  /** That entry and all others that may have caused the exit. */
   readonly suspects: Suspects | undefined;
-  /** How long it last was connected; undefined if it never was. */
+  /** Duration of its last connection; undefined if it never connected. */
   readonly connected_ms: number | undefined;
-  /** Whether it was ended because its program changed while it started. */
+  /** Whether it was stopped because its program files changed during startup. */
   readonly was_copied: boolean;
 }
 
 export interface AppRunOptions {
   readonly command: CommandOptions;
-  /** A listener other than the usual one, for tests and simulations. */
+  /** Replaces the default listener. */
   readonly openListener?: OpenAppListener | undefined;
   readonly source: AppSource;
-  /** The state that an application begins with which can load one: chosen when it asks for the log. */
+  /** Chooses the snapshot to load. Called when an application that supports snapshots requests the log. */
   readonly chooseState?: (() => Promise<LoadFile | undefined>) | undefined;
-  /** Whether an application that has a state of its own, up to this entry, has to begin with another one. */
+  /** Whether an application with its own state up to entry `first` must load a snapshot instead. */
   readonly mustLoad?: ((first: Entry) => boolean) | undefined;
-  /** Where the life before has died. */
+  /** The entries that may have crashed the previous run. */
   readonly suspects?: Suspects | undefined;
-  /** What tells whether its program changes meanwhile. */
+  /** Detects changes of the program files. */
   readonly watch?: Pick<VersionWatch, 'scan' | 'scanning' | 'wasCopied'> | undefined;
   readonly timing: AppTiming;
   readonly log: Log;
   readonly callbacks: ReaderCallbacks & AppClientCallbacks;
-  /** The process is gone and its listener closed, or it never started. Called exactly once. */
+  /** Called exactly once, when the process has exited or failed to start and its listener is closed. */
   readonly onOver: (end: AppRunEnd) => void;
 }
 
 /**
- * One life of the application: a listener of its own, a process that is told to connect there, and the stream to it
- * (spec.md, "Applications"). It ends with the process, and the process ends with it.
+ * One run of the application: a private listener, a process that is directed to connect to it, and the log
+ * stream (spec.md, "Applications"). The run and the process end together.
  */
 export class AppRun {
   readonly #options: AppRunOptions;
@@ -128,11 +133,11 @@ export class AppRun {
   #attached_ms: number | undefined;
   #connected_ms: number | undefined;
   #suspects: Suspects | undefined;
-  /** Why the process is gone. */
+  /** How the process exited. */
   #gone: string | undefined;
-  /** Why it was made to go. */
+  /** Why the node terminated it, if it did. */
   #cause: string | undefined;
-  /** That it was loading its state then, if it was. */
+  /** Suffix for the exit reason if it was loading a snapshot. */
   #when = '';
   #was_copied = false;
   #ending = false;
@@ -145,7 +150,7 @@ export class AppRun {
       onAttached: (first, reads, later) => this.#onAttached(first, reads, later),
       onDetached: (firstUnanswered, next) => this.#onDetached(firstUnanswered, next),
       onLoadFailed: (state) => {
-        // Who is told to end meanwhile has not failed.
+        // An application that is stopped while loading has not failed to load.
         if (this.#ending && !this.#closing) return;
         this.#when = ' while it was loading its state';
         options.callbacks.onLoadFailed?.(state);
@@ -161,7 +166,7 @@ export class AppRun {
       callbacks,
       hang_ms: options.timing.hang_ms,
       state: options.chooseState,
-      // It may be another version than the one that answers clients.
+      // Wait for the version scan, because this may not be the active version.
       until: () => options.watch?.scanning,
       mustLoad: options.mustLoad,
       suspects: options.suspects,
@@ -173,7 +178,7 @@ export class AppRun {
     return this.#gone === undefined ? this.#child?.pid : undefined;
   }
 
-  /** The registered application; undefined until it has asked for the log. */
+  /** The registered application; undefined until it has requested the log. */
   get app(): LogReaders['app'] {
     return this.#readers.app;
   }
@@ -182,25 +187,27 @@ export class AppRun {
     return this.#readers.wishes;
   }
 
-  /** To be called when `committed` has grown. */
+  /** Call when the commit index advances. */
   wake(): void {
     this.#readers.wake();
   }
 
   /**
-   * Has the application write its state after all entries below `entry`. Resolves to what it had wished by then and not heard of;
-   * rejects if nothing comes of it.
+   * Saves the state after all entries below `entry`. Resolves to the alarms and calls pending at that point;
+   * rejects on failure.
    */
   save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
     return this.#readers.save(entry, file);
   }
 
-  /** To be asked when it has been sent every entry below `index`. */
+  /** Sends the reads once the application has been sent all entries below `index`. */
   read(index: Entry, reads: readonly AppRead[]): void {
     this.#readers.read(index, reads);
   }
 
-  /** Detaches the application at once, closes its connection and makes the process end. `onOver` follows. */
+  /**
+   * Detaches the application immediately, closes its connection and terminates the process. `onOver` follows.
+   */
   end(): void {
     if (this.#ending) return;
     this.#ending = true;
@@ -250,7 +257,7 @@ export class AppRun {
     if (pid !== undefined) log('info', 'app-started', `started ${command.command}`, { pid });
   }
 
-  /** In a method, as the compiler takes a field for unchanged across an await. */
+  /** A method, because TypeScript keeps the narrowed type of a field across an await. */
   #hasEnded(): boolean {
     return this.#ending;
   }
@@ -278,13 +285,13 @@ export class AppRun {
       },
       onRefused: (code, connection, why = '') => this.#onRefused(code, connection, why),
       onEmpty: (connection) => this.#readers.empty(connection.id),
-      // Who connects here may be silent for as long as there is nothing to execute.
+      // Disable the idle timeout: the application may be idle for as long as there are no entries.
       isBusy: () => true,
       ...(callbacks.together && { together: callbacks.together }),
     };
   }
 
-  /** Whoever connects here belongs to the application, whether it has asked for the log or not. */
+  /** Every connection to this listener belongs to the application, even before it has requested the log. */
   #onRefused(code: ClientRefusal, connection: ClientConnection | undefined, why: string): void {
     const { app } = this.#readers;
     if (app !== undefined && app.id === connection?.id) this.#readers.refused(app.id, code, why);
@@ -293,7 +300,7 @@ export class AppRun {
 
   #onAttached(first: Entry, reads: boolean, later: boolean): void {
     clearTimeout(this.#connectTimer);
-    // It has read its program by now. What changes later is for the next process.
+    // The process has loaded its program by now, so later changes affect only the next run.
     if (this.#attached_ms === undefined) void this.#recheckVersion();
     this.#attached_ms = performance.now();
     this.#suspects = undefined;
@@ -317,7 +324,7 @@ export class AppRun {
     else if (!this.#ending) this.#awaitConnection();
   }
 
-  /** A process without a connection is of no use: it connects in time, again if need be, or is replaced. */
+  /** Terminates a process that does not connect, or reconnect, in time. */
   #awaitConnection(): void {
     const { connect_ms } = this.#options.timing;
     clearTimeout(this.#connectTimer);
@@ -336,7 +343,7 @@ export class AppRun {
       void this.#close();
       return;
     }
-    // Its last answers may still be on their way through the loopback; the end of the connection follows them.
+    // Its last responses may still be in the socket buffer, ahead of the end of the connection.
     this.#drainTimer = setTimeout(() => void this.#close(), EXIT_DRAIN_MS);
   }
 
@@ -353,7 +360,7 @@ export class AppRun {
       const text = `the application's listener did not close: ${error instanceof Error ? error.message : String(error)}`;
       this.#options.log('warn', 'app-listener', text);
     }
-    // Whatever entry comes first behind a state is no reason why that can't be loaded.
+    // A failure to load a snapshot is not the fault of the entry that follows it.
     const suspects = this.#when === '' ? this.#suspects : undefined;
     this.#options.onOver({
       reason: this.#cause ?? `${this.#gone ?? 'ended'}${this.#when}`,

@@ -12,19 +12,24 @@ import {
 } from '../../../process/program-files.js';
 import { splitWords } from '../../../process/shell-words.js';
 
-/** Few enough to be typed and compared by people, and enough for the versions that one cluster ever sees. */
+/** Short enough to type and compare, and long enough to distinguish the versions that one cluster runs. */
 const DIGITS = 8;
 
-/** Of a longer file only its beginning and its end are read, half of it each: archives list there what they hold. */
+/**
+ * Only the start and the end of a larger file are read, half of this each. Archives keep their index there.
+ */
 const MAX_READ_BYTES = 64 * 1024 * 1024;
 
-/** Read at a time: the checksum of so much keeps the node busy for less than a millisecond. */
+/** Hashing one chunk blocks the event loop for less than a millisecond. */
 const CHUNK_BYTES = 256 * 1024;
 
-/** The system's clock for files is no finer than this: what was changed within it may change again unnoticed. */
+/**
+ * The coarsest resolution of file timestamps. A file modified more recently may change again without a new
+ * timestamp.
+ */
 const SETTLED_MS = 2_000;
 
-/** Words that run the program behind them, or that a shell understands itself. */
+/** Wrappers that run the command that follows them, and shell builtins. */
 const LAUNCHERS = new Set(
   (
     'sudo doas runuser setpriv su gosu su-exec env exec command nice ionice chrt taskset numactl prlimit timeout time ' +
@@ -33,18 +38,18 @@ const LAUNCHERS = new Set(
   ).split(' '),
 );
 
-/** Those that build a program, or find it, by rules of their own. */
+/** Tools that build or locate the program by their own rules. */
 const BUILDERS = new Set(
   'npx npm pnpm yarn uv uvx poetry pipenv pdm conda bundle make just docker podman'.split(' '),
 );
 
-/** The versions of the programs that come with paxosd. One changes when its program answers anything otherwise. */
+/** Versions of the bundled applications. Change one whenever any of its responses changes. */
 export const OWN_VERSIONS = { kvapp: 'kvapp-1', printapp: 'printapp-1' };
 
-/** What tells the program of a command from others. */
+/** The identity of the program that a command runs. */
 export interface AppVersion {
   readonly version: string;
-  /** What it doesn't take into account, and what to do; absent: it tells programs apart. */
+  /** A warning and its remedy, if the version may miss changes to the program. */
   readonly note?: string;
 }
 
@@ -54,15 +59,15 @@ interface Digest {
 }
 
 /**
- * Names the version of the program that a command runs: the same for the same command and the same files on every machine. Files
- * that haven't changed since it was asked last are not read again.
+ * Derives the version of the program that a command runs. The same command and files give the same version on
+ * every machine. Digests of unchanged files are cached.
  */
 export class AppVersions {
   readonly #options: CommandOptions;
   readonly #cwd: string;
   #known: ReadonlyMap<string, Digest> = new Map();
 
-  /** `cwd`: where the command is run. */
+  /** `cwd` is the command's working directory. */
   constructor(options: CommandOptions, cwd = process.cwd()) {
     this.#options = options;
     this.#cwd = cwd;
@@ -85,13 +90,13 @@ export class AppVersions {
       : await this.#programOf(words, (name) => !isInterpreter(name) && !BUILDERS.has(name)).then(filesAt);
     const files = [...named.flatMap((each) => each.files), ...binary];
     const is_known = binary.length > 0 || named.some((each) => each.is_program);
-    // A large folder beside a known program holds its data.
+    // A large directory next to a recognized program is assumed to hold data.
     const cut = named.find((each) => each.is_cut && (each.is_program || !is_known));
     const note = cut === undefined ? (is_known ? undefined : NO_FILE) : tooMuch(cut);
     return { version: await this.#sum(shown, files), ...(note !== undefined && { note }) };
   }
 
-  /** The versions of programs that come with paxosd, by the files that hold them. */
+  /** Returns the versions of the bundled applications, by file path. */
   async #own(): Promise<ReadonlyMap<string | undefined, string>> {
     const { ownCommands, ownVersions = {} } = this.#options;
     const known = Object.entries(ownVersions).map(async ([name, version]) => {
@@ -101,7 +106,10 @@ export class AppVersions {
     return new Map(await Promise.all(known));
   }
 
-  /** The file of the first word that is a program and runs no other one; undefined: there is none, or it isn't wanted. */
+  /**
+   * Returns the file of the first word that is a program and not a launcher; undefined if there is none or
+   * `isWanted` rejects it.
+   */
   async #programOf(
     words: readonly string[],
     isWanted: (name: string) => boolean,
@@ -116,7 +124,10 @@ export class AppVersions {
     return undefined;
   }
 
-  /** Adds what a word names to `named`, and gives back what of the word itself counts. */
+  /**
+   * Adds the files that a word refers to to `named`. Returns the part of the word that contributes to the
+   * version.
+   */
   async #read(word: string, named: Named[]): Promise<string> {
     const path = word
       .replace(
@@ -124,14 +135,14 @@ export class AppVersions {
         (_, braced: string | undefined, bare: string) => this.#options.env[braced ?? bare] ?? '',
       )
       .replace(/^~(?=\/)/, this.#options.env['HOME'] ?? '~')
-      // As a class path names all archives of a folder.
+      // A Java class path uses a trailing asterisk for all archives in a directory.
       .replace(/\/\*$/, '');
     const found = path === '' ? undefined : await namedBy(resolve(this.#cwd, path), this.#cwd);
     if (found !== undefined) {
       named.push(found);
       return found.word;
     }
-    // `--rules=rules.json`, `PYTHONPATH=lib`, and a class path.
+    // Handles `--rules=rules.json`, `PYTHONPATH=lib` and class paths.
     const [, before = '', sign = '', after = ''] = /^([^=:,]*)([=:,])(.*)$/s.exec(word) ?? [];
     if (sign !== '') return `${await this.#read(before, named)}${sign}${await this.#read(after, named)}`;
     return isAbsolute(word) && !word.startsWith('//') ? basename(word) : word;
@@ -162,7 +173,7 @@ function tooMuch({ path }: Named): string {
   return `--app: there is too much around ${printable(path)} to look for changes in all of it: ${VERSION_ADVICE}, or give it a folder of its own`;
 }
 
-/** The words of a command, and in the place of a line for a shell its words. */
+/** Splits a command into words, including the script passed to a shell with `-c`. */
 function wordsOf(command: string): string[] {
   const words = splitWords(command);
   return words.flatMap((word, i) => {
@@ -176,7 +187,7 @@ function wordsOfLine(line: string): string[] {
   try {
     return splitWords(line).flatMap((word) => word.split(/([;&|()<>]+)/).filter((part) => part !== ''));
   } catch {
-    // The shell will say what it thinks of that.
+    // The shell reports the syntax error.
     return [line];
   }
 }
@@ -187,7 +198,7 @@ async function filesAt(path: string | undefined): Promise<readonly ProgramFile[]
     : [{ name: basename(path), path, stats: await stat(path, { bigint: true }) }];
 }
 
-/** A digest of what a file holds. One that can't be read counts by its name. */
+/** Returns a digest of the file's contents. For an unreadable file it is empty, so only the name counts. */
 async function digestOf(path: string, size: number): Promise<string> {
   const half = MAX_READ_BYTES / 2;
   const parts =
@@ -205,7 +216,7 @@ async function digestOf(path: string, size: number): Promise<string> {
     for (const [from = 0, to = 0] of parts) {
       for (let at = from; at < to;) {
         const { bytesRead } = await file.read(chunk, 0, Math.min(chunk.length, to - at), at);
-        // It is shorter by now: whoever asks next will see another one.
+        // The file has shrunk. The next scan computes a different version.
         if (bytesRead === 0) break;
         sum.update(chunk.subarray(0, bytesRead));
         at += bytesRead;

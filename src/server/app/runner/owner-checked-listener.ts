@@ -4,13 +4,13 @@ import type { Log } from '../../../common/logging.js';
 import { openAppListener, type AppListener, type OpenAppListener } from './app-run.js';
 import { ownerOf, userNumber } from '../../../process/owner.js';
 
-/** Whoever may do everything on this machine, anyway. */
+/** Always allowed, because root can do anything on this machine anyway. */
 const ROOT = 0;
 
 /**
- * A private listener that hears processes of the node's own user only, root's, and those of `app_user`: any other on
- * this machine could be faster than the application, and answer in its place. The node handles no message of a
- * connection before it knows whose process has opened it.
+ * A private listener that accepts only processes of the node's user, root or `app_user`. Any other local user
+ * could connect before the application and respond in its place. No message is processed until the
+ * connection's owner is known.
  */
 export function openOwnerCheckedListener(app_user?: string, find: typeof ownerOf = ownerOf): OpenAppListener {
   return async (handlers, log) => {
@@ -29,13 +29,13 @@ export function openOwnerCheckedListener(app_user?: string, find: typeof ownerOf
 
 class OwnerCheck {
   readonly handlers: ConnectionHandlers;
-  /** Messages of connections whose process is being looked up; undefined: the connection may speak. */
+  /** Messages held back while the owner is looked up; undefined once the connection is accepted. */
   readonly #waiting = new Map<ConnectionId, (() => void)[] | undefined>();
 
   constructor(
     inner: ConnectionHandlers,
     private readonly log: Log,
-    /** Why the process that has connected from this port isn't heard; undefined: it is. */
+    /** Why the process that connected from this port is rejected; undefined if it is accepted. */
     private readonly whyNot: (port: number) => Promise<string | undefined>,
   ) {
     this.handlers = {
@@ -64,7 +64,7 @@ class OwnerCheck {
   async #check(connection: ClientConnection): Promise<void> {
     const port = Number(/:(\d+)$/.exec(connection.remote)?.[1]);
     const refusal = await this.whyNot(port).catch((error: unknown) => {
-      // Better an application that others could have replaced than none.
+      // Accept the connection: an unverified application is preferable to none.
       this.log('warn', 'foreign-app', `can't tell whose process the application is: ${String(error)}`);
       return undefined;
     });

@@ -3,35 +3,37 @@ import { AppVersions } from './app-version.js';
 import type { CommandOptions } from '../../../process/app-command.js';
 
 export interface VersionWatchOptions {
-  /** The name that was given to the version by hand. */
+  /** The explicit version (`--app-version`). */
   readonly given: string | undefined;
-  /** Undefined: the application connects by itself. */
+  /** Undefined if the application connects on its own. */
   readonly command: CommandOptions | undefined;
   readonly log: Log;
-  /** Another version is about to run; undefined: none can be told. */
+  /** Called before a different version runs, with undefined if the version cannot be determined. */
   readonly onVersion?: ((version: string | undefined) => void) | undefined;
-  /** How long a start waits at most; for tests. */
+  /** Overrides `SCAN_WAIT_MS` in tests. */
   readonly wait_ms?: number;
 }
 
-/** A start waits so long for the look at the files: that of a large program goes on while the process begins. */
+/**
+ * How long a start waits for the file scan. The scan of a large program continues while the process starts.
+ */
 const SCAN_WAIT_MS = 50;
 
-/** Which version of the application runs here, or would run. */
+/** Tracks the application version that runs or would run on this node. */
 export class VersionWatch {
   readonly #options: VersionWatchOptions;
   readonly #versions: AppVersions | undefined;
   #version: string | undefined;
   #scanning: Promise<void> | undefined;
-  /** As the files were when the process was started last. */
+  /** The version at the last process start. */
   #started: string | undefined;
-  /** As they were when they had changed under a process that was just starting. */
+  /** The version found after the files changed during a start. */
   #changed: string | undefined;
-  /** Whether nobody has touched them from then until the next start. */
+  /** Whether the files stayed unchanged from then until the next start. */
   #was_still = false;
-  /** Whether the process that runs has left its files as they were. */
+  /** Whether the running process has left its files unchanged. */
   #has_run = false;
-  /** Whether the application changes its own files, so that they don't tell its version. */
+  /** Whether the application modifies its own files, which then do not identify its version. */
   #is_self_modifying = false;
 
   constructor(options: VersionWatchOptions) {
@@ -45,24 +47,27 @@ export class VersionWatch {
     return this.#version;
   }
 
-  /** Whether the version is that of the process that runs: a program may write files that its command names. */
+  /**
+   * Whether the version is confirmed for the running process. A program may write to files that its command
+   * names.
+   */
   get is_sure(): boolean {
     return this.#versions === undefined || this.#has_run;
   }
 
-  /** To be awaited before anything else; says in the log what stays unknown. */
+  /** Runs the initial scan and logs its limitations. Must be awaited first. */
   async open(): Promise<void> {
     const found = await this.#find();
     this.#version ??= found?.version;
     if (found?.note !== undefined) this.#options.log('info', 'app-version', found.note);
   }
 
-  /** Resolves when it is known which version was started last; undefined: it is. */
+  /** The scan in progress for the last start; undefined once it has finished. */
   get scanning(): Promise<void> | undefined {
     return this.#scanning;
   }
 
-  /** To be awaited before each start of the process. */
+  /** Must be awaited before each process start. */
   async scan(): Promise<void> {
     const scanning = this.#scan().finally(() => {
       if (this.#scanning === scanning) this.#scanning = undefined;
@@ -86,7 +91,10 @@ export class VersionWatch {
     this.#set(version);
   }
 
-  /** To be asked when the process has connected: whether it may have read half of a program that was being copied. */
+  /**
+   * Returns whether the files changed during startup, so that the process may have read a partly copied
+   * program. Call when it has connected.
+   */
   async wasCopied(): Promise<boolean> {
     await this.#scanning;
     if (this.#is_self_modifying) return false;
@@ -122,7 +130,7 @@ export class VersionWatch {
     try {
       return await this.#versions?.find();
     } catch (error) {
-      // It serves all the same.
+      // The application still runs, without a version.
       const text = `can't tell the version of the application: ${error instanceof Error ? error.message : String(error)}`;
       this.#options.log('warn', 'app-version', text);
       return undefined;
