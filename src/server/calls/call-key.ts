@@ -2,8 +2,9 @@ import type { PendingCall } from '../../core/types/pending-action.js';
 import type { Predecessor } from '../../journal/identity.js';
 
 /**
- * By which whoever is called knows a call: the same for each try, on each node, and no other call of any cluster has it. One that was
- * wished in the log of an earlier cluster keeps the name of that one, as it may have been made there.
+ * Returns the idempotency key of a call: the same for every attempt on every node, and unique across
+ * clusters. A call scheduled in the log of a predecessor cluster keeps that cluster's name, because it may
+ * already have been made there.
  */
 export function callKey(
   { key }: Pick<PendingCall, 'key'>,

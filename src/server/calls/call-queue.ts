@@ -3,37 +3,40 @@ import type { PendingCall } from '../../core/types/pending-action.js';
 import type { CallProgram, CallRun } from './call-run.js';
 import type { SystemEntry } from '../../core/types/system-entry.js';
 
-/** Calls of one name at a time: fewer than of all, so that a service that hangs doesn't hold up the others. */
+/**
+ * Concurrency limit per name. It is below the global limit, so that one hung service does not block the
+ * others.
+ */
 const MAX_BUSY = 12;
 
-/** Pauses between the tries of a call. */
+/** Bounds of the exponential backoff between attempts. */
 const FIRST_PAUSE_MS = 1000;
 const MAX_PAUSE_MS = 300_000;
 
-/** What the log is to say of a call. */
+/** A log entry about a call. */
 export type CallEntry = Omit<SystemEntry, 'time_ms'>;
 
-/** An open call, and how it goes. */
+/** A pending call and its retry state. */
 export interface Attempt {
   call: PendingCall;
   readonly queue: CallQueue;
-  /** How often it was tried. */
+  /** Number of attempts so far. */
   tries: number;
-  /** When it is tried next. */
+  /** Time of the next attempt. */
   at_ms: number;
-  /** Why the last try came to nothing. */
+  /** Why the last attempt failed. */
   reason: string;
-  /** When the first try that came to nothing ended. */
+  /** When the first failed attempt ended. */
   failing_ms: number | undefined;
   run: Pick<CallRun, 'end'> | undefined;
-  /** Of what may be done once only: the round in which this node has said that it begins. */
+  /** For an at-most-once call: the round in which this node proposed its start record. */
   begins: number | undefined;
-  /** What this node says of it until the log has that. */
+  /** The entry that this node keeps proposing until it is logged. */
   proposed: CallEntry | undefined;
   state: 'waiting' | 'busy' | 'closed';
 }
 
-/** The open calls of one name. */
+/** The pending calls with one name. */
 export class CallQueue {
   #busy = 0;
   #open = 0;
@@ -42,11 +45,11 @@ export class CallQueue {
 
   constructor(
     readonly name: string,
-    /** Undefined: this node has none for it. */
+    /** Undefined if this node has no target for the name. */
     readonly program: CallProgram | undefined,
   ) {}
 
-  /** Whether nobody can be called by this name, and nobody is to be. */
+  /** Whether the name has neither a target nor pending calls. */
   get is_idle(): boolean {
     return this.program === undefined && this.#open === 0;
   }
@@ -55,7 +58,7 @@ export class CallQueue {
     return this.#busy;
   }
 
-  /** When the next one can begin that waits; Infinity: not before another one has ended. */
+  /** When the next waiting call may start; Infinity if a running call must finish first. */
   get next_ms(): number {
     const waiting = this.#waiting;
     while (waiting.first?.state === 'closed') waiting.pop();
@@ -74,12 +77,12 @@ export class CallQueue {
     };
     const attempt: Attempt = { call, queue: this, at_ms: now_ms, state: 'waiting', ...about };
     this.#open++;
-    // Where nobody can be called, nothing would take it out again.
+    // Without a target, nothing would ever remove it from the heap.
     if (this.program !== undefined) this.#waiting.push(attempt);
     return attempt;
   }
 
-  /** The one that `next_ms` is about begins. */
+  /** Marks the call that `next_ms` refers to as running and returns it. */
   take(): Attempt | undefined {
     const attempt = this.#waiting.pop();
     if (attempt === undefined) return undefined;
@@ -89,7 +92,7 @@ export class CallQueue {
   }
 
   /**
-   * Nothing came of a try. While a service fails, a single call finds out whether it still does. Returns how long the pause is.
+   * Schedules a retry and returns its delay. While a service is failing, only one call at a time probes it.
    */
   putBack(attempt: Attempt, reason: string, now_ms: number): number {
     const pause_ms = Math.min(FIRST_PAUSE_MS * 2 ** (attempt.tries - 1), MAX_PAUSE_MS);
@@ -101,7 +104,7 @@ export class CallQueue {
     return pause_ms;
   }
 
-  /** Whoever is called has answered, and may get more at a time. */
+  /** Raises the concurrency limit after the service has responded. */
   answered(): void {
     this.#limit = Math.min(2 * this.#limit, MAX_BUSY);
   }

@@ -15,63 +15,66 @@ const openFile = promisify(open);
 const writeFile = promisify(write);
 const closeFile = promisify(close);
 
-/** How long a call may take until it is ended. */
+/** Time after which a call's process is terminated. */
 export const CALL_TIMEOUT_MS = 60_000;
 
-/** More isn't kept of what it says on standard error about why it came to nothing. */
+/** How much of standard error is retained as the failure reason. */
 const MAX_REASON_LENGTH = 1000;
 
-/** What is run for a call. */
+/** The program that performs a call. */
 export interface CallProgram {
   readonly name: string;
   readonly file: string;
   readonly args: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Whether it is `paxosd post`, which says on standard error why it has failed, and nothing that is secret. */
+  /** Whether it is `paxosd post`, whose standard error contains the failure reason and no secrets. */
   readonly is_post: boolean;
-  /** Whether it must never be run twice for one call. */
+  /** Whether it must run at most once per call. */
   readonly is_once: boolean;
 }
 
-/** How one try of a call has ended. */
+/** The result of one attempt. */
 export interface CallEnd {
-  /** `again`: nothing is decided yet. */
+  /** `again`: a temporary failure. */
   readonly outcome: 'done' | 'refused' | 'again';
-  /** What it printed, without the end of the last line; undefined: that is no text, or too long. */
+  /** Its standard output without the final newline; undefined if that is too long or not UTF-8. */
   readonly answer: string | undefined;
-  /** Such as `exited with code 3`, or `503 Service Unavailable`. */
+  /** For example `exited with code 3` or `503 Service Unavailable`. */
   readonly reason: string;
-  /** Whether there was a process, which may have done something. */
+  /** Whether a process was started and so may have had an effect. */
   readonly has_begun: boolean;
 }
 
 export interface CallRunOptions {
   readonly program: CallProgram;
-  /** By which whoever is called knows that this is the same call. */
+  /** The idempotency key. */
   readonly key: string;
-  /** It gets this on standard input. */
+  /** The program's standard input. */
   readonly value: string;
   readonly timeout_ms?: number;
   readonly grace_ms?: number;
   readonly log: Log;
-  /** Called once, when the process and its group are gone. */
+  /** Called once, when the process and its process group have exited. */
   readonly onOver: (end: CallEnd) => void;
 }
 
-/** Codes by which programs say for good that they don't do what is asked, from EX_USAGE to EX_CONFIG in sysexits.h. */
+/** Exit codes that indicate a permanent refusal: EX_USAGE to EX_CONFIG in sysexits.h. */
 const FIRST_REFUSAL = 64;
 const LAST_REFUSAL = 78;
-/** EX_TEMPFAIL: it is to be tried again. */
+/** EX_TEMPFAIL, which requests a retry. */
 const NOT_NOW = 75;
 
-/** What the code of a program means for its call. `code`: undefined if a signal has ended it, or if it never began. */
+/**
+ * Maps an exit code to an outcome. `code` is undefined if the process was killed by a signal or never
+ * started.
+ */
 export function outcomeOfCode(code: number | undefined): CallEnd['outcome'] {
   if (code === 0) return 'done';
   const isRefusal = code !== undefined && code >= FIRST_REFUSAL && code <= LAST_REFUSAL && code !== NOT_NOW;
   return isRefusal ? 'refused' : 'again';
 }
 
-/** One try of a call: a process in a group of its own, which ends with the node. */
+/** One attempt of a call: a process in its own process group, which is terminated with the node. */
 export class CallRun {
   readonly #options: CallRunOptions;
   readonly #answer: Uint8Array[] = [];
@@ -82,7 +85,7 @@ export class CallRun {
   #isLate = false;
   #hasEnded = false;
   #gone: { readonly reason: string; readonly code: number | undefined } | undefined;
-  /** Of what it writes to. */
+  /** Number of output streams that are still open. */
   #open = 2;
   #isOver = false;
 
@@ -91,7 +94,7 @@ export class CallRun {
     void this.#begin();
   }
 
-  /** Nobody wants to know what comes of it any more. `onOver` follows all the same. */
+  /** Cancels the attempt. `onOver` is still called. */
   end(): void {
     this.#hasEnded = true;
     this.#child?.terminate();
@@ -139,13 +142,13 @@ export class CallRun {
     }, timeout_ms);
   }
 
-  /** There never was a process. */
+  /** Finishes an attempt whose process was never started. */
   #fail(reason: string): void {
     this.#open = 0;
     this.#onGone(reason, undefined);
   }
 
-  /** All is read, so that it never waits for a reader; only as much is kept as can be of use. */
+  /** Drains the stream so that the process never blocks, and retains only as much as can be used. */
   #take(stream: Readable, name: 'stdout' | 'stderr'): void {
     const { program, log } = this.#options;
     stream.once('close', () => {
@@ -170,7 +173,7 @@ export class CallRun {
     this.#finishIfDone();
   }
 
-  /** It is over when its last words have been read, too. */
+  /** An attempt is finished when the process has exited and both streams are closed. */
   #finishIfDone(): void {
     if (this.#gone === undefined || this.#open > 0 || this.#isOver) return;
     this.#isOver = true;
@@ -204,9 +207,9 @@ export class CallRun {
 }
 
 /**
- * Opens a file without a name that holds this text. A program can open it again as /dev/stdin, which fails with the platform's sockets,
- * and waits for ever with a named pipe whose other end is closed. The text is written when the name is gone: nothing of it stays if the
- * node is killed meanwhile.
+ * Opens an unlinked file that contains `text`. A program can reopen it as /dev/stdin, which fails for the
+ * sockets that Node.js uses and blocks forever for a named pipe without a writer. The text is written after
+ * the unlink, so nothing remains on disk if the node is killed.
  */
 async function openText(text: string): Promise<number> {
   const folder = await mkdtemp(join(tmpdir(), 'paxosd-call-'));
@@ -215,7 +218,7 @@ async function openText(text: string): Promise<number> {
   );
   try {
     const bytes = Buffer.from(text);
-    // At places that are named, as the program reads on from where the file stands.
+    // Positional writes leave the file offset at 0, where the program starts reading.
     for (let at = 0; at < bytes.length;)
       at += (await writeFile(file, bytes, at, bytes.length - at, at)).bytesWritten;
     return file;

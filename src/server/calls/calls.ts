@@ -7,77 +7,80 @@ import { Counters } from '../../common/counters.js';
 import { limitedLog, type Log } from '../../common/logging.js';
 import { CallQueue, type Attempt, type CallEntry } from './call-queue.js';
 
-/** Calls at a time: each is a process at least. */
+/** Maximum number of concurrent calls, each of which is at least one process. */
 const MAX_BUSY = 16;
 
-/** What is under way here is compared with the table of what is open so often at most. */
+/** Minimum interval between checks of the running calls against the pending ones. */
 const POLL_MS = 20;
 
 /**
- * All that is open is gone through less often the more there is. While a service is down, a hundred thousand calls may wait, and to go through
- * them takes a tenth of a second.
+ * The interval between full scans grows with the number of pending calls. During an outage 100,000 may be
+ * pending, and scanning them takes 100 ms.
  */
 const OPEN_PER_MS = 100;
 
-/** What the log doesn't say yet is said again: a leader may have dropped it. */
+/** Interval at which an entry is proposed again until it is logged, because a leader may drop it. */
 const REPEAT_MS = 1000;
 
-/** Names that are shown, and kept without need: an application may take its values for names. */
+/**
+ * Limit on call names that are displayed or retained while idle. An application may use arbitrary values as
+ * names.
+ */
 const MAX_SHOWN = 32;
 
 export interface CallsOptions {
-  /** By name. */
+  /** The call targets, by name. */
   readonly programs: ReadonlyMap<string, CallProgram>;
-  /** The calls that are open, by key; undefined: that isn't known, as the application is given the log again. */
+  /** The pending calls, by key; undefined while the application is replaying the log. */
   readonly open: () => ReadonlyMap<string, PendingCall> | undefined;
-  /** Has something logged about a call; it may get lost. */
+  /** Proposes an entry about a call. The proposal may be lost. */
   readonly say: (proposed: CallEntry) => void;
-  /** In which this node leads; undefined: it doesn't. */
+  /** The round in which this node leads; undefined if it does not. */
   readonly round: () => number | undefined;
-  /** By which whoever is called knows a call: no other one of any cluster has the same. */
+  /** Returns the idempotency key of a call. */
   readonly keyOf: (call: PendingCall) => string;
   readonly now_ms: () => number;
   readonly after: After;
   readonly log: Log;
-  /** What runs the programs, if not the system; for tests. */
+  /** Replaces the process runner in tests. */
   readonly run?: (options: CallRunOptions) => Pick<CallRun, 'end'>;
 }
 
-/** The open calls of one name, for people. */
+/** Summary of the pending calls with one name. */
 export interface CallsSummary {
   readonly name: string;
   readonly open: number;
-  /** Whether this node has a command for it. */
+  /** Whether this node has a target for the name. */
   readonly is_named: boolean;
-  /** Of the one that has waited longest: how often it was tried, when it is tried next, and why nothing came of it. */
+  /** Attempt count, time to the next attempt and last failure reason of the oldest call. */
   readonly tries: number;
   readonly next_in_ms: number | null;
   readonly reason: string;
-  /** For how long it has come to nothing. */
+  /** Time since that call first failed. */
   readonly failing_ms: number;
 }
 
-/** What a node says of the calls that it makes. */
+/** The status of a node's outbound calls. */
 export interface CallsStatus {
-  /** How many are open; none where another node leads. */
+  /** Number of pending calls; 0 on a follower. */
   readonly count: number;
   readonly open: readonly CallsSummary[];
-  /** How tries have ended here: `done`, `refused`, `unknown`, or `again`. */
+  /** Counts of attempts on this node by outcome: `done`, `refused`, `unknown` or `again`. */
   readonly ended: readonly { readonly name: string; readonly outcome: string; readonly times: number }[];
 }
 
 /**
- * Makes the calls that the application has wished, as long as this node leads. Each is made until its outcome is in
- * the log, here or at the next leader, always under the same key.
+ * Performs the application's outbound calls while this node leads. Each call is retried, here or by the next
+ * leader, with the same idempotency key until its outcome is logged.
  */
 export class Calls {
   readonly #options: CallsOptions;
   readonly #log: Log;
   readonly #queues = new Map<string, CallQueue>();
   readonly #attempts = new Map<string, Attempt>();
-  /** Those that are being made, or whose outcome the log doesn't have yet. */
+  /** Attempts that are running or whose outcome is not logged yet. */
   readonly #busy = new Set<Attempt>();
-  /** When all that is open is gone through next. */
+  /** Time of the next full scan of the pending calls. */
   #compare_ms = -Infinity;
   readonly #ended = new Counters<string>();
   #cancelPoll: (() => void) | undefined;
@@ -88,7 +91,7 @@ export class Calls {
     this.#log = limitedLog(options.log, options.now_ms);
   }
 
-  /** To be called when events were handled: more or less may be open, and another node may lead. */
+  /** Call after each batch of events, which may change the pending calls or the leader. */
   poll(): void {
     const { round, open } = this.#options;
     if (this.#attempts.size === 0 && !open()?.size) return;
@@ -99,7 +102,7 @@ export class Calls {
     });
   }
 
-  /** The next leader makes the calls. */
+  /** Cancels all attempts. The next leader repeats them. */
   stop(): void {
     for (const attempt of this.#attempts.values()) this.#close(attempt);
     this.#cancelPoll?.();
@@ -109,7 +112,7 @@ export class Calls {
     this.#queues.clear();
   }
 
-  /** How many names are kept. */
+  /** Number of call names being tracked. */
   get names(): number {
     return this.#queues.size;
   }
@@ -133,7 +136,7 @@ export class Calls {
     }));
   }
 
-  /** Undefined: this node has nobody to call, and was asked for nobody. */
+  /** Undefined if the node has no call targets and no pending calls. */
   get status(): CallsStatus | undefined {
     if (this.#options.programs.size === 0 && this.#attempts.size === 0) return undefined;
     const ended = Object.entries(this.#ended.all()).map(([how, times]) => {
@@ -145,7 +148,7 @@ export class Calls {
 
   #advance(): void {
     const open = this.#options.open();
-    // What runs goes on: an application that is given the log again opens and closes what is long past.
+    // Leave running attempts alone during replay, which opens and closes calls that finished long ago.
     if (open === undefined) return;
     for (const attempt of this.#busy) this.#follow(attempt, open.get(attempt.call.key));
     if (this.#options.now_ms() >= this.#compare_ms) this.#compare(open);
@@ -186,7 +189,7 @@ export class Calls {
     let busy = queues.reduce((sum, queue) => sum + queue.busy, 0);
     while (busy < MAX_BUSY) {
       const due = queues.filter(({ next_ms }) => next_ms <= now_ms);
-      // No name waits for the others to have none.
+      // Serve the queue with the fewest running calls first, so that none starves.
       const queue = due.reduce<CallQueue | undefined>(
         (best, one) => (best && best.busy <= one.busy ? best : one),
         undefined,
@@ -209,8 +212,8 @@ export class Calls {
   }
 
   /**
-   * What may be done once only begins when the log has that this node begins it. Where the log has another round, nobody knows how far it
-   * came.
+   * Starts an attempt. An at-most-once call runs only after this node's start record is logged. If the log
+   * has a start record from another round, the outcome is unknown.
    */
   #begin(attempt: Attempt): void {
     const { call, queue, begins } = attempt;
@@ -230,7 +233,7 @@ export class Calls {
     this.#settle(attempt, 'unknown', '', 'another leader has begun it, and nobody knows how far that came');
   }
 
-  /** The log may say more of a call than before; undefined: it is closed. */
+  /** Updates an attempt with the logged state of its call; `call` is undefined once it is finished. */
   #follow(attempt: Attempt, call: PendingCall | undefined): void {
     if (call === undefined) return this.#close(attempt);
     if (call === attempt.call) return;
@@ -274,7 +277,7 @@ export class Calls {
     }
   }
 
-  /** The application is to hear what came of it. */
+  /** Proposes the outcome, which the log delivers to the application. */
   #settle(attempt: Attempt, outcome: CallOutcome, answer: string, reason: string): void {
     const { call, queue, tries } = attempt;
     this.#ended.count(`${queue.name} ${outcome}`);
@@ -295,7 +298,7 @@ export class Calls {
     this.#log('warn', 'call-answer', text);
   }
 
-  /** Says it until the log has it. */
+  /** Proposes the entry repeatedly until it is logged. */
   #propose(attempt: Attempt, proposed: CallEntry): void {
     attempt.proposed = proposed;
     this.#options.say(proposed);
@@ -304,7 +307,7 @@ export class Calls {
     });
   }
 
-  /** It is decided, or somebody else's. */
+  /** Discards an attempt whose outcome is logged or that the next leader will repeat. */
   #close(attempt: Attempt): void {
     attempt.queue.close(attempt);
     attempt.run?.end();

@@ -1,11 +1,11 @@
 import type { CallsSummary } from './calls.js';
 
-/** A call that comes to nothing for longer than this is a trouble: services are deployed anew within a minute. */
+/** A call that fails for longer is reported as a problem. Redeploying a service takes less. */
 const LONG_MS = 60_000;
 
 const TIMES = ['', 'once', 'twice'];
 
-/** The open calls in a line for people, such as `1 call: pay, tried twice, again in 3 s (503 Service Unavailable)`; empty: there are none. */
+/** Summarizes the pending calls in one line; empty if there are none. */
 export function callsText(calls: readonly CallsSummary[]): string {
   const count = calls.reduce((sum, { open }) => sum + open, 0);
   if (count === 0) return '';
@@ -23,7 +23,7 @@ function stateOf({ is_named, tries, next_in_ms, reason }: CallsSummary): string 
   return `, tried ${TIMES[tried] ?? `${tried} times`}, ${again} (${reason})`;
 }
 
-/** What is wrong with calls, and what an operator can do. */
+/** Lists problems with calls, each with a remedy. */
 export function callProblems(
   calls: readonly CallsSummary[],
 ): { readonly text: string; readonly advice: string; readonly command?: string }[] {

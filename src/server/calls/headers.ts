@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { validateHeaderName, validateHeaderValue } from 'node:http';
 
-/** What follows from the URL, the value and the call; to say it again could only contradict. */
+/** Headers that paxosd derives from the URL, the value and the call. They cannot be overridden. */
 const OWN = new Set([
   'connection',
   'content-length',
@@ -11,12 +11,12 @@ const OWN = new Set([
   'upgrade',
 ]);
 
-/** Headers by name; of one that is repeated, all values. */
+/** Header values by name; a repeated header has several. */
 export type Headers = Readonly<Record<string, readonly string[]>>;
 
 /**
- * Reads a file of headers, one `Name: value` a line. It may hold secrets: so what is wrong is said by the number of the line, and
- * nothing of the line is repeated. Rejects with an Error.
+ * Reads a file with one `Name: value` per line. Because it may contain secrets, errors cite the line number
+ * and never the value. Rejects with an Error.
  */
 export async function readHeaders(file: string): Promise<Headers> {
   const text = await readFile(file, 'utf8').catch((error: unknown) => {

@@ -1,14 +1,15 @@
 import { BlockList, isIPv4, isIPv6 } from 'node:net';
 import { addressBytes } from '../../keys/address-bytes.js';
 
-/** What an address is for that isn't everybody's; `reserved`: nobody is to be found there. */
+/** The category of a non-public address. `reserved` addresses have no legitimate hosts. */
 export type InternalKind = 'loopback' | 'metadata' | 'link-local' | 'private' | 'reserved';
 
-/** The first list that has an address names it. */
+/** The first matching list determines the category. */
 const LISTS: readonly (readonly [InternalKind, BlockList])[] = [
-  // Systems take "no address" for their own machine.
+  // Operating systems route the unspecified address to the local machine.
   ['loopback', listOf('0.0.0.0/8', '127.0.0.0/8', '::/127')],
-  // There machines of a cloud get secrets without showing any. One of these addresses is of a public network.
+  // Cloud metadata services, which return secrets without authentication. One of these addresses is in a
+  // public range.
   ['metadata', listOf('169.254.169.254/32', '168.63.129.16/32', '100.100.100.200/32', 'fd00:ec2::254/128')],
   ['link-local', listOf('169.254.0.0/16', 'fe80::/10')],
   [
@@ -31,18 +32,19 @@ const LISTS: readonly (readonly [InternalKind, BlockList])[] = [
   ],
 ];
 
-/** Whatever is public in IPv6 begins so. */
+/** The global unicast range of IPv6. */
 const PUBLIC = listOf('2000::/3');
 
-/** IPv6 addresses that lead to an IPv4 address, and where that stands in them, in bytes. */
+/** IPv6 ranges that embed an IPv4 address, and its byte offset. */
 const EMBEDDED_IPV4: readonly (readonly [BlockList, number])[] = [
   [listOf('::ffff:0:0/96', '64:ff9b::/96'), 12],
   [listOf('2002::/16'), 2],
 ];
 
 /**
- * What speaks against calling an address that a name has led to: the name may be somebody else's, and the address one of this
- * machine, of its network or of its cloud, where much is open to neighbours. Undefined: it is a public one.
+ * Classifies a resolved address for SSRF protection; undefined if it is public. A third party may control the
+ * host name and point it at this machine, its network or its cloud provider, where services often trust local
+ * clients.
  */
 export function internalKindOf(address: string): InternalKind | undefined {
   const [host = ''] = address.split('%');

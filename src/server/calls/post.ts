@@ -9,44 +9,47 @@ import type { Headers } from './headers.js';
 import { internalKindOf } from './internal-address.js';
 import type { Service } from './service.js';
 
-/** Longer answers are left out: no value of a log is longer. */
+/** Longer responses are dropped, because they could not be logged. */
 const MAX_ANSWER_BYTES = 1024 * 1024;
 
-/** Besides those from 500 on: too slow, still at work on the first try, too early, too many. */
+/**
+ * Statuses that are retried in addition to 5xx: timeout, conflict with a running attempt, too early and rate
+ * limited.
+ */
 const LATER_STATUSES: ReadonlySet<number> = new Set([408, 409, 425, 429]);
 
-/** All addresses of a name. */
+/** Resolves a host name to all its addresses. */
 export type Resolve = (name: string) => Promise<readonly LookupAddress[]>;
 
 export interface Posting extends Pick<Service, 'url' | 'inside'> {
   readonly headers: Headers;
   readonly value: Uint8Array;
-  /** The same for each try of one call. */
+  /** The idempotency key. */
   readonly key: string | undefined;
   readonly timeout_ms: number;
-  /** Absent: as the system says. */
+  /** Default: the system resolver. */
   readonly resolve?: Resolve;
 }
 
-/** What a service has said. */
+/** The response of a service. */
 export interface Posted {
-  /** `again`: nothing is decided yet. */
+  /** `again`: a temporary failure. */
   readonly outcome: 'done' | 'refused' | 'again';
-  /** Such as `503 Service Unavailable`. */
+  /** For example `503 Service Unavailable`. */
   readonly status: string;
-  /** Undefined: it is no text, or too long. */
+  /** The body; undefined if it is too long or not UTF-8. */
   readonly answer: string | undefined;
 }
 
-/** What a status means for a call. */
+/** Maps an HTTP status to an outcome. */
 export function outcomeOf(status: number): Posted['outcome'] {
   if (status >= 200 && status < 300) return 'done';
   return status >= 500 || LATER_STATUSES.has(status) ? 'again' : 'refused';
 }
 
 /**
- * Sends a value to a service by POST. Follows no redirect: the operator has named this address and no other. Rejects with an Error if
- * there is no whole answer, and then nobody knows what was done.
+ * POSTs a value to a service. Redirects are not followed, because the operator authorized only this URL.
+ * Rejects with an Error if no complete response arrives, in which case the outcome is unknown.
  */
 export async function post(posting: Posting): Promise<Posted> {
   const signal = AbortSignal.timeout(posting.timeout_ms);
@@ -66,10 +69,11 @@ function answerTo(posting: Posting, signal: AbortSignal): Promise<IncomingMessag
   const { url, headers, value, key } = posting;
   const options: RequestOptions & { readonly rejectUnauthorized: boolean } = {
     method: 'POST',
-    // A connection of its own, past proxies that the environment may name: what was checked is what is connected to.
+    // A dedicated connection bypasses any proxy in the environment, so the checked address is the one that is
+    // used.
     agent: false,
     lookup: guardedLookup(posting),
-    // Whatever the environment says.
+    // Overrides NODE_TLS_REJECT_UNAUTHORIZED.
     rejectUnauthorized: true,
     signal,
     headers: {
@@ -85,7 +89,7 @@ function answerTo(posting: Posting, signal: AbortSignal): Promise<IncomingMessag
   });
 }
 
-/** An address in the URL isn't looked up; the operator has written it, and may. */
+/** An IP address in the URL is not looked up and so not checked: the operator chose it explicitly. */
 function guardedLookup({ inside, resolve = systemResolve }: Posting): LookupFunction {
   return (name, options, callback) => {
     addressesOf(name, inside, resolve).then(
@@ -99,13 +103,16 @@ function guardedLookup({ inside, resolve = systemResolve }: Posting): LookupFunc
   };
 }
 
-/** Where a name leads; rejects if that may not be called. One bad address is enough: the next try could meet it. */
+/**
+ * Resolves a host name. Rejects if any address is internal and `inside` is not set, because any of them could
+ * be used.
+ */
 export async function addressesOf(
   name: string,
   inside: boolean,
   resolve: Resolve,
 ): Promise<readonly LookupAddress[]> {
-  // This name says which machine is meant, as an address does, and no network is asked.
+  // `localhost` is as explicit as an IP address and needs no DNS query.
   if (name === 'localhost')
     return [
       { address: '127.0.0.1', family: 4 },
@@ -122,14 +129,14 @@ export async function addressesOf(
 
 const systemResolve: Resolve = (name) => lookUp(name, { all: true });
 
-/** Undefined if it is no text, or too long. */
+/** Returns undefined if the body is too long or not UTF-8. */
 async function textOf(response: IncomingMessage): Promise<string | undefined> {
   const parts: Uint8Array[] = [];
   let length = 0;
   for await (const part of response as AsyncIterable<Uint8Array>) {
     parts.push(part);
     length += part.length;
-    // What follows could only make it longer; leaving the loop ends the connection.
+    // Leaving the loop closes the connection.
     if (length > MAX_ANSWER_BYTES) return undefined;
   }
   try {
@@ -139,7 +146,7 @@ async function textOf(response: IncomingMessage): Promise<string | undefined> {
   }
 }
 
-/** Codes of the platform for a certificate that nobody vouches for. */
+/** Node.js error codes for a certificate from an untrusted CA. */
 const UNKNOWN_AUTHORITY = /SELF_SIGNED|UNABLE_TO_(GET_ISSUER|VERIFY)/;
 
 function explain(error: unknown): string {

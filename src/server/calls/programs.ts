@@ -7,16 +7,16 @@ import { printable, type Log } from '../../common/logging.js';
 import { OptionError, type AgentOptions } from '../common/options.js';
 import { packageFolder } from '../common/version.js';
 
-/** `pay=https://pay.example/charges`, as a flag gives it. */
+/** A parsed flag value such as `pay=https://pay.example/charges`. */
 interface Named {
   readonly name: string;
   readonly command: string;
 }
 
-/** Names stand in metrics and in lines for people. */
+/** Restricted because names appear in metrics and log lines. */
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 
-/** Reads `NAME=COMMAND`. Throws an OptionError. */
+/** Parses `NAME=COMMAND`. Throws an OptionError. */
 export function readCall(text: string, flag: string): Named {
   const at = text.indexOf('=');
   const name = text.slice(0, Math.max(at, 0));
@@ -35,7 +35,10 @@ export function readCall(text: string, flag: string): Named {
 export const CALL = '--call';
 export const CALL_ONCE = '--call-once';
 
-/** What `--call` and `--call-once` name, ready to be run. Rejects with an OptionError before the node joins anything. */
+/**
+ * Validates and resolves the targets of `--call` and `--call-once`. Rejects with an OptionError before the
+ * node joins the cluster.
+ */
 export async function callPrograms(
   { calls = [], once_calls = [] }: Pick<AgentOptions, 'calls' | 'once_calls'>,
   log: Log,
@@ -70,7 +73,7 @@ async function programOf({ name, command }: Named, flag: string, log: Log): Prom
   return { name, file: checked.file, args: checked.args, env, is_post: false, is_once };
 }
 
-/** What would be refused at each call is refused now. */
+/** Rejects at startup a configuration that would fail on every call. */
 async function checkService(words: readonly string[], flag: string): Promise<void> {
   try {
     const { headers } = readService(words);

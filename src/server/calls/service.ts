@@ -1,21 +1,21 @@
 import { parseArgs } from 'node:util';
 import { printable } from '../../common/logging.js';
 
-/** A service that is called over HTTP, as an operator names it. */
+/** An HTTP call target, as configured by the operator. */
 export interface Service {
   readonly url: URL;
-  /** The file with more headers. */
+  /** Path of a file with additional headers. */
   readonly headers?: string | undefined;
-  /** Whether its name may lead to this machine or its network. */
+  /** Whether the host name may resolve to an internal address. */
   readonly inside: boolean;
 }
 
-/** Whether the first word of a call names a service rather than a program. */
+/** Whether the first word of a call target is a URL rather than a program. */
 export function isUrl(word: string): boolean {
   return /^[a-z][a-z0-9+.-]*:\/\//i.test(word);
 }
 
-/** Reads a service's URL. Throws an Error that says what is wrong. */
+/** Parses and validates a service URL. Throws an Error. */
 export function readUrl(text: string): URL {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (url === undefined || !['http:', 'https:'].includes(url.protocol))
@@ -27,7 +27,7 @@ export function readUrl(text: string): URL {
   return url;
 }
 
-/** Reads what follows `paxosd post`. Throws an Error that says what is wrong. */
+/** Parses the arguments of `paxosd post`. Throws an Error. */
 export function readService(words: readonly string[]): Service {
   const { values, positionals } = parseArgs({
     args: [...words],

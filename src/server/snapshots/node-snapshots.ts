@@ -27,50 +27,50 @@ import { SnapshotScheduler, type SavingApp } from './snapshot-scheduler.js';
 import { SnapshotTransfer, type TransferStatus } from './snapshot-transfer.js';
 import { peerAddress } from '../common/listening.js';
 
-/** Snapshots, which take the place of the log's beginning. */
+/** The state of a node's snapshots, which replace the start of its log. */
 export interface SnapshotStatus {
   /** The first entry of this node's log. */
   readonly log_from: number;
-  /** Oldest first. `bytes`: of the application's state. */
+  /** Oldest first. `bytes` is the size of the application's state. */
   readonly kept: readonly { readonly entry: number; readonly bytes: number }[];
-  /** One that is coming from another node, and how much of how much is there; null: none is. */
+  /** Progress of the snapshot being received; null if there is none. */
   readonly coming: TransferStatus | null;
 }
 
-/** The machine that a node runs on, as its snapshots need it. */
+/** The system services that snapshots need. */
 export interface Host {
   readonly storage: Storage;
   /** The node's data directory. */
   readonly directory: string;
-  /** Draws so many bytes, as hexadecimal digits. */
+  /** Returns `bytes` random bytes in hexadecimal. */
   readonly drawHex: (bytes: number) => string;
   readonly random: () => number;
   readonly now_ms: () => number;
-  /** How long a snapshot stays with which somebody has begun; see the keeper. */
+  /** How long a snapshot in use is retained; see `SnapshotScheduler`. */
   readonly hold_ms?: number;
   readonly copy: (options: CopyOptions) => Promise<void>;
   readonly log: Log;
 }
 
-/** The parts of a node that make and use its snapshots. */
+/** The node components that create and use snapshots. */
 export interface SnapshotDeps {
   readonly state: AgentState;
-  /** Where this node listens, by number. */
+  /** This node's resolved listen address. */
   readonly here: LocalEndpoint;
   readonly journal: Journal;
   readonly driver: Pick<Driver, 'dispatch' | 'install'>;
   readonly app: SavingApp;
-  /** How much the journal grows until a snapshot is due, at least. */
+  /** Minimum journal growth between snapshots. */
   readonly log_bytes: number;
-  /** Whether every other member, as it runs now, knows this format of data directories. */
+  /** Whether the running releases of all other members support this data directory format. */
   readonly allKnow: (format: number) => boolean;
 }
 
-/** All that a running node does with snapshots: its own, those that it gets, and those that it gives to others. */
+/** Creates, receives and serves the snapshots of a running node. */
 export class NodeSnapshots {
-  /** What the application can begin with. */
+  /** Selects the snapshot that the application loads. */
   readonly states: SnapshotSelector;
-  /** What takes the place of entries that this node lacks. */
+  /** Receives a snapshot in place of entries that this node lacks. */
   readonly transfer: SnapshotTransfer;
   readonly #flushes = new DurableWaits(() => this.#deps?.journal.durable ?? position(0));
   readonly #stopping = new AbortController();
@@ -85,12 +85,12 @@ export class NodeSnapshots {
     this.transfer = new SnapshotTransfer(snapshots, host.log);
   }
 
-  /** Finds those in a data directory. */
+  /** Opens the snapshots in a data directory. */
   static async open(host: Host): Promise<NodeSnapshots> {
     return new NodeSnapshots(await Snapshots.open({ ...host, draw: () => host.drawHex(4) }), host);
   }
 
-  /** Puts a new agent where its journal begins: with the snapshot that has taken the place of what is gone. */
+  /** Initialises a new agent from the snapshot that covers the compacted start of its journal. */
   async restore(state: AgentState, identity: Identity): Promise<void> {
     const { storage, directory } = this.host;
     const { first, before } = await readBase(storage, directory, membersOf(identity));
@@ -109,8 +109,8 @@ export class NodeSnapshots {
   }
 
   /**
-   * Connects the snapshots with the other parts. A snapshot that came whole in the last life, and was not installed any more,
-   * is installed now.
+   * Connects to the other components. Installs a snapshot that the previous incarnation received completely
+   * but did not install.
    */
   async attach(deps: SnapshotDeps): Promise<void> {
     this.#deps = deps;
@@ -129,16 +129,19 @@ export class NodeSnapshots {
       copy: (least) => this.#copy(deps, least),
       durable: (known) => this.#flushes.until(known),
     });
-    // The last life may have died between a new snapshot and giving up what it stands for.
+    // The previous incarnation may have crashed between saving a snapshot and compacting the log.
     await this.#scheduler.compact();
   }
 
-  /** The entries of those that are here, the oldest first. */
+  /** The entries of the local snapshots, oldest first. */
   get kept(): readonly Entry[] {
     return this.snapshots.whole.map(({ entry }) => entry);
   }
 
-  /** How long the application's state is: as it was when it was saved last, or else as much as the log, at most. */
+  /**
+   * Estimated size of the application's state: that of the last snapshot, or else that of the log as an upper
+   * bound.
+   */
   get state_bytes(): number {
     const { newest } = this.snapshots;
     if (newest !== undefined) return newest.app_bytes;
@@ -146,7 +149,7 @@ export class NodeSnapshots {
     return journal === undefined || state === undefined ? 0 : journal.bytesSince(state.learner.first);
   }
 
-  /** All entries below this one have led to the newest one. */
+  /** The entry of the newest snapshot; 0 if there is none. */
   get newest(): Entry {
     return this.snapshots.newest?.entry ?? entryOf(0);
   }
@@ -156,20 +159,20 @@ export class NodeSnapshots {
     return { kept, coming: this.transfer.status ?? null };
   }
 
-  /** To be called when the commit index has moved. */
+  /** Call when the commit index advances. */
   poll(): void {
     if (this.#deps !== undefined) this.transfer.overtaken(this.#deps.state.learner.committed);
     this.#scheduler?.poll();
   }
 
-  /** Everything up to `known` is on the disk. */
+  /** Call when all records up to `known` are durable. */
   durable(known: Position): void {
     this.#flushes.reached(known);
   }
 
   /**
-   * Opens a snapshot for another node. That node needs the entries behind it next, which stay in the log as long as the
-   * snapshot is being sent, and for a while longer.
+   * Opens a snapshot for a peer. The peer needs the following entries next, so they are retained during the
+   * transfer and for a while after it.
    */
   async lend(name: string, entry: Entry): Promise<OpenSnapshot | undefined> {
     const opened = await this.snapshots.open(name, entry);
@@ -187,18 +190,21 @@ export class NodeSnapshots {
     };
   }
 
-  /** Has the application save its state now, with its answers from an entry on. Resolves to the entry of that state. */
+  /** Saves a snapshot now, including the responses from `answers_from`. Resolves to its entry. */
   saveNow(answers_from?: Entry): Promise<Entry> {
     return this.#scheduler?.saveNow(answers_from) ?? Promise.reject(new Error('the node has yet to begin'));
   }
 
-  /** Copies a snapshot of `least` or a later entry, from this member if it can. Rejects with the reasons if nobody has one. */
+  /**
+   * Fetches a snapshot of entry `least` or later, preferably from the member `from`. Rejects with all reasons
+   * if no member has one.
+   */
   copy(least: Entry, from?: AgentIndex): Promise<void> {
     if (this.#deps === undefined) return Promise.reject(new Error('the node has yet to begin'));
     return this.#copy(this.#deps, least, from);
   }
 
-  /** The leader is asked last, as clients wait for it; `first` before all others. */
+  /** Tries `first` first, and the leader last because it is serving clients. */
   async #copy(
     { state, here, journal, driver }: SnapshotDeps,
     least: Entry,
@@ -209,7 +215,8 @@ export class NodeSnapshots {
     const leader = state.election.leader;
     const others = membership.members.map(indexOf).filter((peer) => peer !== self);
     const rank = (peer: AgentIndex): number => (peer === first ? 0 : peer === leader ? 2 : 1);
-    // The journal has to know as much before the snapshot has its place: otherwise it would be taken for one to begin with.
+    // The journal must durably reach the snapshot's entry first. Otherwise recovery would mistake the
+    // snapshot for one to install.
     const beforeAdopting = async (entry: Entry): Promise<void> => {
       if (entry > state.learner.committed) throw new Error(`entry ${entry} lies ahead of this node`);
       driver.dispatch({ type: 'saving' });
@@ -234,7 +241,7 @@ export class NodeSnapshots {
     throw new Error(reasons.join('; '));
   }
 
-  /** Nothing is made or received any more when this resolves. */
+  /** Resolves when no snapshot is being saved or received. */
   async stop(): Promise<void> {
     this.#stopping.abort();
     this.#flushes.end();

@@ -8,20 +8,22 @@ import type { SnapshotTransfer } from './snapshot-transfer.js';
 export interface CopyOptions {
   readonly self: LocalEndpoint;
   readonly peer: Address;
-  /** What the peer's log names as the sender. */
+  /** The sender name that the peer uses in its messages. */
   readonly name: Address;
-  /** The list of the cluster, as greetings have it. */
+  /** The cluster's member list, in the format of a greeting. */
   readonly members: string;
-  /** The least entry of which a snapshot is of use. */
+  /** The lowest acceptable snapshot entry. */
   readonly least: Entry;
   readonly transfer: Pick<SnapshotTransfer, 'begun' | 'take'>;
-  /** Ends the copying when it is aborted. */
+  /** Cancels the transfer. */
   readonly signal: AbortSignal;
-  /** Opens the stream; a simulator has its own. */
+  /** Opens the stream; replaced by the simulator. */
   readonly open?: (options: FetchOptions) => LogFetch;
 }
 
-/** Gets a snapshot that a peer has made. Rejects with the reason if it has none that is of use, or it didn't come whole. */
+/**
+ * Fetches a snapshot from a peer. Rejects if the peer has no acceptable one or the transfer is incomplete.
+ */
 export function copySnapshot(options: CopyOptions): Promise<void> {
   const { self, peer, name, members, least, transfer, signal, open = fetchLog } = options;
   let stop = (): void => undefined;
@@ -54,6 +56,6 @@ export function copySnapshot(options: CopyOptions): Promise<void> {
     });
     signal.addEventListener('abort', stop);
   });
-  // A node copies again and again, for as long as it lives.
+  // The signal lives as long as the node, so its listeners would accumulate.
   return copied.finally(() => signal.removeEventListener('abort', stop));
 }

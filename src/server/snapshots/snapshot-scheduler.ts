@@ -12,29 +12,32 @@ import type { Log } from '../../common/logging.js';
 import type { Snapshots } from '../../snapshots/snapshots.js';
 import { nextConfiguration } from '../members/plan.js';
 
-/** Four segments, or some 270,000 small entries: what an application has to be given again at most takes seconds. */
+/** Four segments, or about 270,000 small entries, which an application replays within seconds. */
 export const SNAPSHOT_LOG_BYTES = 64 * 1024 * 1024;
 
-/** Each time a factor is drawn up to this one, so that nodes seldom save at the same time. */
+/** Upper bound of a random factor on the threshold, so that nodes rarely save at the same time. */
 const MAX_JITTER = 1.5;
 
-/** A leader whose application saves answers nobody meanwhile: it does so only if none of the others has in time. */
+/**
+ * Saving blocks the leader's application, so the leader saves only at this multiple of the threshold, if no
+ * follower has.
+ */
 const LEADER_GROWTH = 2;
 
-/** A node that finds no snapshot to copy asks again when the log has grown by so much more. */
+/** If there was no snapshot to fetch, retry after this much further growth, relative to the threshold. */
 const COPY_RETRY_GROWTH = 0.25;
 
-/** After a failure the log has to grow by so much more. */
+/** After a failed save, retry after this much further growth. */
 const FAILURE_RETRY_GROWTH = 2;
 
 const HOLD_MS = 10 * 60_000;
 
 export interface SavingApp {
-  /** Whether it is there, has said that it can save its state, and could do so now. */
+  /** Whether the application is connected, supports snapshots and can save one now. */
   readonly can_save: boolean;
   /**
-   * Has it write its state after all entries below `entry` to a file. Has to be called while nothing behind them is
-   * committed. Resolves to what it had wished by then and not heard of. Rejects with the reason if nothing comes of it.
+   * Saves the state after all entries below `entry` to a file. `entry` must be the commit index. Resolves to
+   * the alarms and calls pending at that point; rejects on failure.
    */
   save(entry: Entry, file: string): Promise<readonly PendingAction[]>;
 }
@@ -44,32 +47,32 @@ export interface SnapshotSchedulerOptions {
   readonly journal: Pick<Journal, 'appended' | 'bytesSince' | 'compact'>;
   readonly snapshots: Snapshots;
   readonly app: SavingApp;
-  /** How much the journal grows until a snapshot is due, at least. */
+  /** Minimum journal growth between snapshots. */
   readonly log_bytes: number;
   readonly dispatch: (event: Event) => void;
-  /** Whether every other member, as it runs now, knows this format of data directories. */
+  /** Whether the running releases of all other members support this data directory format. */
   readonly allKnow: (format: number) => boolean;
-  /** Copies a snapshot of `least` or a later entry from another node. Rejects if nobody has one. */
+  /** Fetches a snapshot of entry `least` or later from a peer. Rejects if none has one. */
   readonly copy: (least: Entry) => Promise<void>;
-  /** Resolves when the journal has everything up to there on the disk. */
+  /** Resolves when the journal is durable up to `position`. */
   readonly durable: (position: Position) => Promise<void>;
   readonly now_ms: () => number;
   readonly random: () => number;
-  /** A snapshot, and the log behind it, stay for so long after a node began with it: it needs that log next. */
+  /** How long a snapshot and the log after it are retained once a node starts from it. */
   readonly hold_ms?: number;
-  /** Draws so many bytes, as hexadecimal digits. */
+  /** Returns `bytes` random bytes in hexadecimal. */
   readonly drawHex: (bytes: number) => string;
   readonly log: Log;
 }
 
-/** Sees to it that there are snapshots, and that the log ends behind them (spec.md, "Snapshots"). */
+/** Decides when to save or fetch a snapshot, and compacts the log (spec.md, "Snapshots"). */
 export class SnapshotScheduler {
   readonly #options: SnapshotSchedulerOptions;
   #busy: Promise<unknown> | undefined;
   #stopped = false;
-  /** The snapshot that is due next waits for so much more than the least growth. */
+  /** The growth, relative to the threshold, at which the next snapshot is due. */
   #delay: number;
-  /** Until when the snapshot of an entry stays. */
+  /** Retention deadline, by snapshot entry. */
   readonly #held = new Map<Entry, number>();
 
   constructor(options: SnapshotSchedulerOptions) {
@@ -81,12 +84,12 @@ export class SnapshotScheduler {
     return 1 + this.#options.random() * (MAX_JITTER - 1);
   }
 
-  /** Whether a snapshot is being made or copied. */
+  /** Whether a snapshot is being saved or fetched. */
   get busy(): boolean {
     return this.#busy !== undefined;
   }
 
-  /** To be called when the commit index has moved. */
+  /** Call when the commit index advances. */
   poll(): void {
     const { learner, catchup } = this.#options.state;
     if (this.#busy !== undefined || this.#stopped || catchup.installs) return;
@@ -96,8 +99,8 @@ export class SnapshotScheduler {
   }
 
   /**
-   * Has the application save its state now, whoever waits for it. Resolves to the entry of that state. `answers_from`: whoever gets it
-   * has its answers to earlier entries already.
+   * Saves a snapshot now, even if that delays clients. Resolves to its entry. Responses before `answers_from`
+   * are omitted because the recipients have them.
    */
   async saveNow(answers_from?: Entry): Promise<Entry> {
     await this.#busy;
@@ -110,7 +113,10 @@ export class SnapshotScheduler {
     return saving;
   }
 
-  /** Another node, or the application here, begins with the snapshot of this entry: it and the log behind it stay for a while. */
+  /**
+   * Retains a snapshot and the log after it for a while, because a peer or the local application is starting
+   * from it.
+   */
   hold(entry: Entry): void {
     const { now_ms, hold_ms = HOLD_MS } = this.#options;
     this.#held.set(entry, now_ms() + hold_ms);
@@ -121,7 +127,7 @@ export class SnapshotScheduler {
     await this.#busy;
   }
 
-  /** Nothing may be compacted before the cluster has said in its log that all members can do without. */
+  /** Compaction is allowed only after a configuration entry confirms that all members support snapshots. */
   #configure(): void {
     const { state, app, allKnow, dispatch, drawHex } = this.#options;
     if (state.proposer.reign === undefined || !app.can_save || !allKnow(FORMAT)) return;
@@ -130,22 +136,25 @@ export class SnapshotScheduler {
 
   #isDue(): boolean {
     const { state, snapshots } = this.#options;
-    // The list of members is newer than the entries that this node has read so far.
+    // The membership is newer than the applied entries, so a snapshot would be inconsistent.
     if (state.learner.is_membership_ahead) return false;
     const since = snapshots.newest?.entry ?? state.learner.first;
     return state.learner.committed > since && this.#growth >= this.#delay;
   }
 
-  /** How much the journal has grown since the last snapshot, in terms of what makes the next one due. */
+  /** Journal growth since the last snapshot, relative to the threshold. */
   get #growth(): number {
     const { state, journal, snapshots, log_bytes } = this.#options;
     const { newest } = snapshots;
-    // At most as much is written for snapshots as for the log.
+    // This keeps snapshot writes from exceeding log writes.
     const due_bytes = Math.max(log_bytes, newest?.app_bytes ?? 0);
     return journal.bytesSince(newest?.entry ?? state.learner.first) / due_bytes;
   }
 
-  /** Whether clients don't wait for the application here; or have to, as nobody else saves. */
+  /**
+   * Whether saving is acceptable: no clients wait for the local application, or no other node has saved in
+   * time.
+   */
   get #mayDisturb(): boolean {
     const { state } = this.#options;
     const answers = state.proposer.reign !== undefined && state.learner.membership.members.length > 1;
@@ -172,7 +181,8 @@ export class SnapshotScheduler {
     await snapshots.makeFolder();
     const began_ms = now_ms();
     dispatch({ type: 'saving' });
-    // From here on nothing may come between: the table, and where the application stands in the log, belong together.
+    // No await until `app.save` is called: the session table and the application's position must refer to the
+    // same entry.
     const { committed: entry } = state.learner;
     const { given } = state.clients.answers;
     const snapshot = snapshotOf(state, configuration, given.below(entry, answers_from));
@@ -192,7 +202,10 @@ export class SnapshotScheduler {
     }
   }
 
-  /** Cuts the log before the oldest snapshot that is kept. Two are kept, and those with which a node has just begun. */
+  /**
+   * Compacts the log up to the oldest retained snapshot. The newest two are retained, plus any that are on
+   * hold.
+   */
   async compact(): Promise<void> {
     const { state, journal, snapshots, dispatch, now_ms } = this.#options;
     for (const [entry, until_ms] of this.#held) if (until_ms < now_ms()) this.#held.delete(entry);

@@ -3,23 +3,23 @@ import type { Log } from '../../common/logging.js';
 import type { LoadFile } from '../../net/log/app-files.js';
 import type { Loadable, Snapshots } from '../../snapshots/snapshots.js';
 
-/** An application that could not begin with a state so often is given an older one. */
+/** After this many load failures, the application is given an older snapshot. */
 const MAX_FAILURES = 3;
 
-/** Which state the application begins with: the newest one with which it can (spec.md, "Snapshots"). */
+/** Selects the newest snapshot that the application can load (spec.md, "Snapshots"). */
 export class SnapshotSelector {
   readonly #failures = new Map<string, number>();
 
   constructor(
     private readonly snapshots: Snapshots,
     private readonly log: Log,
-    /** The application begins with the state after all entries below this one, and needs those from there on next. */
+    /** Called with the entry of the selected snapshot. The application needs the log from there next. */
     private readonly onChosen: (entry: Entry) => void,
   ) {}
 
   /**
-   * `isRight`: whether the application may begin with the state of an entry. Gives back `answers`, those that were given before, for
-   * clients that ask for them again, and how many `bytes` the file has.
+   * `isRight` filters the snapshots by entry. The result includes the file's size in `bytes` and the cached
+   * responses in `answers`, for clients that retry.
    */
   async choose(
     isRight: (entry: Entry) => boolean = () => true,
@@ -27,7 +27,7 @@ export class SnapshotSelector {
     const whole = await this.snapshots.newestLoadable(
       ({ app_file, entry }) => isRight(entry) && (this.#failures.get(app_file) ?? 0) < MAX_FAILURES,
     );
-    // If it can't with any, it may be another program by now: all get another chance.
+    // If all have failed, retry them all, because the program may have been replaced.
     if (whole === undefined) this.#failures.clear();
     if (whole !== undefined) this.onChosen(whole.entry);
     if (whole === undefined) return undefined;

@@ -1,7 +1,7 @@
 import type { Entry } from '../../core/types/ids.js';
 import type { OpenSnapshot } from '../../net/log/snapshot-stream.js';
 
-/** Snapshots that are being sent at a time. Each has two files open; seldom more than one member lacks so much. */
+/** Maximum number of concurrent outgoing transfers. Each holds two files open, and more than one is rare. */
 const MAX_TRANSFERS = 8;
 
 type OpenForPeer = (name: string, entry: Entry) => Promise<OpenSnapshot | undefined>;
@@ -13,11 +13,11 @@ interface Transfer {
 }
 
 /**
- * Bounds how many snapshots are lent, as a node that asks for one and takes nothing of it keeps its files open. The snapshot
- * that was read longest ago makes room: a node that still wants it connects again, and goes on where it was.
+ * Limits concurrent transfers, because a stalled receiver keeps the snapshot files open. The least recently
+ * read transfer is evicted; its receiver can reconnect and resume.
  */
 export function limitSnapshotTransfers(open: OpenForPeer, max = MAX_TRANSFERS): OpenForPeer {
-  /** In the order in which they were read last. */
+  /** Least recently read first. */
   const all = new Set<Transfer>();
 
   const close = async (transfer: Transfer): Promise<void> => {
@@ -37,7 +37,7 @@ export function limitSnapshotTransfers(open: OpenForPeer, max = MAX_TRANSFERS): 
       name: snapshot.name,
       entry: snapshot.entry,
       read: async (file, offset) => {
-        // Its descriptor may be that of another file by now.
+        // The descriptor may have been reused for another file.
         if (transfer.is_closed) throw new Error('others needed its place; ask again');
         all.delete(transfer);
         all.add(transfer);

@@ -7,11 +7,11 @@ import type { SnapshotPart, SnapshotSink } from '../../driver/ports.js';
 import type { IncomingSnapshot } from '../../snapshots/incoming-snapshot.js';
 import type { Snapshots } from '../../snapshots/snapshots.js';
 
-/** How far a snapshot is that comes from another node. */
+/** Progress of an incoming snapshot. */
 export interface TransferStatus {
   readonly entry: number;
   readonly bytes: number;
-  /** How many there will be; absent as long as nobody has said. */
+  /** Absent until the sender has reported the size. */
   readonly total_bytes?: number;
 }
 
@@ -19,26 +19,26 @@ function isRefusal(error: unknown): boolean {
   return error instanceof JournalError && error.code === 'unreadable';
 }
 
-/** Receives a snapshot, over as many streams as it takes, and puts it in its place (spec.md, "Installing a snapshot"). */
+/** Receives a snapshot, resuming across streams, and stores it (spec.md, "Installing a snapshot"). */
 export class SnapshotTransfer {
   #incoming: IncomingSnapshot | undefined;
-  /** From which entry on each peer was last asked for the log. */
+  /** The entry from which the log was last requested, by peer. */
   readonly #asked = new Map<AgentIndex, Entry>();
-  /** Whether another snapshot may take the place of the one that has begun to come. */
+  /** Whether another snapshot may replace the partly received one. */
   #may_restart = true;
-  /** Parts are taken one after the other, also when one comes over the next stream. */
+  /** Serializes the parts, even across streams. */
   #taking: Promise<unknown> = Promise.resolve();
-  /** The part that is being written. */
+  /** The write in progress. */
   #writing: Promise<unknown> = Promise.resolve();
 
-  /** `beforeAdopting`: what has to be done, or to hold, before a snapshot that has come gets its place. */
+  /** `beforeAdopting` is awaited before a complete snapshot is stored, and may reject it. */
   constructor(
     private readonly snapshots: Snapshots,
     private readonly log: Log,
     private readonly beforeAdopting: (entry: Entry) => Promise<void> = () => Promise.resolve(),
   ) {}
 
-  /** The part that earlier streams have brought. The next stream goes on there, if its sender has the same snapshot. */
+  /** The progress of earlier streams. The next stream resumes there if its sender has the same snapshot. */
   get begun(): SnapshotSink['begun'] {
     const { name: snapshot, app_bytes: offset = 0 } = this.#incoming ?? {};
     return snapshot === undefined || offset === 0 ? undefined : { snapshot, offset };
@@ -50,7 +50,7 @@ export class SnapshotTransfer {
     return { entry, bytes, ...(total_bytes !== undefined && { total_bytes }) };
   }
 
-  /** Goes on with what an earlier life of the node has received. */
+  /** Resumes a transfer that an earlier incarnation started. */
   resume(incoming: IncomingSnapshot): void {
     this.#incoming = incoming;
     const { entry, app_bytes: bytes, total_bytes = 0 } = incoming;
@@ -59,9 +59,10 @@ export class SnapshotTransfer {
   }
 
   /**
-   * Decides what a peer is to send if its log doesn't go back to `first`. At first that is only the rest of a snapshot that has
-   * begun to come, if any: another peer may still have the log. Peers are asked in turn. So if a peer is asked for the same
-   * entry again, no peer had the log or the rest of the snapshot, and any snapshot will do.
+   * Decides which snapshot a peer may send if its log does not reach back to `first`. Initially that is only
+   * the rest of a partly received snapshot, because another peer may still have the log. Peers are tried in
+   * turn, so a second request to the same peer for the same entry means that none had the log or that
+   * snapshot; then any snapshot is accepted.
    */
   ask(peer: AgentIndex, first: Entry): Pick<SnapshotSink, 'begun'> | undefined {
     const { begun } = this;
@@ -70,7 +71,7 @@ export class SnapshotTransfer {
     return begun !== undefined || this.#may_restart ? { begun } : undefined;
   }
 
-  /** The log has come to `committed` without a snapshot: one of less is of no use any more. */
+  /** Discards a partly received snapshot once the commit index has reached its entry. */
   overtaken(committed: Entry): void {
     const incoming = this.#incoming;
     if (incoming === undefined || incoming.entry > committed) return;
@@ -80,7 +81,7 @@ export class SnapshotTransfer {
     });
   }
 
-  /** Takes a part. Resolves, when that was the last one and all is durable, to what the snapshot says. */
+  /** Stores a part. After the last part is durable, resolves to the snapshot's contents. */
   take(part: SnapshotPart): Promise<Snapshot | undefined> {
     const taken = this.#taking.then(() => this.#take(part));
     this.#taking = taken.catch(() => undefined);
@@ -105,7 +106,8 @@ export class SnapshotTransfer {
       });
       return said;
     } catch (error) {
-      // A file that the system refuses to open or to read is still there: the next stream goes on behind it.
+      // Keep the partial file if the kernel only refused to open or read it, so that the next stream can
+      // resume.
       if (!isRefusal(error)) await this.#discard();
       throw error;
     }
@@ -120,12 +122,12 @@ export class SnapshotTransfer {
     return incoming;
   }
 
-  /** Resolves when all that has come so far is seen to. */
+  /** Resolves when all parts received so far have been processed. */
   async settled(): Promise<void> {
     await this.#taking;
   }
 
-  /** Nothing more comes: what is there of it goes. */
+  /** Abandons the transfer and removes the partial snapshot. */
   async giveUp(): Promise<void> {
     await this.settled();
     await this.#discard();
@@ -139,9 +141,9 @@ export class SnapshotTransfer {
     await this.snapshots.discard(incoming);
   }
 
-  /** The node stops: when it starts again, it goes on with what has come so far. */
+  /** Closes the partial snapshot, which the next incarnation resumes. */
   async stop(): Promise<void> {
-    // Its file may not be closed under it: that would be taken for damage.
+    // Closing the file during a write would be mistaken for corruption.
     await this.#writing.catch(() => undefined);
     await this.#incoming?.close();
   }

@@ -8,67 +8,74 @@ import { deadlineOf, type PendingActions } from '../../net/log/pending-actions.j
 import { Durations } from '../../common/durations.js';
 import { NO_ALARMS, type AlarmsStatus } from './format.js';
 
-/** So many may be on their way through the log: the application hears them one after the other, and clients have their turn, too. */
+/**
+ * Maximum number of alarms in flight. The application processes them sequentially, and client requests must
+ * not starve.
+ */
 const MAX_PROPOSED = 256;
 
-/** While the application has yet to hear more of them, no more are logged: many that are logged together cost less than a few each time. */
+/** No more alarms are proposed while more than this many are in flight, because large batches are cheaper. */
 const REFILL_THRESHOLD = MAX_PROPOSED / 2;
 
-/** What becomes due within this time after something else is logged together: it costs little more than one alarm. */
+/** Alarms that become due within this interval are proposed as one batch. */
 const GATHER_MS = 5;
 
 /**
- * What the application hasn't heard by then is logged once more. That does no harm, and the first time may have got lost, as a leader
- * that is about to hand over gives up what it hasn't proposed.
+ * An undelivered alarm is proposed again after this time. Duplicates are harmless, and a leader drops its
+ * queued proposals during a leadership transfer.
  */
 const RETRY_MS = 2_000;
 
-/** No timer waits longer: the cluster's clock may be put right meanwhile. */
+/** Maximum timer duration, because the cluster time may be corrected meanwhile. */
 const MAX_WAIT_MS = 10_000;
 
 export interface AlarmSchedulerOptions {
-  /** In which this node leads; undefined: it doesn't. */
+  /** The current leadership term; undefined if this node does not lead. */
   readonly reign: () => Pick<LeaderState, 'round' | 'gap' | 'inherited'> | undefined;
-  /** The application here. */
+  /** The local application. */
   readonly app: {
-    /** What it has wished and not heard of yet; undefined: none is there that answers clients. */
+    /** Its pending alarms and calls; undefined if no active application is connected. */
     readonly wishes: PendingActions | undefined;
-    /** Every entry below this is dealt with; undefined: it is still being given the log again, and what is open there is long past. */
+    /**
+     * It has processed all entries below this one. Undefined during replay, when its pending actions are out
+     * of date.
+     */
     readonly done: Entry | undefined;
   };
   readonly dispatch: (event: Event) => void;
-  /** What the cluster's clock shows, in milliseconds since 1970, UTC. */
+  /** The cluster time, in Unix milliseconds. */
   readonly time_ms: () => number;
-  /** Of a timer that never jumps. */
+  /** A monotonic clock. */
   readonly now_ms: () => number;
   readonly after: After;
 }
 
-/** An alarm, or a call whose time is over, that this leader has logged. */
+/** An alarm or a call timeout that this leader has proposed. */
 interface Proposed {
   readonly at_ms: number;
   readonly is_alarm: boolean;
-  /** When, by the steady timer. */
+  /** Monotonic time of the proposal. */
   readonly proposed_ms: number;
 }
 
 /**
- * A leader logs what is due for its application, in the order of time (spec.md, "Alarms"). Whether the application hears it is decided by
- * what is open when the entry is come to, so nothing rings twice, whoever logs it.
+ * Proposes the application's due alarms and call timeouts in time order while this node leads (spec.md,
+ * "Alarms"). An entry is delivered only if its action is still pending when the entry is applied, so no alarm
+ * fires twice, whichever leader proposed it.
  */
 export class AlarmScheduler {
   readonly #options: AlarmSchedulerOptions;
-  /** By key, in the order of the log: what was logged here, and is still open. */
+  /** Proposed actions that are still pending, by key, in log order. */
   readonly #proposed = new Map<string, Proposed>();
   #timer: { readonly at_ms: number; readonly cancel: () => void } | undefined;
-  /** In which this node led when it looked last. */
+  /** The leadership round at the last poll. */
   #round: number | undefined;
-  /** How far the application was then. */
+  /** The application's progress at the last poll. */
   #done: Entry | undefined;
-  /** When something was due last, by the steady timer. */
+  /** Monotonic time of the last batch. */
   #gathered_ms = -Infinity;
   #is_stopped = false;
-  /** From the time of an alarm until the application has heard it here. */
+  /** Latency from an alarm's due time to its delivery to the local application. */
   readonly delay = new Durations();
 
   constructor(options: AlarmSchedulerOptions) {
@@ -76,8 +83,8 @@ export class AlarmScheduler {
   }
 
   /**
-   * What this node carries out: it leads, and its application has answered all that the reign began with. Undefined: another node does, or
-   * nobody yet.
+   * The pending actions that this node must execute. Undefined unless it leads and its application has
+   * processed all entries from earlier terms.
    */
   get wishes(): PendingActions | undefined {
     const { wishes } = this.#options.app;
@@ -90,7 +97,7 @@ export class AlarmScheduler {
     return reign !== undefined && app.done !== undefined && app.done >= reign.gap + reign.inherited.length;
   }
 
-  /** Where another node has the alarms ring, there are none. */
+  /** A follower reports no alarms. */
   get status(): AlarmsStatus {
     const { app, time_ms } = this.#options;
     const { wishes } = app;
@@ -100,7 +107,7 @@ export class AlarmScheduler {
     return { open, next_ms, late_ms, is_heard };
   }
 
-  /** Has something logged about a wish. It may get lost. */
+  /** Proposes a system entry about a scheduled action. The proposal may be lost. */
   say(own: Omit<SystemEntry, 'time_ms'>): void {
     this.#options.dispatch(this.#eventOf(own));
   }
@@ -109,11 +116,11 @@ export class AlarmScheduler {
     return { type: 'say', decree: decreeOfSystemEntry({ ...own, time_ms: this.#options.time_ms() }) };
   }
 
-  /** To be called when events were handled: something may be due that wasn't. */
+  /** Call after each batch of events. */
   poll(): void {
     const { wishes } = this;
     const round = this.#options.reign()?.round;
-    // What an earlier reign has logged may have got lost with it.
+    // Proposals of an earlier term may have been lost.
     if (this.#is_stopped || wishes === undefined || round !== this.#round) this.#reset();
     this.#round = round;
     if (this.#is_stopped || wishes === undefined) return;
@@ -126,7 +133,7 @@ export class AlarmScheduler {
     this.#pollAfter(look_ms > 0 ? look_ms : this.#proposeDue(wishes));
   }
 
-  /** `most`: after so many that are open none is looked for. As a rule, those behind are heard later. */
+  /** Stops after `most` actions that are still pending, because later ones are usually pending too. */
   #removeDelivered(wishes: PendingActions, most: number): void {
     let open = 0;
     for (const [key, { at_ms, is_alarm }] of this.#proposed) {
@@ -139,7 +146,7 @@ export class AlarmScheduler {
     }
   }
 
-  /** Returns after how long there is more to say. */
+  /** Proposes the due actions. Returns the delay until the next poll. */
   #proposeDue(wishes: PendingActions): number {
     const { time_ms, now_ms, dispatch } = this.#options;
     this.#gathered_ms = now_ms();
@@ -156,7 +163,7 @@ export class AlarmScheduler {
       this.#proposed.set(wish.key, { ...about, proposed_ms: now_ms() });
       events.push(this.#eventOf({ of: wish.key }));
     }
-    // Together they are written to the disk once.
+    // One event, so that they share one journal write.
     if (events.length > 0) dispatch({ type: 'several', events });
     return Math.min(RETRY_MS, Math.max(GATHER_MS, next_ms - time_ms()));
   }
@@ -179,7 +186,7 @@ export class AlarmScheduler {
     this.#timer = { at_ms, cancel };
   }
 
-  /** Nothing is logged any more. */
+  /** Stops proposing. */
   stop(): void {
     this.#is_stopped = true;
     this.#reset();

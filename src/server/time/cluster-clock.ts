@@ -3,43 +3,46 @@ import type { AgentIndex } from '../../core/types/ids.js';
 import { mutants } from '../../core/types/mutants.js';
 import { quorumSize } from '../../core/types/quorum.js';
 
-/** Clocks that differ by no more agree: those that are kept by NTP do, and a second is nothing to people. */
+/** Clocks within this distance agree. Clocks synchronized by NTP do, and users do not notice a second. */
 export const AGREEMENT_MS = 1_000;
 
-/** What a member has said counts for so long: it greets once a second at least. */
+/** How long a member's clock reading stays valid. Greetings arrive at least once per second. */
 export const VALID_MS = 10_000;
 
-/** How often this node looks at its own clock again. */
+/** Interval at which the local wall clock is read again. */
 const POLL_MS = 1_000;
 
-/** While the clock is behind the log, its time goes on at this speed. */
+/** The rate at which the time advances while the clock is behind the log. */
 const SLOW = 1 / 2;
 
 export interface ClusterClockOptions {
   readonly self: AgentIndex;
   readonly voters: () => readonly AgentIndex[];
-  /** The time as the log has it; undefined: it has none. */
+  /** The time in the log, if it has one. */
   readonly logged: () => LoggedTime | undefined;
-  /** A timer that never jumps. */
+  /** A monotonic clock. */
   readonly now_ms: () => number;
-  /** What the clock of this machine shows, in milliseconds since 1970, UTC. */
+  /** The local wall clock, in Unix milliseconds. */
   readonly wall_ms: () => number;
 }
 
 /**
- * The time on which a cluster agrees (spec.md, "Time"). A steady timer carries it on, and it is set to the median of those clocks that
- * agree, if a majority does. So one clock that jumps changes nothing. It never goes back.
+ * The cluster time (spec.md, "Time"). It advances with a monotonic clock and is set to the median of the wall
+ * clocks that agree, if they are a majority, so one clock that jumps has no effect. It never decreases.
  */
 export class ClusterClock {
   readonly #options: ClusterClockOptions;
-  /** How far each member's clock is ahead of the steady timer here, and when it has said so. */
+  /** Offset of each member's wall clock from the local monotonic clock, and when it was reported. */
   readonly #shown = new Map<AgentIndex, { readonly ahead_ms: number; readonly at_ms: number }>();
-  /** The same of the cluster's clock. Before the clocks of a majority are known, the log alone says how late it is. */
+  /**
+   * The same offset for the cluster time. Until the clocks of a majority are known, only the log supplies the
+   * time.
+   */
   #ahead_ms = -Infinity;
   /** Whether a majority has agreed since this node started. */
   #is_agreed = false;
   #polled_ms: number;
-  /** What it has shown last, and when. */
+  /** The last time returned, and when. */
   #last: { readonly time_ms: number; readonly at_ms: number };
 
   constructor(options: ClusterClockOptions) {
@@ -50,19 +53,22 @@ export class ClusterClock {
     this.#set(at_ms);
   }
 
-  /** Whether the clocks of a majority were known at some time. A node that has just started may be the one whose clock is off. */
+  /**
+   * Whether the clocks of a majority have been known at any point. A node that has just started cannot trust
+   * its own.
+   */
   get is_set(): boolean {
     return this.#ahead_ms > -Infinity;
   }
 
-  /** A member has said what its clock shows. */
+  /** Records a member's wall clock reading. */
   hear(member: AgentIndex, time_ms: number): void {
     const at_ms = this.#options.now_ms();
     this.#shown.set(member, { ahead_ms: time_ms - at_ms, at_ms });
     this.#set(at_ms);
   }
 
-  /** In whole milliseconds since 1970, UTC. */
+  /** The cluster time, in whole Unix milliseconds. */
   get time_ms(): number {
     const { now_ms, logged } = this.#options;
     const at_ms = now_ms();
@@ -74,7 +80,10 @@ export class ClusterClock {
     return Math.floor(this.#last.time_ms);
   }
 
-  /** How far the clock of a member is ahead of the cluster's; negative: behind. Undefined: it hasn't said lately. */
+  /**
+   * Offset of a member's clock from the cluster time, positive if it is ahead; undefined without a recent
+   * reading.
+   */
   ahead_ms(member: AgentIndex): number | undefined {
     const ahead_ms = this.#aheadOf(member, this.#options.now_ms());
     return ahead_ms === undefined || !this.is_set ? undefined : ahead_ms - this.#ahead_ms;
@@ -88,8 +97,8 @@ export class ClusterClock {
   }
 
   /**
-   * Without a majority that agrees it runs on as it was. Before there ever was one it is the clock that is furthest behind: what is logged too
-   * late does less harm than what is logged too early, which nothing can take back.
+   * Updates the offset. Without an agreeing majority it stays unchanged. Before the first agreement the
+   * earliest clock is used, because a logged time that is ahead cannot be taken back.
    */
   #set(at_ms: number): void {
     this.#polled_ms = at_ms;
@@ -106,7 +115,7 @@ export class ClusterClock {
   }
 }
 
-/** The most of these numbers of which no two are further apart than clocks that agree. They come in ascending order. */
+/** Returns the largest group of values within `AGREEMENT_MS` of each other. The input must be sorted. */
 function largestGroup(sorted: readonly number[]): readonly number[] {
   let largest: readonly number[] = [];
   for (const [first, least] of sorted.entries()) {

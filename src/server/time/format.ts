@@ -1,13 +1,13 @@
 import { MAX_TIME_MS } from '../../core/types/system-entry.js';
 
-/** How the alarms of an application are, at the node that has them ring. Never what they say. */
+/** The state of the application's alarms on the leader. It never includes their values. */
 export interface AlarmsStatus {
   readonly open: number;
-  /** When the first one is to ring, in milliseconds since 1970, UTC; null: none is open. */
+  /** Due time of the first alarm, in Unix milliseconds; null if none is pending. */
   readonly next_ms: number | null;
-  /** For how long the first one has been due and not heard. */
+  /** How long the first alarm has been overdue. */
   readonly late_ms: number;
-  /** Whether the application hears of them: its version may not. */
+  /** Whether the active application version supports alarms. */
   readonly is_heard: boolean;
 }
 
@@ -15,24 +15,24 @@ export const NO_ALARMS: AlarmsStatus = { open: 0, next_ms: null, late_ms: 0, is_
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 
-/** An application that hears an alarm so late is of no use to people. */
+/** An alarm that is overdue for longer is reported as a problem. */
 const LONG_MS = 5_000;
 
-/** For people, such as `1 alarm, next at 03:00:00 UTC`; empty: there is none. */
+/** Formats a summary such as `1 alarm, next at 03:00:00 UTC`; empty if there are no alarms. */
 export function alarmsText(
   { open, next_ms }: Pick<AlarmsStatus, 'open' | 'next_ms'>,
   now_ms: number,
 ): string {
   if (open === 0 || next_ms === null) return '';
   const count = `${open.toLocaleString('en')} ${open === 1 ? 'alarm' : 'alarms'}`;
-  // Programs say "never" by a time that no calendar has.
+  // Applications express "never" as a time beyond the range of Date.
   if (next_ms > MAX_TIME_MS) return `${count}, for a time that never comes`;
   const [date = '', time = ''] = new Date(next_ms).toISOString().slice(0, -5).split('T');
   const when = Math.abs(next_ms - now_ms) < DAY_MS ? time : `${date} ${time}`;
   return `${count}, next at ${when} UTC`;
 }
 
-/** What is wrong with alarms, and what an operator can do. */
+/** Lists problems with alarms, each with a remedy. */
 export function alarmProblems({
   open,
   late_ms,

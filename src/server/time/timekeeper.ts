@@ -16,22 +16,25 @@ import type { Log } from '../../common/logging.js';
 import type { TimeSource } from '../../net/log/log-time.js';
 import { ClusterClock, VALID_MS } from './cluster-clock.js';
 
-/** The time is logged along with a client's request if it was logged last so long ago: 100 small entries a second at most. */
+/**
+ * The time is logged before a client request if the last time entry is this old: at most 100 small entries
+ * per second.
+ */
 const FRESH_MS = 10;
 
-/** Members that start together have greeted one another by then: the log of a node names those that haven't. */
+/** Members that start together exchange greetings within this time. After it, the missing ones are logged. */
 const WARNING_DELAY_MS = 2_000;
 
-/** How soon a leader says the first time once more, if that isn't logged by then. */
+/** Retry interval for the first time entry. */
 const RETRY_MS = 500;
 
 export interface TimekeeperOptions {
   readonly state: AgentState;
-  /** Whether the application here wants to be told the time; undefined: none has asked for the log yet. */
+  /** Whether the local application requests the cluster time; undefined until one has connected. */
   readonly isWanted: () => boolean | undefined;
-  /** Why not all members can read a format of data directories; undefined: they can. */
+  /** Why not all members support a data directory format; undefined if they do. */
   readonly whyNotAll: (format: number) => string | undefined;
-  /** Clients may have been answered the entries below this one here, as long as the log has no time. */
+  /** While the log has no time: the entry below which this node may have sent responses. */
   readonly answered: () => Entry;
   readonly dispatch: (event: Event) => void;
   readonly now_ms: () => number;
@@ -39,21 +42,21 @@ export interface TimekeeperOptions {
   readonly log: Log;
 }
 
-/** What members tell one another about the time. */
+/** The greeting fields that concern the cluster time. */
 export type ClockReport = Pick<Greeting, 'time_ms' | 'later' | 'answered'>;
 
-/** Has the log say the time, for applications that want to be told it, and only for them (spec.md, "Time"). */
+/** Logs the cluster time, but only if an application requests it (spec.md, "Time"). */
 export class Timekeeper implements TimeSource {
   readonly #options: TimekeeperOptions;
   readonly clock: ClusterClock;
-  /** Other members whose applications want to be told the time, and when they said so last. */
+  /** Other members whose applications request the time, and when they last reported that. */
   readonly #wanting = new Map<AgentIndex, number>();
-  /** Up to where other members may have answered clients, before the log had the time. */
+  /** For each other member, the entry below which it may have sent responses before the log had a time. */
   readonly #answered = new Map<AgentIndex, Entry>();
   #proposed_ms = -Infinity;
-  /** Whether a request has come before the time was known. It waits for a leader. */
+  /** Whether a request arrived before the time was known. Such a request is still waiting for a leader. */
   #owes = false;
-  /** Why the log can't say the time, and since when. */
+  /** Why the time cannot be logged, and since when. */
   #lacking: { readonly why: string; readonly since_ms: number; readonly is_logged: boolean } | undefined;
 
   constructor(options: TimekeeperOptions) {
@@ -68,7 +71,7 @@ export class Timekeeper implements TimeSource {
     });
   }
 
-  /** The time as the log has it; undefined: it has none. */
+  /** The time in the log, if it has one. */
   get logged(): TimeSource['logged'] {
     return this.#options.state.learner.time;
   }
@@ -77,12 +80,15 @@ export class Timekeeper implements TimeSource {
     return this.clock.time_ms;
   }
 
-  /** How far a member's clock is ahead of the cluster's; undefined: it hasn't said lately, or nobody uses the time. */
+  /**
+   * Offset of a member's clock from the cluster time; undefined without a recent reading or if the time is
+   * not in use.
+   */
   ahead_ms(member: AgentIndex): number | undefined {
     return this.logged === undefined ? undefined : this.clock.ahead_ms(member);
   }
 
-  /** What the others are told. */
+  /** The fields to include in greetings. */
   get greeting(): ClockReport {
     const { isWanted, wall_ms, answered: answeredHere } = this.#options;
     const answered = this.logged === undefined ? answeredHere() : entryOf(0);
@@ -93,10 +99,10 @@ export class Timekeeper implements TimeSource {
     };
   }
 
-  /** A member has greeted whose word counts. */
+  /** Call for each greeting from an accepted member. */
   heard(from: AgentIndex, { time_ms, later, answered = entryOf(0) }: ClockReport): void {
     if (time_ms !== undefined) this.clock.hear(from, time_ms);
-    // An older release says neither.
+    // Older releases send neither field.
     if (time_ms === undefined) this.#answered.delete(from);
     else this.#answered.set(from, answered);
     if (later === true) this.#wanting.set(from, this.#options.now_ms());
@@ -107,18 +113,19 @@ export class Timekeeper implements TimeSource {
   get #isWanted(): boolean {
     const { isWanted, now_ms } = this.#options;
     if (isWanted() === true) return true;
-    // A member that is gone wants nothing any more.
+    // The request of an unreachable member expires.
     for (const at_ms of this.#wanting.values()) if (now_ms() - at_ms <= VALID_MS) return true;
     return false;
   }
 
-  /** What is to be logged ahead of a client's request; undefined: nothing. */
+  /** Returns the time entry to log before a client request, if one is needed. */
   readonly ahead = (message: ClientConnectRequest | ClientRequest): Decree | undefined => {
     if (this.logged === undefined) return undefined;
-    // After a start, requests may come before the application. With the time from before, what it wishes then would be due at once.
+    // After a restart, requests may arrive before the application connects. With a stale time, the alarms
+    // that they schedule would be due immediately.
     if (this.#options.isWanted() !== undefined && !this.#isWanted) return undefined;
     if (message.type !== MessageType.ClientRequest || message.request.noset) return undefined;
-    // An application that answers no reads gets them as it gets all else: from the log.
+    // If the application does not support reads, they go through the log and need a time too.
     if (message.read === true && servesReads(this.#options.state)) return undefined;
     this.#owes ||= !this.clock.is_set;
     return this.#timeEntry(FRESH_MS);
@@ -131,7 +138,7 @@ export class Timekeeper implements TimeSource {
     return decreeOfSystemEntry({ time_ms: this.time_ms, ...more });
   }
 
-  /** To be called now and then: the leader begins to log the time as soon as all members know how. */
+  /** Call periodically. The leader starts logging the time once all members support it. */
   poll(): void {
     if (this.#owes && this.clock.is_set) this.#catchUp();
     if (this.logged !== undefined || !this.#isWanted) return;
@@ -145,20 +152,23 @@ export class Timekeeper implements TimeSource {
     if (decree !== undefined) dispatch({ type: 'say', decree });
   }
 
-  /** Clients may have been answered the entries below this one. All others wait for an application that is told the time. */
+  /**
+   * Returns the entry below which clients may have received responses. Later entries wait for an application
+   * that receives the time.
+   */
   #callsFrom({ gap, inherited }: LeaderState): number {
     const { state, answered } = this.#options;
     const { membership } = state.learner;
     let elsewhere = 0;
-    // Members that were removed can't say it any more.
+    // A removed member can no longer report, so it counts as unbounded.
     for (let member = 0; member < membership.next - 1; member++)
       if (member !== state.config.self)
         elsewhere = Math.max(elsewhere, this.#answered.get(agentIndex(member)) ?? Infinity);
-    // What others have told clients lies in what this reign began with.
+    // Responses from other nodes are limited to the entries that this term inherited.
     return Math.max(answered(), Math.min(elsewhere, gap + inherited.length));
   }
 
-  /** Whoever leads first logs this ahead of the requests that have waited. */
+  /** Queues a time entry ahead of the waiting requests, for the first leader to log. */
   #catchUp(): void {
     this.#owes = false;
     const decree = this.#timeEntry(0);
@@ -177,7 +187,9 @@ export class Timekeeper implements TimeSource {
     log('warn', 'no-time', `the application can't be told the time yet: ${why}`);
   }
 
-  /** Why the log has no time yet, so that an application that wants to be told it isn't given the log; undefined: it has. */
+  /**
+   * Why an application that requests the time cannot receive the log yet; undefined once the log has a time.
+   */
   get obstacle(): string | undefined {
     if (this.logged !== undefined) return undefined;
     const lacking = this.#options.whyNotAll(VERSIONS_FORMAT) ?? 'the log is about to say it';

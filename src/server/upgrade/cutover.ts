@@ -21,22 +21,28 @@ import {
   type VoterVersion,
 } from './version-step.js';
 
-/** As long as the log has no more entries, each one is a reason to look whether all voters run one version. */
+/** While the log is this short, every commit triggers a check whether all voters run the same version. */
 const EARLY_ENTRIES = 64;
 
-/** Clients wait no longer than that for another version to take over. Then the one before goes on. */
+/** Maximum time that a cutover blocks clients. After that, the old version resumes. */
 const MAX_WAIT_MS = 3_000;
 
-/** So long members may take to begin with a large state; clients are answered meanwhile, and wait for as long later. */
+/**
+ * Maximum time for members to load a large snapshot in the trial run. Clients are served during the trial,
+ * but blocked about as long in the cutover.
+ */
 const MAX_LARGE_MS = 60_000;
 
-/** The second time may take so much longer. */
+/** The cutover may take this many times as long as the trial run. */
 const TOLERANCE = 2;
 
-/** So long members may take to start a process that waits for the state; clients are answered meanwhile. */
+/** Maximum time for members to prestart a process. Clients are served meanwhile. */
 const PREPARE_MS = 10_000;
 
-/** After that a takeover that failed is tried again, and after twice as long each time up to the second; the third while nobody is answered. */
+/**
+ * Exponential backoff after a failed cutover. `RETRY_UNAVAILABLE_MS` applies instead while no version serves
+ * clients.
+ */
 const RETRY_MIN_MS = 4_000;
 const RETRY_MAX_MS = 60_000;
 const RETRY_UNAVAILABLE_MS = 500;
@@ -44,27 +50,27 @@ const RETRY_UNAVAILABLE_MS = 500;
 const TOO_FEW = 'too few members could go on with its state in time';
 const OLD_MEMBER = 'a member runs an older release; update it';
 
-/** Waits until something holds. Rejects with `failure` if it doesn't in time. */
+/** Waits for a condition. Rejects with `failure` on timeout. */
 type Wait = (isOver: () => boolean, failure: string) => Promise<void>;
 
 export interface CutoverOptions {
   readonly state: AgentState;
-  /** The voters, this node among them, as they are now. */
+  /** The current voters, including this node. */
   readonly voters: () => readonly VoterVersion[];
   readonly driver: { dispatch(event: Event): void };
-  /** Whether the version of the application here is certain. */
+  /** Whether the local application version is confirmed. */
   readonly isSure: () => boolean;
-  /** Whether the application here, which waits, has begun with the newest state that any member has. */
+  /** Whether the local standby started from the newest snapshot of any member. */
   readonly isNewest: () => boolean;
-  /** Whether the application here can save its state. */
+  /** Whether the local application can save a snapshot. */
   readonly saves: () => boolean;
-  /** Has it do so, with its answers from an entry on. Resolves to the entry of that state. */
+  /** Saves a snapshot that includes the responses from `answers_from`. Resolves to its entry. */
   readonly save: (answers_from?: Entry) => Promise<Entry>;
-  /** Tells the others at once how this node is. */
+  /** Sends this node's state to all peers immediately. */
   readonly greetAll: () => void;
-  /** Has that member lead, whose application decides. */
+  /** Transfers leadership to a member that runs the active version. */
   readonly handOver: (to: AgentIndex) => void;
-  /** Whether all other members, as they run now, know what a takeover is. */
+  /** Whether the running releases of all other members support this format. */
   readonly allKnow: (format: number) => boolean;
   readonly drawHex: (bytes: number) => string;
   readonly after: After;
@@ -73,18 +79,19 @@ export interface CutoverOptions {
 }
 
 /**
- * Has another version of the application take over between two requests (spec.md, "Application versions"): a leader stops
- * taking up requests, has the old version save its state, waits until a majority has begun with that state, and logs who decides from
- * there on. Nothing has happened until that entry is chosen: the old version goes on whenever a step fails.
+ * Switches to a new application version between two requests (spec.md, "Application versions"). The leader
+ * pauses new proposals, saves a snapshot of the old version, waits until a majority has loaded it into the
+ * new version, and logs the new version as active. Nothing changes until that entry is chosen: if any step
+ * fails, the old version resumes.
  */
 export class Cutover {
   readonly #options: CutoverOptions;
   readonly #waiter: ConditionWaiter;
   #attempt: Promise<void> | undefined;
-  /** Whether the leader has answered all that it had taken up. */
+  /** Whether the leader has responded to all accepted requests. */
   #is_finished = false;
   #retry_at_ms = -Infinity;
-  /** Takeovers that have failed since one hasn't. */
+  /** Number of consecutive failed cutovers. */
   #failures = 0;
   #next: NextVersion | undefined;
   #is_stopped = false;
@@ -94,7 +101,7 @@ export class Cutover {
     this.#waiter = new ConditionWaiter(options.after);
   }
 
-  /** The version that takes over soon; undefined: none does. */
+  /** The version that is about to become active, if any. */
   get next(): NextVersion | undefined {
     return this.#next;
   }
@@ -103,7 +110,7 @@ export class Cutover {
     return this.#attempt !== undefined;
   }
 
-  /** What comes next; undefined where this node doesn't lead. */
+  /** The next step; undefined if this node does not lead. */
   get step(): VersionStep | undefined {
     const { state, voters } = this.#options;
     if (state.proposer.reign === undefined) return undefined;
@@ -111,8 +118,8 @@ export class Cutover {
   }
 
   /**
-   * To be called when an entry was committed: if all voters run one version, the log says so right behind the first request. So a cluster
-   * that has logged nothing yet begins with that.
+   * Call when the commit index advances. If all voters run the same version, a new cluster logs it right
+   * after its first request.
    */
   committed(): void {
     const { learner, proposer } = this.#options.state;
@@ -120,7 +127,7 @@ export class Cutover {
     if (isEarly && proposer.reign !== undefined && !this.is_under_way) this.poll();
   }
 
-  /** To be called when a member has said how it is, and when the application here has got further. */
+  /** Call after each greeting from a member and when the local application makes progress. */
   poll(): void {
     this.#waiter.poll();
     const { state, handOver, isSure, now_ms } = this.#options;
@@ -148,8 +155,8 @@ export class Cutover {
   }
 
   /**
-   * Whether that version could take over now: clients wait meanwhile. The application here may have been started just now, and have no
-   * state to hand on yet.
+   * Whether a cutover, which blocks clients, can succeed now. The local application may have only just
+   * started and be unable to save a snapshot yet.
    */
   #mayBegin(version: string): boolean {
     const { state, saves } = this.#options;
@@ -159,7 +166,7 @@ export class Cutover {
     return saves() || this.#isMajority(this.#standbys(version).filter(isAlike).length);
   }
 
-  /** Whether the application here could go on with the next request. */
+  /** Whether the local standby could execute the next request. */
   get #isReady(): boolean {
     const { state, isNewest } = this.#options;
     const { standby } = this.#own ?? {};
@@ -176,7 +183,7 @@ export class Cutover {
       .catch((error: unknown) => {
         const again_ms = (): number => Math.min(RETRY_MAX_MS, RETRY_MIN_MS * 2 ** this.#failures++);
         this.#retry_at_ms = now_ms() + (runsActiveVersion(state) ? again_ms() : RETRY_UNAVAILABLE_MS);
-        // A node that stops takes up nothing new any more.
+        // A node that is shutting down does not resume proposals.
         if (!this.#is_stopped) driver.dispatch({ type: 'lead-on' });
         const text = `version ${version} of the application has not taken over: ${describeError(error)}`;
         log('warn', 'version-waits', text);
@@ -189,8 +196,8 @@ export class Cutover {
   }
 
   /**
-   * Has the version that is here decide, although it answers the entry `void_from` otherwise than clients were told: an operator wants that.
-   * Resolves to why nothing came of it; undefined: it decides.
+   * Activates the local version at the operator's request, although it diverges at entry `void_from`.
+   * Resolves to an error message, or undefined on success.
    */
   async rewrite(version: string, from: Entry, void_from: Entry): Promise<string | undefined> {
     if (!this.#options.allKnow(VERSIONS_FORMAT)) return OLD_MEMBER;
@@ -200,7 +207,7 @@ export class Cutover {
     );
   }
 
-  /** Rejects with the reason if nothing comes of it. */
+  /** Rejects with the reason on failure. */
   async #cutOver(version: string): Promise<void> {
     const { state, allKnow, log, now_ms } = this.#options;
     if (!allKnow(VERSIONS_FORMAT)) throw new Error(OLD_MEMBER);
@@ -213,7 +220,10 @@ export class Cutover {
     log('info', 'version', text, { ms, ...(from !== undefined && { from }) });
   }
 
-  /** The version before is here: members that run the next one begin with the state to which it has come. Resolves to that state's entry. */
+  /**
+   * Performs a cutover when the old version runs on this node: the standbys load its latest snapshot.
+   * Resolves to the snapshot's entry.
+   */
   async #switchFromActive(version: string): Promise<Entry> {
     const { driver, saves, greetAll } = this.#options;
     const takesState = saves() && this.#standbys(version).every(({ loads }) => loads);
@@ -240,9 +250,9 @@ export class Cutover {
   }
 
   /**
-   * Sees to it that a majority has most of what clients were answered, while these are served, and finds out how long it takes to begin
-   * with a state. Resolves to the entry up to which it has that, and to the time. Whoever can't begin with a state shows it here, too; and
-   * what nodes do for the first time takes them longer.
+   * Runs a trial while clients are still served. It distributes most of the cached responses to a majority,
+   * measures how long loading a snapshot takes, exposes members that cannot load one, and warms up the code
+   * path. Resolves to the snapshot's entry and the duration.
    */
   async #sendAhead(version: string): Promise<{ readonly sent: Entry; readonly ms: number }> {
     const { greetAll, now_ms } = this.#options;
@@ -255,7 +265,7 @@ export class Cutover {
     return { sent, ms: now_ms() - began_ms };
   }
 
-  /** Has the application here save its state. Resolves to the entry of that; rejects if it isn't saved in time. */
+  /** Saves a snapshot and resolves to its entry. Rejects on timeout. */
   async #save(answers_from: Entry | undefined, wait: Wait): Promise<Entry> {
     const saving = this.#options.save(answers_from);
     let isSaved = false;
@@ -267,7 +277,10 @@ export class Cutover {
     return saving;
   }
 
-  /** No member has the version before: the next one goes on with the state that it has begun with. Resolves to that state's entry. */
+  /**
+   * Performs a cutover when no member runs the old version: the new one continues from the snapshot that it
+   * loaded. Resolves to that snapshot's entry.
+   */
   async #switchWithoutActive(version: string): Promise<Entry | undefined> {
     const own = this.#own?.standby;
     if (own === undefined) throw new Error('its application has ended');
@@ -283,14 +296,14 @@ export class Cutover {
     return members >= (mutants.state_on_one_disk ? 1 : quorumSize(voters.length));
   }
 
-  /** Logs that this version decides. */
+  /** Logs the version as active and waits until the entry is chosen. */
   async #log(change: VersionChange, wait: Wait): Promise<void> {
     const { learner } = this.#options.state;
     this.#propose(change);
     await wait(() => learner.deciding?.version === change.version, 'the log did not take it up in time');
   }
 
-  /** Waits as long as this reign lasts, and no longer than that together. */
+  /** Returns a `Wait` whose calls share one deadline and fail when this leadership term ends. */
   #deadline(limit_ms: number): Wait {
     const { state, now_ms } = this.#options;
     const end_ms = now_ms() + limit_ms;
@@ -309,7 +322,10 @@ export class Cutover {
     return voters().find(({ index }) => index === state.config.self);
   }
 
-  /** Members that could go on with this version: they have begun with that state, and answered all since as clients were told. */
+  /**
+   * Returns the members that are ready for the cutover: they run `version`, started from the snapshot `from`
+   * and have matched every response since.
+   */
   #ready(version: string, from: Entry): AgentIndex[] {
     const { state, voters } = this.#options;
     const { committed } = state.learner;
@@ -324,13 +340,13 @@ export class Cutover {
       .map(({ index }) => index);
   }
 
-  /** How the members are that run that version. */
+  /** Returns the standby reports of the reachable members that run `version`. */
   #standbys(version: string): StandbyReport[] {
     const voters = this.#options.voters().filter((voter) => voter.is_here && voter.version === version);
     return voters.flatMap(({ standby }) => standby ?? []);
   }
 
-  /** How many members have a process of that version that waits for a state. */
+  /** Returns the number of members with a prestarted process of `version`. */
   #fresh(version: string): number {
     return this.#standbys(version).filter(({ is_fresh }) => is_fresh).length;
   }
@@ -342,15 +358,15 @@ export class Cutover {
     driver.dispatch({ type: 'configure', configuration: { ...drawn, format, app } });
   }
 
-  /** The leader has answered all that it had taken up. */
+  /** Call when the leader has responded to all accepted requests. */
   finished(): void {
     this.#is_finished = true;
     this.#waiter.poll();
   }
 
   /**
-   * This node is about to stop, and may be the last one with the version that decides: another one that a majority runs takes over before
-   * that. Resolves when another node leads, or when nothing comes of it.
+   * Performs a pending cutover before shutdown, because this node may be the last one that runs the active
+   * version. Resolves when another node leads or the attempt fails.
    */
   async beforeStop(): Promise<void> {
     const { state } = this.#options;
@@ -363,14 +379,14 @@ export class Cutover {
       await this.#waiter.holds(() => state.proposer.reign === undefined, state.config.leader_timeout_ms);
   }
 
-  /** Resolves when this leader has answered all that it had taken up, or not in time. It takes up nothing new. */
+  /** Pauses new proposals. Resolves when all accepted requests have a response, or on timeout. */
   async rest(timeout_ms: number): Promise<void> {
     const { state, driver } = this.#options;
     driver.dispatch({ type: 'hand-over' });
     await this.#waiter.holds(() => state.proposer.reign === undefined || isQuiesced(state), timeout_ms);
   }
 
-  /** Nothing is taken over any more. */
+  /** Aborts the cutover in progress and prevents new ones. */
   stop(): void {
     this.#is_stopped = true;
     this.#waiter.stop();

@@ -11,19 +11,22 @@ import { nextConfiguration } from '../members/plan.js';
 import type { Application } from '../app/application.js';
 import type { SentResponses } from '../app/divergence/sent-responses.js';
 
-/** By then a majority has it on its disks, or there is none. */
+/** If the skip is not chosen within this time, there is probably no quorum. */
 const MAX_WAIT_MS = 3_000;
 
-/** Between two looks whether it is logged. */
+/** Interval between checks whether the skip has been chosen. */
 const POLL_MS = 10;
 
 export interface SkipsOptions {
   readonly state: AgentState;
   readonly application: Pick<Application, 'summary' | 'hold'>;
   readonly peers: Pick<Peers, 'peerState' | 'whyNotAll'>;
-  /** What clients were told. */
+  /** Digests of the responses that clients received. */
   readonly told: SentResponses;
-  /** Whether the application of a member has ever answered that entry, or a later one; undefined: the member doesn't say. */
+  /**
+   * Whether a member's application has ever responded to this entry or a later one; undefined if the member
+   * does not reply.
+   */
   readonly hasGotPast: (member: AgentIndex, entry: Entry) => Promise<boolean | undefined>;
   readonly driver: { dispatch(event: Event): void };
   readonly drawHex: (bytes: number) => string;
@@ -31,7 +34,10 @@ export interface SkipsOptions {
   readonly now_ms: () => number;
 }
 
-/** Has the log say that an entry is passed over, since it ends the application (spec.md, "Skipping an entry"). */
+/**
+ * Implements `paxosd skip`, which logs that an entry that crashes the application is not executed (spec.md,
+ * "Skipping an entry").
+ */
 export class Skips {
   readonly #options: SkipsOptions;
   #isBusy = false;
@@ -40,14 +46,18 @@ export class Skips {
     this.#options = options;
   }
 
-  /** Resolves to why nothing has changed if it is refused; undefined: another node leads by now, and is to be asked. */
+  /**
+   * Resolves to an error message if refused, or to undefined if leadership has moved and the client must
+   * retry.
+   */
   async skip(entry: Entry): Promise<{ readonly entry: Entry } | string | undefined> {
     const { state, application } = this.#options;
     if (isPassedOver(state.learner, entry)) return { entry };
     const refusal = this.#whyNot(entry);
     if (refusal !== undefined) return refusal;
     this.#isBusy = true;
-    // It may get past the entry just now, and a client would be told.
+    // Stop the application. Otherwise it could get past the entry now and a client would receive the
+    // response.
     const release = application.hold();
     try {
       return (await this.#whyExecuted(entry)) ?? (await this.#log(entry));
@@ -70,7 +80,7 @@ export class Skips {
     return peers.whyNotAll(VERSIONS_FORMAT);
   }
 
-  /** Why some member's application may have executed the entry; undefined: none has. */
+  /** Why some member's application may have executed the entry; undefined if none has. */
   async #whyExecuted(entry: Entry): Promise<string | undefined> {
     const { state, peers, hasGotPast } = this.#options;
     const { members } = state.learner.membership;
@@ -94,7 +104,7 @@ export class Skips {
     const round = proposer.reign?.round;
     const end_ms = now_ms() + MAX_WAIT_MS;
     while (now_ms() < end_ms && proposer.reign !== undefined && proposer.reign.round === round) {
-      // It is proposed once, unless something else was logged first.
+      // The core ignores the repeated proposal unless another configuration entry was logged first.
       const configuration = { ...nextConfiguration(learner, drawHex), format: VERSIONS_FORMAT, skip };
       driver.dispatch({ type: 'configure', configuration });
       await this.#pause();

@@ -3,73 +3,77 @@ import type { AgentIndex, Entry } from '../../core/types/ids.js';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 
-/** The same state is tried again after so long. */
+/** Delay before the same snapshot is tried again. */
 const RETRY_MS = 1_000;
 
-/** A state that another member has saved. */
+/** A snapshot that another member has. */
 export interface SavedState {
   readonly member: AgentIndex;
   readonly entry: Entry;
 }
 
-/** Says of an entry whether the application here had better begin anew with its state; undefined: it is well with its own. */
+/** Selects the snapshots from which the local application should restart; undefined if it needs none. */
 export type SnapshotFilter = ((state: Entry) => boolean) | undefined;
 
 export interface ReloadInputs {
-  /** A fresh process of the version that is to take over waits for a state. */
+  /** Whether a prestarted process of the next version is waiting for a snapshot. */
   readonly is_fresh: boolean;
-  /** The state with which the next version takes over, if the leader has named it. */
+  /** The snapshot for the cutover, once the leader has announced it. */
   readonly next: Entry | undefined;
-  /** The state with which the application has begun that waits here; undefined: none waits. */
+  /** The entry from which the local standby started; undefined if there is no standby. */
   readonly life: Entry | undefined;
-  /** The application can't begin with any state that is here. */
+  /** Whether the application cannot start from any local snapshot. */
   readonly lacks_state: boolean;
   readonly kept: readonly Entry[];
   readonly deciding: ActiveVersion | undefined;
-  /** Whether the version here is the one that decides. */
+  /** Whether the local version is the active one. */
   readonly decides: boolean;
   readonly skips: readonly Skip[];
 }
 
-/** An application that waits begins anew with each state that was saved since; and one that could not begin needs a state that isn't here. */
+/**
+ * A standby restarts from each newer snapshot. An application that could not start needs a snapshot that this
+ * node lacks.
+ */
 export function wantedStates(situation: ReloadInputs): SnapshotFilter {
   const { is_fresh, next, life, lacks_state, kept, deciding, decides, skips } = situation;
   if (is_fresh) return next === undefined ? undefined : (saved) => saved >= next;
   const isRight = (saved: Entry): boolean =>
     respectsSkips(skips, saved) && (!decides || deciding === undefined || mayBegin(deciding, saved));
   if (life === undefined) return lacks_state ? (saved) => isRight(saved) && !kept.includes(saved) : undefined;
-  // If it is of the version that decides by now, it has begun with a state of the one before, or with what is passed over.
+  // If the standby's version is now active, it started from a snapshot of the previous version or one that
+  // includes a skipped entry.
   return decides ? isRight : (saved) => saved > life && isRight(saved);
 }
 
 export interface StandbyReloaderOptions {
-  /** The entries of the states that are here. */
+  /** The entries of the local snapshots. */
   readonly kept: () => readonly Entry[];
-  /** The newest states of the other members that are here. */
+  /** The newest snapshot of each other reachable member. */
   readonly saved: () => readonly SavedState[];
-  /** All entries below this one are known here: no later state can be taken yet. */
+  /** The local commit index. A later snapshot cannot be used yet. */
   readonly known: () => Entry;
   readonly wanted: () => SnapshotFilter;
-  /** Copies a state of that entry or a later one. */
+  /** Fetches a snapshot of entry `least` or later. */
   readonly copy: (least: Entry, from: AgentIndex) => Promise<void>;
-  /** Has the application begin anew with the newest state that it may begin with. */
+  /** Restarts the application from the newest snapshot that it may load. */
   readonly reload: () => void;
   readonly now_ms: () => number;
   readonly log: Log;
 }
 
 /**
- * Has an application that waits to take over begin with each state that the deciding version saves, so that it could go on there; and
- * gets the state that an application of the deciding version lacks (spec.md, "Application versions").
+ * Restarts a standby from each new snapshot of the active version, so that it is ready for a cutover. Also
+ * fetches a snapshot for an active version that has no usable one (spec.md, "Application versions").
  */
 export class StandbyReloader {
   #is_copying = false;
-  /** The state that was tried last, and when. */
+  /** The last snapshot tried, and when. */
   #tried: { readonly entry: Entry; readonly at_ms: number } | undefined;
 
   constructor(private readonly options: StandbyReloaderOptions) {}
 
-  /** The best state for the application here, and who has it if it isn't here; undefined: the application is well with its own. */
+  /** The best snapshot to restart from, with its owner if it is not local; undefined if none is needed. */
   get #best(): { readonly entry: Entry; readonly other?: SavedState } | undefined {
     const { kept, saved, known, wanted } = this.options;
     const isWanted = wanted();
@@ -82,12 +86,12 @@ export class StandbyReloader {
     return own === undefined ? undefined : { entry: own };
   }
 
-  /** Whether the application here is to begin anew with another state. */
+  /** Whether the local application should restart from another snapshot. */
   get is_due(): boolean {
     return this.#best !== undefined;
   }
 
-  /** To be called when another member has said how it is. */
+  /** Call after each greeting from a member. */
   poll(): void {
     const { reload, now_ms } = this.options;
     const found = this.#is_copying ? undefined : this.#best;

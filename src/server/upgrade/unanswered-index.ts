@@ -2,14 +2,14 @@ import { ownRound } from '../../core/liveness/election.js';
 import type { AgentState } from '../../core/state/state.js';
 import { entry as entryOf, type AgentIndex, type Entry } from '../../core/types/ids.js';
 
-/** What a voter says of itself. */
+/** A voter's report of its unanswered index. */
 export interface VoterReport {
   readonly silent_from: Entry | undefined;
-  /** Whether it leads, and its application answers clients: then it may have told them more by now. */
+  /** Whether it is a leader that serves clients, in which case its report may be out of date. */
   readonly is_answering: boolean;
 }
 
-/** From which entry on clients were told nothing, if that is so for all voters; undefined: that isn't known. */
+/** Returns the entry from which no voter has sent a response; undefined if unknown. */
 export function unansweredFrom(words: readonly VoterReport[]): Entry | undefined {
   let last = entryOf(0);
   for (const { silent_from, is_answering } of words) {
@@ -20,18 +20,21 @@ export function unansweredFrom(words: readonly VoterReport[]): Entry | undefined
 }
 
 /**
- * From which entry on this node has told clients nothing: another version may decide what lies there, whatever it answers (spec.md,
- * "Application versions").
+ * Tracks the entry from which this node has sent no responses. A new version may execute those entries with
+ * any result (spec.md, "Application versions").
  */
 export class UnansweredIndex {
   #from: Entry | undefined;
-  /** Where the requests of the last reign began: all that others have told lies below that. */
+  /**
+   * The first new entry of the last leadership term. All responses of earlier leaders are for entries below
+   * it.
+   */
   #term_from = entryOf(0);
-  /** What the application here has answered while this node led lies below that. */
+  /** All responses that the local application gave while this node led are for entries below this one. */
   #answered = entryOf(0);
   #voters: readonly AgentIndex[];
 
-  /** `from`: as the last life of the node has noted it; undefined: it has noted nothing. */
+  /** `from` is the index stored by the previous incarnation, if any. */
   constructor(
     private readonly state: AgentState,
     from: Entry | undefined,
@@ -40,10 +43,11 @@ export class UnansweredIndex {
     this.#voters = state.learner.membership.voters;
   }
 
-  /** Undefined: that isn't known. */
+  /** The unanswered index; undefined if unknown. */
   get from(): Entry | undefined {
     if (!this.#leads) return this.#from;
-    // Whoever knows nothing of himself goes by how much a leader knows chosen: so that has to be all that leaders before it have told.
+    // A node that does not know its own index adopts the leader's commit index, which must therefore cover
+    // the responses of all earlier leaders.
     return this.#hasReadAll ? this.#ofLeader : undefined;
   }
 
@@ -55,19 +59,22 @@ export class UnansweredIndex {
     return this.state.learner.committed >= this.#term_from;
   }
 
-  /** A leader tells no more than its application has answered: nothing, if that dies or only waits. */
+  /** A leader sends only responses that its application has produced: none if it crashes or is a standby. */
   get #ofLeader(): Entry {
     this.#trackAnswered();
     return entryOf(Math.max(this.#from ?? this.#term_from, this.#answered));
   }
 
-  /** Events were handled, and clients are told next what came of them. */
+  /** Call after each batch of events, before the responses are sent. */
   handled(): void {
     if (this.#leads) this.#trackAnswered();
     if (this.state.learner.membership.voters !== this.#voters) this.#inherit();
   }
 
-  /** Nobody asks a voter that was removed what it has told, which may be all that was chosen before. So those that stay speak for it. */
+  /**
+   * A removed voter is no longer consulted, yet may have responded to any chosen entry. The remaining voters
+   * raise their index to cover it.
+   */
   #inherit(): void {
     const { membership, committed } = this.state.learner;
     const is_removed = this.#voters.some((voter) => !membership.voters.includes(voter));
@@ -88,7 +95,10 @@ export class UnansweredIndex {
     this.#from = this.#from === undefined && !this.#hasReadAll ? undefined : this.#ofLeader;
   }
 
-  /** The leader knows what it has told, and all entries below `committed`: what this node told in an earlier life lies there. */
+  /**
+   * Adopts the commit index of a leader that knows its own index. It covers every response from earlier
+   * incarnations of this node.
+   */
   hear(committed: Entry): void {
     if (!this.#leads) this.#from ??= committed;
   }

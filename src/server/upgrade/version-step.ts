@@ -3,55 +3,61 @@ import type { ActiveVersion } from '../../core/types/app-version.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import { list } from '../members/plan.js';
 
-/** What a node says of its application while another version decides (spec.md, "Greetings"). */
+/** A node's report on its standby application (spec.md, "Greetings"). */
 export interface StandbyReport {
-  /** The application has begun with the state to which the entries below this one led. */
+  /** The entry from which the application started. */
   readonly state: Entry;
-  /** It has answered all entries from there up to this one as clients were told. */
+  /** All its responses from `state` up to this entry match those that clients received. */
   readonly agreed: Entry;
-  /** Whether no answer since then is known to be another one than clients were told. */
+  /** Whether it has no known divergence since `state`. */
   readonly is_alike: boolean;
-  /** Whether it can read a state that another node has saved. */
+  /** Whether it can load another node's snapshot. */
   readonly loads: boolean;
-  /** A fresh process of it waits for the state that it is to begin with. */
+  /** Whether it is a prestarted process that is waiting for its snapshot. */
   readonly is_fresh: boolean;
 }
 
-/** A voter, as the leader knows it. */
+/** The leader's view of a voter. */
 export interface VoterVersion {
   readonly index: AgentIndex;
-  /** Whether its vote can be expected now. */
+  /** Whether it can be expected to vote. */
   readonly is_here: boolean;
-  /** Whether it had better not lead now, for another reason than its version. */
+  /** Whether it is ineligible for leadership for a reason other than its version. */
   readonly is_unfit: boolean;
-  /** Undefined: it can't tell, or runs no application. */
+  /** Undefined if its version is unknown or it runs no application. */
   readonly version: string | undefined;
-  /** Undefined: its version decides, or its application isn't there. */
+  /** Undefined if its version is active or its application is not connected. */
   readonly standby: StandbyReport | undefined;
 }
 
-/** What a leader does next about the version that decides. */
+/** The leader's next action concerning the active version. */
 export type VersionStep =
-  /** All voters run this version, and the log names none yet. */
+  /** Log this version as active: all voters run it, and the log names none yet. */
   | { readonly kind: 'name'; readonly version: string }
-  /** This member runs the version that decides, and the leader doesn't. */
+  /** Transfer leadership: this member runs the active version and the leader does not. */
   | { readonly kind: 'give-way'; readonly to: AgentIndex }
-  /** A majority runs this version, and can go on. */
+  /** Cut over: a majority runs this version and is able to continue. */
   | { readonly kind: 'take-over'; readonly version: string }
-  /** Nothing for now. `why`: nobody is answered meanwhile, for this reason. */
+  /** Do nothing. `why` is set if no requests can be served meanwhile. */
   | { readonly kind: 'wait'; readonly why?: string };
 
-/** Whether an application keeps its state itself, and can read no other: it goes on with that, or not at all. */
+/**
+ * Whether an application stores its own state and cannot load a snapshot, so that it can only continue from
+ * that state.
+ */
 export function keepsOwnState({ state, loads }: StandbyReport): boolean {
   return state > 0 && !loads;
 }
 
-/** Whether an application could take over from one that is there: with its state, or as it has answered like it from the beginning. */
+/**
+ * Whether a standby can succeed a running version: it loads snapshots, or has matched every response from the
+ * start of the log.
+ */
 function canFollow({ state, loads, is_alike }: StandbyReport): boolean {
   return loads || (state === 0 && is_alike);
 }
 
-/** Decides it from what the voters say of themselves (spec.md, "Application versions"). */
+/** Chooses the next step from the voters' reports (spec.md, "Application versions"). */
 export function nextVersionStep(
   deciding: ActiveVersion | undefined,
   self: AgentIndex,

@@ -21,41 +21,47 @@ import { describe, type Divergence } from '../app/divergence/standby.js';
 import { Cutover } from './cutover.js';
 import type { VersionStep, VoterVersion } from './version-step.js';
 
-/** A container that is told to stop is killed after ten seconds, and the application needs some of them to end. */
+/**
+ * Time limit for the final snapshot. A container is killed ten seconds after the stop signal, and the
+ * application needs part of that to exit.
+ */
 const MAX_SAVE_MS = 5_000;
 
-/** So long another version may take to take over from one that is about to stop. */
+/** Time limit for a cutover during shutdown. */
 const MAX_CUTOVER_MS = 4_000;
 
-/** So long a leader that is about to stop waits for answers that are due: if most others have stopped, they never come. */
+/**
+ * How long a stopping leader waits for outstanding responses. They never arrive if a majority has already
+ * stopped.
+ */
 const MAX_DRAIN_MS = 500;
 
-/** A state of this size is saved within some milliseconds. */
+/** A snapshot up to this size is saved within milliseconds. */
 const SMALL_STATE_BYTES = 4 * 1024 * 1024;
 
-/** A node that saves its last state may be called to lead, and has to save it once more. */
+/** A stopping node may be made leader after its final snapshot and then has to save another. */
 const MAX_LAST_SAVES = 3;
 
-/** Until then others that stop, too, have said so. */
+/** Time for other stopping nodes to announce their shutdown. */
 const OTHERS_MS = 200;
 
-/** What is in the way of all requests for so long is no matter of a moment. */
+/** Requests that are blocked for this long are reported, because the cause is not transient. */
 const BLOCKED_MS = 1_000;
 
 /**
- * The same where a member may still come, or say what clients were told: on a busy machine all that takes seconds. Whoever gives answers
- * up in that time takes them back for nothing.
+ * The same delay while a member may still return or report the missing digests, which takes seconds on a busy
+ * machine. Suggesting `paxosd rewrite` earlier could make an operator invalidate responses needlessly.
  */
 const MAX_REPORT_WAIT_MS = 10_000;
 
-/** How often a node looks at its own application while another version decides, and while that one does. */
+/** Poll interval while the local version is a standby, and while it is active. */
 const POLL_MS = 100;
 const IDLE_POLL_MS = 500;
 
-/** What clients were told where the version differs is asked for so often, until it is known. */
+/** Retry interval for fetching the original response at a divergence. */
 const EXPLAIN_MS = 1_000;
 
-/** The same while clients wait for that version. */
+/** Poll interval during a cutover, when clients are waiting. */
 const FAST_POLL_MS = 5;
 
 export interface VersionsOptions {
@@ -77,7 +83,7 @@ export interface VersionsOptions {
   readonly peers: Pick<Peers, 'peerState' | 'greetAll' | 'whyNotAll'>;
   readonly handover: Pick<Handover, 'is_under_way' | 'give'>;
   readonly unanswered_index: UnansweredIndex;
-  /** Finds out what an entry asks for, and what clients were told. */
+  /** Fetches the request at an entry and the response that clients received. */
   readonly explain: (entry: Entry) => Promise<Pick<Divergence, 'asked' | 'told'>>;
   readonly driver: { dispatch(event: Event): void };
   readonly drawHex: (bytes: number) => string;
@@ -86,23 +92,23 @@ export interface VersionsOptions {
   readonly log: Log;
 }
 
-/** Why nobody is answered, and how long that has to last before it is said: then it doesn't end by itself. */
+/** Why no requests can be served, and how long that must last before it is reported as permanent. */
 interface Blocker {
   readonly why: string;
   readonly after_ms: number;
 }
 
-/** All that a node does about the versions of its application (spec.md, "Application versions"). */
+/** Coordinates application upgrades on a node (spec.md, "Application versions"). */
 export class Versions {
   readonly #options: VersionsOptions;
   readonly #cutover: Cutover;
   readonly #reloader: StandbyReloader;
   #cancel: (() => void) | undefined;
-  /** Whether the application here could go on with the next entry when it was looked at last. */
+  /** Whether the local standby was ready for the next entry at the last poll. */
   #was_ready = false;
-  /** People aren't told more of a difference before that. */
+  /** Earliest time of the next attempt to fetch the details of a divergence. */
   #explains_from_ms = -Infinity;
-  /** Why nobody is answered, and since when. */
+  /** Why no requests can be served, and since when. */
   #blocked: { readonly why: string; readonly since_ms: number; is_logged: boolean } | undefined;
 
   constructor(options: VersionsOptions) {
@@ -149,20 +155,20 @@ export class Versions {
   }
 
   /**
-   * The node is about to stop. If the others can't go on without it, they may all begin again with another version: the state that is
-   * saved now is what that one goes on from.
+   * Saves a final snapshot before shutdown if it may be needed. If the other nodes cannot continue without
+   * this one, they may all restart with a new version, which then starts from this snapshot.
    */
   async beforeStop(): Promise<void> {
     const { state, application, snapshots, log } = this.#options;
     await this.#wait(MAX_CUTOVER_MS, this.#cutover.beforeStop());
     this.#cutover.stop();
     if (!application.can_save || state.learner.configuration === undefined) return;
-    // The others may have been told to stop in the same moment. A small state is sooner saved than that is known.
+    // Other nodes may be stopping at the same time. Saving a small snapshot is faster than finding out.
     const isSmall = snapshots.state_bytes <= SMALL_STATE_BYTES;
     if (!isSmall) await this.#wait(OTHERS_MS);
     if (!isSmall && !this.#isNeeded) return;
     for (let saves = 0; saves < MAX_LAST_SAVES; saves++) {
-      // What clients are told after that, no other version may decide anew.
+      // Drain first: a response sent after the snapshot would have to be reproduced by the new version.
       await this.#cutover.rest(MAX_DRAIN_MS);
       if (snapshots.newest >= state.learner.committed) return;
       const saved = snapshots.saveNow().then(
@@ -173,12 +179,13 @@ export class Versions {
         },
       );
       await this.#wait(MAX_SAVE_MS, saved);
-      // Another node that stops may have called this one to lead meanwhile, and clients have got answers.
+      // Repeat if another stopping node has made this one leader, because clients may have received more
+      // responses.
       if (state.proposer.reign === undefined) return;
     }
   }
 
-  /** Whether the others are too few without this node, or all have another version than the one that decides. */
+  /** Whether the remaining voters lack a quorum or none of them runs the active version. */
   get #isNeeded(): boolean {
     const { state, peers } = this.#options;
     const { deciding, membership } = state.learner;
@@ -191,7 +198,7 @@ export class Versions {
     return voters.includes(state.config.self) && (isLast || staying.length < quorumSize(voters.length));
   }
 
-  /** Waits for so long, or until something else is done. */
+  /** Resolves after `ms`, or earlier when `done` resolves. */
   #wait(ms: number, done?: Promise<void>): Promise<void> {
     return new Promise((resolve) => {
       const cancel = this.#options.after(ms, resolve);
@@ -202,7 +209,7 @@ export class Versions {
     });
   }
 
-  /** The first entry that the application here answers otherwise than clients were told, or perhaps does; undefined: there is none. */
+  /** The first entry at which the local standby diverges or cannot be verified, if any. */
   get #differs_from(): Entry | undefined {
     const { life, unknown } = this.#options.application.standby;
     const first = life?.first?.entry;
@@ -210,8 +217,8 @@ export class Versions {
   }
 
   /**
-   * An operator wants the version that is here to decide, although it answers this entry otherwise than clients were told. Resolves to how many
-   * answers don't hold any more, or to why nothing has changed.
+   * Implements `paxosd rewrite`: activates the local version although it diverges at `entry`. Resolves to the
+   * number of invalidated responses, or to an error message.
    */
   async rewrite(entry: Entry): Promise<{ readonly version: string; readonly different: number } | string> {
     const { state, application } = this.#options;
@@ -227,12 +234,12 @@ export class Versions {
     return (await this.#cutover.rewrite(version, life.state, entry)) ?? { version, different };
   }
 
-  /** What comes next; undefined where this node doesn't lead. */
+  /** The next step; undefined if this node does not lead. */
   get step(): VersionStep | undefined {
     return this.#cutover.step;
   }
 
-  /** Why nobody is answered while this node leads; undefined: they are, as far as versions go. */
+  /** Why this leader cannot serve requests because of its application version, if that is the case. */
   get obstacle(): string | undefined {
     const { state, application } = this.#options;
     const { deciding } = state.learner;
@@ -262,7 +269,8 @@ export class Versions {
     const answers = isOtherwise
       ? `${version} answers entry ${entry} otherwise than clients were told`
       : `nobody who is here knows what clients were told about entry ${entry}`;
-    // Another member may have the old program, a later state, or told clients nothing, and only has to say so.
+    // An unreachable member may have the old program or a newer snapshot, or may confirm that no response was
+    // sent.
     const silent = voters.flatMap(({ index, is_here }) => (is_here ? [] : index + 1));
     const rewrite = `paxosd rewrite ${entry}`;
     const advice =
@@ -276,7 +284,7 @@ export class Versions {
     };
   }
 
-  /** People who look at the log only are to see why nobody is answered, unless that is over in a moment. */
+  /** Logs a blocker once it has persisted, for operators who watch only the log. */
   #report(): void {
     const { state, log, now_ms } = this.#options;
     const { deciding } = state.learner;
@@ -302,7 +310,7 @@ export class Versions {
       void this.#explain();
     }
     const isReady = application.waits && this.#isReady;
-    // A leader may wait for that.
+    // The leader may be waiting for this report.
     if (isReady && !this.#was_ready) peers.greetAll();
     this.#was_ready = isReady;
     this.#cutover.poll();
@@ -311,62 +319,62 @@ export class Versions {
     this.#reloader.poll();
   }
 
-  /** There is a first difference: people want to see it. */
+  /** Fetches the details of the first divergence, for display. */
   async #explain(): Promise<void> {
     const { application, explain, now_ms } = this.#options;
     const { first } = application.standby.life ?? {};
-    // No leader may be known yet, or it may have forgotten the answer.
+    // Retried, because no leader may be known yet or it may not have the response.
     if (first === undefined || first.told !== undefined || now_ms() < this.#explains_from_ms) return;
     this.#explains_from_ms = now_ms() + EXPLAIN_MS;
     application.standby.explain(first.entry, await explain(first.entry));
   }
 
-  /** The version that is to take over soon, as the leader says. */
+  /** The version that the leader has announced for a cutover. */
   get #next(): NextVersion | undefined {
     const { state, peers } = this.#options;
     const { leader } = state.election;
     return leader === undefined ? undefined : peers.peerState(leader).next;
   }
 
-  /** A fresh process of the version that is to take over waits for the state that it begins with. */
+  /** Prestarts a process of the next version, which waits for the cutover snapshot. */
   #prepare(): void {
     const { application } = this.#options;
     const next = this.#next;
     const isMeant = next !== undefined && next.version === application.version;
     const canLoad = application.waits && this.appReport.standby?.loads === true;
     if (isMeant && next.state === undefined && canLoad) application.refresh();
-    // Nothing came of it.
+    // The cutover was abandoned.
     if (!isMeant && application.is_fresh) application.reload();
   }
 
-  /** Whether the application here could go on with the next entry. */
+  /** Whether the local standby could execute the next entry. */
   get #isReady(): boolean {
     const { standby } = this.appReport;
     return standby !== undefined && standby.agreed >= this.#options.state.learner.committed;
   }
 
-  /** A member has said how it is. */
+  /** Call after each greeting from a member. */
   heard(from: AgentIndex): void {
     const { state, peers, unanswered_index, application } = this.#options;
     const { silent_from, committed, version, standby } = peers.peerState(from);
     const knows = silent_from !== undefined && committed !== undefined;
     if (from === state.election.leader && knows) unanswered_index.hear(committed);
-    // Where all run the version that decides, nothing is to be done at once.
+    // No immediate action is needed if both nodes run the active version.
     const isCalm = version === application.version && standby === undefined && !application.waits;
     if (!isCalm || this.#cutover.is_under_way) this.#poll();
   }
 
-  /** To be called when the commit index has moved. */
+  /** Call when the commit index advances. */
   committed(): void {
     this.#cutover.committed();
   }
 
-  /** The leader has answered all that it had taken up. */
+  /** Call when the leader has responded to all accepted requests. */
   finished(): void {
     this.#cutover.finished();
   }
 
-  /** What others are told of the application here. */
+  /** The application state to include in greetings. */
   get appReport(): AppReport {
     const { state, application, snapshots, unanswered_index } = this.#options;
     const { version = '', standby, is_fresh } = application;
@@ -412,7 +420,7 @@ export class Versions {
     });
   }
 
-  /** From which entry on clients were told nothing; undefined: that isn't known. */
+  /** The entry from which no client has received a response; undefined if unknown. */
   get #unansweredFrom(): Entry | undefined {
     const { state, peers, unanswered_index } = this.#options;
     const { membership, deciding } = state.learner;
