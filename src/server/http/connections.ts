@@ -2,16 +2,16 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 
 /**
- * Bounds how many connections an HTTP server has. When all places are taken, a new connection gets the place of the one that
- * has kept the server waiting longest: for a request, for the rest of one, or to take an answer. So a probe gets through,
- * however many are silent.
+ * Limits the connections of an HTTP server. At the limit, a new connection evicts the one on which the server
+ * has waited longest for the client to send a request or read a response. A health check therefore succeeds
+ * however many connections are idle.
  */
 export class HttpConnections {
   readonly #max: number;
   readonly #onCrowded: () => void;
-  /** Connections on which the server waits for the client, the longest wait first. */
+  /** Connections on which the server is waiting for the client, longest wait first. */
   readonly #waiting = new Set<Socket>();
-  /** Connections with requests that this node handles, and how many requests each has. */
+  /** Connections with requests being processed, and the number of those requests. */
   readonly #busy = new Map<Socket, number>();
 
   constructor(max: number, onCrowded: () => void) {
@@ -23,7 +23,7 @@ export class HttpConnections {
     return this.#waiting.size + this.#busy.size;
   }
 
-  /** Somebody has connected. */
+  /** Registers a new connection. */
   enter(socket: Socket): void {
     if (this.size >= this.#max) {
       this.#onCrowded();
@@ -39,7 +39,10 @@ export class HttpConnections {
     });
   }
 
-  /** A request has come over a connection. It is this node's turn as soon as all of it is there, until it is answered. */
+  /**
+   * Registers a request. Its connection cannot be evicted from the end of the body until `answered` is
+   * called.
+   */
   serve(socket: Socket, request: IncomingMessage): { readonly answered: () => void } {
     let state: 'arriving' | 'served' | 'answered' = 'arriving';
     const begin = (): void => {
@@ -60,7 +63,7 @@ export class HttpConnections {
     if (!hasBody) begin();
     else {
       request.once('end', begin);
-      // A connection that sends something has kept nobody waiting.
+      // Activity moves the connection to the back of the eviction order.
       if (this.#waiting.delete(socket)) this.#waiting.add(socket);
     }
     return { answered };

@@ -2,9 +2,9 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
 
 /**
- * Why a browser's request isn't served; undefined: it is, or no browser has sent it. People who have a node in their network
- * also look at other people's pages, and these can make the browser send any request. The browser says of each such request
- * where it comes from.
+ * Why a cross-site browser request is rejected; undefined if it is same-origin or not from a browser. Any web
+ * page that a user opens can make the browser send requests to a node on the user's network, but the browser
+ * labels them with their origin.
  */
 export function whyNotFromPage(headers: IncomingHttpHeaders): string | undefined {
   const { origin, host = '' } = headers;
@@ -15,8 +15,9 @@ export function whyNotFromPage(headers: IncomingHttpHeaders): string | undefined
 }
 
 /**
- * Why a node isn't served under the name by which it was called; undefined: it is. A page can have its own name lead to
- * a node's address, and is of the same origin then. So a name has to be known, or one that nobody can have in the DNS at large.
+ * Protects against DNS rebinding, in which a page points its own host name at a node and becomes same-origin.
+ * Returns an error message unless the Host header is an IP address, a known name or a name that cannot exist
+ * in the public DNS.
  */
 export function whyNotUnderName(host: string | undefined, known: readonly string[]): string | undefined {
   const name = nameIn(host);
@@ -29,7 +30,7 @@ export function whyNotUnderName(host: string | undefined, known: readonly string
   );
 }
 
-/** The host, without its port. */
+/** Returns the host without its port. */
 function nameIn(host = ''): string {
   const [, bracketed, name = ''] = /^(?:\[([^\]]*)\]|([^:]*))(?::\d*)?$/.exec(host.trim()) ?? [];
   return (bracketed ?? name).toLowerCase().replace(/\.$/, '');

@@ -6,20 +6,23 @@ import { packageFolder } from '../common/version.js';
 import { json, type Routes } from './routes.js';
 import { serveHttp } from './server.js';
 
-/** The page that is the laboratory. It is whole by itself: any web server can have it, and a browser opens it from the disk. */
+/**
+ * Returns the path of the laboratory page. It is self-contained, so any web server can serve it and a browser
+ * can open it from disk.
+ */
 export function laboratoryFile(): string {
   return join(packageFolder(), 'dist/pages/lab.html');
 }
 
 export interface ServedLaboratory {
-  /** What to open in a browser. */
+  /** The URL to open in a browser. */
   readonly url: string;
   readonly close: () => Promise<void>;
 }
 
 /**
- * Serves the laboratory, and with it what it is to open: a scenario or a recording. Port 0 is any free one. Only people who
- * were told the address may see a recording, and no other page in their browser. `at`: the step at which it opens.
+ * Serves the laboratory, optionally with a scenario or recording (`opened`) to open at step `at`. Port 0
+ * selects a free port. A random key in the URL protects the recording from other users and other pages.
  */
 export async function serveLaboratory(
   address: Address,

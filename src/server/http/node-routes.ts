@@ -6,15 +6,15 @@ import type { AgentStatus } from '../monitoring/status.js';
 import { json, type Answer, type Route, type Routes } from './routes.js';
 
 /**
- * The page for people, and for programs the description of all that is served here. They hold nothing of the node: what the page
- * shows it asks for as everybody has to.
+ * The status page and the OpenAPI description. They need no token because they contain no node data; the page
+ * fetches that with the usual authorization.
  */
 export const PAGE_ROUTES: Routes = {
   '/': file('dist/pages/live.html', 'text/html; charset=utf-8'),
   '/openapi.json': file('docs/openapi.json', 'application/json'),
 };
 
-/** The file is read once: each reading takes a descriptor, and a thousand requests at once would take a thousand. */
+/** Serves a file, which is read only once so that concurrent requests do not each take a descriptor. */
 function file(path: string, type: string): Route {
   let text: Promise<string> | undefined;
   const read = (): Promise<string> =>
@@ -25,7 +25,7 @@ function file(path: string, type: string): Route {
   return {
     methods: ['GET'],
     open_to: 'everybody',
-    // Kept by browsers only as long as it is the same: another release brings another one.
+    // Browsers must revalidate, because the file changes with the release.
     answer: async () => ({
       code: 200,
       type,
@@ -36,8 +36,9 @@ function file(path: string, type: string): Route {
 }
 
 /**
- * A node's state: `/healthz` (the process answers), `/readyz` (a request would be answered now: 200, else 503 and why not),
- * `/status` (everything, as JSON). Of a node with a key everybody gets a yes or no from the first two, and a reason that names nobody.
+ * Serves `/healthz` (liveness), `/readyz` (200 if a request would be served, otherwise 503 with the reason)
+ * and `/status` (the full status as JSON). The first two need no token, so with a key their responses omit
+ * all identifying details.
  */
 export function stateRoutes(status: () => AgentStatus, is_guarded: boolean): Routes {
   const reading = (open_to: Route['open_to'], answer: () => Answer): Route => ({
@@ -59,12 +60,12 @@ export function stateRoutes(status: () => AgentStatus, is_guarded: boolean): Rou
 }
 
 export interface Views {
-  /** The whole cluster, as JSON. */
+  /** Returns the cluster view as JSON. */
   readonly cluster: () => Promise<string>;
   readonly metrics: () => Promise<Pick<Answer, 'type' | 'body'>>;
 }
 
-/** The page at `/` and Prometheus ask for these again and again. They need the same role as `/status`. */
+/** Serves the data for the status page and for Prometheus. Both need the same role as `/status`. */
 export function viewRoutes({ cluster, metrics }: Views): Routes {
   return {
     '/cluster': {

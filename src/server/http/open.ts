@@ -23,18 +23,18 @@ export interface HttpParts {
   readonly security: Security;
   readonly monitor: Monitor;
   readonly status: () => AgentStatus;
-  /** What else is served. */
+  /** Additional routes. */
   readonly routes: Routes;
-  /** Where this node listens for clients. */
+  /** The address on which this node listens for clients. */
   readonly own: Address;
-  /** How many connections may come over HTTP. */
+  /** The HTTP connection limit. */
   readonly max_connections: number;
   readonly log: Log;
 }
 
 /**
- * Opens all that a node has over HTTP, if it was told where. Rejects with an OptionError if that makes no sense, and with an
- * HttpAddressError if it can't be had now.
+ * Starts the node's HTTP server if `--http` is set. Rejects with an OptionError for invalid options, and with
+ * an HttpAddressError if the address is unavailable.
  */
 export async function openHttp(parts: HttpParts): Promise<HttpServer | undefined> {
   const { options, security, monitor, status, max_connections, log } = parts;

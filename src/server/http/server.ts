@@ -12,48 +12,46 @@ import { TokenCheck } from './token-check.js';
 import { whyNotFromPage, whyNotUnderName } from './cross-site.js';
 import { allowed, json, type Answer, type RequestRoutes, type Route, type Routes } from './routes.js';
 
-/** How long requests may go on when the node stops: another one may lead soon, and answer them. */
+/** Grace period for pending requests at shutdown. Another node may soon lead and complete them. */
 const CLOSE_GRACE_MS = 500;
 
-/** After that clients that still wait are told that no answer will come from here. Their connections have so long to carry it. */
+/** Time to deliver the error responses to requests that are still pending after the grace period. */
 const FINAL_RESPONSE_MS = 200;
 
-/** How long somebody may take nothing of an answer. */
+/** How long a client may stop reading a response. */
 const SEND_TIMEOUT_MS = 30_000;
 
 /**
- * How long a connection stays open without a request. Balancers keep theirs for one to ten minutes, and must be the first to end
- * them: otherwise now and then a request comes as the connection goes, and nobody knows what became of it.
+ * Idle timeout. Load balancers keep connections for one to ten minutes and must close them first; otherwise a
+ * request can race with the close and its outcome is unknown.
  */
 const IDLE_MS = 620_000;
 
-/** More than anybody has who looks at a node. */
+/** Default connection limit, ample for monitoring. */
 const MAX_CONNECTIONS = 1_024;
 
 export interface HttpOptions {
   /**
-   * Absent: the node has no key. With it clients need a token for all routes that aren't open to everybody, and TLS from other
+   * Absent if the node has no key. With a key, all non-public routes need a token, and TLS from other
    * machines.
    */
   readonly guard?: AuthConfig | undefined;
   readonly requests?: RequestRoutes;
   readonly max_connections?: number;
-  /** After how long without a request a connection is closed. */
+  /** Idle timeout of connections. */
   readonly idle_ms?: number | undefined;
-  /** Names by which people may call the server, beside its addresses. */
+  /** Accepted host names, in addition to IP addresses. */
   readonly names?: readonly string[] | undefined;
   readonly log?: Log;
 }
 
 export interface HttpServer {
-  /** Where it listens: the one it was told, or a free one if that was 0. */
+  /** The bound port, which was chosen by the kernel if 0 was requested. */
   readonly port: number;
   close(): Promise<void>;
 }
 
-/**
- * Serves what a node has to show over HTTP, each path as its route says. Rejects with an HttpAddressError if the address can't be had.
- */
+/** Starts an HTTP server for the routes. Rejects with an HttpAddressError if the address is unavailable. */
 export async function serveHttp(
   address: Address,
   routes: Routes,
@@ -75,7 +73,7 @@ export async function serveHttp(
     });
   };
   const server = createServer({ keepAliveTimeout: idle_ms }, serve);
-  // A client that asks first whether it may send a body is told so when the body is read, or else why not.
+  // Handle `Expect: 100-continue` here, so that an unacceptable request is rejected before its body is sent.
   server.on('checkContinue', serve);
   const check = guard && new TokenCheck(server, guard, idle_ms);
   server.prependListener('connection', (socket: Socket) => connections.enter(socket));
@@ -108,7 +106,7 @@ async function answerTo(
       .answer(request, response, path, (role) => check?.refusalTo(request, role))
       .catch((error: unknown) => json(500, { error: `this can't be answered: ${(error as Error).message}` }));
   const route = Object.hasOwn(routes, path) ? routes[path] : undefined;
-  // A client without the role isn't told which paths there are.
+  // Unknown paths need a role too, so that an unauthorized client cannot list the routes.
   const open_to = route?.open_to ?? 'read';
   const refusal =
     check === undefined ? refusalWithoutKey(request, open_to, names) : check.refusalTo(request, open_to);
@@ -122,14 +120,14 @@ async function answerTo(
   try {
     return await route.answer({ method: asked, path, query: new URLSearchParams(query), headers });
   } catch (error) {
-    // A failure here must not end the node.
+    // A failing route must not crash the node.
     return json(500, { error: `the state can't be told: ${(error as Error).message}` });
   }
 }
 
 /**
- * A node without a key can't tell operators from others. So it serves their routes to its own machine only, and to no page of
- * another site.
+ * A node without a key cannot identify operators, so it serves their routes only to local clients and never
+ * to cross-site requests.
  */
 function refusalWithoutKey(
   { socket, headers }: IncomingMessage,
@@ -150,12 +148,12 @@ function notFound(path: string, known: readonly string[]): Answer {
 
 function send(response: ServerResponse, answer: Answer): void {
   const { code, type, body, patience_ms = SEND_TIMEOUT_MS } = answer;
-  // Each answer is true for a moment only, and meant for one client.
+  // Responses are short-lived and specific to one client.
   const headers = { 'cache-control': 'no-store', ...answer.headers, 'content-type': type };
   response.setTimeout(patience_ms, () => response.destroy());
   if (typeof body !== 'string') {
     response.writeHead(code, headers);
-    // The client may have gone.
+    // The client may have disconnected.
     pipeline(yieldingBetween(body), response).catch(() => undefined);
     return;
   }
@@ -163,7 +161,7 @@ function send(response: ServerResponse, answer: Answer): void {
   response.writeHead(code, { ...headers, 'content-length': length }).end(body);
 }
 
-/** The node goes on between two parts. */
+/** Yields to the event loop between chunks. */
 async function* yieldingBetween(
   parts: Iterable<string> | AsyncIterable<string>,
 ): AsyncGenerator<string, void> {
@@ -175,7 +173,7 @@ async function* yieldingBetween(
 
 function listen(server: Server, { address, port }: Address): Promise<void> {
   return new Promise((resolve, reject) => {
-    // Listened to for ever: once it serves, an error of its own must not end the node, and rejects nothing any more.
+    // The listener stays registered, so that a later server error does not crash the node.
     server.on('error', (error: Error) => {
       const text = `--http: can't listen on ${formatAddress({ address, port })}: ${error.message}`;
       reject(new HttpAddressError(text, { cause: error }));

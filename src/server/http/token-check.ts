@@ -6,19 +6,19 @@ import type { AuthConfig } from '../../net/common/auth-config.js';
 import { isLocal } from '../../net/common/hosts.js';
 import { json, type Answer, type Route } from './routes.js';
 
-/** Connections that have shown no token, where the node has a key. */
+/** Limit on connections that have not presented a token. */
 const MAX_UNAUTHENTICATED = 256;
 
 const TOKEN_REQUIRED =
   'this node wants a token, in a header such as "Authorization: Bearer pxt1…"; "paxosd key client" makes one';
 
-/** Stands before the HTTP server of a node with a key, and lets in clients that show a token. */
+/** Authenticates the HTTP connections and requests of a node with a key. */
 export class TokenCheck {
   readonly #guard: AuthConfig;
   readonly #entrance: AuthListener;
   readonly #connections = new WeakMap<Socket, IncomingConnection>();
 
-  /** `idle_ms`: how long a client without a token may stay connected without a request. */
+  /** `idle_ms` is the idle timeout for clients without a token. */
   constructor(server: Server, guard: AuthConfig, idle_ms: number) {
     this.#guard = guard;
     const serve = server.listeners('connection');
@@ -36,12 +36,12 @@ export class TokenCheck {
     server.on('connection', (socket: Socket) => this.#entrance.enter(socket));
   }
 
-  /** The TCP connection below a socket, as TLS may lie between; undefined: the socket did not come in here. */
+  /** Returns the TCP socket underneath a possibly encrypted one; undefined for an unknown socket. */
   below(socket: Socket): Socket | undefined {
     return this.#connections.get(socket)?.below;
   }
 
-  /** Why this request is refused; undefined: it isn't. */
+  /** Returns the error response for an unauthorized request; undefined if it is authorized. */
   refusalTo({ socket, headers }: IncomingMessage, open_to: Route['open_to']): Answer | undefined {
     const incoming = this.#connections.get(socket);
     if (open_to === 'everybody') {

@@ -6,10 +6,10 @@ import type { Read, ReadsState } from '../../core/state/reads-state.js';
 import type { AgentState } from '../../core/state/state.js';
 
 /**
- * Copies a state, to be read later. The recorder does this every few seconds under load, between two answers, so it has to be
- * cheap: parts that never change in place are shared, tables are copied as memory is, and sessions when they change. The
- * application's answers aren't copied at all: a recording lacks those that the node has forgotten since, which matters only for
- * requests that are repeated so late. The copy must not be changed.
+ * Returns a read-only copy of the agent's state. Under load the recorder calls this every few seconds between
+ * two responses, so it must be cheap: immutable parts are shared, tables are copied as raw memory, and
+ * sessions are copied on write. Cached responses are not copied. A recording therefore lacks those evicted
+ * later, which matters only for very late retries.
  */
 export function copyState(agent: AgentState): AgentState {
   const { acceptor, learner, proposer, catchup } = agent;
@@ -61,7 +61,7 @@ function copyClients(clients: ClientsState): ClientsState {
     ...clients,
     connections: copies,
     bound: new Map(bound),
-    // The very ones that stand among the connections.
+    // Must be the same objects as in `connections`.
     patient: new Set([...patient].map((each) => copies.get(each.name) ?? copyConnection(each))),
     proposed: new Map([...proposed].map(([id, numbers]) => [id, numbers.copy()])),
     queue: queue.map((queued) => ({ ...queued })),

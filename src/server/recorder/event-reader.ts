@@ -27,7 +27,7 @@ import { unpack, withRawValue } from '../../recording/unpack.js';
 import { decodeMessage } from '../../wire/codec/codec.js';
 import { RecordKind, ValueKind } from './event-writer.js';
 
-/** Reads what a `NoteWriter` has written. */
+/** Decodes the output of an `EventWriter`. */
 export class EventReader {
   at = 0;
 
@@ -41,7 +41,7 @@ export class EventReader {
     return { type: 'several', events };
   }
 
-  /** What was noted as one. */
+  /** Reads one record, which may contain several events. */
   #next(): Event[] {
     const kind = this.#byte();
     switch (kind) {
@@ -94,7 +94,7 @@ export class EventReader {
     }
   }
 
-  /** Messages as they came, with raw values. */
+  /** Reads messages in their original encoding, with raw values. */
   #messages(): Message[] {
     const length = this.number();
     const lines = this.bytes.toString('utf8', this.at, this.at + length);

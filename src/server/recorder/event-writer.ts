@@ -9,55 +9,55 @@ import { copy, type RawValue, type Value } from '../../core/types/value.js';
 import { digestOf } from '../../recording/digest.js';
 import { pack } from '../../recording/pack.js';
 
-/** How events are noted. Nearly all are of the first kinds; the others are rare enough to be noted as JSON. */
+/** Record types. Frequent events have a compact encoding, and the rest are stored as JSON. */
 export const RecordKind = {
-  /** So many events of one step follow. */
+  /** Followed by the number of events in one step, and those events. */
   Several: 0,
   Durable: 1,
   Timer: 2,
-  /** Messages of an agent, requests of a client, answers of the application: as they came, one behind the other. */
+  /** Consecutive peer messages, client requests or application responses, in their original encoding. */
   Messages: 3,
   Requests: 4,
   Answers: 5,
-  /** A request of a client, or an answer, that was written in another way than usual. */
+  /** A client request or application response whose original encoding is not available. */
   Request: 6,
   Answer: 7,
   ReadAnswered: 8,
   Fetched: 9,
   Json: 10,
-  /** The question whether a round is promised still, or the answer. */
+  /** A leadership check or its confirmation. */
   Probe: 11,
 } as const;
 
-/** How a value is noted: as the bytes of its JSON text, as text, or not at all. */
+/** Value encodings: absent, the bytes of its JSON text, or a string. */
 export const ValueKind = { None: 0, Raw: 1, Text: 2 } as const;
 
-/** What any event needs at most beside its values. */
+/** Maximum size of an event, excluding its values. */
 const EVENT_BYTES = 128;
 
-/** Numbers of up to so many bits are written without a division. */
+/** Numbers below this are encoded with shifts instead of division. */
 const SMALL = 2 ** 31;
 
-/** Between two messages that came together. */
+/** Separates messages that arrived together. */
 const NEWLINE = 0x0a;
 
 /**
- * Writes events and digests into memory that was there before, so that nothing is left behind to be collected. What came
- * together is copied together, as it came: that costs less than to write down what it says.
+ * Encodes events and digests into a preallocated buffer, without producing garbage. Messages that arrived
+ * together are copied as one block, which is cheaper than encoding their fields.
  */
 export class EventWriter {
   bytes: Buffer = Buffer.alloc(0);
   at = 0;
   #view: DataView = new DataView(this.bytes.buffer);
 
-  /** Goes on in other memory, from its beginning. */
+  /** Continues at the start of another buffer. */
   turnTo(bytes: Buffer): void {
     this.bytes = bytes;
     this.at = 0;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
-  /** Whether there was room for it; what was written of it counts for nothing if there wasn't. */
+  /** Returns whether the event fit. If it did not, the caller must discard the partial output. */
   event(event: Event): boolean {
     if (event.type !== 'several') return this.#next([event], 0) > 0;
     const { events } = event;
@@ -72,7 +72,7 @@ export class EventWriter {
     return true;
   }
 
-  /** Writes a digest of each, if there is room for them. */
+  /** Writes a digest of each effect. Returns whether they fit. */
   digests(effects: readonly Effect[]): boolean {
     if (!this.#hasRoom(4 * effects.length)) return false;
     this.number(effects.length);
@@ -85,7 +85,7 @@ export class EventWriter {
     return true;
   }
 
-  /** Seven bits in each byte, the lowest first. */
+  /** Writes a varint: seven bits per byte, least significant first. */
   number(n: number): void {
     const { bytes } = this;
     let at = this.at;
@@ -104,7 +104,10 @@ export class EventWriter {
     return this.at + bytes + EVENT_BYTES <= this.bytes.length;
   }
 
-  /** Writes the event at `i`, and those behind it that came with it. Returns the place of the next; 0: there was no room. */
+  /**
+   * Writes the event at `i` and the following ones that arrived with it. Returns the next index, or 0 if they
+   * did not fit.
+   */
   #next(events: readonly Event[], i: number): number {
     const event = events[i];
     const raw = event && rawIn(event);
@@ -113,7 +116,7 @@ export class EventWriter {
     const { bytes, message_start: start } = raw;
     const { type } = event;
     const key = keyOf(event);
-    // The application answers one entry after the other.
+    // Application responses are for consecutive entries.
     const distance = type === 'app-response' ? 1 : 0;
     let { message_end: end } = raw;
     let next = i + 1;
@@ -213,7 +216,7 @@ export class EventWriter {
     return true;
   }
 
-  /** As UTF-16, so that any text comes back as it was. */
+  /** Uses UTF-16, so that any string round-trips. */
   #text(text: string): boolean {
     if (!this.#hasRoom(2 * text.length)) return false;
     this.#byte(ValueKind.Text);
@@ -228,7 +231,7 @@ export class EventWriter {
   }
 }
 
-/** The value of an event, if it is raw and the message that it came in stands around it. */
+/** Returns the event's value if it is raw and still embedded in its original message. */
 function rawIn(event: Event): RawValue | undefined {
   const value = valueIn(event);
   return typeof value === 'object' && value.message_start < value.start ? value : undefined;
@@ -245,7 +248,7 @@ function kindOf({ type }: Event): number {
   return type === 'client' ? RecordKind.Requests : RecordKind.Answers;
 }
 
-/** Whose it is; of an answer, its entry. */
+/** Returns the sender, or the entry for an application response. */
 function keyOf(event: Event): number {
   if (event.type === 'message') return event.from;
   if (event.type === 'client') return event.connection;

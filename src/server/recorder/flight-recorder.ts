@@ -5,16 +5,16 @@ import type { Log } from '../../common/logging.js';
 import { json, type Routes } from '../http/routes.js';
 import { Recorder } from './recorder.js';
 
-/** Minutes of a node that has little to do. */
+/** Default memory limit: several minutes of a lightly loaded node. */
 export const RECORD_BYTES = 16 * 1024 * 1024;
 
-/** Below the data directory. */
+/** Relative to the data directory. */
 const FOLDER = 'recordings';
 
-/** So many stay there: who fails at every start doesn't fill the disk. */
+/** Number of files retained, so that a node that fails at every start does not fill the disk. */
 const MAX_FILES = 4;
 
-/** Users' values are in it. */
+/** Private, because recordings contain user data. */
 const FILE_MODE = 0o600;
 
 interface FlightRecorderOptions {
@@ -23,7 +23,7 @@ interface FlightRecorderOptions {
   readonly log: Log;
 }
 
-/** What a node has done lately, for those who want to know why it failed, or what it does. */
+/** Records a node's recent steps, and saves or serves them for diagnosis. */
 export class FlightRecorder {
   readonly #options: FlightRecorderOptions;
   #recorder: Recorder | undefined;
@@ -33,25 +33,25 @@ export class FlightRecorder {
     this.#options = options;
   }
 
-  /** Begins to record the steps of an agent; undefined: nothing is recorded. */
+  /** Starts recording an agent. Returns undefined if recording is disabled. */
   attach(state: AgentState, now_ms: () => number): Recorder | undefined {
     const { record_bytes = RECORD_BYTES } = this.#options;
     this.#recorder = record_bytes === 0 ? undefined : new Recorder(state, record_bytes, now_ms);
     return this.#recorder;
   }
 
-  /** The node has to stop: `save` is to say so. */
+  /** Stores the failure as the reason for `saveIfFailed`. */
   failed({ message }: Error): void {
     this.#failed ??= message;
   }
 
-  /** After a failure, writes down what led there. */
+  /** Saves the recording if the node has failed. */
   saveIfFailed(): void {
     if (this.#failed !== undefined) this.save(this.#failed);
     this.#failed = undefined;
   }
 
-  /** Writes a recording into the data directory, at once and without a pause: who does so is about to end. */
+  /** Writes a recording to the data directory. Synchronous, because the process is about to exit. */
   save(why: string): void {
     const { data_dir, log } = this.#options;
     if (this.#recorder === undefined) return;
@@ -69,7 +69,7 @@ export class FlightRecorder {
     }
   }
 
-  /** The client only sees that the recording breaks off. */
+  /** Logs errors, because the client sees only a truncated response. */
   *#sent(parts: Iterable<string>): Generator<string, void> {
     try {
       yield* parts;
@@ -79,7 +79,7 @@ export class FlightRecorder {
     }
   }
 
-  /** Serves it to who may operate the node; one at a time, as it costs as much as many requests. */
+  /** Serves the recording to operators, one at a time because it is expensive. */
   get routes(): Routes {
     return {
       '/recording': {

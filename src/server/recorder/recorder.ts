@@ -9,74 +9,74 @@ import { copyState } from './copy-state.js';
 import { EventReader } from './event-reader.js';
 import { EventWriter } from './event-writer.js';
 
-/** Parts of the memory. The oldest is given up as a whole, and a replay begins where the next one does. */
+/** Number of parts in the ring. The oldest is discarded as a unit, and a replay starts at the next one. */
 const PARTS = 4;
 
-/** Of each part, kept free for what comes of its last event. */
+/** Reserved in each part for the digests of its last event. */
 const DIGEST_BYTES = 64 * 1024;
 
-/** A part is so large at least, or too little fits between two copies of the state. */
+/** Minimum part size, so that enough steps fit between two copies of the state. */
 const MIN_PART_BYTES = 256 * 1024;
 
 /**
- * A copy of the state costs a busy node about this, and more for each session that is used after it, which is copied then. The copy
- * itself takes less than a millisecond; but what it holds on to is collected late, and at length. So much of the time may go into
- * that; what comes while no part may begin is left out.
+ * Estimated cost of a state copy on a busy node, plus a cost per session that is later copied on write. The
+ * copy itself takes under a millisecond, but it retains objects that are expensive to collect. Copies may use
+ * at most `COPY_SHARE` of the time; events that arrive while no new part may start are omitted.
  */
 const COPY_MS = 25;
 const SESSION_COPY_MS = 0.01;
 const COPY_SHARE = 0.01;
 
-/** Time is noted in tenths of a millisecond. */
+/** Timestamps have a resolution of 0.1 ms. */
 const TICKS_PER_MS = 10;
 
-/** How much of a text is made at once, about: a millisecond's work. */
+/** Approximate size of one output chunk: about a millisecond of work. */
 const CHUNK_LENGTH = 64 * 1024;
 
-/** Steps from one state on. */
+/** A state and the steps that follow it. */
 interface Part {
   readonly bytes: Buffer;
   readonly began_ms: number;
-  /** What the agent was then. */
+  /** The agent's state at the start of the part. */
   readonly state: AgentState;
-  /** Why the steps before don't lead there; absent: they do. */
+  /** Why the previous part does not lead to this state; absent if it does. */
   readonly gap?: string;
   end: number;
 }
 
-/** A step that the program itself has ended. */
+/** A step that threw an exception. */
 interface Failed {
   readonly event: Event;
   readonly at_ms: number;
   readonly message: string;
 }
 
-/** What a recording holds, for people. */
+/** Summary of a recording. */
 export interface Recorded {
   readonly steps: number;
   readonly seconds: number;
 }
 
 /**
- * Keeps the latest events of a node, and digests of what came of them, as bytes in memory that is taken once: nothing is left
- * behind by a step that would have to be collected.
+ * Retains a node's latest events, and digests of their effects, in preallocated buffers, so that a step
+ * produces no garbage.
  */
 export class Recorder {
   readonly #part_bytes: number;
   readonly #parts: Part[] = [];
   readonly #writer = new EventWriter();
-  /** Where the step under way begins. */
+  /** Offset of the current step. */
   #start = 0;
-  /** Why the step under way isn't noted: behind it, a new part begins. */
+  /** Why the current step is not recorded. A new part must start after it. */
   #gap: string | undefined = 'it has started';
-  /** Whether the step under way is left out, and no copy of the state was made before it. */
+  /** Whether the current step is omitted without a copy of the state before it. */
   #isSkipped = false;
   #at_ms = 0;
   #failed: Failed | undefined;
-  /** How many are reading, so that no part is written over. */
+  /** Number of active readers. Buffers are not reused while there are any. */
   #readers = 0;
 
-  /** `max_bytes`: what the events may take. The copies of the state share what they can with the node. */
+  /** `max_bytes` limits the memory for events. State copies share as much as possible with the live state. */
   constructor(
     private readonly state: AgentState,
     max_bytes: number,
@@ -85,12 +85,12 @@ export class Recorder {
     this.#part_bytes = Math.max(MIN_PART_BYTES, Math.floor(max_bytes / PARTS));
   }
 
-  /** Whether somebody is reading it. */
+  /** Whether a reader is active. */
   get is_read(): boolean {
     return this.#readers > 0;
   }
 
-  /** Takes a step, and notes what it was. */
+  /** Executes a step of the core and records it. */
   step(event: Event): Effect[] {
     this.#before(event);
     let effects;
@@ -124,7 +124,7 @@ export class Recorder {
     else this.#gap = 'too much came of one event';
   }
 
-  /** All that is kept, as the text of a recording, in pieces that are made when they are asked for. */
+  /** Lazily generates the text of the recording, in chunks. */
   *text(why: string, made = new Date()): Generator<string, Recorded> {
     const lines: string[] = [];
     let length = 0;
@@ -171,7 +171,7 @@ export class Recorder {
     }
   }
 
-  /** Whether the event had room in this part. */
+  /** Returns whether the event fit in the current part. */
   #record(event: Event): boolean {
     const notes = this.#writer;
     const part = this.#parts.at(-1);
@@ -183,7 +183,10 @@ export class Recorder {
     return false;
   }
 
-  /** Begins a new part with what the agent is now, in the memory of the oldest one; unless the last one has begun a moment ago. */
+  /**
+   * Starts a new part with the current state, reusing the oldest buffer. Returns false if the last part is
+   * too recent.
+   */
   #rotate(): boolean {
     const last = this.#parts.at(-1);
     const cost_ms = COPY_MS + SESSION_COPY_MS * this.state.learner.sessions.sessions.size;

@@ -1,21 +1,24 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { refused, type Refused } from './outcome.js';
 
-/** No value is longer: each of its bytes costs one at least (spec.md, "Maximum value size"). */
+/** No value can be longer, because each byte costs at least one unit (spec.md, "Maximum value size"). */
 export const MAX_BODY_BYTES = 1024 * 1024;
 
-/** What all bodies that are being read may hold together. */
+/** Memory limit for all bodies that are being read. */
 const MAX_BYTES_AT_ONCE = 64 * MAX_BODY_BYTES;
 
-/** Long for a megabyte over a bad line, and short enough that who sends nothing takes no place for long. */
+/**
+ * Long enough for a megabyte on a slow link, and short enough that a stalled client does not hold a
+ * connection for long.
+ */
 const BODY_TIMEOUT_MS = 30_000;
 
-/** What came, or why it can't be taken. */
+/** The body, or the reason for rejecting it. */
 export type Body = { readonly text: string } | Refused;
 
 const TOO_LARGE = refused(413, 'value-too-large', `a value has at most ${MAX_BODY_BYTES} bytes`);
 
-/** Reads what requests bring, within bounds. */
+/** Reads request bodies within size, memory and time limits. */
 export class Bodies {
   readonly #timeout_ms: number;
   #held_bytes = 0;
@@ -24,7 +27,7 @@ export class Bodies {
     this.#timeout_ms = timeout_ms;
   }
 
-  /** The body as text. A client that waits for leave to send the body gets it only if the body can be taken. */
+  /** Returns the body as text. `100 Continue` is sent only if the headers are acceptable. */
   async read(request: IncomingMessage, response: ServerResponse): Promise<Body> {
     const { headers } = request;
     const objection = objectionTo(headers);
@@ -41,7 +44,7 @@ export class Bodies {
     const outcome = await new Promise<Refused | undefined>((resolve) => {
       timer = setTimeout(() => resolve(late), this.#timeout_ms);
       request.on('data', (chunk: Buffer) => {
-        // What comes after a refusal is let go by.
+        // Discard data that arrives after a rejection.
         if (is_over || bytes > MAX_BODY_BYTES) return;
         bytes += chunk.length;
         this.#held_bytes += chunk.length;
@@ -49,7 +52,7 @@ export class Bodies {
         if (bytes > MAX_BODY_BYTES) resolve(TOO_LARGE);
       });
       request.on('end', () => resolve(undefined));
-      // Nobody is left to read this.
+      // The client has disconnected, so the reason does not matter.
       request.on('close', () => resolve(late));
     });
     is_over = true;
@@ -59,7 +62,7 @@ export class Bodies {
   }
 }
 
-/** Why a body can't be a value, by what is said of it. */
+/** Checks the headers that describe the body. Returns the refusal, if any. */
 function objectionTo(headers: IncomingMessage['headers']): Refused | undefined {
   const type = headers['content-type'] ?? '';
   const charset = /charset="?([\w-]+)/i.exec(type)?.[1] ?? 'utf-8';

@@ -1,25 +1,25 @@
 import type { Answer } from '../routes.js';
 import { refused, type Refused } from './outcome.js';
 
-/** Proxies end what is silent for a minute, and some for half of that. */
+/** Proxies close connections that are idle for 30 to 60 seconds. */
 const KEEP_ALIVE_MS = 15_000;
 
-/** A comment, which nobody sees who takes the events. */
+/** An SSE comment, which clients ignore. */
 const KEEP_ALIVE = ':\n\n';
 
-/** An answer as a client hears it. */
+/** The payload of one event. */
 export interface WatchUpdate {
-  /** Null: a key that nobody has set. */
+  /** Null for a key that is not set. */
   readonly value: string | null;
   readonly entry: number;
 }
 
-/** Whether somebody asks for Server-Sent Events, as a browser's EventSource does. */
+/** Whether the client requests Server-Sent Events, as EventSource does. */
 export function wantsEvents(accept: string | undefined): boolean {
   return accept !== undefined && /\btext\/event-stream\b/i.test(accept);
 }
 
-/** The entry of the last event that a client has seen, which its browser says when it comes back; 0: none. */
+/** Parses Last-Event-ID, which a reconnecting browser sends, as an entry; 0 if it is absent. */
 export function lastEntry(header: string | string[] | undefined): number | Refused {
   if (header === undefined || header === '') return 0;
   const entry = /^\d{1,16}$/.test(String(header)) ? Number(header) : Number.NaN;
@@ -31,12 +31,12 @@ export function lastEntry(header: string | string[] | undefined): number | Refus
   );
 }
 
-/** Answers as a stream that goes on until somebody ends it. */
+/** Returns a response that streams the updates until either side closes it. */
 export function eventStream(answers: AsyncIterator<WatchUpdate>, first?: WatchUpdate): Answer {
   return {
     code: 200,
     type: 'text/event-stream',
-    // Some proxies would keep events until they have many.
+    // Disables buffering in proxies such as nginx.
     headers: { 'x-accel-buffering': 'no' },
     body: events(answers, first),
   };
@@ -46,7 +46,7 @@ async function* events(
   answers: AsyncIterator<WatchUpdate>,
   first: WatchUpdate | undefined,
 ): AsyncGenerator<string, void> {
-  // The headers leave with it.
+  // The first chunk also flushes the headers.
   yield first === undefined ? KEEP_ALIVE : eventOf(first);
   let next = answers.next();
   try {
@@ -60,7 +60,7 @@ async function* events(
       }
     }
   } catch {
-    // Who was answered before comes back, and is told then what is wrong.
+    // The client reconnects and then receives the error.
   }
 }
 
@@ -68,7 +68,7 @@ function eventOf({ value, entry }: WatchUpdate): string {
   return `id: ${entry}\ndata: ${JSON.stringify({ value, entry })}\n\n`;
 }
 
-/** What is promised; undefined if that takes longer. */
+/** Resolves to the promise's value, or to undefined after `ms`. */
 async function within<T>(promised: Promise<T>, ms: number): Promise<T | undefined> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<undefined>((resolve) => (timer = setTimeout(() => resolve(undefined), ms)));

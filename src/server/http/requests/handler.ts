@@ -10,42 +10,42 @@ import { refused, statusOf, wantsText, write, type Answered, type Outcome, type 
 import { whyNotFromPage, whyNotUnderName } from '../cross-site.js';
 
 export interface RequestHandlerOptions {
-  /** Asks the cluster; undefined: the node was not told to take requests over HTTP. */
+  /** Forwards requests to the cluster; undefined without `--http-requests`. */
   readonly forwarder: RequestForwarder | undefined;
-  /** Names by which people may call the node, beside its addresses. */
+  /** Accepted host names, in addition to IP addresses. */
   readonly names: () => readonly string[];
   readonly bodies?: Bodies;
-  /** Requests that may wait for the cluster at once; each has a connection and a value. */
+  /** Maximum number of concurrent requests, each of which holds a connection and a value. */
   readonly max_open?: number;
 }
 
-/** A request that is allowed. */
+/** An authorized request. */
 interface RequestContext {
   readonly forwarder: RequestForwarder;
   /** Reads the body. */
   readonly body: () => ReturnType<Bodies['read']>;
   readonly key: Key | undefined;
-  /** The most that the client may do. */
+  /** The client's highest right. */
   readonly right: Right;
-  /** The name in a path that ends with one. */
+  /** The path parameter, if the route has one. */
   readonly name: string;
-  /** Aborted when the client is gone. */
+  /** Aborted when the client disconnects. */
   readonly signal: AbortSignal;
-  /** Set for a client that wants to hear each new answer: the entry of the last one that it has heard, or 0. */
+  /** Set for a watch: the entry of the last event that the client received, or 0. */
   readonly since: number | Refused | undefined;
 }
 
 interface Action {
   readonly role: Role;
-  /** Whether it is done once for each idempotency key. */
+  /** Whether the action supports idempotency keys. */
   readonly is_keyed?: true;
   readonly act: (context: RequestContext) => Promise<Outcome>;
 }
 
-/** What the names are, in the paths that end with one. */
+/** The path parameter of each route that has one. */
 const NAMES: Readonly<Record<string, string>> = { '/reads/': '{value}', '/kv/': '{key}' };
 
-/** The actions at each path, by method. A path that ends with `/` has a name behind it. */
+/** Actions by path and method. A path that ends with `/` takes a parameter. */
 const ACTIONS: Readonly<Record<string, Readonly<Record<string, Action>>>> = {
   '/requests': { POST: { role: 'write', is_keyed: true, act: request } },
   '/reads': { POST: { role: 'read', act: read } },
@@ -54,7 +54,7 @@ const ACTIONS: Readonly<Record<string, Readonly<Record<string, Action>>>> = {
   '/kv/': { GET: { role: 'read', act: getKey }, PUT: { role: 'write', is_keyed: true, act: putKey } },
 };
 
-/** Of `max_open`, if nobody says otherwise. */
+/** Default for `max_open`. */
 const MAX_OPEN = 1024;
 
 const CLOSED = refused(
@@ -64,8 +64,8 @@ const CLOSED = refused(
 );
 
 /**
- * Takes requests over HTTP, for those who have nothing else. Any node does: it asks the leader itself, as other members' HTTP
- * addresses are known to nobody.
+ * Serves client requests over HTTP. Any node accepts them and forwards them to the leader, because nodes do
+ * not know each other's HTTP addresses and so cannot redirect.
  */
 export class RequestHandler implements RequestRoutes {
   readonly #options: RequestHandlerOptions;
@@ -126,7 +126,10 @@ export class RequestHandler implements RequestRoutes {
     this.#options.forwarder?.close();
   }
 
-  /** A request with a token doesn't come from another site's page. */
+  /**
+   * Applies the cross-site checks. A request with a token cannot come from another site's page, so its host
+   * name is not checked.
+   */
   #objectionTo({ headers }: IncomingMessage): string | undefined {
     const names = headers.authorization === undefined ? this.#options.names() : undefined;
     return whyNotFromPage(headers) ?? (names && whyNotUnderName(headers.host, names));
@@ -140,7 +143,7 @@ function find(path: string): { actions: Readonly<Record<string, Action>>; name: 
   return actions === undefined || place.endsWith('/') !== (name !== '') ? undefined : { actions, name };
 }
 
-/** The refusal of somebody who may not ask, as requests are refused. */
+/** Converts an authorization failure to the error format of requests. */
 function asRefusal({ code, body, headers }: Answer): Outcome {
   const { error } = JSON.parse(typeof body === 'string' ? body : '{"error":"refused"}') as { error: string };
   return refused(code, 'not-allowed', error, headers);
@@ -157,7 +160,7 @@ const NO_KEY = refused(
   'idempotency-key: it is SESSION:NUMBER, with a session that POST /sessions has given and a number of your own, from 1 on',
 );
 
-/** Quotes are allowed around it, as some programs add them. */
+/** Parses an idempotency key. Quotes are allowed because some libraries add them. */
 function readKey(header: string | string[] | undefined): Key | undefined | 'none' {
   if (header === undefined) return undefined;
   const [, id = '', no = ''] = /^"?([1-9]\d{0,15}):([1-9]\d{0,15})"?$/.exec(String(header).trim()) ?? [];
@@ -185,8 +188,8 @@ async function readName(context: RequestContext): Promise<Outcome> {
 }
 
 /**
- * Tells an answer and each new one. An error has its status if it comes before the first answer. Whoever comes back gets 200 at once:
- * browsers never come back after an error.
+ * Streams the response to a read and each change of it. An error before the first event gets its own HTTP
+ * status. A reconnecting client always gets 200, because browsers stop reconnecting after an error status.
  */
 async function watch(
   { forwarder, right, signal, since = 0 }: RequestContext,
@@ -211,7 +214,10 @@ async function watch(
   }
 }
 
-/** A page that has seen more entries than there are goes on with what the cluster was restored from. */
+/**
+ * Restarts the watch if the client has seen entries beyond the end of the log, as after a restore from
+ * backup.
+ */
 async function* unlessRestored(
   all: AsyncIterable<News>,
   restart: () => AsyncIterable<News>,
@@ -299,8 +305,8 @@ function log({ forwarder, key, signal }: RequestContext, value: string): Promise
 type Kind = 'read' | 'write' | 'keyed';
 
 /**
- * The outcome of a request, as HTTP says it. A client that sent no key is told one only if it needs it to ask for the outcome.
- * There is nothing to ask for after a read.
+ * Converts the result of a request to an HTTP outcome. A client that sent no idempotency key receives one
+ * only if it needs it to determine the outcome, which never applies to reads.
  */
 async function outcomeOf(
   ask: () => Promise<Partial<Reply> & Pick<Reply, 'value' | 'id' | 'no'>>,
@@ -315,7 +321,7 @@ async function outcomeOf(
 }
 
 function refusalOf(error: unknown, kind: Kind): Refused {
-  // Without a word on the request itself, it never came so far as to be sent.
+  // An error without a certainty occurred before the request was sent.
   if (!isRequestError(error)) return refused(503, 'unreachable', (error as Error).message);
   const { code, certainty, asked, message } = error;
   const said = message === code ? '' : message.slice(code.length + 2);

@@ -5,19 +5,19 @@ import { clientFile } from '../../../keys/client-file.js';
 import type { Keyring } from '../../../keys/keyring.js';
 import type { Role } from '../../../keys/roles.js';
 
-/** The node asks for a client with no more rights than the client has. */
+/** The node forwards a request with no more rights than its client has. */
 export type Right = 'read' | 'write';
 
 /**
- * A client file of a node that asks its cluster on behalf of others. It follows from the key, which the node's user has on
- * this machine anyway, and is written anew when that was exchanged, or the file is gone.
+ * The credentials file with which a node forwards requests to its cluster. It is derived from the cluster
+ * key, which the node's user can read anyway, and is rewritten after a key change or if it is missing.
  */
 export class NodeCredentials {
   readonly #path: string;
   readonly #role: Role;
   readonly #name: string;
   readonly #keyring: () => Keyring;
-  /** By which keys the file was written last. */
+  /** The keyring from which the file was last written. */
   #written_by: Keyring | undefined;
   #writing: Promise<void> | undefined;
 
@@ -28,7 +28,7 @@ export class NodeCredentials {
     this.#keyring = keyring;
   }
 
-  /** The path of the file. Rejects if the key file revokes the name under which this node asks. */
+  /** Returns the path of an up-to-date file. Rejects if the key file revokes the name that this node uses. */
   async path(): Promise<string> {
     while (this.#writing !== undefined) await this.#writing;
     const keyring = this.#keyring();

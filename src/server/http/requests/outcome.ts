@@ -1,20 +1,20 @@
 import type { Certainty } from 'paxosd/client';
 import { json, type Answer } from '../routes.js';
 
-/** The outcome of a request, before it is written as JSON or text; or a stream, which is written already. */
+/** The outcome of a request before it is formatted as JSON or text, or an already formatted stream. */
 export type Outcome = Answered | Refused | { readonly stream: Answer };
 
 export interface Answered {
   readonly value: string;
-  /** Absent where nothing was asked of the log. */
+  /** Absent if the request did not involve the log. */
   readonly entry?: number;
-  /** By what the same request is asked again: `SESSION:NUMBER`. */
+  /** The idempotency key for a retry: `SESSION:NUMBER`. */
   readonly key?: string | undefined;
 }
 
 export interface Refused {
   readonly status: number;
-  /** One of spec.md, "Errors", of the clients' own, or of `OWN_CODES`. */
+  /** A code from spec.md, "Errors", from the client library, or from `OWN_CODES`. */
   readonly code: string;
   readonly text: string;
   readonly certainty: Certainty;
@@ -22,7 +22,10 @@ export interface Refused {
   readonly headers?: Answer['headers'];
 }
 
-/** Codes that only HTTP has. All of them are definite but `other-application`, which a put may draw that was logged. */
+/**
+ * Error codes specific to HTTP. All are definite except `other-application`, which a put can return after it
+ * was logged.
+ */
 export const OWN_CODES = [
   'no-such-key',
   'other-application',
@@ -31,12 +34,12 @@ export const OWN_CODES = [
   'too-slow',
 ] as const;
 
-/** Where the code says more than the certainty does. */
+/** Statuses for codes that are more specific than their certainty. */
 const STATUS: Readonly<Record<string, number>> = {
   malformed: 400,
   'not-allowed': 403,
   'number-reused': 409,
-  // Programs would send it again after 503, and end the application once more.
+  // Not 503, because clients would retry and crash the application again.
   skipped: 409,
   'no-such-session': 409,
   'session-expired': 409,
@@ -45,12 +48,12 @@ const STATUS: Readonly<Record<string, number>> = {
   'value-too-large': 413,
 };
 
-/** Programs such as curl ask again by themselves after these. */
+/** Clients such as curl retry automatically after these statuses. */
 const PASSING: ReadonlySet<number> = new Set([503, 504]);
 
 /**
- * The HTTP status of an error. Programs try again after 503 and 504, whatever they send. So an unknown outcome gets one of
- * these only if the request came with a key, and asking again is safe.
+ * Returns the HTTP status of an error. Clients retry any request after 503 and 504, so an unknown outcome
+ * gets one of these only if an idempotency key makes the retry safe.
  */
 export function statusOf(code: string, certainty: Certainty, has_key: boolean): number {
   const known = Object.hasOwn(STATUS, code) ? STATUS[code] : undefined;
@@ -60,14 +63,14 @@ export function statusOf(code: string, certainty: Certainty, has_key: boolean): 
   return has_key ? 504 : 409;
 }
 
-/** A refusal that nothing has come of. */
+/** Creates a definite refusal: the request had no effect. */
 export function refused(status: number, code: string, text: string, headers?: Answer['headers']): Refused {
   return { status, code, text, certainty: 'definite', ...(headers && { headers }) };
 }
 
 /**
- * Writes an outcome as JSON, or as text if the client wants that: then the body is the value, to the byte, and the headers say
- * the rest.
+ * Formats an outcome as JSON or as text. In text form the body is exactly the value, and the metadata is in
+ * the headers.
  */
 export function write(outcome: Outcome, as_text: boolean): Answer {
   if ('stream' in outcome) return outcome.stream;
@@ -94,7 +97,7 @@ export function write(outcome: Outcome, as_text: boolean): Answer {
   return json(200, { value, ...(entry !== undefined && { entry }), ...in_json }, headers);
 }
 
-/** Whether somebody asks for text, and not for JSON too. */
+/** Whether the client accepts text but not JSON. */
 export function wantsText(accept: string | undefined): boolean {
   return accept !== undefined && /\btext\/plain\b/i.test(accept) && !/\bjson\b/i.test(accept);
 }

@@ -2,47 +2,49 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Right } from './node-credentials.js';
 import type { Answer, Client, News, RequestError, Session } from 'paxosd/client';
 
-/** Identifies a request for ever: its session, and its number there (spec.md, "Sessions"). */
+/** Identifies a request permanently by its session and request number (spec.md, "Sessions"). */
 export interface Key {
   readonly id: number;
   readonly no: number;
 }
 
-/** Asks the cluster on behalf of HTTP clients. Rejects with a `RequestError` of `paxosd/client`. */
+/**
+ * Sends requests to the cluster for HTTP clients. Methods reject with a `RequestError` of `paxosd/client`.
+ */
 export interface RequestForwarder {
-  /** Logs a value, under a number of the node's own. */
+  /** Logs a value in the node's own session. */
   request(value: string, signal: AbortSignal): Promise<Answer>;
-  /** Logs a value once, however often and at however many nodes it is asked with this key. */
+  /** Logs a value exactly once, however often and at whichever nodes the key is used. */
   requestOnce(key: Key, value: string): Promise<Answer>;
   /**
-   * Asks a question that changes nothing, for a client with this right. An application that answers no reads gets the question
-   * through the log, and would execute it: so that isn't done for a client that may only read.
+   * Performs a read with the given right. If the application does not support reads, the value is logged and
+   * executed, so that is refused for a read-only client.
    */
   read(value: string, right: Right, signal: AbortSignal): Promise<Answer>;
   /**
-   * The answer to such a question, and each new one, until the signal comes. `entry`: none that rests on less of the log. Whoever
-   * has been answered before waits as long as it takes.
+   * Yields the response to a read and each change of it until `signal` aborts. `entry` is the minimum log
+   * position; if it is set, the watch never times out.
    */
   watch(value: string, right: Right, signal: AbortSignal, entry: number): AsyncGenerator<News, void>;
-  /** The id of a session that nobody else has. */
+  /** Opens a new session and returns its ID. */
   newSession(): Promise<number>;
   close(): void;
 }
 
 export interface ForwarderOptions {
-  /** Where nodes listen, this one first. */
+  /** The nodes' addresses, this node first. */
   readonly servers: () => readonly string[];
-  /** The path of a client file; empty: the cluster has no key. */
+  /** Returns the path of a credentials file; empty if the cluster has no key. */
   readonly credentials: (right: Right) => Promise<string>;
 }
 
-/** How long a request may take, with elections. */
+/** Request timeout, long enough to cover elections. */
 const TIMEOUT_MS = 10_000;
 
-/** No log reaches it: to ask for it is how a client gets to know its session without a request. */
+/** An entry that no log reaches. Querying it opens a session without sending a request. */
 const NO_ENTRY = Number.MAX_SAFE_INTEGER - 1;
 
-/** Has a client get its session, without a request. Resolves to why it has none, if it has none. */
+/** Opens the client's session without sending a request. If that fails, resolves to the reason. */
 export function openSession(client: Client): Promise<unknown> {
   return client.query(NO_ENTRY).then(
     () => undefined,
@@ -52,25 +54,29 @@ export function openSession(client: Client): Promise<unknown> {
 
 const TAKEN_OVER = 'session-taken-over';
 
-/** Before a session is taken back from another node; a part of it is drawn, so that two nodes don't go on in step. */
+/**
+ * Maximum pause before a session is reclaimed from another node. It is randomized so that two nodes do not
+ * retry in lockstep.
+ */
 const TAKEN_OVER_PAUSE_MS = 50;
 
-/** A client in one session, and who uses it. */
+/** A client with one session, and its reference count. */
 interface SharedClient {
   readonly client: Client;
   users: number;
-  /** What is being asked with a key, by its number. */
+  /** Values of the pending keyed requests, by request number. */
   readonly asked: Map<number, string>;
 }
 
 /**
- * A client of the cluster in the node: it finds the leader and asks again as all clients do (clients/README.md). Sessions are
- * bound to one connection each, so all who name the same one share it.
+ * Forwards requests through the regular client library, which finds the leader and retries
+ * (clients/README.md). A session is bound to one connection, so all requests with the same session share a
+ * client.
  */
 export class ClusterForwarder implements RequestForwarder {
   readonly #options: ForwarderOptions;
   readonly #clients = new Set<SharedClient>();
-  /** These serve requests without a key. */
+  /** Clients for requests without an idempotency key. */
   readonly #own = new Map<Right, SharedClient>();
   #closed = false;
 
@@ -82,7 +88,7 @@ export class ClusterForwarder implements RequestForwarder {
     try {
       return await this.#askAsSelf('write', (client) => client.request(value, { signal }));
     } catch (error) {
-      // Somebody has asked for the outcome of an earlier request in this session at another node.
+      // An HTTP client has retried an earlier request of this session at another node.
       const { code, asked } = error as RequestError;
       if (code !== TAKEN_OVER) throw error;
       return this.requestOnce(asked, value);
@@ -110,7 +116,7 @@ export class ClusterForwarder implements RequestForwarder {
       try {
         return await this.#askAs(key, value, left_ms);
       } catch (error) {
-        // Somebody uses the session at another node, too. Both get their answers, one after the other.
+        // The session is also in use at another node. Both nodes succeed in turn.
         if ((error as RequestError).code !== TAKEN_OVER || performance.now() >= until_ms) throw error;
         await pause(TAKEN_OVER_PAUSE_MS * Math.random());
       }
@@ -137,7 +143,7 @@ export class ClusterForwarder implements RequestForwarder {
       try {
         return await ask(client);
       } catch (error) {
-        // A client may ask another node for the outcome, which then takes this session over.
+        // Retire the session: the HTTP client may retry at another node, which then takes the session over.
         if ((error as RequestError).certainty === 'unknown' && this.#isOwn(shared)) this.#own.delete(right);
         throw error;
       }
@@ -161,7 +167,7 @@ export class ClusterForwarder implements RequestForwarder {
       refuse('value-too-large', 'with its quotes and other signs it is more than can be logged');
     const shared =
       [...this.#clients].find(({ client }) => client.session?.id === id) ?? make({ id, no: no + 1 });
-    // From now on its numbers are somebody else's, too.
+    // Its request numbers are now shared with HTTP clients, so the node must stop assigning them.
     if (this.#own.get('write') === shared) this.#own.delete('write');
     return this.#use(shared, async ({ client, asked }) => {
       if ((asked.get(no) ?? value) !== value) refuse('number-reused', 'another value is being asked with it');
@@ -174,7 +180,7 @@ export class ClusterForwarder implements RequestForwarder {
     });
   }
 
-  /** What opens a line. All that has to be waited for is there then. */
+  /** Returns a synchronous factory for clients, after loading everything that it needs. */
   async #clientFactory(right: Right): Promise<(session?: Session) => SharedClient> {
     const credentials = await this.#options.credentials(right);
     const { Client } = await import('paxosd/client');
@@ -206,7 +212,7 @@ export class ClusterForwarder implements RequestForwarder {
     }
   }
 
-  /** A line that nobody uses any more is closed, but for the node's own. */
+  /** Closes a client when its last user is done, unless it is one of the node's own. */
   #leave(shared: SharedClient): void {
     shared.users--;
     if (shared.users > 0 || this.#isOwn(shared)) return;
