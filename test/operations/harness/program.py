@@ -1,0 +1,57 @@
+"""The SQLite program of the operations test. It stores one row for each write.
+
+program.py DATABASE serve PORT   POST /ID inserts a row; GET / returns all IDs as JSON
+program.py DATABASE insert ID    inserts a row and exits, like an administrative command
+program.py DATABASE list         prints all IDs as JSON
+"""
+
+import json
+import sqlite3
+import sys
+from contextlib import closing
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+DATABASE, COMMAND, *ARGUMENTS = sys.argv[1:]
+
+
+def execute(statement: str, *parameters: str) -> list[str]:
+    with closing(sqlite3.connect(DATABASE, isolation_level=None)) as db:
+        return [row[0] for row in db.execute(statement, parameters)]
+
+
+def insert(write_id: str) -> list[str]:
+    return execute("insert into writes values (?, randomblob(1000))", write_id)
+
+
+def list_ids() -> list[str]:
+    return execute("select id from writes")
+
+
+class Handler(BaseHTTPRequestHandler):
+    def do_GET(self) -> None:
+        self.respond(list_ids())
+
+    def do_POST(self) -> None:
+        self.respond(insert(self.path[1:]))
+
+    def respond(self, ids: list[str]) -> None:
+        body = json.dumps(ids).encode()
+        self.send_response(200)
+        self.send_header("content-length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, *_: object) -> None:
+        pass
+
+
+if COMMAND == "list":
+    print(json.dumps(list_ids()))
+else:
+    execute("create table if not exists writes (id text, padding blob)")
+    if COMMAND == "insert":
+        insert(ARGUMENTS[0])
+    else:
+        server = ThreadingHTTPServer(("127.0.0.1", int(ARGUMENTS[0])), Handler)
+        print("listening", flush=True)
+        server.serve_forever()

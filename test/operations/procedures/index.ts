@@ -1,0 +1,17 @@
+import { BACKUPS } from './backups.js';
+import { INSTALLATION } from './installation.js';
+import { KEYS } from './keys.js';
+import { MEMBERSHIP } from './membership.js';
+import { MISTAKES } from './mistakes.js';
+import type { Procedure } from './procedure.js';
+import { RESTARTS } from './restarts.js';
+
+/** Every procedure that a seed can select. */
+export const PROCEDURES: readonly Procedure[] = [
+  ...INSTALLATION,
+  ...RESTARTS,
+  ...MEMBERSHIP,
+  ...BACKUPS,
+  ...KEYS,
+  ...MISTAKES,
+];

@@ -1,0 +1,216 @@
+import { existsSync, renameSync } from 'node:fs';
+import { join } from 'node:path';
+import { freePorts, LOOPBACK } from '../../support/cluster-ports.js';
+import type { SeededRandom } from '../../support/random.js';
+import type { Deployment } from '../harness/deployment.js';
+import { http } from '../harness/http.js';
+import { names, type Flags, type Machine } from '../harness/machine.js';
+import { programCommand } from '../harness/services.js';
+import { DETECTION_TIMEOUT_MS } from '../harness/timeouts.js';
+import { poll } from '../harness/violation.js';
+import { awaitRecovery } from '../invariants.js';
+import { insertByHand } from './installation.js';
+import { isHealthy, isHealthySqlite, pickSignal, type Procedure } from './procedure.js';
+import { switchoverCommand } from './restarts.js';
+
+/** Tries to make the machine the primary, which exposes a latent mistake. paxosd may refuse. */
+async function trySwitchover(deployment: Deployment, target: Machine): Promise<void> {
+  const [via] = deployment.model.healthy;
+  if (via === undefined || deployment.model.tolerance < 0) return;
+  await awaitRecovery(deployment);
+  await poll(async () => !target.is_running || target.isReady(), DETECTION_TIMEOUT_MS / 2);
+  if (target.is_running) await deployment.attempt(...switchoverCommand(deployment, target, via));
+}
+
+/** One replica, or all of them, as when a deployment script has the mistake. */
+async function someReplicas(deployment: Deployment, random: SeededRandom): Promise<Machine[]> {
+  const replicas = await deployment.replicas();
+  return random.chance(0.5) ? replicas : [random.pick(replicas)];
+}
+
+interface WrongFlags extends Pick<Procedure, 'name' | 'weight' | 'precondition'> {
+  /** Whether paxosd can detect the mistake before a failover. Only then may it affect all replicas. */
+  readonly is_detectable: boolean;
+  overrides(machine: Machine, unused_port: number, deployment: Deployment): Flags;
+}
+
+/** Restarts replicas with wrong flags. The correction restarts them with the right ones. */
+function wrongFlags(mistake: WrongFlags): Procedure {
+  return {
+    ...mistake,
+    async run(deployment, random) {
+      const replicas = await someReplicas(deployment, random);
+      const machines = mistake.is_detectable ? replicas : [random.pick(replicas)];
+      await deployment.stop(machines);
+      for (const machine of machines) {
+        machine.overrides = mistake.overrides(machine, (await freePorts(1))[0]!, deployment);
+        deployment.trace(
+          `${machine.name} gets the flags ${JSON.stringify(Object.entries(machine.overrides))}`,
+        );
+      }
+      deployment.model.recordMistake(machines, async () => {
+        await deployment.stop(machines);
+        for (const machine of machines) {
+          machine.overrides = {};
+          // The data directory retains the last value of --listen.
+          await deployment.start([machine], { '--listen': machine.address });
+        }
+      });
+      await deployment.start(machines);
+      if (random.chance(0.7)) await trySwitchover(deployment, machines[0]!);
+    },
+  };
+}
+
+const FLAG_MISTAKES: readonly WrongFlags[] = [
+  {
+    name: 'missing-service-flags',
+    precondition: isHealthy,
+    is_detectable: true,
+    overrides: (machine, _, { options, service }) =>
+      options.mode === 'app'
+        ? { '--app': undefined, '--app-on': undefined }
+        : Object.fromEntries(Object.keys(service.flags(machine)).map((flag) => [flag, undefined])),
+  },
+  {
+    name: 'missing-key-flag',
+    weight: 0.5,
+    precondition: (deployment) => isHealthy(deployment) && deployment.token !== undefined,
+    is_detectable: true,
+    overrides: () => ({ '--key': undefined }),
+  },
+  {
+    name: 'wrong-command-path',
+    weight: 0.5,
+    precondition: isHealthy,
+    is_detectable: true,
+    overrides: ({ directory }, _, { options }) => ({
+      [options.mode === 'app' ? '--app' : '--run']: join(directory, 'no-such-program'),
+    }),
+  },
+  {
+    name: 'wrong-database-path',
+    precondition: isHealthySqlite,
+    is_detectable: true,
+    overrides: ({ program_volume }) => ({ '--keep': join(program_volume.path, 'date.db') }),
+  },
+  {
+    name: 'wrong-program-port',
+    precondition: isHealthySqlite,
+    is_detectable: false,
+    overrides: ({ ports }, unused_port) => ({ '--front': `${LOOPBACK}:${ports.proxy}=${unused_port}` }),
+  },
+  {
+    name: 'wrong-listen-port',
+    weight: 0.5,
+    precondition: isHealthy,
+    is_detectable: true,
+    overrides: (_, unused_port) => ({ '--listen': `${LOOPBACK}:${unused_port}` }),
+  },
+];
+
+/** Records a database that was written by hand. If its node refuses to start, the operator moves the file away. */
+function recordEditedDatabase(
+  deployment: Deployment,
+  machine: Machine,
+  cleanUp?: () => Promise<unknown>,
+): void {
+  deployment.model.recordMistake([machine], async () => {
+    await cleanUp?.();
+    if (machine.is_running) return;
+    const destination = `${machine.database}.edited-${deployment.model.user_files.length}`;
+    for (const suffix of ['', '-wal', '-shm'])
+      if (existsSync(machine.database + suffix)) renameSync(machine.database + suffix, destination + suffix);
+  });
+}
+
+/** An administrative command writes to the database path on a running replica. */
+const editOnReplica: Procedure = {
+  name: 'edit-on-replica',
+  precondition: isHealthySqlite,
+  async run(deployment, random) {
+    const machine = random.pick(await deployment.replicas());
+    await insertByHand(deployment, machine, deployment.model.addUserFile(machine.database));
+    recordEditedDatabase(deployment, machine);
+    await trySwitchover(deployment, machine);
+  },
+};
+
+/** The primary, or the whole cluster, is stopped, and the primary's database is written by hand. */
+const editWhileStopped: Procedure = {
+  name: 'edit-while-stopped',
+  precondition: isHealthySqlite,
+  async run(deployment, random) {
+    const primary = await deployment.primary();
+    const stopped = random.chance(0.5) ? [primary] : deployment.model.members;
+    await deployment.stop(stopped, pickSignal(random));
+    await poll(async () => (await http(primary.ports.program, '/')) === undefined, DETECTION_TIMEOUT_MS);
+    await insertByHand(deployment, primary, deployment.model.addUserFile(primary.database));
+    recordEditedDatabase(deployment, primary);
+    await deployment.start(stopped);
+    await trySwitchover(deployment, primary);
+  },
+};
+
+/** The program is started by hand on a replica, takes a write, and occupies its port until the correction. */
+const runByHand: Procedure = {
+  name: 'run-program-by-hand',
+  precondition: isHealthySqlite,
+  async run(deployment, random) {
+    const machine = random.pick(await deployment.replicas());
+    deployment.trace(`run the program by hand on ${machine.name}`);
+    const program = deployment.spawn(
+      programCommand(machine.database, 'serve', String(machine.ports.program)),
+    );
+    await program.until('its port', () => (program.stdout === '' ? undefined : true));
+    const marker = deployment.model.addUserFile(machine.database);
+    if ((await http(machine.ports.program, `/${marker}`, { method: 'POST' }))?.status !== 200)
+      throw new Error(`the program on ${machine.name} did not accept a write: ${program.stderr}`);
+    recordEditedDatabase(deployment, machine, () => program.end());
+    if (random.chance(0.5)) await trySwitchover(deployment, machine);
+  },
+};
+
+function fullDisk(name: string, volume: 'node_volume' | 'program_volume'): Procedure {
+  const isApplicable = volume === 'program_volume' ? isHealthySqlite : isHealthy;
+  return {
+    name,
+    precondition: (deployment) => isApplicable(deployment) && deployment.options.can_mount,
+    async run(deployment, random) {
+      const machines = random.chance(0.4)
+        ? [await deployment.primary()]
+        : await someReplicas(deployment, random);
+      deployment.trace(`fill the ${volume} of ${names(machines)}`);
+      deployment.model.recordMistake(machines, () => {
+        for (const machine of machines) machine[volume].free();
+        return Promise.resolve();
+      });
+      for (const machine of machines) machine[volume].fill();
+      // A write that reaches a full disk may fail; the checks begin once paxosd has had time to react.
+      await poll(async () => !(await machines[0]!.isReady()), DETECTION_TIMEOUT_MS);
+    },
+  };
+}
+
+/** Corrects the outstanding mistake. The cluster must then return to full health. */
+export const correctMistake: Procedure = {
+  name: 'correct-mistake',
+  weight: 6,
+  precondition: ({ model }) => model.mistake !== undefined,
+  async run(deployment) {
+    const { machines, correct } = deployment.model.mistake!;
+    await correct();
+    await deployment.start(machines);
+    deployment.model.mistake = undefined;
+  },
+};
+
+export const MISTAKES: readonly Procedure[] = [
+  ...FLAG_MISTAKES.map(wrongFlags),
+  editOnReplica,
+  editWhileStopped,
+  runByHand,
+  fullDisk('full-program-disk', 'program_volume'),
+  fullDisk('full-node-disk', 'node_volume'),
+  correctMistake,
+];
