@@ -173,9 +173,14 @@ function foldConfiguration(learner: LearnerState, entry: Entry, decree: Decree):
   if (no <= learner.membership.no) learner.configuration ??= { cluster, format };
 }
 
-/** A rebuilt cluster counts on from another number than the last one in the log of the older cluster. */
-function isNext({ configured, membership, is_membership_ahead }: LearnerState, no: number): boolean {
-  return no === configured + 1 || (no === membership.no + 1 && !is_membership_ahead);
+/**
+ * Whether a configuration entry takes effect (spec.md, "Membership changes"). A leader proposes number n only when its membership has
+ * number n - 1, so the numbers in a log are consecutive, except that each rebuild assigns a number without an entry. Such a gap lies at
+ * or below the number of the membership that a member of the rebuilt cluster starts with. Entries up to that number never change its
+ * membership; above it, no number may be skipped.
+ */
+function isNext({ configured, membership }: LearnerState, no: number): boolean {
+  return no > configured && no <= membership.no + 1;
 }
 
 /** The entry `at` says that nobody executes `skip`. That it was said once is enough: applications have gone on since. */
