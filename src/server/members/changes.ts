@@ -10,6 +10,7 @@ import { isWildcard, isLoopback } from '../../net/common/hosts.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { CommandLine } from './commands.js';
 import { ConditionWaiter } from '../common/condition-waiter.js';
+import { RELEASE_WITH_REBUILD_FAULT } from './ignored-configurations.js';
 import { CAUGHT_UP_ENTRIES } from './member-list.js';
 import type { Peers } from './peers.js';
 import {
@@ -112,6 +113,8 @@ export class MembershipChanges {
    */
   #whyIncompatible(index: AgentIndex): string | undefined {
     const { state, peers } = this.#options;
+    if (state.config.cluster !== undefined && peers.peerState(index).release === RELEASE_WITH_REBUILD_FAULT)
+      return `it runs release ${RELEASE_WITH_REBUILD_FAULT}, which cannot become a voter in a restored cluster; upgrade it`;
     const { deciding, skips, time } = state.learner;
     const format = formatAfterSnapshot({ deciding, skips, time_ms: time?.now_ms });
     return format > FORMAT ? peers.whyNotAll(format, (peer) => peer !== index) : undefined;
@@ -143,6 +146,20 @@ export class MembershipChanges {
     if (leaving === undefined) return joining && `member ${joining.id} is joining`;
     if (typeof leaving.leaving !== 'number') return `member ${leaving.id} is leaving`;
     return `member ${leaving.leaving} takes the place of member ${leaving.id}`;
+  }
+
+  /**
+   * The last step of a change of voters. Until the new voters elect the leader, it commits with a majority of the previous ones, so
+   * the change is not complete. Undefined on other nodes, and after that election.
+   */
+  get pendingElection(): { readonly underWay: string; readonly waitsFor: string } | undefined {
+    const { electorate } = this.#options.state.proposer.reign ?? {};
+    if (electorate === undefined || electorate.generation === this.#membership.generation) return undefined;
+    const previous = list(electorate.voters.map((voter) => voter + 1));
+    return {
+      underWay: 'the new voters have not elected a leader yet',
+      waitsFor: `until they do, writes are committed by a majority of the previous voters: ${previous}`,
+    };
   }
 
   /** Why the change in progress is blocked; undefined if it is not, or if this node does not lead. */

@@ -73,7 +73,10 @@ export class Members {
   list(): MemberList {
     const { state, peers, clockAhead_ms } = this.options;
     const { underWay, waitsFor } = this.changes;
-    const change = underWay === undefined ? this.#address_changes.poll(peers) : { underWay, waitsFor };
+    const change =
+      underWay === undefined
+        ? (this.changes.pendingElection ?? this.#address_changes.poll(peers))
+        : { underWay, waitsFor };
     const { neighbours, version, standby, runs, unanswered } = peers;
     const around = { ...change, neighbours, version, standby, runs, unanswered, clockAhead_ms };
     return memberList(state, (peer) => peers.peerState(peer), this.handover.unfit, around);

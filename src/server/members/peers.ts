@@ -30,6 +30,7 @@ import type { Clock } from '../../driver/clock.js';
 import { MembershipPoller, type MembershipUpdate } from './membership-poller.js';
 import { Greetings, type GreetingsOptions } from './greetings.js';
 import type { ForeignNode } from './foreign-nodes.js';
+import { IgnoredConfigurations } from './ignored-configurations.js';
 import { commandsVia, type CommandLine } from './commands.js';
 import {
   NOTHING_REPORTED,
@@ -109,6 +110,7 @@ export class Peers {
   readonly #unlogged = new Map<AgentIndex, Address>();
   /** A membership reported by a peer that is newer than the one in this node's log. */
   #newer_membership: Membership | undefined;
+  readonly #ignored_configurations = new IgnoredConfigurations();
   readonly #started_ms: number;
   readonly #poller: MembershipPoller;
   #obstacle: NotReadyReason | undefined;
@@ -322,7 +324,9 @@ export class Peers {
     // Compute the lag now, so that entries chosen after the greeting do not count.
     const known = Math.max(state.learner.committed, target(state));
     const behind = Math.max(0, known - committed);
-    if (greeting.release !== '') this.#reported.set(from, reportedBy(greeting, behind));
+    if (greeting.release === '') return;
+    this.#reported.set(from, reportedBy(greeting, behind));
+    this.#ignored_configurations.onGreeting(from, greeting, state.learner);
   }
 
   /** Sends this node's state to all peers immediately, for example before shutdown. */
@@ -333,9 +337,10 @@ export class Peers {
   peerState(peer: AgentIndex): PeerState {
     const told = this.#reported.get(peer) ?? NOTHING_REPORTED;
     const is_present = this.#last_received.has(peer) && this.#isPresent(peer);
+    const ignoring = is_present ? this.#ignored_configurations.refusal(peer) : undefined;
     return {
-      refusal: this.refusal(peer) ?? (is_present ? undefined : this.#options.trust?.refusalOf(peer)),
-      is_present,
+      refusal: this.refusal(peer) ?? (is_present ? ignoring : this.#options.trust?.refusalOf(peer)),
+      is_present: is_present && ignoring === undefined,
       heard_ms_ago: this.lastHeard(peer)?.ms_ago,
       ...told,
     };

@@ -5,6 +5,7 @@ import type { AgentIndex } from '../../../src/core/types/ids.js';
 import { changeMembers, type Member } from '../../../src/core/types/membership.js';
 import { MembershipChanges } from '../../../src/server/members/changes.js';
 import { config } from '../../support/make.js';
+import { OneAgent } from '../../support/one-agent.js';
 
 const PLACE = { address: '10.0.0.1', port: '7009' };
 const OLD = 'it runs an older release';
@@ -77,5 +78,18 @@ describe('changes among the members', () => {
       ok: false,
       text: 'there is no member 5; the members are 1, 2, 3 and 4',
     });
+  });
+
+  it('are incomplete while the leader still commits with the previous voters', () => {
+    const { state } = new OneAgent(0, 3).lead();
+    const changes = changesOf(state, [1, 2]);
+    expect(changes.pendingElection).to.equal(undefined);
+    const { next, members } = state.learner.membership;
+    const voter: Member = { id: next, address: PLACE, journal: '', role: 'voter' };
+    state.learner.membership = changeMembers(state.learner.membership, {
+      next: next + 1,
+      members: [...members, voter],
+    })!;
+    expect(changes.pendingElection?.waitsFor).to.include('previous voters: 1, 2 and 3');
   });
 });
