@@ -5,7 +5,7 @@ import { Client, type ClientOptions } from '../../clients/typescript/index.js';
 import { initialise } from '../../src/index.js';
 import type { AgentStatus } from '../../src/server/monitoring/status.js';
 import { freePorts, LOOPBACK } from './cluster-ports.js';
-import { eventually, paxosd, PATIENCE_MS, Program, PROJECT, runToEnd, type End } from './process.js';
+import { eventually, paxosd, PAXOSD, PATIENCE_MS, Program, PROJECT, runToEnd, type End } from './process.js';
 import { plainFlags, showingToken } from './keyed.js';
 import { RawClient, type Place, type Raw } from './process-wire.js';
 
@@ -68,6 +68,8 @@ export class TestNode implements Place {
   readonly directory: string;
   /** What puts a program on its machine. */
   readonly within: readonly string[];
+  /** The `paxosd` script that its next start runs; compatibility tests set that of an earlier release. */
+  script: string = PAXOSD;
   readonly #flags: readonly string[];
   readonly #env: NodeJS.ProcessEnv;
   readonly #cwd: string;
@@ -128,7 +130,16 @@ export class TestNode implements Place {
   /** Starts it by a command that replaces itself with the one behind it, such as `env` or `strace -D`. */
   launchUnder(prefix: readonly string[], ...flags: readonly string[]): Program {
     const http = ['--http', `${this.address}:${this.http_port}`];
-    const start = paxosd('start', '--data-dir', this.directory, ...http, ...this.#flags, ...flags);
+    const start = [
+      process.execPath,
+      this.script,
+      'start',
+      '--data-dir',
+      this.directory,
+      ...http,
+      ...this.#flags,
+      ...flags,
+    ];
     const command = [...this.within, ...prefix, ...start];
     const program = new Program(this.name, command, { env: this.#env, cwd: this.#cwd });
     this.#lives.push(program);

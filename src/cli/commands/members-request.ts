@@ -23,8 +23,8 @@ const MAX_REDIRECTS = 4;
 export type MembersResponse =
   /** `node`: who has answered. */
   | { readonly ok: true; readonly value: string; readonly node: Address }
-  /** `is_absent`: nothing at all answers there. */
-  | { readonly ok: false; readonly error: string; readonly is_absent?: true };
+  /** `is_absent`: the connection failed. `is_refused`: a node responded, but did not execute the request. */
+  | { readonly ok: false; readonly error: string; readonly is_absent?: true; readonly is_refused?: true };
 
 /** A refusal says what to do, with the commands for it. */
 const MAX_REFUSAL_LENGTH = 1_000;
@@ -86,7 +86,11 @@ async function askVia(
       return { ok: false, error, ...(answer.startsWith(ABSENT) && target === node && { is_absent: true }) };
     }
     if (answer.type === MessageType.Error)
-      return { ok: false, error: advise(printable(answer.error, MAX_REFUSAL_LENGTH), credentials) };
+      return {
+        ok: false,
+        error: advise(printable(answer.error, MAX_REFUSAL_LENGTH), credentials),
+        is_refused: true,
+      };
     if (answer.type === MessageType.ClientRedirect && answer.leaderport !== '') {
       target = { address: answer.leaderaddress, port: answer.leaderport };
       continue;
@@ -94,7 +98,7 @@ async function askVia(
     if (answer.type !== MessageType.ClientResponse) return { ok: false, error: NOT_A_NODE };
     if (answer.members === members) return { ok: true, value: textOf(answer.value), node: target };
     const error = `${formatAddress(target)} runs a release that knows nothing of this; upgrade it first`;
-    return { ok: false, error };
+    return { ok: false, error, is_refused: true };
   }
   return { ok: false, error: 'the nodes name each other as the leader; try again' };
 }

@@ -2,8 +2,9 @@ import type { Command } from 'commander';
 import { existsSync } from 'node:fs';
 import { rebuild, remainsOf, type Remains } from '../../backup/rebuild.js';
 import { readSurvivor, type Survivor } from '../../backup/survivor.js';
-import type { Address } from '../../index.js';
+import { formatAddress, type Address } from '../../index.js';
 import { identityPath } from '../../journal/segment.js';
+import { ownCredentials } from '../../keys/credentials.js';
 import { readKeyring } from '../../keys/key-file.js';
 import { isLoopback } from '../../net/common/hosts.js';
 import { standardError } from '../../server/common/output.js';
@@ -14,6 +15,7 @@ import { addressOf, reachableMembers, wholeNumber } from '../arguments/values.js
 import { CommandFailure } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 import { commandLine, ownCommand } from '../terminal/shell.js';
+import { runningMembers } from './running-members.js';
 
 const AFTERWARDS = `
 It is a cluster of one member, with the sessions and answers of the old one. Start it, and add the others with "paxosd add".
@@ -43,6 +45,7 @@ interface RebuildFlags {
   readonly listen: Address;
   readonly dataDir: string;
   readonly acceptLoss?: number;
+  readonly ignoreRunningMembers?: true;
   readonly key?: string;
   readonly insecure?: true;
 }
@@ -92,6 +95,10 @@ export function addRebuilding(program: Command): void {
 
 function withFlags(command: Command, examples: string): Command {
   command.requiredOption('--listen <host:port>', "the new member's own address", addressOf('--listen'));
+  command.option(
+    '--ignore-running-members',
+    'proceed although a running cluster counts the --listen address as its member',
+  );
   return addFolderFlags(command).addHelpText('after', examples);
 }
 
@@ -117,10 +124,15 @@ async function withSurvivors(
 
 async function make(
   survivors: readonly Survivor[],
-  { listen, dataDir, key, insecure }: RebuildFlags,
+  { listen, dataDir, key, insecure, ignoreRunningMembers }: RebuildFlags,
 ): Promise<void> {
   reachableMembers(listen, []);
-  if (key !== undefined) await readKeyring(key);
+  const keyring = key === undefined ? undefined : await readKeyring(key);
+  if (ignoreRunningMembers !== true) {
+    const memberships = survivors.map(({ state }) => state.learner.membership);
+    const running = await runningMembers(listen, memberships, keyring && ownCredentials(keyring));
+    if (running.length > 0) throw new CommandFailure(splitWarning(listen, running));
+  }
   const had_key = survivors.some(({ directory }) => needsKey(directory));
   const { member, entries } = await rebuild(survivors, listen, dataDir, had_key || key !== undefined);
   const secured = had_key || key !== undefined ? ['--key', key ?? UNKNOWN_KEY] : [];
@@ -162,4 +174,13 @@ function text(entry: number): string {
 
 function span(first: number, end: number): string {
   return end === first + 1 ? `entry ${text(first)}` : `entries ${text(first)} to ${text(end - 1)}`;
+}
+
+function splitWarning(listen: Address, running: readonly Address[]): string {
+  return (
+    `cannot create a new cluster at ${formatAddress(listen)}: this address belongs to the original cluster, which is still running at ` +
+    `${list(running.map(formatAddress))}. Clients that use its member list would be split between two clusters.\n` +
+    'Stop those nodes or choose another --listen address. To replace one lost member, use "paxosd replace" instead. ' +
+    'To run both clusters deliberately, pass --ignore-running-members'
+  );
 }

@@ -1,0 +1,166 @@
+import { existsSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { itIfEvery } from '../faults/support/mode.js';
+import { TEST_TIMEOUT_MS, useClusters, useSharedCluster } from '../support/cluster-hooks.js';
+import type { Cluster, ClusterOptions, TestNode } from '../support/cluster.js';
+import { eventually } from '../support/process.js';
+import { addVoter, backUp, expectFaultTolerance, put, rebuildAt, succeed } from '../support/restoring.js';
+
+const SINGLE: ClusterOptions = { nodes: 1, app: 'kvapp' };
+
+async function restored(all: Cluster, source: TestNode): Promise<TestNode> {
+  const backup = await backUp(all, source);
+  await Promise.all(all.running.map((node) => node.kill()));
+  return rebuildAt(await all.another(), 'restore', backup);
+}
+
+async function expectGrowth(all: Cluster, node: TestNode, ...keys: string[]): Promise<void> {
+  await expectFaultTolerance(all, [node, await addVoter(all, node), await addVoter(all, node)], ...keys);
+}
+
+/** Sets environment variables for the commands and clients of `body`. */
+async function withEnvironment(env: Record<string, string>, body: () => Promise<void>): Promise<void> {
+  const before = process.env;
+  process.env = { ...before, ...env };
+  try {
+    await body();
+  } finally {
+    process.env = before;
+  }
+}
+
+describe('integration: a rebuilt cluster grows to three voters, and survives a loss and a restart', function () {
+  this.timeout(2 * TEST_TIMEOUT_MS);
+  const cluster = useClusters();
+
+  it('after restore', async () => {
+    const all = await cluster(SINGLE);
+    await put(all, all.nodes, 'original');
+    await expectGrowth(all, await restored(all, all.nodes[0]!), 'original');
+  });
+
+  itIfEvery('after restore from a snapshot', async () => {
+    const flags = ['--snapshot-log-bytes', '100000'];
+    const all = await cluster({ ...SINGLE, flags, segment_bytes: 128 * 1024 });
+    const source = all.nodes[0]!;
+    await put(all, [source], 'original');
+    const client = all.client();
+    const filler = JSON.stringify({ op: 'put', key: 'filler', value: 'x'.repeat(1000) });
+    await eventually('log compaction', async () => {
+      await Promise.all(Array.from({ length: 50 }, () => client.request(filler)));
+      return ((await source.status())?.snapshots?.log_from ?? 0) > 0 || undefined;
+    });
+    await expectGrowth(all, await restored(all, source), 'original');
+  });
+
+  itIfEvery('after restore from a restored cluster that had added a member', async () => {
+    const all = await cluster(SINGLE);
+    await put(all, all.nodes, 'original');
+    const first = await restored(all, all.nodes[0]!);
+    const added = await addVoter(all, first);
+    await put(all, [first, added], 'restored once');
+    await expectGrowth(all, await restored(all, added), 'original', 'restored once');
+  });
+
+  itIfEvery('after recover from a cluster that had added a member', async () => {
+    const all = await cluster(SINGLE);
+    const old = [all.nodes[0]!, await addVoter(all, all.nodes[0]!)];
+    await put(all, old, 'original');
+    await Promise.all(old.map((node) => node.kill()));
+    const node = await rebuildAt(await all.another(), 'recover', ...old.map(({ directory }) => directory));
+    await expectGrowth(all, node, 'original');
+  });
+
+  itIfEvery('after restore with a cluster key', async () => {
+    const all = await cluster({ ...SINGLE, starting: [] });
+    const source = all.nodes[0]!;
+    const [key, client] = [join(all.folder, 'cluster.key'), join(all.folder, 'tests.client')];
+    await succeed(source, 'key', 'new', key);
+    const credentials = await succeed(source, 'key', 'client', 'tests', '--role', 'operate', '--key', key);
+    await writeFile(client, credentials, { mode: 0o600 });
+    await withEnvironment({ PAXOSD_KEY_FILE: key, PAXOSD_CLIENT: client }, async () => {
+      await source.start();
+      await put(all, [source], 'original');
+      await expectGrowth(all, await restored(all, source), 'original');
+    });
+  });
+});
+
+describe('integration: rebuilding while the original cluster runs', function () {
+  this.timeout(TEST_TIMEOUT_MS);
+  const shared = useSharedCluster(() => ({ nodes: 3 }));
+  let [backup, lost] = ['', undefined as unknown as TestNode];
+  const target = (name: string): string => join(shared().folder, name);
+
+  before(async () => {
+    const { leader, follower } = await shared().roles();
+    await shared().client().request('before');
+    backup = await backUp(shared(), leader);
+    lost = follower;
+    await lost.kill();
+  });
+
+  it('is refused at the address of a member', async () => {
+    const place = ['--listen', lost.name, '--data-dir', target('refused')];
+    const [, known = ''] =
+      /--accept-loss (\d+)/.exec((await shared().command('recover', lost.directory, ...place)).stderr) ?? [];
+    for (const words of [
+      ['restore', backup],
+      ['recover', lost.directory, '--accept-loss', known],
+    ]) {
+      const { code, stderr } = await shared().command(...words, ...place);
+      expect(code, stderr).to.equal(1);
+      for (const { name } of shared().running) expect(stderr).to.include(name);
+      expect(stderr).to.include('--ignore-running-members');
+      expect(existsSync(target('refused'))).to.equal(false);
+    }
+  });
+
+  it('is allowed there with --ignore-running-members', async () => {
+    const place = ['--listen', lost.name, '--data-dir', target('forced')];
+    await succeed(lost, 'restore', backup, ...place, '--ignore-running-members');
+  });
+
+  it('is allowed at another address', async () => {
+    const { name } = await shared().another();
+    await succeed(lost, 'restore', backup, '--listen', name, '--data-dir', target('copy'));
+  });
+
+  itIfEvery('is allowed at the address of a member that was removed', async () => {
+    await succeed(lost, 'remove', lost.name, '--ask', (await shared().leader()).name);
+    await shared().settled();
+    await succeed(lost, 'restore', backup, '--listen', lost.name, '--data-dir', target('reused'));
+  });
+});
+
+describe('integration: rebuilding while the original cluster runs with a key', function () {
+  this.timeout(TEST_TIMEOUT_MS);
+  const cluster = useClusters();
+
+  itIfEvery('is refused with that key, another key or none, until the original stops', async () => {
+    const all = await cluster({ nodes: 2, starting: [] });
+    const [running, lost] = all.nodes as [TestNode, TestNode];
+    const [key, other] = [join(all.folder, 'cluster.key'), join(all.folder, 'other.key')];
+    for (const file of [key, other]) await succeed(lost, 'key', 'new', file);
+    await running.start('--key', key);
+    const words = [
+      'recover',
+      lost.directory,
+      '--accept-loss',
+      '0',
+      '--listen',
+      lost.name,
+      '--data-dir',
+      join(all.folder, 'new'),
+    ];
+    for (const flags of [['--key', key], ['--key', other], []]) {
+      const { code, stderr } = await all.command(...words, ...flags);
+      expect(code).to.equal(1);
+      expect(stderr).to.include(`still running at ${running.name}`);
+    }
+    await running.kill();
+    await succeed(lost, ...words);
+  });
+});
