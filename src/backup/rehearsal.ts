@@ -1,6 +1,6 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve as absolutePath } from 'node:path';
 import { wasExecuted } from '../core/safety/learner.js';
 import { NO_REQUEST } from '../core/types/decree.js';
 import { clientId, entry as entryOf, type Entry } from '../core/types/ids.js';
@@ -57,7 +57,7 @@ export async function rehearse(options: RehearsalOptions): Promise<Rehearsal> {
   ] as const;
   for (const program of programs) await program.check();
   const answers = new Answers(from);
-  const folder = await mkdtemp(join(tmpdir(), 'paxosd-rehearse-'));
+  const folder = await mkdtemp(absolutePath(tmpdir(), 'paxosd-rehearse-'));
   const stay = removeIfEnded(folder);
   const halfway = new Halfway(join(folder, 'state'), from, last, state);
   try {
@@ -90,7 +90,7 @@ async function stateIn({ directory, snapshots, state }: Survivor): Promise<LoadF
   const name = snapshots.find((one) => entryOfName(one) >= least) ?? snapshots.at(-1);
   if (name === undefined) return undefined;
   const { time_ms, open } = (await readVerifiedSnapshot(disk, directory, name))?.snapshot ?? {};
-  return { entry: entryOfName(name), file: appPath(directory, name), time_ms, open };
+  return { entry: entryOfName(name), file: absolutePath(appPath(directory, name)), time_ms, open };
 }
 
 /** The last entry from `from` on that applications answer; undefined: there is none. */

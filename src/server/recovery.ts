@@ -1,3 +1,4 @@
+import { resolve } from 'node:path';
 import { randomInt } from 'node:crypto';
 import { isForgotten, newAgent, recover as recoverFrom } from '../core/agent.js';
 import { DEFAULT_TIMES, type AgentState } from '../core/state/state.js';
@@ -100,7 +101,8 @@ export async function recover({
   const state = firstState(identity, options);
   const snapshots = await NodeSnapshots.open({
     storage: disk,
-    directory: data_dir,
+    // The application receives these paths, and may have changed its working directory.
+    directory: resolve(data_dir),
     drawHex,
     random: Math.random,
     now_ms: () => performance.now(),

@@ -1,6 +1,6 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { resolve } from 'node:path';
 
 /** Folders that are in use: none is left behind, whatever ends the kit. */
 const used = new Set<string>();
@@ -12,7 +12,7 @@ function removeAll(): void {
 /** An empty folder for a program under test. */
 export function makeFolder(): string {
   if (used.size === 0) process.once('exit', removeAll);
-  const folder = mkdtempSync(join(tmpdir(), 'paxosd-conform-'));
+  const folder = mkdtempSync(resolve(tmpdir(), 'paxosd-conform-'));
   used.add(folder);
   return folder;
 }

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { chmodSync, constants, mkdirSync, writeFileSync } from 'node:fs';
 import { chmod, copyFile, mkdir, mkdtemp, realpath, rename, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { userNumber } from '../../../process/owner.js';
 import type { LoadFile } from '../../../net/log/app-files.js';
 import type { SnapshotSelector } from '../../snapshots/snapshot-selector.js';
@@ -41,11 +41,11 @@ export class AppExchange {
    */
   async #open(): Promise<void> {
     if (this.#folder !== undefined) return;
-    const own = join(this.directory, 'exchange');
+    const own = resolve(this.directory, 'exchange');
     // A killed process may have left it behind.
     await rm(own, { recursive: true, force: true });
     const isOpen = await mayEnter(await realpath(this.directory), this.user);
-    const folder = isOpen ? own : await mkdtemp(join(tmpdir(), 'paxosd-'));
+    const folder = isOpen ? own : await mkdtemp(resolve(tmpdir(), 'paxosd-'));
     if (isOpen) await mkdir(folder);
     await chmod(folder, 0o711);
     this.#folder = folder;
