@@ -6,14 +6,23 @@ import type { Log } from '../common/logging.js';
  * Reads a process group and a mark, and ends both when its input ends: the node is dead and took its end of the pipe with it. Marked processes
  * may start others while they are looked for, so that goes on until none is left.
  */
-const SCRIPT = `
+export const GUARD_SCRIPT = `
+if printf 'a\\000b' | grep -qF b; then
+  tagged() { grep -lsF "$mark" /proc/[0-9]*/environ; }
+else
+  tagged() {
+    for file in /proc/[0-9]*/environ; do
+      tr '\\000' '\\n' <"$file" | grep -qF "$mark" && echo "$file"
+    done
+  }
+fi
 read -r group && read -r mark && {
   read -r _
   kill -KILL "-$group"
   found=$mark
   while [ "$found" ]; do
     found=
-    for file in $(grep -lsF "$mark" /proc/[0-9]*/environ); do
+    for file in $(tagged); do
       pid=\${file#/proc/}
       kill -KILL "\${pid%/environ}" && found=1
     done
@@ -30,7 +39,7 @@ export class AppGuard {
 
   /** To be made before the application is started, so that no moment is left in between. */
   constructor(log: Log) {
-    this.#shell = spawn('/bin/sh', ['-c', SCRIPT], {
+    this.#shell = spawn('/bin/sh', ['-c', GUARD_SCRIPT], {
       cwd: '/',
       env: { PATH: '/usr/bin:/bin' },
       detached: true,
