@@ -186,6 +186,7 @@ export class Node implements StatusSource {
       this.#driver,
       () => (isBehind(state) ? target(state) : state.learner.committed),
       state.learner,
+      () => state.proposer.reign?.next ?? state.acceptor.length,
     );
   }
 

@@ -91,7 +91,8 @@ describe('integration: a rebuilt cluster grows to three voters, and survives a l
 describe('integration: rebuilding while the original cluster runs', function () {
   this.timeout(TEST_TIMEOUT_MS);
   const shared = useSharedCluster(() => ({ nodes: 3 }));
-  let [backup, lost] = ['', undefined as unknown as TestNode];
+  let backup: string;
+  let lost: TestNode;
   const target = (name: string): string => join(shared().folder, name);
 
   before(async () => {

@@ -59,6 +59,8 @@ export class Application {
   #first = entry(0);
   /** Returns the highest known commit index. */
   #known = (): Entry => entry(0);
+  /** The end of the log, including entries that a new leader has inherited and not yet committed again. */
+  #log_end = (): number => 0;
   /** The size of the snapshot from which it starts. */
   #state_bytes = 0;
   #lacks_state = false;
@@ -114,9 +116,11 @@ export class Application {
     driver: Dispatcher,
     known: () => Entry,
     said: LoggedAppState = this.#logged,
+    logEnd: () => number = known,
   ): void {
     const { hang_ms } = this.#options;
     this.#known = known;
+    this.#log_end = logEnd;
     this.#driver = driver;
     this.#time = source.time;
     this.#logged = said;
@@ -398,7 +402,7 @@ export class Application {
    * new entries.
    */
   #checkState(): void {
-    const logged = this.#known();
+    const logged = Math.max(this.#known(), this.#log_end());
     if (this.#first <= logged) return;
     const text =
       `the application has a state from before entry ${this.#first}, and only ${logged} are logged: it won't be given what is ` +

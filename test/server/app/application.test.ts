@@ -62,6 +62,35 @@ describe('server, application', () => {
     }
   });
 
+  it('accepts a state that includes entries which a new leader has yet to commit again', () => {
+    // After a power cut, the stored commit index may be behind the entries that the application has applied.
+    const driver = { dispatch: () => undefined } as unknown as Dispatcher;
+    const log = new MemoryLog().add('a', 'b', 'c');
+    for (const [first, expected] of [
+      [4, []],
+      [5, ['app-state-file']],
+    ] as const) {
+      const codes: string[] = [];
+      const note = (_level: string, code: string): void => void codes.push(code);
+      const application = new Application({ command: undefined, place: 'all', hang_ms: 1000, log: note });
+      application.attach(
+        log,
+        driver,
+        () => log.committed(),
+        undefined,
+        () => 4,
+      );
+      const connection = { id: connectionId(1), onDrain: () => undefined } as unknown as ClientConnection;
+      application.handle(connection, {
+        type: MessageType.ClientApp,
+        request: NO_REQUEST,
+        entry: entry(first),
+      });
+      application.lead();
+      expect(codes).to.deep.equal(expected);
+    }
+  });
+
   /** Whether an application of the version `old` could save its state, where the log names that version. */
   function canSave(deciding: string): boolean {
     const driver = { dispatch: () => undefined } as unknown as Dispatcher;
