@@ -75,7 +75,7 @@ export class Agent extends EventEmitter<AgentEvents> {
    * rejects with a JournalError, ListenError or OptionError that names the cause and the remedy.
    */
   async start(): Promise<void> {
-    if (this.#phase !== 'new') throw new Error('an agent is started once; make another one');
+    if (this.#phase !== 'new') throw new Error('an agent can be started only once; create a new one');
     this.#phase = 'starting';
     const opening = this.#open();
     this.#opening = opening;
@@ -89,12 +89,12 @@ export class Agent extends EventEmitter<AgentEvents> {
     }
     if (this.#hasEnded()) {
       await this.#stopping;
-      throw new Error('the agent was stopped, or had to stop, while it started');
+      throw new Error('the agent stopped during startup');
     }
     this.#phase = 'running';
     node.begin();
     const { membership, committed } = node.learner;
-    this.#log('info', 'started', `listens on ${formatAddress(this.address)}, UDP and TCP`, {
+    this.#log('info', 'started', `listening on ${formatAddress(this.address)} (UDP and TCP)`, {
       members: membership.members.length,
       committed,
     });
@@ -161,7 +161,7 @@ export class Agent extends EventEmitter<AgentEvents> {
     await this.#opened();
     this.#node?.failOpenRequests();
     await this.#cleanup.all();
-    this.#log('info', 'stopped', 'has stopped');
+    this.#log('info', 'stopped', 'node stopped');
   }
 
   /** Resolves when startup has finished acquiring resources, so that cleanup covers all of them. */
@@ -170,7 +170,7 @@ export class Agent extends EventEmitter<AgentEvents> {
   }
 
   #onDone(who: string): void {
-    this.#log('warn', 'done', `${who} said Done: stops`);
+    this.#log('warn', 'done', `received Done from ${who}; stopping`);
     void this.#end();
   }
 
@@ -189,7 +189,7 @@ export class Agent extends EventEmitter<AgentEvents> {
     if (this.#phase === 'over') return;
     this.#phase = 'over';
     this.#node?.halt();
-    this.#log('error', 'failed', `stops, since it can't go on safely: ${error.message}`);
+    this.#log('error', 'failed', `stopping after a fatal error: ${error.message}`);
     this.#stopping ??= this.#opened()
       .then(() => this.#cleanup.all())
       .finally(() => this.emit('failed', error));

@@ -131,7 +131,8 @@ class ClientRequests {
       case MessageType.ClientConnectRequest:
         if (message.cluster !== undefined && message.cluster !== state.config.shown) {
           const text =
-            'this node belongs to another cluster than the one that this client has met; a new client would go on here';
+            'this node belongs to another cluster than the one that this ' +
+            'client first connected to; create a new client to use it';
           return connection.refuse('not-allowed', text, message.request);
         }
         if (asksForDigests(message)) {
@@ -148,7 +149,7 @@ class ClientRequests {
         return;
       case MessageType.ClientApp:
         if (message.members !== undefined && message.members !== listOf(state.config)) {
-          const text = 'this node belongs to another cluster, which has a log of its own';
+          const text = 'this node belongs to another cluster with a different log';
           return connection.refuse('not-allowed', text, message.request);
         }
         return application.handle(connection, message);
@@ -159,7 +160,8 @@ class ClientRequests {
         if (acceptsDone(connection, options)) return onDone(connection.remote);
         connection.refuse(
           'not-allowed',
-          "Done is obeyed from the node's own machine only; start the node with --allow-remote-done to change that",
+          "Done is accepted only from the node's own machine; start " +
+            'the node with --allow-remote-done to allow other machines',
         );
     }
   }

@@ -338,7 +338,7 @@ export class Node implements StatusSource {
       },
       onAbdicate: (reason) => {
         const level = this.#members.handover.is_under_way ? 'info' : 'warn';
-        log(level, 'abdicated', `leads no longer: ${reason}`);
+        log(level, 'abdicated', `stepped down as leader: ${reason}`);
         this.#monitor.giveWay(reason);
         this.#recovered.unanswered_index.follow();
         application.follow();
@@ -522,7 +522,8 @@ export class Node implements StatusSource {
     const name = address && formatAddress(address);
     const isSelf = leader === state.config.self;
     this.#monitor.follow(leader);
-    if (!isSelf) log('info', 'follow', name === undefined ? 'knows no leader' : `follows ${name}`);
+    if (!isSelf)
+      log('info', 'follow', name === undefined ? 'no leader is known' : `following leader ${name}`);
     this.#callbacks.onLeader(name);
   }
 

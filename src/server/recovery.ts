@@ -178,7 +178,7 @@ function firstState(identity: Identity, options: AgentOptions): AgentState {
   if (is_backup) {
     const { data_dir } = options;
     throw new OptionError(
-      `${data_dir} is a backup, and no member's data directory; "paxosd restore ${data_dir}" makes one of it`,
+      `${data_dir} is a backup, not a data directory; convert it with "paxosd restore ${data_dir}"`,
     );
   }
   const has_app = options.app !== undefined;

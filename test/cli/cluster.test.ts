@@ -137,7 +137,7 @@ describe('paxosd cluster', function () {
     expect(reborn.port).to.equal(first!.port);
     expect(reborn.pid).not.to.equal(first!.pid);
     await cluster.until('its start', () =>
-      cluster.stderr.split(`listens on 127.0.0.1:${first!.port},`).length > 2 ? true : undefined,
+      cluster.stderr.split(`listening on 127.0.0.1:${first!.port} (`).length > 2 ? true : undefined,
     );
 
     expect((await run('done', String(second!.port))).code).to.equal(0);

@@ -71,7 +71,7 @@ describe('paxosd', function () {
     expect(recovered.stdout).to.match(/ start --data-dir \S+ --key KEY\n$/);
     const open = await run('start', '--data-dir', path('b'));
     expect(open).to.deep.include({ code: 2, stdout: '' });
-    expect(open.stderr).to.include('has had a key');
+    expect(open.stderr).to.include('was used with a key');
   });
 
   it('start ends properly on SIGINT, SIGTERM and SIGQUIT, and goes on from there', async () => {

@@ -17,7 +17,7 @@ describe('paxosd lab', function () {
     expect(await (await fetch(`${page}opened?key=${key}`)).text()).to.equal(text);
     const refused = await fetch(`${page}opened?key=${key.slice(1)}`);
     expect([refused.status, await refused.text()]).to.satisfy(
-      ([status, body]: [number, string]) => status === 404 && body.includes('take the whole address'),
+      ([status, body]: [number, string]) => status === 404 && body.includes('open the complete URL'),
     );
     expect((await program.end('SIGTERM')).code).to.equal(0);
   });

@@ -129,7 +129,7 @@ describe('a log that nobody takes', function () {
   });
 
   it('stops a node properly if its terminal is closed', async () => {
-    const { code } = await launch(['python3', '-c', CLOSED_TERMINAL, 'listens on', ...start()]).ended;
+    const { code } = await launch(['python3', '-c', CLOSED_TERMINAL, 'listening on', ...start()]).ended;
     expect(code).to.equal(0);
   });
 

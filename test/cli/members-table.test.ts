@@ -21,7 +21,7 @@ describe('the list of members', () => {
   it('says which members run which version of the application, if they differ', () => {
     expect(below(['3f2a91c0', '3f2a91c0', '77ab03c1'])).to.deep.equal([
       'Members 1 and 2 run version 3f2a91c0 of the application and member 3 runs 77ab03c1. ' +
-        'If they are one program, start their nodes with the same --app-version.',
+        'If these are the same program, start their nodes with the same --app-version.',
     ]);
     expect(below(['a', 'b', 'c'])[0]).to.match(
       /^Member 1 runs version a of the application, member 2 runs b and member 3 runs c\./,
@@ -31,7 +31,7 @@ describe('the list of members', () => {
   });
 
   it('stays narrow where a member says much of itself', () => {
-    const state = 'follows; its application dies at entry 7 again and again: it exited with code 1';
+    const state = 'follows; its application crashes repeatedly at entry 7: it exited with code 1';
     const member = { id: 2, address: '10.0.0.2:7001', role: 'voter', presence: 'here', state } as const;
     const list = { self: 1, leader: 1, answering: 1, may_fail: 0, change: null, waits_for: null };
     const members = [{ ...member, behind: 0, last_heard_ms_ago: 0, release: '0.3.0' }];
@@ -42,7 +42,7 @@ describe('the list of members', () => {
     ).to.deep.equal([
       '2   10.0.0.2:7001  voter  follows; see below  0       now    0.3.0',
       '1 of 1 voters answers: none of them may fail now.',
-      'Member 2: its application dies at entry 7 again and again: it exited with code 1',
+      'Member 2: its application crashes repeatedly at entry 7: it exited with code 1',
     ]);
   });
 

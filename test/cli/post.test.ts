@@ -75,9 +75,10 @@ describe('paxosd post', () => {
 
   it('says what is wrong with what it is given', async () => {
     const refusals = {
-      'pay.example/charges': '"pay.example/charges" is no URL such as https://pay.example/charges',
+      'pay.example/charges':
+        '"pay.example/charges" is not an HTTP or HTTPS URL, such as https://pay.example/charges',
       'ftp://127.0.0.1/': '"ftp://127.0.0.1/" is no URL',
-      'http://ann:secret@127.0.0.1/': 'a name or a password in a URL is seen by everybody on this machine',
+      'http://ann:secret@127.0.0.1/': 'credentials in a URL are visible to all users of this machine',
     };
     await Promise.all(
       Object.entries(refusals).map(async ([word, expected]) => {

@@ -75,7 +75,7 @@ describe('paxosd refuses what was typed', function () {
     expectRefusal(
       await init('0.0.0.0:7001'),
       2,
-      '--listen: 0.0.0.0 is no address under which others reach a node',
+      '--listen: 0.0.0.0 is not an address at which other nodes can reach a member',
       'say with --address where they do',
     );
     expectRefusal(
@@ -97,11 +97,7 @@ describe('paxosd refuses what was typed', function () {
       2,
       '--peers: 127.0.0.1:7001 is this node itself',
     );
-    expectRefusal(
-      await init('127.0.0.1:7002,127.0.0.1:7002'),
-      2,
-      '--peers: 127.0.0.1:7002 stands there twice',
-    );
+    expectRefusal(await init('127.0.0.1:7002,127.0.0.1:7002'), 2, '--peers: 127.0.0.1:7002 is listed twice');
     expectRefusal(await init(many), 2, '--peers: a cluster has at most 31 members, not 32');
     expectRefusal(await init('10.0.0.1:7001'), 2, 'loopback');
   });
@@ -207,7 +203,7 @@ describe('paxosd start refuses', function () {
     const outcome = await start('--http', http);
     server.close();
     expect(outcome.code, 'trying again may help').to.equal(1);
-    expect(outcome.stderr).to.include(`paxosd: --http: can't listen on ${http}`).and.include('EADDRINUSE');
+    expect(outcome.stderr).to.include(`paxosd: --http: cannot listen on ${http}`).and.include('EADDRINUSE');
   });
 
   it('an application that is not there or cannot be run', async () => {

@@ -61,12 +61,12 @@ describe('tables of status', () => {
   };
 
   it('say below what is wrong, and nothing of nodes of an earlier version', () => {
-    const peer = { ...STATUS.peers[0]!, refused: '127.0.0.1:7002 comes with another journal' };
+    const peer = { ...STATUS.peers[0]!, refused: '127.0.0.1:7002 has a different journal' };
     const [first, second] = statusText([{ ...STATUS, peers: [peer] }, follower])
       .trimEnd()
       .split('\n')
       .slice(-2);
-    expect(first).to.equal('127.0.0.1:7001 refuses a member: 127.0.0.1:7002 comes with another journal');
+    expect(first).to.equal('127.0.0.1:7001 refuses a member: 127.0.0.1:7002 has a different journal');
     expect(second).to.equal('127.0.0.1:7002 is not ready: no leader is known');
     const earlier = { ...follower, reason: undefined } as unknown as AgentStatus;
     expect(statusText([earlier])).to.not.contain('not ready');

@@ -144,7 +144,7 @@ describe(NO_MOUNTS === undefined ? title : `${title} (partly skipped: ${NO_MOUNT
     async function isLeftOut(): Promise<boolean> {
       const { ready } = await node.until(
         'its place, or its refusal',
-        (status) => status.ready || status.reason?.includes('an older copy of its disk') === true,
+        (status) => status.ready || status.reason?.includes('disk was rolled back') === true,
       );
       if (!ready) expect(node.process.log('own-disk-refused')).to.not.be.empty;
       return !ready;

@@ -164,7 +164,7 @@ describe('integration: applications that fail', function () {
         };
         return eventually(`"paxosd skip" to say ${wanted.source}`, look, { seen: () => last });
       };
-      await skip(entry - 1, /^paxosd: change-refused: the application dies at entry \d+, and not/);
+      await skip(entry - 1, /^paxosd: change-refused: the application crashes at entry \d+, not at/);
       const { follower: away } = await all.roles();
       await away.process.end('SIGKILL');
       await skip(entry, /member \d may have executed entry \d+: start it, or remove it/);
@@ -202,7 +202,7 @@ describe('integration: applications that fail', function () {
       );
       await rm(release);
       process.kill(await appPid(leader), 'SIGKILL');
-      const reason = `the application is being given the log again: ${Number(places[1])} of ${entries.chosen} entries are done`;
+      const reason = `the application is replaying the log: ${Number(places[1])} of ${entries.chosen} entries applied`;
       await leader.until(reason, (status) => status.reason === reason);
       expect((await leader.get('/readyz')).status).to.equal(503);
       await writeFile(release, '');

@@ -167,7 +167,7 @@ describe('integration: backups', function () {
       const copy = join(all.folder, 'copy');
       const refused = await all.command('start', '--data-dir', copy);
       expect(refused.code).to.equal(2);
-      expect(refused.stderr).to.include('is a backup, and no member');
+      expect(refused.stderr).to.include('is a backup, not a data directory');
       const again = await all.command('backup', copy, '--ask', all.nodes[0]!.name);
       expect(again).to.deep.include({ code: 1, stdout: '' });
       expect(again.stderr).to.include('is not empty');

@@ -44,7 +44,7 @@ describe('integration: requests over HTTP', function () {
     const { json: nothing } = await ask(leader, '/nothing');
     const { json: described } = await ask(leader, '/openapi.json');
     const paths = String(nothing['error'])
-      .split('there are ')[1]
+      .split('the available paths are ')[1]
       ?.split(/, | and /);
     expect(described['paths']).to.include.keys(paths ?? []);
     const key = String(session['idempotency_key']);

@@ -68,7 +68,7 @@ describe('integration: members who introduce themselves (spec.md, "Greetings")',
     await rm(follower.directory, { recursive: true });
     await cp(`${follower.directory}.copy`, follower.directory, { recursive: true });
     await cluster.start([follower, other]);
-    await reason(follower, /an older copy of its disk was put back/);
+    await reason(follower, /disk was rolled back or truncated/);
     const values = await cluster.executed(other, 2);
     expect(values.map(({ value }) => value)).to.deep.equal(['before the copy', 'paid 100']);
   });

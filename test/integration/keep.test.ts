@@ -127,7 +127,7 @@ async function tells(machine: Machine, text: RegExp): Promise<void> {
 
 /** What is told of the program when its machine was stopped in this way. */
 const TOLD = {
-  SIGKILL: /went on at node \d, \d+ ms after node \d had fallen silent/,
+  SIGKILL: /failed over to node \d, \d+ ms after node \d became unreachable/,
   SIGTERM: /the program moved from node \d to node \d/,
 } as const;
 

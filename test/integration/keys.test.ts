@@ -69,7 +69,9 @@ describe('integration: a cluster that gets a key', function () {
 
     /** Resolves when every node has taken over a file with so many keys. */
     const taken = async (count: number, work: Load): Promise<void> => {
-      const line = new RegExp(`goes by the key ${Array(count).fill('\\w{8}').join(' and ')} from now on`);
+      const line = new RegExp(
+        `key file reloaded; now using key ${Array(count).fill('\\w{8}').join(' and ')}`,
+      );
       const look = (): true | undefined => all.nodes.every(({ output }) => line.test(output)) || undefined;
       await eventually(`${count} keys on every node`, look, { timeout_ms: 60_000 });
       await work.more(50);

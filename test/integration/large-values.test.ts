@@ -72,7 +72,7 @@ describe('integration: values of 1 MiB', function () {
     expect(refusal).to.include({ code: 'value-too-large' });
     expect((refusal as Error).message)
       .to.include(`current limit of ${SMALL_COST} bytes`)
-      .and.to.include(`${all.nodes[2]!.name} has not said that it can take this`);
+      .and.to.include(`${all.nodes[2]!.name} has not confirmed that it supports this operation`);
     const small = 'x'.repeat(SMALL_COST);
     expect((await client.request(small)).value === small, 'what was always taken').to.equal(true);
   });

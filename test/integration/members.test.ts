@@ -43,7 +43,7 @@ describe('integration: members that come and go', function () {
     await refused(
       all,
       `init --listen @4 --join @${first} --data-dir ${all.folder}/x`,
-      `change-refused: nobody is expected at @4; run "paxosd add @4 ${ask}" on a member's machine first`,
+      `change-refused: no member has been added at @4; run "paxosd add @4 ${ask}" on a member's machine first`,
     );
 
     await refused(
@@ -57,7 +57,7 @@ describe('integration: members that come and go', function () {
     const waiting = new Program('members --wait', paxosd('members', leader.name, '--wait'));
     await waiting.until('why it waits', () => (waiting.stderr === '' ? undefined : true));
     expect(waiting.stderr).to.equal(
-      `paxosd: waits: member 4 is joining; member 4 has not been heard yet; start it at ${all.nodes[3]!.name}\n`,
+      `paxosd: waits: member 4 is joining; member 4 has not responded yet; start it at ${all.nodes[3]!.name}\n`,
     );
     // Asked again, the same is done: nothing more.
     const again = await all.command('add', all.nodes[3]!.name, '--ask', leader.name, '--json');
@@ -65,7 +65,7 @@ describe('integration: members that come and go', function () {
     await refused(
       all,
       `remove ${one} ${ask}`,
-      `change-refused: member 4 is joining, and only one change is made at a time; wait with "paxosd members --wait @${first}", ` +
+      `change-refused: member 4 is joining, and only one change can run at a time; wait with "paxosd members --wait @${first}", ` +
         `or give it up with "paxosd remove 4 ${ask}"`,
     );
     expect((await all.command('remove', '4', '--ask', leader.name)).code).to.equal(0);
@@ -76,8 +76,8 @@ describe('integration: members that come and go', function () {
     await refused(
       all,
       `remove ${one} ${ask}`,
-      `change-refused: without member ${one} the voters are ${others}, and ${two} does not answer: ` +
-        `nothing could be logged any more; bring ${two} back, or remove it first`,
+      `change-refused: without member ${one} the voters are ${others}, and ${two} does not respond: ` +
+        `the cluster would lose its quorum; start ${two}, or remove it first`,
     );
 
     await all.nodes[one - 1]!.kill();
@@ -100,7 +100,9 @@ describe('integration: members that come and go', function () {
     expect(given).to.not.be.empty;
     expect(new Set(given).size).to.equal(given.length);
     for (const { stderr } of answers.filter(({ code }) => code !== 0))
-      expect(stderr).to.equal('paxosd: change-refused: another change came first; try again\n');
+      expect(stderr).to.equal(
+        'paxosd: change-refused: another membership change was applied first; try again\n',
+      );
     const { stdout } = await all.command('members', first!.name);
     expect(stdout.match(/ learner /g)).to.have.length(given.length);
   });
@@ -157,7 +159,7 @@ describe('integration: members that come and go', function () {
     await rename(`${follower.directory}-old`, follower.directory);
     const { code } = await follower.launch().over('word that it was removed');
     expect(code, follower.output).to.equal(3);
-    expect(follower.output).to.match(/this was member \d, which was removed.* --ask /);
+    expect(follower.output).to.match(/this node \(member \d\) was removed.* --ask /);
   });
 
   it('a leader that moves hands over first, and is waited for until it was heard at its new address', async () => {
@@ -170,7 +172,7 @@ describe('integration: members that come and go', function () {
     const { change } = JSON.parse(
       (await all.command('members', follower.name, '--json')).stdout,
     ) as MemberList;
-    expect(change).to.equal(`member ${id} moves to ${place.name}`);
+    expect(change).to.equal(`member ${id} is moving to ${place.name}`);
     const waiting = all.command('members', follower.name, '--wait');
     await leader.kill();
     leader.launch('--listen', place.name);

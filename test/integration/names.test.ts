@@ -130,7 +130,7 @@ describe('integration: members that go by names', function () {
     });
 
     await machines.stop('db-2');
-    const apart = /^change-refused: 2 of the other voters have to answer before member 3 moves, and 1 do/;
+    const apart = /^change-refused: 2 other voters must be reachable before member 3 moves, and 1 are/;
     expect(await ask(`move 3 127.0.0.97:${machines.port}`))
       .to.have.property('error')
       .that.matches(apart);

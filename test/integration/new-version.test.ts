@@ -65,10 +65,7 @@ describe('integration: another version of an application', function () {
     // The new version goes on from what the old one has saved, and doesn't answer these requests again.
     await readiness(first, undefined);
     await restart(first, withLimit(1000, 'cannot-load'));
-    await readiness(
-      first,
-      /the application can't load its state|is loading its state again|has been started/,
-    );
+    await readiness(first, /the application can't load its state|is reloading its snapshot|has been started/);
     await restart(first, withLimit(1000, 'saves'));
     await readiness(first, undefined);
     expect(await deposits(all, 'bob 2000')).to.deep.equal(['bob has 2000']);
@@ -78,11 +75,11 @@ describe('integration: another version of an application', function () {
     });
     expect(members).to.match(/follows; version \w+ waits/);
     expect(members).to.match(
-      /the first otherwise is entry \d+: bob 2000\n +\w+ +bob has 2000\n +\w+ +too much/,
+      /the first difference is at entry \d+: bob 2000\n +\w+ +bob has 2000\n +\w+ +too much/,
     );
     const status = await all.command('status', leader.http_port);
     expect(status.stdout, 'the same as "paxosd members" says').to.match(
-      /^Version \w+ of the application answers\.$/m,
+      /^Version \w+ of the application is active\.$/m,
     );
     expect(status.stdout).to.match(/^ +\w+ +too much$/m);
     expect(await waiting(all)).to.have.members([1, 0, 0]);
@@ -126,26 +123,23 @@ describe('integration: another version of an application', function () {
     await restartAll(1600);
     expect(await deposits(all, 'ann 0'), 'a version that has answered alike').to.deep.equal(['ann has 1500']);
     await restartAll(1000);
-    const why =
-      /answers entry \d+ otherwise than clients were told\. Start one member with the old program, or type: paxosd rewrite/;
+    const why = /diverges at entry \d+\. Start one member with the old program, or type: paxosd rewrite/;
     await Promise.all(all.nodes.map((node) => readiness(node, why)));
     expect(await waiting(all)).to.eql([1, 1, 1]);
     const leader = await all.leader();
     const { stdout: members } = await all.command('members', leader.name);
-    expect(members).to.match(/Nobody is answered: .*paxosd rewrite/);
+    expect(members).to.match(/No requests are served: .*paxosd rewrite/);
     await leader.process.logged('obstacle');
     await restart(all.nodes[0] as TestNode, withLimit(1600));
     expect(await deposits(all, 'ann 0')).to.deep.equal(['ann has 1500']);
 
     const rewrite = (entry: number): Promise<{ stdout: string; stderr: string }> =>
       all.command('rewrite', String(entry), '--ask', (all.nodes[1] as TestNode).name);
-    expect((await rewrite(1)).stderr).to.match(
-      /^paxosd: change-refused: the version that has answered clients/,
-    );
+    expect((await rewrite(1)).stderr).to.match(/^paxosd: change-refused: the leader runs the active version/);
     await restartAll(1000);
     await Promise.all(all.nodes.map((node) => readiness(node, why)));
     const { stderr } = await rewrite(0);
-    expect(stderr).to.match(/^paxosd: change-refused: nothing has changed: .* begins with entry \d+\n$/);
+    expect(stderr).to.match(/^paxosd: change-refused: nothing was changed: .* begins at entry \d+\n$/);
     const { stdout } = await rewrite(Number(/entry (\d+)/.exec(stderr)?.[1]));
     expect(stdout).to.match(/^\d+ answers? .* any more, from entry \d+ on\. Version \w+ answers now\.\n$/);
     expect(await deposits(all, 'ann 0', 'ann 100')).to.deep.equal(['ann has 900', 'ann has 1000']);

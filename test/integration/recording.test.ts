@@ -57,7 +57,7 @@ describe('integration: recordings', function () {
     const refused = await run('record', node!.http_port);
     expect([refused.code, refused.stderr]).to.deep.equal([
       1,
-      `paxosd: 127.0.0.1:${node!.http_port}: this node records nothing: it was started with --record-bytes 0\n`,
+      `paxosd: 127.0.0.1:${node!.http_port}: the flight recorder is disabled: this node was started with --record-bytes 0\n`,
     ]);
     const folder = workshop.folder();
     const replaced = await run('record', node!.http_port, '--out', folder);

@@ -18,7 +18,7 @@ describe('an application that is told the time (spec.md, "Time")', function () {
     const [first, , odd] = all.nodes;
     // Until all have said that they know the time, the log has none.
     const { reason } = await first!.until('what it waits for', (status) => /time/.test(status.reason ?? ''));
-    expect(reason).to.contain(`${odd!.name} has not said that it can take this`);
+    expect(reason).to.contain(`${odd!.name} has not confirmed that it supports this operation`);
     await odd!.launchUnder(insideOnce({ FAULT_CLOCK: String(DAY_MS) })).logged('started');
     const client = all.client();
     let before = 0;

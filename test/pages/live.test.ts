@@ -96,7 +96,7 @@ describePages(browserTitle('pages: live'), () => {
     await page.getByText(takeover).waitFor();
     await client.request('{"op":"put","key":"a","value":"c"}');
     await hears('b,c');
-    await page.getByText(`Node ${idOf(leader)} at ${leader.name} has fallen silent.`).waitFor();
+    await page.getByText(`Node ${idOf(leader)} at ${leader.name} is unreachable.`).waitFor();
     await page.getByRole('button', { name: `Copy: paxosd replace ${idOf(leader)} HOST:PORT` }).waitFor();
     expect(await page.title()).to.match(/^Serving, with .* · paxosd$/);
 

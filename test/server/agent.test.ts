@@ -33,7 +33,9 @@ describe('server, the agent as a library', () => {
     expect(leader).to.equal(`${agent.address.address}:${agent.address.port}`);
     expect(agent.status).to.include({ role: 'leader', ready: true, leader });
     const again: unknown = await agent.start().catch((error: unknown) => error);
-    expect(again).to.be.an('error').with.property('message', 'an agent is started once; make another one');
+    expect(again)
+      .to.be.an('error')
+      .with.property('message', 'an agent can be started only once; create a new one');
   });
 
   it('answers one connection in the order in which it was asked, though it refuses some of it', async () => {
@@ -56,7 +58,7 @@ describe('server, the agent as a library', () => {
     expect(await starting)
       .to.be.an('error')
       .with.property('message')
-      .that.contains('while it started');
+      .that.contains('during startup');
 
     agent = createAgent({ data_dir: join(folder, 'node') });
     await agent.start(); // the directory and the port are free again

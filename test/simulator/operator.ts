@@ -99,7 +99,7 @@ export class Operator {
       JSON.stringify(plan.versions?.rules[each]),
     );
     mustHold(
-      own !== decides || !obstacle.includes('otherwise than clients were told'),
+      own !== decides || !obstacle.includes('diverges at entry'),
       'liveness',
       () => `node ${leader.index} says wrongly: ${obstacle}`,
     );

@@ -119,22 +119,22 @@ export function appObstacle(app: AppProgress): string | undefined {
       return undefined;
     case 'starting': {
       const before = last_end === '' ? '' : `${last_end}; it `;
-      return `the application ${before}has been started and has not asked for the log yet`;
+      return `the application ${before}has been started and has not requested the log yet`;
     }
     case 'restarting':
-      return `the application ${last_end}; it is started again`;
+      return `the application ${last_end}; restarting it`;
     case 'failing':
       return (
-        `the application dies at entry ${failing_entry ?? 0} again and again: it ${last_end}. Mend it` +
-        (app.is_other === true ? '' : `, or type: paxosd skip ${failing_entry ?? 0}`)
+        `the application crashes repeatedly at entry ${failing_entry ?? 0}: it ${last_end}. ` +
+        `Fix it${app.is_other === true ? '' : `, or type: paxosd skip ${failing_entry ?? 0}`}`
       );
     case 'connected':
       if (app.busy === 'loading' && last_end !== '')
-        return `the application ${last_end}; it is loading its state again`;
-      if (app.busy !== undefined) return `the application is ${app.busy} its state`;
-      if (hanging_entry !== undefined) return `the application does not answer entry ${hanging_entry}`;
+        return `the application ${last_end}; it is reloading its snapshot`;
+      if (app.busy !== undefined) return `the application is ${app.busy} a snapshot`;
+      if (hanging_entry !== undefined) return `the application is not responding to entry ${hanging_entry}`;
       if (done >= replay_to) return undefined;
-      return `the application is being given the log again: ${done} of ${replay_to} entries are done`;
+      return `the application is replaying the log: ${done} of ${replay_to} entries applied`;
   }
 }
 
@@ -150,11 +150,10 @@ export function whyNoSubstitute(
   if (!('saves' in app)) return undefined;
   const { differs_at, obstacle, busy, standby } = app;
   if (standby !== undefined) return whyNoTakeover(app);
-  if (differs_at !== undefined)
-    return `the application answers entry ${differs_at} otherwise than clients were told`;
+  if (differs_at !== undefined) return `the application diverges at entry ${differs_at}`;
   if (!follows) return undefined;
   if (obstacle !== null && busy !== 'saving') return obstacle;
-  return is_compared ? undefined : "the application's answers are being compared with the leader's";
+  return is_compared ? undefined : "the application's responses are being compared with the leader's";
 }
 
 /** Why a standby version cannot become active; undefined if it can once a majority runs it. */
@@ -165,7 +164,7 @@ export function whyNoTakeover(app: AppSummary): string | undefined {
   if (obstacle !== null) return obstacle;
   if (saves || first === undefined) return undefined;
   return (
-    `version ${version} of the application can't take over: it answers entry ${first.entry} otherwise than clients were told, and has ` +
-    'no save and load to go on from there'
+    `version ${version} of the application cannot become active: it ` +
+    `diverges at entry ${first.entry}, and does not implement save and load`
   );
 }

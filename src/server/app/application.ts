@@ -350,7 +350,7 @@ export class Application {
     const { difference } = this.answers;
     const isNext = this.#latch !== undefined;
     const obstacle = isNext
-      ? `version ${version ?? ''} of the application is about to take over`
+      ? `version ${version ?? ''} of the application is about to become active`
       : (this.obstacle ?? lacking);
     return summaryOfProcess(this.#process.status, {
       ...about,
@@ -405,8 +405,9 @@ export class Application {
     const logged = Math.max(this.#known(), this.#log_end());
     if (this.#first <= logged) return;
     const text =
-      `the application has a state from before entry ${this.#first}, and only ${logged} are logged: it won't be given what is ` +
-      `logged until then. If the state is another cluster's, remove it`;
+      `the application's state covers ${this.#first} entries, but the log ` +
+      `has only ${logged}; it receives no entries until the log reaches ` +
+      'that length. If the state belongs to another cluster, remove it';
     this.#options.log('warn', 'app-state-file', text);
   }
 
@@ -445,7 +446,7 @@ export class Application {
    */
   save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
     const saves = (path: string): Promise<readonly PendingAction[]> =>
-      this.#process?.save(entry, path) ?? Promise.reject(new Error('no application is run here'));
+      this.#process?.save(entry, path) ?? Promise.reject(new Error('this node runs no application'));
     const { exchange } = this.#options;
     const saved = exchange === undefined ? saves(file) : exchange.receive(file, saves);
     this.#batcher.now();

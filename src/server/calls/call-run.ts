@@ -115,13 +115,13 @@ export class CallRun {
       input = await openText(value);
     } catch (error) {
       const why = error instanceof Error ? errorCode(error) : String(error);
-      this.#fail(`could not be given its value: ${tmpdir()} can't be written (${why})`);
+      this.#fail(`could not be given its input: cannot write to ${tmpdir()} (${why})`);
       return;
     }
     const pipes = await AppPipes.open(log, { input, take: (stream, name) => this.#take(stream, name) });
     if (this.#hasEnded) {
       pipes.drop();
-      this.#fail('was not wanted any more');
+      this.#fail('was cancelled before it started');
       return;
     }
     this.#child = new AppChild({
@@ -189,7 +189,7 @@ export class CallRun {
       outcome: this.#isLate ? 'again' : outcomeOfCode(code),
       answer: this.#text(),
       has_begun: this.#child?.pid !== undefined,
-      reason: this.#isLate ? `took longer than ${timeout_ms / 1000} s` : printable(last) || reason,
+      reason: this.#isLate ? `timed out after ${timeout_ms / 1000} s` : printable(last) || reason,
     });
   }
 

@@ -176,7 +176,7 @@ export class Calls {
       this.#log(
         'warn',
         'call-unnamed',
-        `the application calls ${name}, which stays open: start this node with --call ${name}=…`,
+        `no target is configured for call ${name}, so it remains pending; start this node with --call ${name}=…`,
       );
     return queue;
   }
@@ -222,7 +222,7 @@ export class Calls {
         attempt,
         'unknown',
         '',
-        'another version of the application may have called for it',
+        'another version of the application may already have made this call',
       );
     if (queue.program?.is_once !== true) return this.#run(attempt);
     if (call.begun === undefined) {
@@ -230,7 +230,7 @@ export class Calls {
       return this.#propose(attempt, { of: call.key, begins: attempt.begins });
     }
     if (call.begun === begins) return this.#run(attempt);
-    this.#settle(attempt, 'unknown', '', 'another leader has begun it, and nobody knows how far that came');
+    this.#settle(attempt, 'unknown', '', 'a previous leader started this call and did not log its outcome');
   }
 
   /** Updates an attempt with the logged state of its call; `call` is undefined once it is finished. */
@@ -271,7 +271,7 @@ export class Calls {
       this.#ended.count(`${queue.name} again`);
       this.#busy.delete(attempt);
       const pause_ms = queue.putBack(attempt, reason, this.#options.now_ms());
-      const text = `${queue.name}: ${reason}; it is called again in ${pause_ms / 1000} s`;
+      const text = `${queue.name}: ${reason}; retrying the call in ${pause_ms / 1000} s`;
       this.#log('warn', 'call-again', text, { call: attempt.call.key, tries: attempt.tries });
       this.#advance();
     }
@@ -294,7 +294,9 @@ export class Calls {
   }
 
   #warnResponseDropped(name: string): void {
-    const text = `${name}: the answer is no text, or too long for the log: the application gets none`;
+    const text =
+      `${name}: the call's response is not UTF-8 or is too long ` +
+      'for the log; the application receives only the outcome';
     this.#log('warn', 'call-answer', text);
   }
 

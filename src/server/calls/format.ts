@@ -17,8 +17,8 @@ export function callsText(calls: readonly CallsSummary[]): string {
 
 function stateOf({ is_named, tries, next_in_ms, reason }: CallsSummary): string {
   if (!is_named) return ', for which this node has no --call';
-  const again = next_in_ms === null ? 'under way again' : `again in ${Math.ceil(next_in_ms / 1000)} s`;
-  if (reason === '') return next_in_ms === null ? ', under way' : '';
+  const again = next_in_ms === null ? 'retry in progress' : `retry in ${Math.ceil(next_in_ms / 1000)} s`;
+  if (reason === '') return next_in_ms === null ? ', in progress' : '';
   const tried = next_in_ms === null ? tries - 1 : tries;
   return `, tried ${TIMES[tried] ?? `${tried} times`}, ${again} (${reason})`;
 }
@@ -31,8 +31,8 @@ export function callProblems(
     if (!is_named)
       return [
         {
-          text: `The application calls ${name}, and the leader’s node doesn’t know what that is.`,
-          advice: 'The call stays open. Start all nodes with that name:',
+          text: `The application calls ${name}, but the leader has no target with that name.`,
+          advice: 'The call remains pending. Start all nodes with a target for it:',
           command: `paxosd start --call ${name}=COMMAND …`,
         },
       ];
@@ -40,8 +40,8 @@ export function callProblems(
     const minutes = Math.floor(failing_ms / 60_000);
     return [
       {
-        text: `Calls of ${name} have come to nothing for ${minutes === 1 ? 'a minute' : `${minutes} minutes`}: ${reason}.`,
-        advice: 'They are tried again by themselves. The log of the leader’s node says more.',
+        text: `Calls to ${name} have been failing for ${minutes === 1 ? 'a minute' : `${minutes} minutes`}: ${reason}.`,
+        advice: 'They are retried automatically. See the leader’s log for details.',
       },
     ];
   });

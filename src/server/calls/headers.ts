@@ -20,7 +20,9 @@ export type Headers = Readonly<Record<string, readonly string[]>>;
  */
 export async function readHeaders(file: string): Promise<Headers> {
   const text = await readFile(file, 'utf8').catch((error: unknown) => {
-    throw new Error(`--headers: can't be read: ${error instanceof Error ? error.message : String(error)}`);
+    throw new Error(
+      `--headers: cannot read the file: ${error instanceof Error ? error.message : String(error)}`,
+    );
   });
   const headers = new Map<string, string[]>();
   for (const [i, line] of text.split(/\r?\n/).entries()) {
@@ -40,6 +42,6 @@ function faultOf(name: string, value: string): string | undefined {
     validateHeaderValue(name, value);
     return undefined;
   } catch {
-    return 'this is no header; write "Name: value", in letters of Latin-1';
+    return 'invalid header; expected "Name: value" in Latin-1';
   }
 }

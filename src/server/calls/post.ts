@@ -59,7 +59,7 @@ export async function post(posting: Posting): Promise<Posted> {
     const answer = await textOf(response);
     return { outcome: outcomeOf(code), status: printable(`${code} ${text}`.trim()), answer };
   } catch (error) {
-    throw new Error(signal.aborted ? `no answer within ${posting.timeout_ms / 1000} s` : explain(error), {
+    throw new Error(signal.aborted ? `no response within ${posting.timeout_ms / 1000} s` : explain(error), {
       cause: error,
     });
   }
@@ -123,7 +123,8 @@ export async function addressesOf(
   const bad = inside ? undefined : addresses.find(({ address }) => internalKindOf(address) !== undefined);
   if (bad === undefined) return addresses;
   throw new Error(
-    `${name} leads to ${bad.address}, a ${internalKindOf(bad.address)} address, and isn't called; if that is meant, add --inside`,
+    `${name} resolves to ${bad.address}, a ${internalKindOf(bad.address)} ` +
+      'address, and was not called; add --inside to allow internal addresses',
   );
 }
 
@@ -153,7 +154,7 @@ function explain(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   const code = 'code' in error ? String(error.code) : '';
   const advice = UNKNOWN_AUTHORITY.test(code)
-    ? '; if its authority is your own, name the file with its certificate in NODE_EXTRA_CA_CERTS'
+    ? '; to trust a private CA, set NODE_EXTRA_CA_CERTS to its certificate file'
     : '';
   return `${printable(reasonOf(error))}${advice}`;
 }

@@ -23,11 +23,12 @@ export function readCall(text: string, flag: string): Named {
   const example = `${flag} pay=https://pay.example/charges or ${flag} mail="sendmail -t -i"`;
   if (at < 0)
     throw new OptionError(
-      `${flag}: "${printable(text)}" names nothing; write NAME=COMMAND, such as ${example}`,
+      `${flag}: "${printable(text)}" has no name; expected NAME=COMMAND, such as ${example}`,
     );
   if (!NAME.test(name))
     throw new OptionError(
-      `${flag}: "${printable(name)}" is no name: up to 64 letters, digits, dots, hyphens and underscores, such as ${example}`,
+      `${flag}: "${printable(name)}" is not a valid name; use up to 64 ` +
+        `letters, digits, dots, hyphens and underscores, such as ${example}`,
     );
   return { name, command: text.slice(at + 1).trim() };
 }
@@ -51,7 +52,7 @@ export async function callPrograms(
   for (const [text, flag] of all) {
     const named = readCall(text, flag);
     if (programs.has(named.name))
-      throw new OptionError(`${flag}: ${named.name} is named twice; each name has one command`);
+      throw new OptionError(`${flag}: ${named.name} is defined twice; each name can have only one command`);
     programs.set(named.name, await programOf(named, flag, log));
   }
   return programs;

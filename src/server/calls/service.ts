@@ -19,10 +19,11 @@ export function isUrl(word: string): boolean {
 export function readUrl(text: string): URL {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (url === undefined || !['http:', 'https:'].includes(url.protocol))
-    throw new Error(`"${printable(text)}" is no URL such as https://pay.example/charges`);
+    throw new Error(`"${printable(text)}" is not an HTTP or HTTPS URL, such as https://pay.example/charges`);
   if (url.username !== '' || url.password !== '')
     throw new Error(
-      `a name or a password in a URL is seen by everybody on this machine; put "Authorization: …" into a file, and name it with --headers`,
+      'credentials in a URL are visible to all users of this machine; ' +
+        'put "Authorization: …" in a file and pass it with --headers',
     );
   return url;
 }
@@ -35,7 +36,6 @@ export function readService(words: readonly string[]): Service {
     options: { headers: { type: 'string' }, inside: { type: 'boolean' } },
   });
   const [url = '', ...more] = positionals;
-  if (more.length > 0)
-    throw new Error(`"${printable(more.join(' '))}" stands behind the URL; a call has one`);
+  if (more.length > 0) throw new Error(`unexpected argument "${printable(more.join(' '))}" after the URL`);
   return { url: readUrl(url), headers: values.headers, inside: values.inside === true };
 }

@@ -25,7 +25,7 @@ export class CleanupStack {
       try {
         await release();
       } catch (error) {
-        const text = `while stopping: ${error instanceof Error ? error.message : String(error)}`;
+        const text = `cleanup failed during shutdown: ${error instanceof Error ? error.message : String(error)}`;
         this.log('warn', 'release', text);
       }
     }

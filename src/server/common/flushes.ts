@@ -47,7 +47,7 @@ export class DurableWaits {
   /** Resolves when all records up to `position` are durable. Rejects if the node stops first. */
   until(position: Position): Promise<void> {
     if (this.durable() >= position) return Promise.resolve();
-    if (this.#over) return Promise.reject(new Error('the node stops'));
+    if (this.#over) return Promise.reject(new Error('the node is stopping'));
     return new Promise((resolve, reject) => this.#waiting.push({ position, resolve, reject }));
   }
 
@@ -59,6 +59,6 @@ export class DurableWaits {
 
   end(): void {
     this.#over = true;
-    for (const { reject } of this.#waiting.splice(0)) reject(new Error('the node stops'));
+    for (const { reject } of this.#waiting.splice(0)) reject(new Error('the node is stopping'));
   }
 }

@@ -56,15 +56,16 @@ export async function resolveListenAddress(
       log?.(
         'warn',
         'own-name',
-        `${wanted.address} is ${found.address} on this machine, where no other one reaches it: start the node with ` +
-          `--listen 0.0.0.0:${wanted.port}`,
+        `${wanted.address} resolves to the loopback address ${found.address}, which ` +
+          `other machines cannot reach; start the node with --listen 0.0.0.0:${wanted.port}`,
       );
     return found;
   } catch (error) {
     const code = error instanceof Error ? errorCode(error) : String(error);
     const text =
-      `cannot listen on ${formatAddress(wanted)}: this machine knows no address of ${wanted.address} (${code}). ` +
-      `Start it with --listen 0.0.0.0:${wanted.port} to listen on all its addresses, or name one of them there`;
+      `cannot listen on ${formatAddress(wanted)}: cannot resolve ` +
+      `${wanted.address} (${code}). Start the node with --listen 0.0.0.0:${wanted.port} ` +
+      'to listen on all addresses, or pass one local address';
     throw new ListenError(code, text, error);
   }
 }

@@ -17,7 +17,7 @@ export function levelFrom(env: Readonly<Record<string, string | undefined>>): Lo
   if (wanted === '') return 'info';
   const level = LOG_LEVELS.find((name) => name === wanted);
   if (level === undefined) {
-    throw new RangeError(`LOG_LEVEL: "${wanted}" is no level; use one of ${LOG_LEVELS.join(', ')}`);
+    throw new RangeError(`LOG_LEVEL: "${wanted}" is not a log level; use one of ${LOG_LEVELS.join(', ')}`);
   }
   return level;
 }
@@ -41,7 +41,7 @@ function gapLine(lines: number, reason: string): string {
   const logger = pino({ base: null }, { write: (line: string) => (text = line) });
   logger.warn(
     { code: 'log-dropped', lines, reason },
-    'lines of the log are missing here, as they could not be written',
+    'log lines were dropped because they could not be written',
   );
   return text;
 }

@@ -146,10 +146,10 @@ function readHost(host: string): string | undefined {
 /** Returns the sorted member list of a node and its peers. Throws an OptionError. */
 export function membersFrom(self: Address, peers: readonly Address[]): Address[] {
   if (peers.some((peer) => sameAddress(peer, self))) {
-    throw new OptionError(`--peers: ${formatAddress(self)} is this node itself; name the others only`);
+    throw new OptionError(`--peers: ${formatAddress(self)} is this node itself; list only the other nodes`);
   }
   const twice = peers.find((peer, i) => peers.slice(i + 1).some((other) => sameAddress(peer, other)));
-  if (twice !== undefined) throw new OptionError(`--peers: ${formatAddress(twice)} stands there twice`);
+  if (twice !== undefined) throw new OptionError(`--peers: ${formatAddress(twice)} is listed twice`);
   if (peers.length + 1 > MAX_AGENTS) {
     throw new OptionError(`--peers: a cluster has at most ${MAX_AGENTS} members, not ${peers.length + 1}`);
   }
@@ -187,8 +187,8 @@ export function timesFrom(options: AgentOptions): Times {
   }
   if (leader_timeout_ms <= heartbeat_ms) {
     throw new OptionError(
-      `--leader-timeout-ms: ${leader_timeout_ms} must be more than --heartbeat-ms (${heartbeat_ms}), best twice as much, ` +
-        'or every leader is given up between two heartbeats',
+      `--leader-timeout-ms: ${leader_timeout_ms} must be more than --heartbeat-ms (${heartbeat_ms}), ` +
+        'ideally twice as much; otherwise every leader times out between two heartbeats',
     );
   }
   return { heartbeat_ms, leader_timeout_ms, request_timeout_ms };
@@ -231,14 +231,14 @@ const MAX_VERSION_LENGTH = 64;
 export function parseAppVersion(text: string): string {
   const fault =
     text === ''
-      ? 'the text is empty'
+      ? 'the value is empty'
       : text.length > MAX_VERSION_LENGTH
-        ? `the text has ${text.length} characters, and ${MAX_VERSION_LENGTH} are the most`
+        ? `the value has ${text.length} characters, and the maximum is ${MAX_VERSION_LENGTH}`
         : /[\p{C}\p{Z}]/u.test(text)
-          ? `${JSON.stringify(text)} holds a blank or a control character`
+          ? `${JSON.stringify(text)} contains whitespace or a control character`
           : undefined;
   if (fault === undefined) return text;
-  throw new OptionError(`--app-version: ${fault}; write a name such as 2.4.1 or 3f2a91c0`);
+  throw new OptionError(`--app-version: ${fault}; use a name such as 2.4.1 or 3f2a91c0`);
 }
 
 /** Returns the effective value of `app_on`. */

@@ -41,7 +41,7 @@ interface WriteFailure {
 export class Output {
   /** Formats the line that replaces `count` dropped lines. */
   describeGap: (count: number, reason: string) => string = (count, reason) =>
-    `(${count} lines are missing here: ${reason})\n`;
+    `(${count} lines dropped: ${reason})\n`;
   readonly #descriptor: StandardDescriptor;
   /** The descriptor that is written to; see `openNonBlocking`. */
   #fd: number | undefined;
@@ -150,7 +150,7 @@ export class Output {
     let part = '';
     if (this.#dropped > 0) {
       const { is_full = true, error } = this.#failure ?? {};
-      part = this.describeGap(this.#dropped, is_full ? 'nobody read on' : describeError(error));
+      part = this.describeGap(this.#dropped, is_full ? 'the reader stalled' : describeError(error));
       this.#dropped = 0;
     }
     let count = 0;

@@ -43,9 +43,9 @@ export async function writeKeyMarker(directory: string): Promise<void> {
 /** Returns the warning for a node that is reachable from other machines and has no key. */
 export function noKeyWarning(place: Address): string {
   return (
-    `${place.address} can be reached from other machines, and without a key anybody there can read, change and stop this cluster. ` +
-    'Make a key once ("paxosd key new cluster.key") and name it on every node: --key cluster.key. ' +
-    'In a network that you trust: --insecure'
+    `${place.address} is reachable from other machines and has no key, so any of them can read, ` +
+    'change and stop this cluster. Create a key ("paxosd key new cluster.key") and start every ' +
+    'node with --key cluster.key. On a trusted network, --insecure suppresses this warning'
   );
 }
 
@@ -102,8 +102,8 @@ export class Security {
     if (key === undefined) {
       if (needsKey(data_dir))
         throw new OptionError(
-          `--key: the node of ${data_dir} has had a key, and would serve everybody without one. Name the file again; to go on ` +
-            `without a key all the same, remove ${join(data_dir, KEY_MARKER)}`,
+          `--key: ${data_dir} was used with a key, and starting without one would disable authentication. ` +
+            `Pass the key file again, or remove ${join(data_dir, KEY_MARKER)} to run without a key`,
         );
       const security = new Security(options, surroundings);
       if (security.is_open) log('warn', 'no-key', noKeyWarning(place));
@@ -118,7 +118,7 @@ export class Security {
       onTaken: (keyring) => {
         security?.take(keyring);
         const names = keyring.keys.map(({ name }) => name).join(' and ');
-        log('info', 'key-file', `goes by the key ${names} from now on`);
+        log('info', 'key-file', `key file reloaded; now using key ${names}`);
       },
       onRefused: ({ message }) => log('error', 'key-file', message),
     }).catch((error: unknown) => {
@@ -153,7 +153,7 @@ export class Security {
     const index = this.#routes().findLast(({ address }) => sameAddress(address, peer))?.index;
     const agent = index ?? (member && ((member.id - 1) as AgentIndex));
     if (agent !== undefined) return trust.prove(socket, agent);
-    return socket.destroy(new Error('nobody is known there'));
+    return socket.destroy(new Error('no member has this address'));
   }
 
   stop(): void {
@@ -166,10 +166,10 @@ async function requireAppUser({ key, app_user }: AgentOptions): Promise<void> {
   if (app_user === undefined) return;
   if (key === undefined)
     throw new OptionError(
-      '--app-user: without a key a node hears every user of its machine as its application',
+      '--app-user: requires --key; without a key, any local user can connect as the application',
     );
   if ((await userNumber(app_user)) === undefined)
-    throw new OptionError(`--app-user: this machine knows no user "${app_user}"`);
+    throw new OptionError(`--app-user: user "${app_user}" does not exist on this machine`);
 }
 
 /** Validates the TLS options and returns the custom certificate's files, if any. Throws an OptionError. */
@@ -177,15 +177,13 @@ function certificateFiles({ key, tls_cert, tls_key, tls_names }: AgentOptions): 
   const given = Object.entries({ '--tls-cert': tls_cert, '--tls-key': tls_key, '--tls-name': tls_names });
   const [flag] = given.find(([, value]) => value !== undefined) ?? [];
   if (flag !== undefined && key === undefined)
-    throw new OptionError(
-      `${flag}: only a node with a key speaks TLS; name the file with the key, too: --key FILE`,
-    );
+    throw new OptionError(`${flag}: TLS requires a cluster key; add --key FILE`);
   const strange = tls_names?.find((name) => !isHostName(name) && isIP(name) === 0);
   if (strange !== undefined)
-    throw new OptionError(`--tls-name: "${strange}" is no name of a host, such as db-1.example`);
+    throw new OptionError(`--tls-name: "${strange}" is not a valid host name, such as db-1.example`);
   if (tls_cert === undefined && tls_key === undefined) return undefined;
   if (tls_cert === undefined || tls_key === undefined)
-    throw new OptionError('--tls-cert and --tls-key: a certificate needs its private key; name both files');
+    throw new OptionError('--tls-cert and --tls-key: a certificate needs its private key; pass both files');
   return { cert: tls_cert, key: tls_key };
 }
 
@@ -193,9 +191,10 @@ function watchCustomCertificate(files: CertificateFiles, log: Log): Promise<Cert
   return watchCertificate(files, {
     every: everyTenSeconds,
     now_ms: Date.now,
-    onTaken: () => log('info', 'certificate', `shows the new certificate in ${files.cert} from now on`),
+    onTaken: () => log('info', 'certificate', `loaded the new certificate from ${files.cert}`),
     onEnding: (text) => log('warn', 'certificate', text),
-    onRefused: ({ message }) => log('error', 'certificate', `${message}; the old certificate stays in force`),
+    onRefused: ({ message }) =>
+      log('error', 'certificate', `${message}; the previous certificate remains in use`),
   });
 }
 

@@ -11,7 +11,10 @@ export function whyNotFromPage(headers: IncomingHttpHeaders): string | undefined
   const site = headers['sec-fetch-site'];
   const isOther = site !== undefined && site !== 'same-origin' && site !== 'none';
   if (!isOther && (origin === undefined || hostOf(origin) === host.toLowerCase())) return undefined;
-  return `a page from elsewhere${origin === undefined ? '' : ` (${origin})`} may not ask this node; have its server ask`;
+  return (
+    `cross-site request${origin === undefined ? '' : ` (${origin})`} ` +
+    'rejected; send the request from your server instead of the browser'
+  );
 }
 
 /**
@@ -25,8 +28,8 @@ export function whyNotUnderName(host: string | undefined, known: readonly string
   if (name !== '' && (isLocal || isIP(name) !== 0 || known.some((one) => one.toLowerCase() === name)))
     return undefined;
   return (
-    `this node doesn't know that it is called "${name}"; ask it by its address, or, if the name is yours, start the node with ` +
-    '--http-name and that name'
+    `unknown host name "${name}"; use the node's IP address or, if ` +
+    'the name is yours, start the node with --http-name and that name'
   );
 }
 

@@ -46,7 +46,7 @@ export async function serveLaboratory(
       answer: ({ query }) =>
         opened === undefined || query.get('key') !== key
           ? json(404, {
-              error: 'nothing is open here under this key; take the whole address that was printed',
+              error: 'missing or invalid key; open the complete URL that was printed',
             })
           : { code: 200, type: 'text/plain; charset=utf-8', body: opened },
     },

@@ -42,7 +42,7 @@ export async function openHttp(parts: HttpParts): Promise<HttpServer | undefined
     const { http_requests = false, http_names } = options;
     if (!http_requests && http_names === undefined) return undefined;
     const flag = http_requests ? '--http-requests' : '--http-name';
-    throw new OptionError(`${flag}: say where, too, such as --http 127.0.0.1:8001`);
+    throw new OptionError(`${flag}: requires --http, such as --http 127.0.0.1:8001`);
   }
   const routes = {
     ...PAGE_ROUTES,
@@ -54,13 +54,13 @@ export async function openHttp(parts: HttpParts): Promise<HttpServer | undefined
   const strange = names.find((name) => !isHostName(name));
   if (strange !== undefined)
     throw new OptionError(
-      `--http-name: "${strange}" is no name of a host, such as kv.example.com; it stands there without a port`,
+      `--http-name: "${strange}" is not a valid host name; use a name without a port, such as kv.example.com`,
     );
   const { guard } = security;
   const limited = limitedLog(log, () => performance.now());
   const place = await numericAddress(options.http, options.lookup).catch((error: unknown) => {
     const why = error instanceof Error ? errorCode(error) : String(error);
-    const text = `--http: this machine knows no address of ${options.http?.address} (${why})`;
+    const text = `--http: cannot resolve ${options.http?.address} (${why})`;
     throw new HttpAddressError(text, { cause: error });
   });
   const requests = newRequests(parts, options.http);

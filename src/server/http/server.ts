@@ -62,7 +62,7 @@ export async function serveHttp(
     log?.(
       'warn',
       'http-crowded',
-      `all ${max_connections} connections that HTTP may have are taken: whoever has been silent longest loses its own`,
+      `HTTP connection limit of ${max_connections} reached; closing the connection that has been idle longest`,
     ),
   );
   const serve = (request: IncomingMessage, response: ServerResponse): void => {
@@ -104,7 +104,9 @@ async function answerTo(
   if (requests?.serves(path) === true)
     return requests
       .answer(request, response, path, (role) => check?.refusalTo(request, role))
-      .catch((error: unknown) => json(500, { error: `this can't be answered: ${(error as Error).message}` }));
+      .catch((error: unknown) =>
+        json(500, { error: `the request failed with an internal error: ${(error as Error).message}` }),
+      );
   const route = Object.hasOwn(routes, path) ? routes[path] : undefined;
   // Unknown paths need a role too, so that an unauthorized client cannot list the routes.
   const open_to = route?.open_to ?? 'read';
@@ -115,13 +117,13 @@ async function answerTo(
   const asked = method === 'HEAD' ? 'GET' : method;
   if (!route.methods.includes(asked)) {
     const allow = allowed(route.methods);
-    return json(405, { error: `${method} does nothing at ${path}; there is ${allow}` }, { allow });
+    return json(405, { error: `method ${method} is not allowed for ${path}; use ${allow}` }, { allow });
   }
   try {
     return await route.answer({ method: asked, path, query: new URLSearchParams(query), headers });
   } catch (error) {
     // A failing route must not crash the node.
-    return json(500, { error: `the state can't be told: ${(error as Error).message}` });
+    return json(500, { error: `cannot generate the response: ${(error as Error).message}` });
   }
 }
 
@@ -137,13 +139,13 @@ function refusalWithoutKey(
   if (open_to !== 'operate') return undefined;
   const objection = isLocal(socket)
     ? (whyNotFromPage(headers) ?? whyNotUnderName(headers.host, names))
-    : 'a node without a key tells this on its own machine only; ask there';
+    : 'a node without a key serves this path only to its own machine';
   return objection === undefined ? undefined : json(403, { error: objection });
 }
 
 function notFound(path: string, known: readonly string[]): Answer {
   const paths = new Intl.ListFormat('en-GB').format(known);
-  return json(404, { error: `no ${path} here; there are ${paths}` });
+  return json(404, { error: `${path} not found; the available paths are ${paths}` });
 }
 
 function send(response: ServerResponse, answer: Answer): void {
@@ -175,7 +177,7 @@ function listen(server: Server, { address, port }: Address): Promise<void> {
   return new Promise((resolve, reject) => {
     // The listener stays registered, so that a later server error does not crash the node.
     server.on('error', (error: Error) => {
-      const text = `--http: can't listen on ${formatAddress({ address, port })}: ${error.message}`;
+      const text = `--http: cannot listen on ${formatAddress({ address, port })}: ${error.message}`;
       reject(new HttpAddressError(text, { cause: error }));
     });
     server.listen(Number(port), address, resolve);

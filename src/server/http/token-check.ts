@@ -10,7 +10,7 @@ import { json, type Answer, type Route } from './routes.js';
 const MAX_UNAUTHENTICATED = 256;
 
 const TOKEN_REQUIRED =
-  'this node wants a token, in a header such as "Authorization: Bearer pxt1…"; "paxosd key client" makes one';
+  'a token is required in the header "Authorization: Bearer pxt1…"; create one with "paxosd key client"';
 
 /** Authenticates the HTTP connections and requests of a node with a key. */
 export class TokenCheck {

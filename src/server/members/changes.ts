@@ -145,7 +145,7 @@ export class MembershipChanges {
     const joining = members.find(({ role }) => role === 'joining');
     if (leaving === undefined) return joining && `member ${joining.id} is joining`;
     if (typeof leaving.leaving !== 'number') return `member ${leaving.id} is leaving`;
-    return `member ${leaving.leaving} takes the place of member ${leaving.id}`;
+    return `member ${leaving.leaving} is replacing member ${leaving.id}`;
   }
 
   /**
@@ -217,9 +217,9 @@ export class MembershipChanges {
     if (ready && this.#membership.no === no) this.#log(members);
     const isOver = await this.#waitFor(() => this.#membership.no > no);
     if (!isOver)
-      return `nobody can say yet whether it was logged; look at "${this.#command('members')}" before you try again`;
+      return `timed out, and the change may still be applied; check "${this.#command('members')}" before you try again`;
     if (isDeepStrictEqual(this.#membership.members, members.members)) return undefined;
-    return 'another change came first; try again';
+    return 'another membership change was applied first; try again';
   }
 
   /** Adds a member, which then catches up with the log. Idempotent. */
@@ -266,7 +266,7 @@ export class MembershipChanges {
     const refusal = whyNotAt(address, members, known);
     if (refusal !== undefined) return refusal;
     if (members.length >= MAX_AGENTS)
-      return `there are ${members.length} members, and there can't be more; remove one first`;
+      return `the cluster already has the maximum of ${members.length} members; remove one first`;
     return (role === 'joining' ? this.#whyBusy() : undefined) ?? this.#whyTooOld(instead);
   }
 
@@ -275,9 +275,8 @@ export class MembershipChanges {
     const { underWay } = this;
     if (underWay === undefined) return undefined;
     const joining = this.#membership.members.find(({ role }) => role === 'joining');
-    const way =
-      joining === undefined ? '' : `, or give it up with "${this.#command(`remove ${joining.id}`)}"`;
-    return `${underWay}, and only one change is made at a time; wait with "${this.#command('members --wait')}"${way}`;
+    const way = joining === undefined ? '' : `, or cancel it with "${this.#command(`remove ${joining.id}`)}"`;
+    return `${underWay}, and only one change can run at a time; wait with "${this.#command('members --wait')}"${way}`;
   }
 
   /** A release without support for membership changes would count the votes of removed members. */
@@ -314,7 +313,7 @@ export class MembershipChanges {
     if (isGone) return { ok: true, member: id };
     return {
       ok: false,
-      text: `member ${id} is leaving, but still needed; wait with "${this.#command('members --wait')}"`,
+      text: `member ${id} is leaving but is still needed; wait with "${this.#command('members --wait')}"`,
     };
   }
 
@@ -328,7 +327,7 @@ export class MembershipChanges {
     const { id, role, leaving } = member;
     if (role !== 'voter' || leaving === true) return undefined;
     if (votersOf(this.#membership).length === 1)
-      return `member ${id} is the only voter; to end the cluster stop it with "paxosd done"`;
+      return `member ${id} is the only voter; to stop the cluster, run "paxosd done"`;
     const busy = leaving === undefined ? this.#whyBusy() : undefined;
     return busy ?? this.#whyTooOld(member);
   }
@@ -348,7 +347,8 @@ export class MembershipChanges {
     const text =
       instead === undefined
         ? this.unknown(String(id))
-        : `member ${id} doesn't vote, so nobody has to take its place; give it up with "${this.#command(`remove ${id}`)}", and add another one`;
+        : `member ${id} is not a voter and needs no replacement; remove it ` +
+          `with "${this.#command(`remove ${id}`)}" and add another member`;
     return Promise.resolve({ ok: false, text });
   }
 
@@ -385,8 +385,9 @@ export class MembershipChanges {
     const enough = quorumSize(voters.length);
     if (await this.#waitFor(() => answering() >= enough, LIVENESS_CHECK_MS)) return undefined;
     return (
-      `${enough} of the other voters have to answer before member ${member.id} moves, and ${answering()} do: if the address ` +
-      'were wrong, nothing could be logged any more; bring others back, or add one first'
+      `${enough} other voters must be reachable before member ${member.id} ` +
+      `moves, and ${answering()} are: a wrong address would cost the ` +
+      'cluster its quorum. Start the other voters, or add one first'
     );
   }
 
@@ -408,7 +409,7 @@ function whyNotAt(
 ): string | undefined {
   const where = formatAddress(address);
   if (isWildcard(address) || address.address.startsWith('0.'))
-    return `${where} is no address under which others reach a node`;
+    return `${where} is not an address at which other nodes can reach a member`;
   if (known !== undefined && known.role !== 'gone') return `${where} is the address of member ${known.id}`;
   const far = members.find((member) => isLoopback(member.address) !== isLoopback(address));
   if (far === undefined) return undefined;

@@ -26,8 +26,8 @@ export class RemovedError extends Error {
   /** `command` must address a remaining member. */
   constructor(member: number, address: Address, command: CommandLine) {
     super(
-      `this was member ${member}, which was removed from the cluster. To join again run ` +
-        `"${command(`add ${formatAddress(address)}`)}" on a member's machine, and make a new data directory`,
+      `this node (member ${member}) was removed from the cluster. To rejoin, run "${command(`add ${formatAddress(address)}`)}" ` +
+        "on a member's machine and create a new data directory",
     );
   }
 }

@@ -57,7 +57,7 @@ export class ForeignNodes {
       const which = isApart
         ? describeOtherCluster(members, ours)
         : `another cluster: ${differences(members, ours, name)}`;
-      const text = `${name} takes this node for a member of ${which}`;
+      const text = `${name} treats this node as a member of ${which}`;
       log(isApart ? 'warn' : 'error', isApart ? 'other-cluster' : 'other-list', text);
     }
     this.#seen.set(name, { members, at_ms: now_ms() });
@@ -78,8 +78,9 @@ export class ForeignNodes {
       const names = [...this.#seen].flatMap(([name, of]) => (of.members === members ? [name] : []));
       if (names.length >= Math.max(own, quorumSize(namesIn(members).length)))
         return (
-          `${names.join(' and ')} ${names.length > 1 ? 'take' : 'takes'} this node for a member of another cluster: ` +
-          `${differences(members, ours, names[0] ?? '')}. Make this node anew, in another directory, with all addresses`
+          `${names.join(' and ')} ${names.length > 1 ? 'treat' : 'treats'} this node as ` +
+          `a member of another cluster: ${differences(members, ours, names[0] ?? '')}. ` +
+          'Initialise this node again, in a new directory, with the complete member list'
         );
     }
     return undefined;

@@ -32,7 +32,7 @@ export interface GreetingContext extends Origin {
 /** Length of the journal ID prefix that is sent to peers. */
 const SHORT_NAME = 8;
 
-const ADVICE = 'Put the right disk back, or give its place to a new member by "paxosd replace"';
+const ADVICE = 'Restore the correct disk, or replace the member with "paxosd replace"';
 
 /** Returns the known journal IDs, including this node's, in member order. */
 export function journalsOf({ agents, self, journal, notes }: GreetingContext): string {
@@ -46,25 +46,37 @@ export function refusalOf(here: GreetingContext, from: AgentIndex, greeting: Gre
   const peer = nameOf(here, from);
   const ours = listOf(here);
   if (areSeparateClusters(greeting.members, ours))
-    return `${peer} belongs to ${describeOtherCluster(greeting.members, ours)}. Start it from the data directory that it had in this one, or go on without it: "${here.command(`remove ${from + 1}`)}"`;
+    return (
+      `${peer} belongs to ${describeOtherCluster(greeting.members, ours)}. Start it from its ` +
+      `data directory for this cluster, or remove it: "${here.command(`remove ${from + 1}`)}"`
+    );
   if (greeting.members !== ours)
-    return `${peer} was made with another list of members: ${differences(greeting.members, ours, peer)}`;
+    return `${peer} was initialised with a different member list: ${differences(greeting.members, ours, peer)}`;
   const member = here.memberOf(from);
   const { journal: voted = '' } = member ?? {};
   if (voted !== '' && !isSameJournal(voted, greeting.journal))
-    return `${peer} comes with another journal than the one that it has voted with: its disk was replaced. Run "${here.command(`replace ${from + 1} ${peer}`)}", and make its data directory anew`;
+    return (
+      `${peer} has a different journal from the one it voted with: its disk was replaced. Run ` +
+      `"${here.command(`replace ${from + 1} ${peer}`)}" and create a new data directory for it`
+    );
   const note = here.notes.get(from);
   // A member that has never voted may start over with an empty journal.
   const isFresh = member?.role === 'joining' && voted === '';
   if (note !== undefined && !isFresh && !isSameJournal(note.journal, greeting.journal))
-    return `${peer} comes with another journal than it had: its disk was replaced, and what it voted for is gone. ${ADVICE}`;
+    return `${peer} has a different journal than before: its disk was replaced, and its votes are lost. ${ADVICE}`;
   if (note !== undefined && !isFresh && note.life !== greeting.life && greeting.began < note.reached)
-    return `${peer} comes with less than it had (${greeting.began} groups of records, not ${note.reached}): an older copy of its disk was put back, or it lost its end. ${ADVICE}`;
+    return (
+      `${peer} has a shorter journal than before (${greeting.began} batches instead ` +
+      `of ${note.reached}): its disk was rolled back or truncated. ${ADVICE}`
+    );
   const third = others(here, from, greeting).find(
     ({ noted, told }) => noted !== '' && !isSameJournal(noted, told),
   );
   if (third === undefined) return undefined;
-  return `${peer} knows another disk of ${nameOf(here, third.index)} than this node does: one of the two has voted with a replaced disk. Keep all data, and find out which`;
+  return (
+    `${peer} and this node have recorded different journals for ${nameOf(here, third.index)}: ` +
+    'one of them has counted votes from a replaced disk. Preserve all data and determine which'
+  );
 }
 
 /**
@@ -79,9 +91,18 @@ export function identityConflictOf(
   const peer = nameOf(here, from);
   const told = greeting.journals.split(',')[here.self] ?? '';
   if (told !== '' && !isSameJournal(told, here.journal))
-    return `${peer} remembers another journal of this node: its disk was replaced, and what it voted for is gone. Put the old disk back, or run "paxosd replace ${here.self + 1} ${nameOf(here, here.self)}" on another member and make this data directory anew; until then the others go on without this node`;
+    return (
+      `${peer} has recorded a different journal for this node: this node's disk was ` +
+      'replaced, and its votes are lost. Restore the old disk, or run "paxosd replace ' +
+      `${here.self + 1} ${nameOf(here, here.self)}" on another member and create a ` +
+      'new data directory here. Until then the cluster continues without this node'
+    );
   if (greeting.known === '' || greeting.known === here.life || greeting.noted <= here.began) return undefined;
-  return `${peer} remembers ${greeting.noted} groups of records in this node's journal, which began with ${here.began}: an older copy of its disk was put back, or it lost its end. Put the last state back; until then the others go on without this node`;
+  return (
+    `${peer} has recorded ${greeting.noted} batches in this node's journal, which ` +
+    `had only ${here.began} at startup: this node's disk was rolled back or truncated. ` +
+    'Restore its latest state. Until then the cluster continues without this node'
+  );
 }
 
 /** Returns the journal IDs of third members that the greeting contains and this node has not recorded yet. */
@@ -126,6 +147,7 @@ export function nameOf({ memberOf }: Pick<GreetingContext, 'memberOf'>, index: A
  */
 export function whyFormatUnsupported(name: string, has_greeted: boolean): string {
   return has_greeted
-    ? `${name} runs an older release, which can't take this; update it`
-    : `${name} has not said that it can take this; start it, or update it if it runs an older release`;
+    ? `${name} runs an older release that does not support this operation; upgrade it`
+    : `${name} has not confirmed that it supports this operation; ` +
+        'start it, or upgrade it if it runs an older release';
 }

@@ -338,7 +338,7 @@ export class Greetings {
     const name = this.#name(from);
     if (greeting.members === this.#members) {
       if (peer.greeted_ms !== undefined) return;
-      const text = `${name} answers over TCP, but no datagram of it comes here: let UDP through between the two`;
+      const text = `${name} responds over TCP, but its UDP datagrams do not arrive; allow UDP between the two nodes`;
       return this.#options.log('error', 'no-datagrams', text);
     }
     const { refusal } = peer;
@@ -421,7 +421,7 @@ export class Greetings {
       .then(
         () => this.#onPersisted(notes),
         (error: unknown) => {
-          const text = `can't note who the others are; tries again: ${error instanceof Error ? error.message : String(error)}`;
+          const text = `cannot write the member metadata; will retry: ${error instanceof Error ? error.message : String(error)}`;
           this.#options.log('warn', 'member-notes', text);
         },
       )
@@ -447,11 +447,11 @@ export class Greetings {
   #report(peer: Peer, refusal: string | undefined, conflict: string | undefined): void {
     const { log } = this.#options;
     if (peer.refusal !== undefined && refusal === undefined)
-      log('error', 'member-refused', `counts no votes of a member: ${peer.refusal}`);
+      log('error', 'member-refused', `ignoring the votes of a member: ${peer.refusal}`);
     if (peer.refusal === undefined && refusal !== undefined)
-      log('info', 'member-accepted', `counts the votes of ${this.#name(peer.index)} again`);
+      log('info', 'member-accepted', `accepting the votes of ${this.#name(peer.index)} again`);
     if (peer.conflict !== undefined && conflict === undefined)
-      log('error', 'own-disk-refused', `takes no part: ${peer.conflict}`);
+      log('error', 'own-disk-refused', `not participating in the cluster: ${peer.conflict}`);
   }
 
   #name(index: AgentIndex): string {

@@ -93,7 +93,7 @@ export class Handover {
     const { self, leader_timeout_ms } = this.#options.state.config;
     if (to === self) return { ok: true, leader: self };
     if (this.is_under_way)
-      return refused('the lead is being handed over already; ask again when that is done');
+      return refused('a leadership transfer is already in progress; try again when it has finished');
     const reasons = this.#others.flatMap((peer) => ((to ?? peer) === peer ? (this.#whyNot(peer) ?? []) : []));
     const successor = to ?? this.#best();
     if (this.#others.length === 0) return refused('there is no other member');
@@ -102,8 +102,9 @@ export class Handover {
     const leader = await this.#handOver(successor);
     if (leader !== undefined && leader !== self) return { ok: true, leader };
     const why =
-      this.#whyNot(successor) ?? `member ${successor + 1} did not come within ${leader_timeout_ms} ms`;
-    const who = leader === undefined ? 'no leader is known now' : `member ${self + 1} leads on`;
+      this.#whyNot(successor) ??
+      `member ${successor + 1} did not become leader within ${leader_timeout_ms} ms`;
+    const who = leader === undefined ? 'no leader is known now' : `member ${self + 1} remains the leader`;
     return refused(`${why}; ${who}`);
   }
 

@@ -214,11 +214,11 @@ export function whyUnfit(
   no_substitute: string | undefined,
 ): string | undefined {
   if (is_stopping) return STOPPING;
-  if (state.catchup.installs) return 'it is getting a snapshot';
+  if (state.catchup.installs) return 'it is receiving a snapshot';
   if (state.proposer.reign === undefined && no_substitute !== undefined)
     return no_substitute.replace(/^the /, 'its ');
-  if (!runsActiveVersion(state)) return `version ${state.clients.answers.version ?? ''} waits`;
-  return hasReadyApp(state) ? undefined : "its application isn't ready";
+  if (!runsActiveVersion(state)) return `version ${state.clients.answers.version ?? ''} is on standby`;
+  return hasReadyApp(state) ? undefined : 'its application is not ready';
 }
 
 /** Groups the addresses of foreign nodes by the description of their cluster. */
@@ -233,12 +233,12 @@ export function foreignClusters({ neighbours = [] }: Pick<MemberList, 'neighbour
 export function whyNoSuccessor(id: number, address: string, peerState: PeerState): string | undefined {
   const { refusal, is_present, heard_ms_ago, behind = 0, release, unfit } = peerState;
   const name = `member ${id}`;
-  if (refusal !== undefined) return `the votes of ${name} don't count: ${refusal}`;
-  if (!is_present && heard_ms_ago === undefined) return `${name} has not answered since this node started`;
-  if (!is_present) return `${name} has not answered for ${Math.round((heard_ms_ago ?? 0) / 1000)} s`;
+  if (refusal !== undefined) return `the votes of ${name} are ignored: ${refusal}`;
+  if (!is_present && heard_ms_ago === undefined) return `${name} has not responded since this node started`;
+  if (!is_present) return `${name} has not responded for ${Math.round((heard_ms_ago ?? 0) / 1000)} s`;
   if (release === undefined)
-    return `${name} (${address}) runs a release that can't take the lead over; upgrade it first`;
-  if (unfit !== undefined) return `${name} can't lead now: ${unfit}`;
+    return `${name} (${address}) runs a release without leadership transfer; upgrade it first`;
+  if (unfit !== undefined) return `${name} cannot lead now: ${unfit}`;
   if (behind < CAUGHT_UP_ENTRIES) return undefined;
   return `${name} is ${behind.toLocaleString('en')} entries behind; it can lead when it has caught up`;
 }

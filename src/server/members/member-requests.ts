@@ -101,11 +101,17 @@ export class MemberRequests {
     if (verb === 'log' && words.length === 0) return respond(requester, message, this.#log);
     const command = this.#parseCommand(verb, words);
     if (command === undefined)
-      return refuse(requester, message, 'change-refused', `this release can't do "${message.members}"`);
+      return refuse(
+        requester,
+        message,
+        'change-refused',
+        `this release does not support "${message.members}"`,
+      );
     // `join` only returns the initial configuration of a new node and changes nothing.
     if (verb !== 'join' && !acceptsMemberChange(requester, peers.hosts, options)) {
       const text =
-        "this is obeyed from the members' machines only; start the nodes with --allow-remote-members to change that";
+        "this command is accepted only from the members' machines; start " +
+        'the nodes with --allow-remote-members to allow other machines';
       return refuse(requester, message, 'not-allowed', text);
     }
     if (verb === 'move-program') return this.#moveProgram(requester, message, command);
@@ -122,7 +128,7 @@ export class MemberRequests {
     if (holder !== undefined) return redirect(requester, holder.address);
     const why =
       status === undefined
-        ? 'this node keeps no program that could be moved; "paxosd transfer-leader" has another member lead'
+        ? 'this node has no managed program to move; to change the leader, run "paxosd transfer-leader"'
         : `${whyNotServed(status)}; it can be moved when it runs`;
     refuse(requester, message, 'change-refused', why);
   }
@@ -198,7 +204,7 @@ export class MemberRequests {
     const member = this.#memberNamed(name);
     if (name !== '' && member === undefined) return { ok: false, text: changes.unknown(name) };
     if (member !== undefined && member.role !== 'voter')
-      return { ok: false, text: `member ${member.id} doesn't vote` };
+      return { ok: false, text: `member ${member.id} is not a voter` };
     const to: AgentIndex | undefined = member && indexOf(member);
     const outcome = await handover.transfer(to);
     return outcome.ok ? { ok: true, answer: { leader: outcome.leader + 1 } } : outcome;
@@ -229,7 +235,7 @@ export class MemberRequests {
     const name = formatAddress(address);
     const member = this.#memberNamed(name);
     if (member === undefined || member.role === 'gone') {
-      const text = `nobody is expected at ${name}; run "${peers.command(`add ${name}`)}" on a member's machine first`;
+      const text = `no member has been added at ${name}; run "${peers.command(`add ${name}`)}" on a member's machine first`;
       return { ok: false, text };
     }
     if (member.journal !== '' || member.role === 'voter') {
@@ -250,14 +256,15 @@ export class MemberRequests {
 
 /** Returns the error message for a command that needs a leader when there is none. */
 function whyNoLeader({ members, self, may_fail }: MemberList): string {
-  if (may_fail >= 0) return 'nobody leads now; try again';
+  if (may_fail >= 0) return 'the cluster has no leader; try again';
   const away = members.filter(
     ({ id, role, presence }) => role === 'voter' && presence !== 'here' && id !== self,
   );
   const names = list(away.map(({ address }) => address));
   return (
-    `no majority of the voters answers, and without one nothing can be changed: start ${names} again. If their disks are lost for ` +
-    'good, make a new cluster of what is left: "paxosd recover --help" says how'
+    'no quorum: membership changes need a majority of the voters. Start ' +
+    `${names} again. If their disks are permanently lost, rebuild the ` +
+    'cluster from the remaining data; see "paxosd recover --help"'
   );
 }
 

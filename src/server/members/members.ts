@@ -95,7 +95,7 @@ export class Members {
     const told = JSON.stringify(membership.members);
     if (told !== this.#members_json) {
       const voters = list(votersOf(membership).map(({ id }) => id));
-      log('info', 'members', `the members that vote are ${voters}`, { changes: membership.no });
+      log('info', 'members', `membership changed; the voters are ${voters}`, { changes: membership.no });
     }
     this.#members_json = told;
     const places = newAddresses(membership, state.config.agents);

@@ -457,8 +457,9 @@ export class Peers {
     const obstacle = this.#notReadyReason();
     if (this.#hasStopped() || obstacle?.text === this.#obstacle?.text) return;
     this.#obstacle = obstacle;
-    if (obstacle !== undefined) this.#options.log('warn', 'obstacle', `can't answer: ${obstacle.text}`);
-    else this.#options.log('info', 'obstacle-gone', 'nothing known is in the way of requests any more');
+    if (obstacle !== undefined)
+      this.#options.log('warn', 'obstacle', `cannot serve requests: ${obstacle.text}`);
+    else this.#options.log('info', 'obstacle-gone', 'requests are no longer blocked');
     this.#options.onObstacle(obstacle);
   }
 
@@ -477,8 +478,8 @@ export class Peers {
     const present = voters.length - away.length;
     if (present >= quorumSize(voters.length)) return undefined;
     const names = away.map((voter) => formatAddress(addressAt(membership, voter) ?? NOWHERE)).join(' and ');
-    const found = `only ${present} of ${voters.length} members ${present === 1 ? 'is' : 'are'} there`;
-    return { text: `${found}, and a majority is needed: no vote can come from ${names}`, bars: false };
+    const found = `only ${present} of ${voters.length} members ${present === 1 ? 'is' : 'are'} reachable`;
+    return { text: `${found}, and a majority is needed: no votes from ${names}`, bars: false };
   }
 
   /**

@@ -39,9 +39,9 @@ export class PendingAddressChanges {
       if (member === undefined || heard_ms_ago < this.#now_ms() - since_ms) this.#since_ms.delete(id);
       else
         return {
-          underWay: `member ${id} moves to ${formatAddress(member.address)}`,
+          underWay: `member ${id} is moving to ${formatAddress(member.address)}`,
           waitsFor:
-            'nothing was heard of it there yet; start it there, with --listen if it has to listen elsewhere',
+            'it has not responded at the new address yet; start it there, with --listen if its listen address differs',
         };
     }
     return {};

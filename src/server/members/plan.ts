@@ -55,11 +55,14 @@ function isCaughtUp(member: Member, conditions: Conditions): boolean {
 }
 
 function copying({ id, address }: Member, { too_old, is_silent, journal }: Condition): Step {
-  const state = journal === '' ? 'has not been heard yet' : 'has fallen silent';
+  const state = journal === '' ? 'has not responded yet' : 'is unreachable';
   if (is_silent === true)
     return { kind: 'wait', why: `member ${id} ${state}; start it at ${formatAddress(address)}` };
-  if (too_old !== undefined) return { kind: 'wait', why: `member ${id} gets no vote: ${too_old}` };
-  return { kind: 'wait', why: `member ${id} copies the log; it votes as soon as it has all of it` };
+  if (too_old !== undefined) return { kind: 'wait', why: `member ${id} cannot become a voter: ${too_old}` };
+  return {
+    kind: 'wait',
+    why: `member ${id} is catching up with the log; it becomes a voter when it has finished`,
+  };
 }
 
 function admission(membership: Membership, member: Member, conditions: Conditions): Step {
@@ -70,7 +73,9 @@ function admission(membership: Membership, member: Member, conditions: Condition
   // impossible when growing from one voter to two.
   const enough = voters.length === 1 ? 1 : quorumSize(voters.length + 1);
   if (answering < enough) {
-    const why = `member ${member.id} gets its vote when ${enough} of the other voters answer; ${answering} do`;
+    const why =
+      `member ${member.id} becomes a voter when ${enough} other ` +
+      `voters are reachable; currently reachable: ${answering}`;
     return { kind: 'wait', why };
   }
   return changeRole(membership, member, 'voter', conditions);
@@ -120,8 +125,8 @@ export function whyNotWithout(
   const which = list(silent.map(({ id }) => id));
   const [does, them] = silent.length > 1 ? ['do', 'them'] : ['does', 'it'];
   return (
-    `without member ${member.id} the voters are ${who}, and ${which} ${does} not answer: nothing could be logged any more; ` +
-    `bring ${which} back, or remove ${them} first`
+    `without member ${member.id} the voters are ${who}, and ${which} ${does} not ` +
+    `respond: the cluster would lose its quorum; start ${which}, or remove ${them} first`
   );
 }
 

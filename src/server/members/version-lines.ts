@@ -21,12 +21,12 @@ export function versionLines(list: MemberList): string[] {
   const others = [...known].filter(([version]) => version !== deciding);
   if (others.length === 0) return [];
   const isThere = known.has(deciding);
-  const first = `Version ${printable(deciding)} of the application ${isThere ? 'answers' : 'has answered until now'}.`;
+  const first = `Version ${printable(deciding)} of the application ${isThere ? 'is active' : 'was active until now'}.`;
   const { unanswered } = list;
   if (isThere || unanswered === undefined)
     return [first, ...others.flatMap(([version, members]) => describeStandby(version, members, list))];
   const told = others.flatMap(([version, members]) => describeComparison(version, members) ?? []);
-  return [first, ...told, `Nobody is answered: ${printable(unanswered, MAX_REASON_LENGTH)}`];
+  return [first, ...told, `No requests are served: ${printable(unanswered, MAX_REASON_LENGTH)}`];
 }
 
 /** Describes how a standby version's responses compare; undefined if its processes have not responded yet. */
@@ -43,8 +43,8 @@ function describeUnversioned(known: ReadonlyMap<string, unknown>, { members }: M
   if (known.size === 0 || silent.length === 0) return [];
   const who = `${silent.length > 1 ? 'members' : 'member'} ${listed(silent.map(({ id }) => id))}`;
   return [
-    `No new version of the application can take over as long as ${who} can't say which one runs there: upgrade paxosd there, or name it by ` +
-      '--app-version.',
+    'No new application version can become active while the version ' +
+      `of ${who} is unknown: upgrade paxosd there, or set --app-version.`,
   ];
 }
 
@@ -54,7 +54,7 @@ function describeVersions(known: ReadonlyMap<string, readonly MemberStatus[]>): 
     const who = members.length > 1 ? `members ${ids} run` : `member ${ids} runs`;
     return `${who} ${i === 0 ? 'version ' : ''}${printable(version)}${i === 0 ? ' of the application' : ''}`;
   });
-  const text = `${listed(each)}. If they are one program, start their nodes with the same --app-version.`;
+  const text = `${listed(each)}. If these are the same program, start their nodes with the same --app-version.`;
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
@@ -76,8 +76,8 @@ function describeStandby(
   const isReady = waiting.some(({ standby }) => standby !== undefined);
   return [
     ...(about === undefined ? [] : [about]),
-    `${name} ${isReady ? `takes over ${when}` : "isn't ready to take over"}. To drop it, start ${
-      waiting.length > 1 ? 'members' : 'member'
-    } ${ids} with version ${printable(deciding ?? '')}.`,
+    `${name} ${isReady ? `becomes active ${when}` : 'is not ready to become active'}. ` +
+      `To cancel the upgrade, start ${waiting.length > 1 ? 'members' : 'member'} ` +
+      `${ids} with version ${printable(deciding ?? '')}.`,
   ];
 }

@@ -72,9 +72,9 @@ export class DiskWatch {
     const leader_timeout_ms = this.#leader_timeout_ms;
     const enough_ms = rounded(flush_ms * TIMEOUT_PER_FLUSH);
     const text =
-      `the disk took about ${flush_ms} ms to make a write durable, which is too slow for a leader timeout of ` +
-      `${leader_timeout_ms} ms: leaders may be given up though they live. Use a faster disk, or start all nodes ` +
-      `with --leader-timeout-ms ${enough_ms}`;
+      `the disk took about ${flush_ms} ms to flush a write, which is too slow for a ` +
+      `leader timeout of ${leader_timeout_ms} ms and may cause unnecessary elections. ` +
+      `Use a faster disk, or start all nodes with --leader-timeout-ms ${enough_ms}`;
     this.#log('warn', 'slow-disk', text, { flush_ms, leader_timeout_ms });
   }
 }

@@ -54,21 +54,21 @@ function formatEvent(member: number, event: Exclude<NodeEvent, Slow['event']>): 
     case 'program-runs':
       return formatProgramStart(member, event);
     case 'gave-way':
-      return `${node} leads no longer: ${event.text}`;
+      return `${node} stepped down: ${event.text}`;
     case 'hindered':
-      return `${node} can’t serve: ${event.text}`;
+      return `${node} cannot serve requests: ${event.text}`;
     case 'serves':
-      return `${node} serves again`;
+      return `${node} is serving requests again`;
     case 'silent':
-      return `node ${event.member} fell silent`;
+      return `node ${event.member} became unreachable`;
     case 'heard':
-      return `node ${event.member} is back`;
+      return `node ${event.member} is reachable again`;
   }
 }
 
 function formatElection(member: number, { from, after_ms }: NodeEvent & { kind: 'took-over' }): string {
   if (from === null) return `node ${member} was elected`;
-  if (from === member) return `node ${member} leads again`;
+  if (from === member) return `node ${member} was re-elected`;
   const time = after_ms === null || after_ms < HANDED_OVER_MS ? '' : ` after ${Math.round(after_ms)} ms`;
   return `node ${member} took over from node ${from}${time}`;
 }
@@ -77,8 +77,8 @@ function formatProgramStart(
   member: number,
   { from, after_ms }: NodeEvent & { kind: 'program-runs' },
 ): string {
-  if (from === null) return `the program runs at node ${member}`;
-  if (from === member) return `the program was started again at node ${member}`;
+  if (from === null) return `the program started on node ${member}`;
+  if (from === member) return `the program restarted on node ${member}`;
   if (after_ms === null) return `the program moved from node ${from} to node ${member}`;
-  return `the program went on at node ${member}, ${after_ms} ms after node ${from} had fallen silent`;
+  return `the program failed over to node ${member}, ${after_ms} ms after node ${from} became unreachable`;
 }

@@ -70,16 +70,20 @@ function service({ status, stopwatch }: MetricSources): Metric[] {
     {
       type: 'gauge',
       name: 'paxosd_build_info',
-      help: 'Always 1. The release stands in the labels.',
+      help: 'Always 1. The label contains the paxosd version.',
       values: [{ value: 1, labels: { version } }],
     },
-    gauge('ready', 'Whether a request that comes to this node now would be answered.', status.ready),
-    gauge('is_leader', 'Whether this node leads.', status.role === 'leader'),
+    gauge('ready', 'Whether this node is ready to serve requests.', status.ready),
+    gauge('is_leader', 'Whether this node is the leader.', status.role === 'leader'),
     gauge('round', 'The highest round that this node has promised.', Math.max(0, status.promised_round)),
-    counter('election_tries_total', 'How often this node has stood for election.', stopwatch.tries),
-    counter('elections_won_total', 'How often this node has begun to lead.', stopwatch.reigns),
-    counter('entries_chosen_total', 'Entries of the log that this node knows chosen.', entries.chosen),
-    gauge('entries_missing', 'Entries that others know chosen, and this node lacks.', missing),
+    counter('election_tries_total', 'Elections started by this node.', stopwatch.tries),
+    counter('elections_won_total', 'Elections won by this node.', stopwatch.reigns),
+    counter(
+      'entries_chosen_total',
+      'Log entries that this node knows to be chosen (its commit index).',
+      entries.chosen,
+    ),
+    gauge('entries_missing', 'Chosen entries that this node has not received yet.', missing),
   ];
 }
 
@@ -92,24 +96,20 @@ function requests({ status, stopwatch }: MetricSources): Metric[] {
     {
       type: 'counter',
       name: 'paxosd_requests_total',
-      help: 'Requests of clients: writes, reads, and queries for one entry.',
+      help: 'Client requests, by kind: write, read, or query for one entry.',
       values: REQUEST_KINDS.map((kind) => ({ value: stopwatch.requests[kind], labels: { kind } })),
     },
-    counter('answers_total', 'Requests that were answered.', stopwatch.answers),
+    counter('answers_total', 'Responses sent to clients.', stopwatch.answers),
     {
       type: 'counter',
       name: 'paxosd_refusals_total',
-      help: 'Input that was refused or ignored, and requests that ended with an error, by its code.',
+      help: 'Rejected or ignored input and failed requests, by code.',
       values: [...refusals].map(([reason, value]) => ({ value, labels: { reason } })),
     },
-    gauge('requests_waiting', 'Requests that were taken in and have no answer yet.', waiting),
-    gauge('watches', 'Reads of clients that are answered again whenever their answer changes.', watches),
-    gauge('connections', 'Connections of clients and applications.', connections),
-    gauge(
-      'sessions',
-      'Sessions of clients that are remembered, so that nothing is executed twice.',
-      sessions,
-    ),
+    gauge('requests_waiting', 'Accepted requests that have no response yet.', waiting),
+    gauge('watches', 'Active watches.', watches),
+    gauge('connections', 'Open client and application connections.', connections),
+    gauge('sessions', 'Client sessions retained for deduplication.', sessions),
   ];
 }
 
@@ -121,10 +121,10 @@ function durations({ whole, quorum, application, flush }: Stopwatch): Metric[] {
     durations: of,
   });
   return [
-    histogram('request', 'From the arrival of a request to its answer.', whole),
-    histogram('quorum', 'From the proposal of an entry until a majority has it on its disks.', quorum),
-    histogram('application', 'From there to the answer of the application.', application),
-    histogram('flush', 'How long the disk takes to make a group of records durable.', flush),
+    histogram('request', 'Time from the arrival of a request to its response.', whole),
+    histogram('quorum', 'Time from proposing an entry until it is durable on a majority.', quorum),
+    histogram('application', "Time from the commit of an entry to the application's response.", application),
+    histogram('flush', 'Time to write and flush one batch of journal records.', flush),
   ];
 }
 
@@ -138,18 +138,22 @@ function members({ members: all, self, answering, may_fail }: MemberList): Metri
         : [{ value, labels: { member: String(member.id), address: member.address } }];
     });
   return [
-    gauge('voters_answering', 'Members that vote, and from which votes can be expected now.', answering),
-    gauge('voters_to_spare', 'How many of them may fail; below 0: so many are lacking.', may_fail),
+    gauge('voters_answering', 'Reachable voters.', answering),
+    gauge(
+      'voters_to_spare',
+      'Voters that may fail without losing quorum; negative if quorum is lost.',
+      may_fail,
+    ),
     {
       type: 'gauge',
       name: 'paxosd_member_up',
-      help: 'Whether this node hears another member, and counts its votes.',
+      help: 'Whether another member is reachable and its votes are accepted.',
       values: each(({ presence }) => Number(presence === 'here')),
     },
     {
       type: 'gauge',
       name: 'paxosd_member_entries_missing',
-      help: 'Entries that another member lacked when it was last heard.',
+      help: 'Replication lag of another member at its last report, in entries.',
       values: each(({ behind }) => behind ?? undefined),
     },
     ...clocks(all),
@@ -164,7 +168,7 @@ function clocks(all: readonly MemberStatus[]): Metric[] {
       : [{ value: clock_ahead_ms / 1000, labels: { member: String(id), address } }],
   );
   if (values.length === 0) return [];
-  const help = "How far a member's clock is ahead of the cluster's.";
+  const help = "Offset of a member's clock from the cluster time; positive if it is ahead.";
   return [{ type: 'gauge', name: 'paxosd_clock_offset_seconds', help, values }];
 }
 
@@ -173,21 +177,25 @@ function storage({ status, disk, flush_ms }: MetricSources): Metric[] {
   const kept = snapshots?.kept ?? [];
   return [
     gauge('journal_bytes', 'Size of the journal.', journal.bytes),
-    gauge('journal_files', 'Files of the journal.', journal.segments),
-    gauge('journal_unflushed_records', 'Records that are not on the disk yet.', journal.unflushed),
+    gauge('journal_files', 'Number of journal segments.', journal.segments),
+    gauge('journal_unflushed_records', 'Journal records that are not durable yet.', journal.unflushed),
     gauge(
       'flush_slowest_seconds',
-      'The longest flush of the last minute, one that has not ended included.',
+      'Duration of the slowest flush in the last minute, including one in progress.',
       flush_ms / 1000,
     ),
-    gauge('log_first_entry', 'Where the log of this node begins.', snapshots?.log_from ?? 0),
-    gauge('snapshots', 'Saved states of the application that are kept.', kept.length),
-    gauge('snapshot_bytes', 'Size of the latest one.', kept.at(-1)?.bytes ?? 0),
+    gauge(
+      'log_first_entry',
+      'First entry that remains in the log after compaction.',
+      snapshots?.log_from ?? 0,
+    ),
+    gauge('snapshots', 'Number of retained snapshots.', kept.length),
+    gauge('snapshot_bytes', 'Size of the application state in the newest snapshot.', kept.at(-1)?.bytes ?? 0),
     ...(disk === null
       ? []
       : [
-          gauge('disk_free_bytes', 'Room that is left where the data directory is.', disk.free_bytes),
-          gauge('disk_size_bytes', 'Size of that file system.', disk.size_bytes),
+          gauge('disk_free_bytes', 'Free space on the file system of the data directory.', disk.free_bytes),
+          gauge('disk_size_bytes', 'Size of the file system of the data directory.', disk.size_bytes),
         ]),
   ];
 }
@@ -205,38 +213,46 @@ function application({ app, deciding = null, entries }: AgentStatus): Metric[] {
   return [
     ...info(
       'application_info',
-      'Always 1. The version of the application stands in the labels.',
+      'Always 1. The label contains the application version on this node.',
       app.version,
     ),
     ...info(
       'application_deciding_info',
-      'Always 1. The version that answers clients stands in the labels.',
+      'Always 1. The label contains the active application version.',
       deciding,
     ),
-    gauge('application_waits', 'Whether another version answers clients, and the one here waits.', waits),
+    gauge('application_waits', 'Whether the application version on this node is a standby.', waits),
     gauge(
       'application_unfit',
-      'Whether the version here waits and could not take over.',
+      'Whether the standby version on this node is unable to become active.',
       waits && whyNoTakeover(app) !== undefined,
     ),
-    gauge('application_ready', 'Whether the application would answer, if one runs here.', !isHindered),
-    gauge('application_differs', 'Whether it has answered otherwise than clients were told.', differs),
+    gauge(
+      'application_ready',
+      'Whether the application is ready; also 1 if none runs on this node.',
+      !isHindered,
+    ),
+    gauge(
+      'application_differs',
+      'Whether a response of the application differs from the one that clients received.',
+      differs,
+    ),
     gauge(
       'application_entries_waiting',
-      'Entries that are chosen, and that it has not been given yet.',
+      'Chosen entries that have not been sent to the application yet.',
       entries.applied === null ? 0 : Math.max(0, entries.chosen - entries.applied),
     ),
     ...('restarts' in app
-      ? [counter('application_restarts_total', 'How often it was started again.', app.restarts)]
+      ? [counter('application_restarts_total', 'Restarts of the application after it exited.', app.restarts)]
       : []),
   ];
 }
 
 function alarms({ status, alarm_delay: durations }: MetricSources): Metric[] {
   const open = status.alarms?.open ?? 0;
-  const help = "From the time of an alarm until the application has heard it, at the leader's node.";
+  const help = "Time from when an alarm is due until the leader's application has processed it.";
   return [
-    gauge('alarms_open', "Alarms of the application that have yet to ring, at the leader's node.", open),
+    gauge('alarms_open', 'Pending alarms, reported by the leader.', open),
     { type: 'histogram', name: 'paxosd_alarm_delay_seconds', help, durations },
   ];
 }
@@ -245,15 +261,11 @@ function alarms({ status, alarm_delay: durations }: MetricSources): Metric[] {
 function calls({ calls: made }: AgentStatus): Metric[] {
   if (made === undefined) return [];
   return [
-    gauge(
-      'calls_open',
-      'Calls of the application that have come to nothing yet, at the node that makes them.',
-      made.count,
-    ),
+    gauge('calls_open', 'Pending outbound calls, reported by the leader.', made.count),
     {
       type: 'counter',
       name: 'paxosd_calls_total',
-      help: 'Calls that this node has made, by what came of them.',
+      help: 'Outbound call attempts by this node, by name and outcome.',
       values: made.ended.map(({ name, outcome, times }) => ({ value: times, labels: { name, outcome } })),
     },
   ];
@@ -264,23 +276,27 @@ function keptProgram({ status, kept }: MetricSources): Metric[] {
   if (kept === undefined) return [];
   const { address, kept: seen } = status;
   return [
-    gauge('kept_running', 'Whether the kept program runs at this node.', seen?.runs_on === address),
+    gauge(
+      'kept_running',
+      'Whether this node is the primary that runs the managed program.',
+      seen?.runs_on === address,
+    ),
     gauge(
       'kept_epoch',
-      'How often a node has begun to run the kept program, as far as this node knows.',
+      'Current epoch of the managed program; it increases whenever a primary is promoted.',
       kept.epoch,
     ),
-    gauge('kept_bytes', "Size of the copy that this node has of the program's database.", kept.bytes),
+    gauge('kept_bytes', "Size of this node's replica of the program's database.", kept.bytes),
     gauge(
       'kept_wal_bytes',
-      "Size of the program's -wal file, which grows as long as a transaction or a reader lasts.",
+      "Size of the program's -wal file, which grows while a transaction or reader stays open.",
       kept.wal_bytes,
     ),
-    counter('kept_starts_total', 'How often this node has started the kept program.', kept.starts),
+    counter('kept_starts_total', 'Starts of the managed program on this node.', kept.starts),
     {
       type: 'histogram',
       name: 'paxosd_kept_held_back_seconds',
-      help: 'How long what the kept program said at this node has waited for the log.',
+      help: "Time for which the proxy buffered the program's output until replication completed.",
       durations: kept.held_back,
     },
   ];

@@ -56,17 +56,17 @@ function withoutLeader({ leader, may_fail }: MemberList): Problem[] {
     const lacking = -may_fail;
     return [
       {
-        text: `No majority answers, so no request does: ${lacking} more ${lacking === 1 ? 'node has' : 'nodes have'} to.`,
+        text: `No quorum, so no requests are served: ${lacking} more ${lacking === 1 ? 'node is' : 'nodes are'} needed.`,
         advice:
-          'Start the silent nodes again. If their disks are lost for good, make a new cluster of what is left:',
+          'Restart the unreachable nodes. If their disks are permanently ' +
+          'lost, rebuild the cluster from the remaining data:',
         command: 'paxosd recover --help',
       },
     ];
   }
   if (leader !== null) return [];
-  const advice =
-    'An election takes less than a second. If this stays, the nodes’ logs say what is in the way.';
-  return [{ text: 'No node leads at the moment, so requests wait.', advice }];
+  const advice = 'An election takes less than a second. If this persists, check the nodes’ logs.';
+  return [{ text: 'The cluster has no leader, so requests are waiting.', advice }];
 }
 
 /** Reports a managed program that is not running. Nodes with the same reason are listed together. */
@@ -82,9 +82,9 @@ function withoutProgram({ list, reports }: ProblemInputs): Problem[] {
   );
   const advice =
     reasons.length === 0
-      ? 'Another node goes on with it within a second or so. If this stays, the nodes’ logs say what is in the way.'
-      : `What the nodes say: ${reasons.join('; ')}.`;
-  return [{ text: 'The program runs nowhere at the moment, so its clients wait.', advice }];
+      ? 'Failover takes about a second. If this persists, check the nodes’ logs.'
+      : `Reported reasons: ${reasons.join('; ')}.`;
+  return [{ text: 'The program is not running on any node, so its clients are waiting.', advice }];
 }
 
 function absence(member: MemberStatus, { refusalOf }: ProblemInputs, command: CommandLine): Problem[] {
@@ -93,8 +93,8 @@ function absence(member: MemberStatus, { refusalOf }: ProblemInputs, command: Co
   if (refusal !== undefined)
     return [
       {
-        text: `The votes of node ${id} don’t count: ${refusal}.`,
-        advice: 'Put the right disk or the right key file back, or have another machine take its place:',
+        text: `The votes of node ${id} are ignored: ${refusal}.`,
+        advice: 'Restore the correct disk or key file, or replace the node:',
         command: command(`replace ${id} HOST:PORT`),
       },
     ];
@@ -102,8 +102,8 @@ function absence(member: MemberStatus, { refusalOf }: ProblemInputs, command: Co
   if (role === 'joining' || presence === 'here') return [];
   return [
     {
-      text: `Node ${id} at ${address} ${presence === 'silent' ? 'has fallen silent' : 'was never heard'}.`,
-      advice: 'Start it again on its machine. If its disk is lost, have another machine take its place:',
+      text: `Node ${id} at ${address} ${presence === 'silent' ? 'is unreachable' : 'has never responded'}.`,
+      advice: 'Restart it. If its disk is lost, replace the node:',
       command: command(`replace ${id} HOST:PORT`),
     },
   ];
@@ -116,7 +116,7 @@ function condition(member: MemberStatus, report: SelfReport | undefined, finding
     found.push({
       text: `Node ${id} is ${behind.toLocaleString('en')} entries behind.`,
       advice:
-        'It fetches them by itself. If the number doesn’t fall, look at its disk and its network; this waits for it:',
+        'It catches up automatically. If the lag does not decrease, check its disk and network. To wait for it:',
       command: commandsVia(address, findings.has_key)('members --wait'),
     });
   }
@@ -124,9 +124,10 @@ function condition(member: MemberStatus, report: SelfReport | undefined, finding
   const { differs_at, reason } = report;
   if (differs_at !== null) {
     found.push({
-      text: `The application of node ${id} answered entry ${differs_at} otherwise than clients were told.`,
-      advice:
-        'It is of another version than the others, or isn’t deterministic. Start that node with the program that was there before.',
+      text:
+        `The application on node ${id} diverged at entry ${differs_at}: ` +
+        'its response differs from the one that clients received.',
+      advice: 'It is a different version or is nondeterministic. Start that node with the previous program.',
     });
   }
   // A problem of the leader affects all nodes and is reported only once.
@@ -137,13 +138,14 @@ function condition(member: MemberStatus, report: SelfReport | undefined, finding
   if (reason !== null && differs_at === null && !isTold && !isLeaders && !isProgram) {
     const advice =
       id === leader
-        ? 'Requests wait meanwhile. If this stays, its log says more.'
-        : 'Clients go to the others meanwhile. If this stays, its log says more.';
+        ? 'Requests are waiting. If this persists, check its log.'
+        : 'Clients use the other nodes. If this persists, check its log.';
     // The reason may end with a suggested command, which is shown separately.
-    const [typed = '', wish] = /(?:, or type)?: paxosd ((?:rewrite|skip) \d+)$/.exec(reason) ?? [];
-    const command = wish === undefined ? {} : { command: commandsVia(address, findings.has_key)(wish) };
+    const [typed = '', suggested] = /(?:, or type)?: paxosd ((?:rewrite|skip) \d+)$/.exec(reason) ?? [];
+    const command =
+      suggested === undefined ? {} : { command: commandsVia(address, findings.has_key)(suggested) };
     const why = reason.slice(0, reason.length - typed.length);
-    found.push({ text: `Node ${id} can’t answer: ${why}.`, advice, ...command });
+    found.push({ text: `Node ${id} cannot serve requests: ${why}.`, advice, ...command });
   }
   return found;
 }
@@ -154,7 +156,7 @@ function clocks({ members }: MemberList): Problem[] {
     if (Math.abs(clock_ahead_ms) <= AGREEMENT_MS) return [];
     const way = clock_ahead_ms > 0 ? 'ahead' : 'behind';
     const advice =
-      'The cluster goes by the clocks of a majority. Set this one right on its machine, and keep it so by NTP.';
+      'The cluster uses the clocks of a majority. Correct this clock and synchronize it with NTP.';
     return [{ text: `The clock of node ${id} is ${span(Math.abs(clock_ahead_ms))} ${way}.`, advice }];
   });
 }
@@ -188,7 +190,7 @@ function disks({ reports, leader_timeout_ms }: ProblemInputs): Problem[] {
     const [are, where] = full.length === 1 ? ['is', ''] : ['are', ' on the fullest'];
     found.push({
       text: `${theDisks(full)} ${are} nearly full: ${left}${where}.`,
-      advice: 'Make room, or use larger disks. A node whose disk is full stops.',
+      advice: 'Free disk space, or use larger disks. A node stops when its disk is full.',
     });
   }
   const slow = all.filter(({ flush_ms }) => flush_ms > leader_timeout_ms * SLOW_FLUSH_SHARE);
@@ -197,7 +199,7 @@ function disks({ reports, leader_timeout_ms }: ProblemInputs): Problem[] {
     found.push({
       text: `${theDisks(slow)} took ${slow.length === 1 ? '' : 'up to '}${Math.round(most)} ms for a write within the last minute.`,
       advice:
-        'Leaders may be given up for that. Use faster disks, or start all nodes with a longer patience:',
+        'This may cause unnecessary elections. Use faster disks, or start all nodes with a longer leader timeout:',
       command: `paxosd start --leader-timeout-ms ${Math.ceil((most * TIMEOUT_PER_FLUSH) / 100) * 100} …`,
     });
   }
@@ -216,17 +218,19 @@ function neighbours(known: MemberList, has_key: boolean): Problem[] {
   const { members, self } = known;
   const own = members.find(({ id }) => id === self)?.address ?? '';
   return foreignClusters(known).map(([cluster, addresses]) => ({
-    text: `${listed(addresses)} ${addresses.length > 1 ? 'take' : 'takes'} node ${self} for a member of ${cluster}.`,
-    advice: 'Both clusters go on. Have the other one go on without this address:',
+    text:
+      `${listed(addresses)} ${addresses.length > 1 ? 'treat' : 'treats'} ` +
+      `node ${self} as a member of ${cluster}.`,
+    advice: 'Both clusters continue to work. Remove this address from the other cluster:',
     command: commandsVia(addresses[0] ?? '', has_key)(`remove ${own}`),
   }));
 }
 
 function stalledChange({ change, waits_for }: MemberList, command: CommandLine): Problem[] {
   if (change === null || waits_for === null) return [];
-  const advice = `Under way: ${change}.`;
+  const advice = `In progress: ${change}.`;
   return [
-    { text: `A change of the members waits: ${waits_for}.`, advice, command: command('members --wait') },
+    { text: `A membership change is blocked: ${waits_for}.`, advice, command: command('members --wait') },
   ];
 }
 
@@ -235,8 +239,8 @@ function missingKey(reports: Iterable<SelfReport>): Problem[] {
   if (open.length === 0) return [];
   return [
     {
-      text: 'Everybody who can reach the nodes can read, change and stop this cluster.',
-      advice: 'Make a key once, and name it on every node with --key:',
+      text: 'Anyone who can reach the nodes can read, change and stop this cluster.',
+      advice: 'Create a key, and start every node with --key:',
       command: 'paxosd key new cluster.key',
     },
   ];

@@ -90,7 +90,7 @@ export class EventReader {
       case RecordKind.Json:
         return [unpack(JSON.parse(this.#value() as string) as Packed) as Event];
       default:
-        throw new RangeError(`no event is noted as ${kind}`);
+        throw new RangeError(`unknown record kind ${kind}`);
     }
   }
 
@@ -101,7 +101,7 @@ export class EventReader {
     this.at += length;
     return lines.split('\n').map((line) => {
       const read = decodeMessage(line);
-      if (!read.ok) throw new RangeError(`a message was noted that can't be read: ${read.text}`);
+      if (!read.ok) throw new RangeError(`cannot decode a recorded message: ${read.text}`);
       return withRawValue(read.message as AcceptRequest);
     });
   }
@@ -159,13 +159,14 @@ export class EventReader {
     const length = this.number();
     const from = this.at;
     this.at += length;
-    if (this.at > this.bytes.length) throw new RangeError(`a value at ${from} has no end`);
+    if (this.at > this.bytes.length)
+      throw new RangeError(`the recorded value at offset ${from} is truncated`);
     if (kind === ValueKind.Text) return this.bytes.toString('utf16le', from, this.at);
     return new RawValue(this.bytes.subarray(from, this.at));
   }
 }
 
 function only([event]: readonly Event[]): Event {
-  if (event === undefined) throw new RangeError('an event was noted that is none');
+  if (event === undefined) throw new RangeError('the record contains no event');
   return event;
 }

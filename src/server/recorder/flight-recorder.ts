@@ -63,9 +63,13 @@ export class FlightRecorder {
       const older = readdirSync(folder).filter((name) => name.endsWith('.jsonl'));
       for (const name of older.sort().slice(0, 1 - MAX_FILES)) rmSync(join(folder, name));
       write(path, this.#recorder.text(why, made));
-      log('error', 'recorded', `what led there is in ${path}; "paxosd replay ${path}" runs it again`);
+      log('error', 'recorded', `flight recording saved to ${path}; replay it with "paxosd replay ${path}"`);
     } catch (error) {
-      log('warn', 'not-recorded', `what led there can't be written to ${path}: ${(error as Error).message}`);
+      log(
+        'warn',
+        'not-recorded',
+        `cannot write the flight recording to ${path}: ${(error as Error).message}`,
+      );
     }
   }
 
@@ -74,7 +78,11 @@ export class FlightRecorder {
     try {
       yield* parts;
     } catch (error) {
-      this.#options.log('error', 'not-recorded', `a recording broke off: ${(error as Error).message}`);
+      this.#options.log(
+        'error',
+        'not-recorded',
+        `sending the flight recording failed: ${(error as Error).message}`,
+      );
       throw error;
     }
   }
@@ -88,9 +96,16 @@ export class FlightRecorder {
         answer: () => {
           const recorder = this.#recorder;
           if (recorder === undefined)
-            return json(404, { error: 'this node records nothing: it was started with --record-bytes 0' });
-          if (recorder.is_read) return json(503, { error: 'somebody is having it recorded; ask again' });
-          return { code: 200, type: 'application/jsonl', body: this.#sent(recorder.text('asked for')) };
+            return json(404, {
+              error: 'the flight recorder is disabled: this node was started with --record-bytes 0',
+            });
+          if (recorder.is_read)
+            return json(503, { error: 'another download of the recording is in progress; try again' });
+          return {
+            code: 200,
+            type: 'application/jsonl',
+            body: this.#sent(recorder.text('requested over HTTP')),
+          };
         },
       },
     };

@@ -68,7 +68,7 @@ export class Recorder {
   /** Offset of the current step. */
   #start = 0;
   /** Why the current step is not recorded. A new part must start after it. */
-  #gap: string | undefined = 'it has started';
+  #gap: string | undefined = 'the node started';
   /** Whether the current step is omitted without a copy of the state before it. */
   #isSkipped = false;
   #at_ms = 0;
@@ -109,19 +109,19 @@ export class Recorder {
     this.#isSkipped = this.#gap !== undefined && !this.#rotate();
     if (this.#isSkipped) return;
     if (event.type === 'installed' || event.type === 'recalled') {
-      this.#gap = 'it has taken over what others had saved';
+      this.#gap = 'the node loaded a snapshot';
       return;
     }
     if (this.#record(event)) return;
     this.#isSkipped = !this.#rotate();
-    if (this.#isSkipped) this.#gap = 'more came than is recorded';
-    else if (!this.#record(event)) this.#gap = `something was too large to be recorded: ${event.type}`;
+    if (this.#isSkipped) this.#gap = 'events arrived faster than they could be recorded';
+    else if (!this.#record(event)) this.#gap = `an event was too large to record: ${event.type}`;
   }
 
   #after(effects: readonly Effect[]): void {
     const part = this.#parts.at(-1);
     if (part !== undefined && this.#writer.digests(effects)) part.end = this.#writer.at;
-    else this.#gap = 'too much came of one event';
+    else this.#gap = 'one event had too many effects to record';
   }
 
   /** Lazily generates the text of the recording, in chunks. */

@@ -103,8 +103,8 @@ export class NodeSnapshots {
     const refused = this.snapshots.refusalFrom(first);
     if (refused !== undefined) throw refused;
     const text =
-      `The log in ${directory} begins with entry ${first}, and no whole snapshot of what was before is there. ` +
-      'Stop another member for a moment, and copy its folder "snapshots" there.';
+      `The log in ${directory} begins with entry ${first}, but no complete snapshot covers the ` +
+      'earlier entries. Stop another member briefly and copy its "snapshots" directory here.';
     throw new JournalError('missing', text, directory);
   }
 
@@ -192,7 +192,9 @@ export class NodeSnapshots {
 
   /** Saves a snapshot now, including the responses from `answers_from`. Resolves to its entry. */
   saveNow(answers_from?: Entry): Promise<Entry> {
-    return this.#scheduler?.saveNow(answers_from) ?? Promise.reject(new Error('the node has yet to begin'));
+    return (
+      this.#scheduler?.saveNow(answers_from) ?? Promise.reject(new Error('the node has not started yet'))
+    );
   }
 
   /**
@@ -200,7 +202,7 @@ export class NodeSnapshots {
    * if no member has one.
    */
   copy(least: Entry, from?: AgentIndex): Promise<void> {
-    if (this.#deps === undefined) return Promise.reject(new Error('the node has yet to begin'));
+    if (this.#deps === undefined) return Promise.reject(new Error('the node has not started yet'));
     return this.#copy(this.#deps, least, from);
   }
 
@@ -218,7 +220,8 @@ export class NodeSnapshots {
     // The journal must durably reach the snapshot's entry first. Otherwise recovery would mistake the
     // snapshot for one to install.
     const beforeAdopting = async (entry: Entry): Promise<void> => {
-      if (entry > state.learner.committed) throw new Error(`entry ${entry} lies ahead of this node`);
+      if (entry > state.learner.committed)
+        throw new Error(`snapshot entry ${entry} is beyond the commit index of this node`);
       driver.dispatch({ type: 'saving' });
       await this.#flushes.until(journal.appended);
     };

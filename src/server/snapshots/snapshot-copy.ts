@@ -32,7 +32,7 @@ export function copySnapshot(options: CopyOptions): Promise<void> {
       fetch.cancel();
       reject(error instanceof Error ? error : new Error(String(error)));
     };
-    stop = (): void => end(new Error('the node stops'));
+    stop = (): void => end(new Error('the node is stopping'));
     const fetch: LogFetch = open({
       self,
       peer,

@@ -106,7 +106,7 @@ export class SnapshotScheduler {
     await this.#busy;
     const { state, snapshots } = this.#options;
     const { configuration, committed } = state.learner;
-    if (configuration === undefined) throw new Error('the log says nothing of snapshots yet');
+    if (configuration === undefined) throw new Error('snapshots have not been enabled in the log yet');
     if (snapshots.newest?.entry === committed) return committed;
     const saving = this.#save(configuration, answers_from);
     this.#busy = saving.catch(() => undefined).finally(() => (this.#busy = undefined));
@@ -171,7 +171,7 @@ export class SnapshotScheduler {
       await this.compact();
     } catch (error) {
       this.#delay = this.#growth + (saves ? FAILURE_RETRY_GROWTH : COPY_RETRY_GROWTH);
-      const text = `${saves ? 'made' : 'got'} no snapshot: ${describeError(error)}; tries again later`;
+      const text = `cannot ${saves ? 'save' : 'fetch'} a snapshot: ${describeError(error)}; will retry later`;
       if (!this.#stopped) log(saves ? 'warn' : 'debug', 'snapshot-failed', text);
     }
   }
@@ -194,7 +194,7 @@ export class SnapshotScheduler {
       const table = mutants.table_of_later ? saveTable(state.learner.sessions) : undefined;
       const { app_bytes } = await snapshots.finish(draft, { ...snapshot, open, ...table });
       const ms = Math.round(now_ms() - began_ms);
-      log('info', 'snapshot', 'has a new snapshot', { entry, bytes: app_bytes, ms });
+      log('info', 'snapshot', 'snapshot saved', { entry, bytes: app_bytes, ms });
       return entry;
     } catch (error) {
       await snapshots.discard(draft);

@@ -38,7 +38,7 @@ export class SnapshotSelector {
   failed({ file, entry }: LoadFile): void {
     const failures = (this.#failures.get(file) ?? 0) + 1;
     this.#failures.set(file, failures);
-    const text = `the application ended while it was loading its state, ${failures} times so far`;
+    const text = `the application exited while loading a snapshot (${failures} times so far)`;
     this.log('warn', 'app-load-failed', text, { file, entry });
   }
 }

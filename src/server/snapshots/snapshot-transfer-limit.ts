@@ -38,7 +38,8 @@ export function limitSnapshotTransfers(open: OpenForPeer, max = MAX_TRANSFERS): 
       entry: snapshot.entry,
       read: async (file, offset) => {
         // The descriptor may have been reused for another file.
-        if (transfer.is_closed) throw new Error('others needed its place; ask again');
+        if (transfer.is_closed)
+          throw new Error('the snapshot transfer was evicted by newer transfers; try again');
         all.delete(transfer);
         all.add(transfer);
         transfer.is_reading = true;

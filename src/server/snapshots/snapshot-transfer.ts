@@ -54,7 +54,7 @@ export class SnapshotTransfer {
   resume(incoming: IncomingSnapshot): void {
     this.#incoming = incoming;
     const { entry, app_bytes: bytes, total_bytes = 0 } = incoming;
-    const text = 'goes on with a snapshot that had begun to come';
+    const text = 'resuming an interrupted snapshot transfer';
     this.log('info', 'snapshot-resumed', text, { entry, bytes, total_bytes });
   }
 
@@ -77,7 +77,7 @@ export class SnapshotTransfer {
     if (incoming === undefined || incoming.entry > committed) return;
     const given_up = this.#taking.then(() => (this.#incoming === incoming ? this.#discard() : undefined));
     this.#taking = given_up.catch((error: unknown) => {
-      this.log('warn', 'snapshot-left', `could not remove a part of a snapshot: ${describeError(error)}`);
+      this.log('warn', 'snapshot-left', `cannot remove a partly received snapshot: ${describeError(error)}`);
     });
   }
 
@@ -90,7 +90,7 @@ export class SnapshotTransfer {
 
   async #take({ snapshot, file, offset, bytes }: SnapshotPart): Promise<Snapshot | undefined> {
     if (this.begun !== undefined && this.begun.snapshot !== snapshot && !this.#may_restart)
-      throw new Error('the peer has another snapshot than the one that has begun to come');
+      throw new Error("the peer's snapshot differs from the partly received one");
     try {
       const incoming = await this.#incomingFor(snapshot);
       const written = incoming.take(file, offset, bytes);
@@ -100,7 +100,7 @@ export class SnapshotTransfer {
       const { whole, snapshot: said } = await this.snapshots.adopt(incoming);
       this.#incoming = undefined;
       const { entry, app_bytes } = whole;
-      this.log('info', 'snapshot-received', 'has got a snapshot from another node', {
+      this.log('info', 'snapshot-received', 'received a snapshot from another node', {
         entry,
         bytes: app_bytes,
       });
@@ -117,7 +117,7 @@ export class SnapshotTransfer {
     if (this.#incoming?.name === name) return this.#incoming;
     await this.#discard();
     const incoming = await this.snapshots.receive(name);
-    this.log('info', 'snapshot-coming', 'gets a snapshot from another node', { entry: incoming.entry });
+    this.log('info', 'snapshot-coming', 'receiving a snapshot from another node', { entry: incoming.entry });
     this.#incoming = incoming;
     return incoming;
   }

@@ -26,7 +26,7 @@ export function alarmsText(
   if (open === 0 || next_ms === null) return '';
   const count = `${open.toLocaleString('en')} ${open === 1 ? 'alarm' : 'alarms'}`;
   // Applications express "never" as a time beyond the range of Date.
-  if (next_ms > MAX_TIME_MS) return `${count}, for a time that never comes`;
+  if (next_ms > MAX_TIME_MS) return `${count}, never due`;
   const [date = '', time = ''] = new Date(next_ms).toISOString().slice(0, -5).split('T');
   const when = Math.abs(next_ms - now_ms) < DAY_MS ? time : `${date} ${time}`;
   return `${count}, next at ${when} UTC`;
@@ -39,12 +39,21 @@ export function alarmProblems({
   is_heard,
 }: AlarmsStatus): { readonly text: string; readonly advice: string }[] {
   if (open > 0 && !is_heard) {
-    const text = `${open === 1 ? 'An alarm waits' : `${open.toLocaleString('en')} alarms wait`} for another version of the application.`;
+    const text =
+      `${open === 1 ? 'An alarm is' : `${open.toLocaleString('en')} alarms are`} ` +
+      'waiting for another version of the application.';
     const advice =
-      'The version that answers clients doesn’t hear alarms, as it doesn’t say "later". They ring when a version does.';
+      'The active version does not support alarms (it does not ' +
+      'set "later"). They fire once a version that does is active.';
     return [{ text, advice }];
   }
   if (late_ms < LONG_MS) return [];
-  const text = `The application should have heard an alarm ${Math.floor(late_ms / 1000)} seconds ago.`;
-  return [{ text, advice: 'It hears alarms in turn with requests, and has not answered what comes before.' }];
+  const text = `An alarm is overdue by ${Math.floor(late_ms / 1000)} seconds.`;
+  return [
+    {
+      text,
+      advice:
+        'Alarms are delivered in order with requests, and the application has not responded to an earlier entry.',
+    },
+  ];
 }

@@ -184,7 +184,7 @@ export class Timekeeper implements TimeSource {
     if (this.#lacking?.why !== why) this.#lacking = { why, since_ms: now_ms(), is_logged: false };
     if (this.#lacking.is_logged || now_ms() - this.#lacking.since_ms < WARNING_DELAY_MS) return;
     this.#lacking = { ...this.#lacking, is_logged: true };
-    log('warn', 'no-time', `the application can't be told the time yet: ${why}`);
+    log('warn', 'no-time', `the cluster time is not available to the application yet: ${why}`);
   }
 
   /**
@@ -192,7 +192,7 @@ export class Timekeeper implements TimeSource {
    */
   get obstacle(): string | undefined {
     if (this.logged !== undefined) return undefined;
-    const lacking = this.#options.whyNotAll(VERSIONS_FORMAT) ?? 'the log is about to say it';
-    return `the application can't be told the time yet: ${lacking}`;
+    const lacking = this.#options.whyNotAll(VERSIONS_FORMAT) ?? 'the first time entry is about to be logged';
+    return `the cluster time is not available to the application yet: ${lacking}`;
   }
 }

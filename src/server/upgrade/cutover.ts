@@ -47,8 +47,8 @@ const RETRY_MIN_MS = 4_000;
 const RETRY_MAX_MS = 60_000;
 const RETRY_UNAVAILABLE_MS = 500;
 
-const TOO_FEW = 'too few members could go on with its state in time';
-const OLD_MEMBER = 'a member runs an older release; update it';
+const TOO_FEW = 'too few members loaded the snapshot in time';
+const OLD_MEMBER = 'a member runs an older release; upgrade it';
 
 /** Waits for a condition. Rejects with `failure` on timeout. */
 type Wait = (isOver: () => boolean, failure: string) => Promise<void>;
@@ -185,7 +185,7 @@ export class Cutover {
         this.#retry_at_ms = now_ms() + (runsActiveVersion(state) ? again_ms() : RETRY_UNAVAILABLE_MS);
         // A node that is shutting down does not resume proposals.
         if (!this.#is_stopped) driver.dispatch({ type: 'lead-on' });
-        const text = `version ${version} of the application has not taken over: ${describeError(error)}`;
+        const text = `cutover to version ${version} of the application failed: ${describeError(error)}`;
         log('warn', 'version-waits', text);
       })
       .finally(() => {
@@ -216,7 +216,7 @@ export class Cutover {
       ? await this.#switchFromActive(version)
       : await this.#switchWithoutActive(version);
     const ms = Math.round(now_ms() - began_ms);
-    const text = `version ${version} of the application answers from now on`;
+    const text = `version ${version} of the application is now active`;
     log('info', 'version', text, { ms, ...(from !== undefined && { from }) });
   }
 
@@ -233,12 +233,12 @@ export class Cutover {
       this.#next = { version, state: undefined };
       greetAll();
       const isPrepared = (): boolean => this.#isMajority(this.#fresh(version));
-      await this.#deadline(PREPARE_MS)(isPrepared, 'too few processes of it were there in time');
+      await this.#deadline(PREPARE_MS)(isPrepared, 'too few members started the new version in time');
     }
     const wait = this.#deadline(Math.max(MAX_WAIT_MS, TOLERANCE * ahead.ms));
     this.#is_finished = false;
     driver.dispatch({ type: 'hand-over' });
-    await wait(() => this.#is_finished, 'what had been asked before was not answered in time');
+    await wait(() => this.#is_finished, 'pending requests did not complete in time');
     const from = takesState ? await this.#save(ahead.sent, wait) : entryOf(0);
     if (takesState) this.#next = { version, state: from };
     greetAll();
@@ -273,7 +273,7 @@ export class Cutover {
       isSaved = true;
       this.#waiter.poll();
     });
-    await Promise.race([saved, wait(() => isSaved, 'the state was not saved in time')]);
+    await Promise.race([saved, wait(() => isSaved, 'the snapshot was not saved in time')]);
     return saving;
   }
 
@@ -283,7 +283,7 @@ export class Cutover {
    */
   async #switchWithoutActive(version: string): Promise<Entry | undefined> {
     const own = this.#own?.standby;
-    if (own === undefined) throw new Error('its application has ended');
+    if (own === undefined) throw new Error('the application has exited');
     const wait = this.#deadline(MAX_WAIT_MS);
     const from = keepsOwnState(own) ? undefined : own.state;
     if (from !== undefined) await wait(() => this.#isMajority(this.#ready(version, from).length), TOO_FEW);
@@ -300,7 +300,10 @@ export class Cutover {
   async #log(change: VersionChange, wait: Wait): Promise<void> {
     const { learner } = this.#options.state;
     this.#propose(change);
-    await wait(() => learner.deciding?.version === change.version, 'the log did not take it up in time');
+    await wait(
+      () => learner.deciding?.version === change.version,
+      'the version change was not committed in time',
+    );
   }
 
   /** Returns a `Wait` whose calls share one deadline and fail when this leadership term ends. */
@@ -312,7 +315,7 @@ export class Cutover {
       !this.#is_stopped && round !== undefined && state.proposer.reign?.round === round;
     return async (isOver, failure) => {
       await this.#waiter.holds(() => isOver() || !leads(), Math.max(0, end_ms - now_ms()));
-      if (!leads()) throw new Error('this node leads no longer');
+      if (!leads()) throw new Error('this node is no longer the leader');
       if (!isOver()) throw new Error(failure);
     };
   }

@@ -71,12 +71,15 @@ export class Skips {
     const { state, application, peers, told } = this.#options;
     const { summary } = application;
     const failing = 'failing_entry' in summary ? summary.failing_entry : null;
-    if (this.#isBusy) return 'an entry is being passed over now; try again';
+    if (this.#isBusy) return 'another entry is being skipped; try again';
     if (failing === null)
-      return `only an entry is passed over at which the leader's application has died three times in a row, and it hasn't at entry ${entry}`;
-    if (failing !== entry) return `the application dies at entry ${failing}, and not at entry ${entry}`;
+      return (
+        "an entry can be skipped only after the leader's application has crashed " +
+        `at it three times in a row, which has not happened at entry ${entry}`
+      );
+    if (failing !== entry) return `the application crashes at entry ${failing}, not at entry ${entry}`;
     if (hasExecuted(state, entry) || told.get(entry) !== 0)
-      return `clients were told what came of entry ${entry}: start the program that has answered it, or mend this one`;
+      return `clients have received a response to entry ${entry}; start the program that produced it, or fix this one`;
     return peers.whyNotAll(VERSIONS_FORMAT);
   }
 
@@ -92,7 +95,8 @@ export class Skips {
       if (isPast === undefined)
         return `member ${member.id} may have executed entry ${entry}: start it, or remove it`;
       return isPast
-        ? `the application of member ${member.id} has got past entry ${entry}: mend the others, or start them with the program that it runs`
+        ? `the application on member ${member.id} has already processed entry ${entry}; ` +
+            "fix the other members' program, or start them with the one that it runs"
         : undefined;
     });
     return (await Promise.all(found)).find((why) => why !== undefined);
@@ -111,7 +115,7 @@ export class Skips {
       if (isPassedOver(learner, skip)) return { entry: skip };
     }
     if (proposer.reign?.round !== round) return undefined;
-    return 'nobody can say yet whether it was logged; try again';
+    return 'timed out, and the skip may still be applied; try again';
   }
 
   #pause(): Promise<void> {

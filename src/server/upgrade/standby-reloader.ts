@@ -111,7 +111,11 @@ export class StandbyReloader {
       await copy(entry, member);
       reload();
     } catch (error) {
-      log('debug', 'state-not-copied', `could not copy a state of the application: ${describeError(error)}`);
+      log(
+        'debug',
+        'state-not-copied',
+        `cannot fetch a snapshot for the application: ${describeError(error)}`,
+      );
     } finally {
       this.#is_copying = false;
     }

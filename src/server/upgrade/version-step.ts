@@ -89,14 +89,14 @@ function whyUnavailable(version: string, here: readonly VoterVersion[]): { reado
   const old = here.find((voter) => voter.version === version);
   if (old !== undefined)
     return {
-      why: `member ${old.index + 1}, which has version ${version} of the application, can't lead yet`,
+      why: `member ${old.index + 1}, which runs version ${version} of the application, cannot lead yet`,
     };
   const versions = new Set(here.map((voter) => voter.version));
   if (versions.size < 2) return {};
   const ids = list(here.map(({ index }) => index + 1));
   return {
     why:
-      `no member has version ${version} of the application any more, and members ${ids} run different versions; if they are one ` +
-      'program, start them with the same --app-version',
+      `no member runs the active version ${version} of the application, and members ${ids} run ` +
+      'different versions; if these are the same program, start them with the same --app-version',
   };
 }

@@ -174,7 +174,7 @@ export class Versions {
       const saved = snapshots.saveNow().then(
         () => undefined,
         (error: unknown) => {
-          const text = `the application's last state was not saved: ${describeError(error)}`;
+          const text = `cannot save a final snapshot before shutdown: ${describeError(error)}`;
           log('warn', 'state-not-saved', text);
         },
       );
@@ -225,11 +225,10 @@ export class Versions {
     const { version, standby } = application;
     const { life } = standby;
     const differs_from = this.#differs_from;
-    if (runsActiveVersion(state)) return 'the version that has answered clients is here, and answers them';
+    if (runsActiveVersion(state)) return 'the leader runs the active version, so there is nothing to rewrite';
     if (life === undefined || version === undefined || differs_from === undefined)
-      return 'the application here has not answered all entries yet; try again when it has';
-    if (entry !== differs_from)
-      return `nothing has changed: what would be answered otherwise begins with entry ${differs_from}`;
+      return "the leader's application has not finished replaying the log; try again when it has";
+    if (entry !== differs_from) return `nothing was changed: the divergence begins at entry ${differs_from}`;
     const { different } = life;
     return (await this.#cutover.rewrite(version, life.state, entry)) ?? { version, different };
   }
@@ -248,7 +247,7 @@ export class Versions {
     const { version = '' } = application;
     const found = this.#blocker(deciding);
     if (found !== undefined && this.#lasted_ms(found) >= found.after_ms) return found.why;
-    return `version ${version} of the application takes over from ${deciding.version}`;
+    return `version ${version} of the application is replacing ${deciding.version}`;
   }
 
   #lasted_ms({ why }: Blocker): number {
@@ -267,8 +266,8 @@ export class Versions {
     if (entry === undefined) return undefined;
     const isOtherwise = standby.life?.first?.entry === entry;
     const answers = isOtherwise
-      ? `${version} answers entry ${entry} otherwise than clients were told`
-      : `nobody who is here knows what clients were told about entry ${entry}`;
+      ? `${version} diverges at entry ${entry}`
+      : `no reachable member knows the response that clients received for entry ${entry}`;
     // An unreachable member may have the old program or a newer snapshot, or may confirm that no response was
     // sent.
     const silent = voters.flatMap(({ index, is_here }) => (is_here ? [] : index + 1));
@@ -276,10 +275,10 @@ export class Versions {
     const advice =
       silent.length === 0
         ? `Start one member with the old program, or type: ${rewrite}`
-        : `Start member ${list(silent)} again, or one member with the old program (if neither can be done: ${rewrite})`;
+        : `Start member ${list(silent)} again, or one member with the old program (as a last resort: ${rewrite})`;
     const isKnown = isOtherwise && voters.every((voter) => voter.is_here && voter.version !== undefined);
     return {
-      why: `no voter that is here has version ${deciding.version} of the application, and ${answers}. ${advice}`,
+      why: `no reachable voter runs version ${deciding.version} of the application, and ${answers}. ${advice}`,
       after_ms: isKnown && !this.#reloader.is_due ? BLOCKED_MS : MAX_REPORT_WAIT_MS,
     };
   }
@@ -295,7 +294,7 @@ export class Versions {
     if (found === undefined || impeded === undefined || impeded.is_logged) return;
     if (this.#lasted_ms(found) < Math.max(found.after_ms, BLOCKED_MS)) return;
     impeded.is_logged = true;
-    log('warn', 'obstacle', `can't answer: ${found.why}`);
+    log('warn', 'obstacle', `cannot serve requests: ${found.why}`);
   }
 
   stop(): void {

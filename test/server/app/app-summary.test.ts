@@ -20,24 +20,28 @@ describe('server, what of the application stands in the way of a request', () =>
     [
       'its start',
       { state: 'starting' },
-      'the application exited with code 3; it has been started and has not asked for the log yet',
+      'the application exited with code 3; it has been started and has not requested the log yet',
     ],
-    ['its end', { state: 'restarting' }, 'the application exited with code 3; it is started again'],
+    ['its end', { state: 'restarting' }, 'the application exited with code 3; restarting it'],
     [
       'an entry that ends it',
       { state: 'failing', failing_entry: entry(4) },
-      'the application dies at entry 4 again and again: it exited with code 3. Mend it, or type: paxosd skip 4',
+      'the application crashes repeatedly at entry 4: it exited with code 3. Fix it, or type: paxosd skip 4',
     ],
     [
       'an entry that ends another version',
       { state: 'failing', failing_entry: entry(4), is_other: true },
-      'the application dies at entry 4 again and again: it exited with code 3. Mend it',
+      'the application crashes repeatedly at entry 4: it exited with code 3. Fix it',
     ],
-    ['an entry without an answer', { hanging_entry: entry(7) }, 'the application does not answer entry 7'],
+    [
+      'an entry without an answer',
+      { hanging_entry: entry(7) },
+      'the application is not responding to entry 7',
+    ],
     [
       'the log that it is given again',
       { done: entry(5) },
-      'the application is being given the log again: 5 of 9 entries are done',
+      'the application is replaying the log: 5 of 9 entries applied',
     ],
   ] as const) {
     it(`is ${what}`, () => {

@@ -89,7 +89,7 @@ describe('a program that is called', () => {
 
   it('is ended with all that it has started, when its time is up or nobody wants it any more', async () => {
     const late = await call('sleep 1000 & wait', { timeout_ms: 50, grace_ms: 50 });
-    expect(late).to.include({ outcome: 'again', reason: 'took longer than 0.05 s' });
+    expect(late).to.include({ outcome: 'again', reason: 'timed out after 0.05 s' });
     let run: CallRun | undefined;
     let pid = 0;
     const over = new Promise<CallEnd>((resolve) => {

@@ -118,7 +118,7 @@ describe('calls of the leader', () => {
     expect(new Set(leader.runs.map(({ key }) => key))).to.eql(new Set(['c1.2.aa']));
     expect(leader.said).to.eql([]);
     expect(leader.lines[0]).to.equal(
-      'warn call-again: pay: 503 Service Unavailable; it is called again in 1 s',
+      'warn call-again: pay: 503 Service Unavailable; retrying the call in 1 s',
     );
   });
 
@@ -196,7 +196,7 @@ describe('calls of the leader', () => {
     leader.wish('2.bb', 'ship');
     leader.pass(100_000);
     expect(leader.lines).to.eql([
-      'warn call-unnamed: the application calls ship, which stays open: start this node with --call ship=…',
+      'warn call-unnamed: no target is configured for call ship, so it remains pending; start this node with --call ship=…',
     ]);
     expect(leader.calls.summary).to.deep.include({
       ...{ name: 'ship', open: 2, is_named: false, tries: 0, next_in_ms: 0, reason: '', failing_ms: 0 },

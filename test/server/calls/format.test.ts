@@ -19,7 +19,7 @@ describe('open calls in words', () => {
       { ...CALL, name: 'ship', open: 2, is_named: false },
     ];
     expect(callsText(others)).to.equal(
-      '1,202 calls: 1,200 × pay, tried 3 times, under way again (503 Service Unavailable); ' +
+      '1,202 calls: 1,200 × pay, tried 3 times, retry in progress (503 Service Unavailable); ' +
         '2 × ship, for which this node has no --call',
     );
   });
@@ -27,9 +27,7 @@ describe('open calls in words', () => {
   it('are a trouble where nobody knows the name, or where they fail for a minute', () => {
     expect(callProblems([CALL, FAILING, { ...FAILING, failing_ms: 59_999 }])).to.eql([]);
     const [failing] = callProblems([{ ...FAILING, failing_ms: 150_000 }]);
-    expect(failing?.text).to.equal(
-      'Calls of pay have come to nothing for 2 minutes: 503 Service Unavailable.',
-    );
+    expect(failing?.text).to.equal('Calls to pay have been failing for 2 minutes: 503 Service Unavailable.');
     const [unnamed] = callProblems([{ ...CALL, name: 'ship', is_named: false }]);
     expect(unnamed?.command).to.equal('paxosd start --call ship=COMMAND …');
   });

@@ -30,10 +30,10 @@ describe('a file of headers', () => {
 
   it('is refused by the line, without a word of what may be secret', async () => {
     const refusals = {
-      'Bearer s3cret': 'this is no header; write "Name: value"',
-      'Auth orization: s3cret': 'this is no header',
-      'Authorization: s3cret\u0007': 'this is no header',
-      'Authorization: s3cret €': 'this is no header',
+      'Bearer s3cret': 'invalid header; expected "Name: value"',
+      'Auth orization: s3cret': 'invalid header',
+      'Authorization: s3cret\u0007': 'invalid header',
+      'Authorization: s3cret €': 'invalid header',
       'Content-Length: 3': 'Content-Length is set by paxosd; remove the line',
       'idempotency-key: s3cret': 'idempotency-key is set by paxosd',
     };
@@ -43,7 +43,7 @@ describe('a file of headers', () => {
       expect(refusal).to.include(`--headers: ${file}, line 2: ${expected}`).and.not.include('s3cret');
     }
     expect(await readHeaders(join(folder, 'none')).catch(String)).to.include(
-      "--headers: can't be read: ENOENT",
+      '--headers: cannot read the file: ENOENT',
     );
   });
 });

@@ -88,7 +88,7 @@ describe('a value that is posted', () => {
     const failure = (more?: Partial<Posting>): Promise<string> =>
       post(posting(LOOPBACK, more)).then(({ outcome }) => expect.fail(outcome), messageOf);
     answer = () => undefined;
-    expect(await failure({ timeout_ms: 100 })).to.equal('no answer within 0.1 s');
+    expect(await failure({ timeout_ms: 100 })).to.equal('no response within 0.1 s');
     answer = (response) => response.writeHead(200).write('half', () => response.destroy());
     expect(await failure()).to.match(/aborted|hang up|ECONNRESET/);
     answer = (response) => response.destroy();
@@ -115,7 +115,7 @@ describe('a value that is posted', () => {
     };
     const refusal = await post(posting('pay.example', { resolve })).catch(messageOf);
     expect(refusal).to.equal(
-      "pay.example leads to 127.0.0.1, a loopback address, and isn't called; if that is meant, add --inside",
+      'pay.example resolves to 127.0.0.1, a loopback address, and was not called; add --inside to allow internal addresses',
     );
     expect(seen).to.eql([]);
     expect(await post(posting('pay.example', { resolve, inside: true }))).to.include({ outcome: 'done' });

@@ -33,8 +33,8 @@ describe('what --call names', () => {
 
   it('is refused with a word about what to write', async () => {
     const refusals: Readonly<Record<string, string>> = {
-      'https://pay.example/': `--call: "https://pay.example/" names nothing; write NAME=COMMAND, such as --call pay=https://`,
-      '=/bin/true': '--call: "" is no name: up to 64 letters',
+      'https://pay.example/': `--call: "https://pay.example/" has no name; expected NAME=COMMAND, such as --call pay=https://`,
+      '=/bin/true': '--call: "" is not a valid name; use up to 64 letters',
       'a b=/bin/true': '--call: "a b" is no name',
       'pay=': '--call pay: the command is empty; give a program, such as --call pay="python3',
       'pay=no-such-program': '--call pay: no such program "no-such-program" on PATH',
@@ -42,9 +42,9 @@ describe('what --call names', () => {
       "pay=echo 'a": '--call pay: a quote or an escape is not finished',
       'pay=ftp://pay.example/': '--call pay: "ftp://pay.example/" is no URL such as https://',
       'pay=https://pay.example/ --header x': `--call pay: Unknown option '--header'`,
-      'pay=https://pay.example/ again': '--call pay: "again" stands behind the URL',
+      'pay=https://pay.example/ again': '--call pay: unexpected argument "again" after the URL',
       [`pay=https://pay.example/ --headers ${tmpdir()}/no/such`]:
-        "--call pay: --headers: can't be read: ENOENT",
+        '--call pay: --headers: cannot read the file: ENOENT',
     };
     for (const [text, expected] of Object.entries(refusals)) {
       const refusal = await read(text).then(

@@ -31,8 +31,8 @@ describe('server, what a node gives back', () => {
     await cleanup.all();
     expect(given).to.deep.equal(['lock']);
     expect(lines).to.deep.equal([
-      'release: while stopping: the port is gone',
-      'release: while stopping: the disk is full',
+      'release: cleanup failed during shutdown: the port is gone',
+      'release: cleanup failed during shutdown: the disk is full',
     ]);
   });
 

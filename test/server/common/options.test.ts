@@ -24,11 +24,11 @@ describe('server, options', () => {
     for (const text of ['2.4.1', '3f2a91c0', 'größer', '-', 'x'.repeat(64)])
       expect(parseAppVersion(text)).to.equal(text);
     for (const [text, fault] of [
-      ['', 'the text is empty'],
-      ['x'.repeat(65), 'the text has 65 characters, and 64 are the most'],
-      ['2 4', '"2 4" holds a blank or a control character'],
-      ['2\u00a04', 'holds a blank'],
-      ['2\n', '"2\\n" holds a blank'],
+      ['', 'the value is empty'],
+      ['x'.repeat(65), 'the value has 65 characters, and the maximum is 64'],
+      ['2 4', '"2 4" contains whitespace or a control character'],
+      ['2\u00a04', 'contains whitespace'],
+      ['2\n', '"2\\n" contains whitespace'],
       ['\u001b[2J', 'control character'],
     ] as const)
       expect(() => parseAppVersion(text), text).to.throw(OptionError, fault);

@@ -17,7 +17,7 @@ function linesIn(text: string): { readonly numbers: number[]; readonly missing: 
   const numbers: number[] = [];
   const missing: number[] = [];
   for (const line of text.split('\n').slice(0, -1)) {
-    const gap = /^\((\d+) lines are missing here: nobody read on\)$/.exec(line);
+    const gap = /^\((\d+) lines dropped: the reader stalled\)$/.exec(line);
     const whole = /^line (\d+) x{100}$/.exec(line);
     if (gap !== null) missing.push(Number(gap[1]));
     else numbers.push(whole === null ? NaN : Number(whole[1]));

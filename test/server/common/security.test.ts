@@ -63,13 +63,13 @@ describe('server, the security of a node', () => {
   it('refuses options that would come to nothing, and says what is missing', async () => {
     const key = join(folder, 'cluster.key');
     const refused: readonly (readonly [Partial<AgentOptions>, string])[] = [
-      [{ tls_cert: 'x', tls_key: 'y' }, '--tls-cert: only a node with a key speaks TLS'],
-      [{ tls_names: ['x'] }, '--tls-name: only a node with a key'],
+      [{ tls_cert: 'x', tls_key: 'y' }, '--tls-cert: TLS requires a cluster key'],
+      [{ tls_names: ['x'] }, '--tls-name: TLS requires a cluster key'],
       [{ key, tls_cert: 'x' }, 'a certificate needs its private key'],
       [{ key, tls_names: ['a b'] }, '--tls-name: "a b" is no name of a host'],
       [{ key, tls_cert: join(folder, 'x.pem'), tls_key: key }, "x.pem can't be read"],
-      [{ app_user: 'nobody' }, '--app-user: without a key'],
-      [{ key, app_user: 'no-such-user-here' }, 'knows no user "no-such-user-here"'],
+      [{ app_user: 'nobody' }, '--app-user: requires --key'],
+      [{ key, app_user: 'no-such-user-here' }, 'user "no-such-user-here" does not exist'],
     ];
     for (const [options, text] of refused) {
       const error: unknown = await start(options).catch((reason: unknown) => reason);

@@ -13,13 +13,11 @@ describe('server, options of HTTP', () => {
     const http = { address: 'db-1.example', port: '8001' };
     const lookup = (): Promise<readonly string[]> => Promise.resolve(['fe80::1']);
     expect(await refusal({})).to.equal('taken');
-    expect(await refusal({ http_requests: true })).to.include('--http-requests: say where, too');
-    expect(await refusal({ http_names: ['kv.example'] })).to.include('--http-name: say where, too');
+    expect(await refusal({ http_requests: true })).to.include('--http-requests: requires --http');
+    expect(await refusal({ http_names: ['kv.example'] })).to.include('--http-name: requires --http');
     expect(await refusal({ http, http_names: ['kv.example:443'] })).to.include(
-      '--http-name: "kv.example:443" is no name of a host',
+      '--http-name: "kv.example:443" is not a valid host name',
     );
-    expect(await refusal({ http, lookup })).to.include(
-      '--http: this machine knows no address of db-1.example',
-    );
+    expect(await refusal({ http, lookup })).to.include('--http: cannot resolve db-1.example');
   });
 });

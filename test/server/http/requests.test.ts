@@ -404,7 +404,7 @@ describe('server: requests over HTTP', () => {
       const refusal = await ask(method, path, bodyFor(method));
       expect([refusal.status, refusal.json['error']]).to.eql([
         403,
-        'not-allowed: this node only shows itself here; to take requests it has to be started with --http-requests',
+        'not-allowed: requests over HTTP are disabled; start the node with --http-requests',
       ]);
     }
   });

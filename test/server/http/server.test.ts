@@ -39,12 +39,12 @@ describe('server: status over HTTP', () => {
       const answer = await fetch(`${place}${path}`);
       expect(answer.status, path).to.equal(404);
       expect(await answer.json()).to.eql({
-        error: `no ${path} here; there are /healthz, /readyz and /status`,
+        error: `${path} not found; the available paths are /healthz, /readyz and /status`,
       });
     }
     const answer = await fetch(`${place}/status`, { method: 'POST' });
     expect([answer.status, answer.headers.get('allow')]).to.eql([405, 'GET, HEAD']);
-    expect(await answer.json()).to.eql({ error: 'POST does nothing at /status; there is GET, HEAD' });
+    expect(await answer.json()).to.eql({ error: 'method POST is not allowed for /status; use GET, HEAD' });
   });
 
   it('answers whoever still waits when it closes', async () => {
@@ -115,7 +115,7 @@ describe('server: status over HTTP', () => {
       throw new Error('no');
     });
     const answer = await fetch(`${place}/status`);
-    expect([answer.status, await answer.json()]).to.eql([500, { error: "the state can't be told: no" }]);
+    expect([answer.status, await answer.json()]).to.eql([500, { error: 'cannot generate the response: no' }]);
     expect((await fetch(`${place}/healthz`)).status).to.equal(200);
   });
 });

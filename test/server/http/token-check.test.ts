@@ -65,7 +65,7 @@ describe('server: status over HTTP, with a key', () => {
         expect(code).to.equal(401);
         expect(body)
           .to.have.property('error')
-          .that.matches(/wants a token.*Authorization: Bearer/);
+          .that.matches(/token is required.*Authorization: Bearer/);
       }
       expect(await get('/status', how, tokenFor(guard, 'read'))).to.eql({ code: 200, body: status });
       expect(await get('/', how, tokenFor(guard, 'read'))).to.have.property('code', 404);

@@ -57,7 +57,7 @@ describe('changes among the members', () => {
   });
 
   it('need no word of who is away, once all have said that they can read them', async () => {
-    expect(await asked([2], true)).to.match(/^nobody can say yet/);
+    expect(await asked([2], true)).to.match(/^timed out, and the change may still be applied/);
   });
 
   it('take nobody’s place who doesn’t vote, and say so', async () => {
@@ -73,7 +73,7 @@ describe('changes among the members', () => {
     const elsewhere = { ...PLACE, port: '7010' };
     expect(await changes.replace(4, elsewhere))
       .to.have.property('text')
-      .that.matches(/^member 4 doesn't vote.*paxosd remove 4/);
+      .that.matches(/^member 4 is not a voter.*paxosd remove 4/);
     expect(await changes.replace(5, elsewhere)).to.deep.equal({
       ok: false,
       text: 'there is no member 5; the members are 1, 2, 3 and 4',

@@ -41,10 +41,10 @@ describe('greetings (spec.md, "Greetings")', () => {
     world.members.get('127.0.0.1:7003')!.kill();
     const replaced = world.start(7003, fresh('dd'));
     await world.pass(50);
-    expect(a!.refusal(7003)).to.match(/^127\.0\.0\.1:7003 comes with another journal .* replaced/);
+    expect(a!.refusal(7003)).to.match(/^127\.0\.0\.1:7003 has a different journal .* replaced/);
     expect(a!.works(7003)).to.equal(false);
     expect(a!.works(7002)).to.equal(true);
-    expect(replaced.greetings.obstacle).to.match(/remembers another journal of this node/);
+    expect(replaced.greetings.obstacle).to.match(/has recorded a different journal for this node/);
     expect(replaced.works(7001)).to.equal(false);
     expect(replaced.log).to.include('own-disk-refused');
   });
@@ -54,7 +54,9 @@ describe('greetings (spec.md, "Greetings")', () => {
     const a = world.start(7001, fresh('aa'));
     world.start(7002, fresh('bb'));
     await world.pass(50);
-    expect(a.greetings.whyNotAll(2)).to.match(/^127\.0\.0\.1:7003 has not said .*; start it, or update it/);
+    expect(a.greetings.whyNotAll(2)).to.match(
+      /^127\.0\.0\.1:7003 has not confirmed .*; start it, or upgrade it/,
+    );
     const c = world.start(7003, fresh('cc'));
     await world.pass(300);
     expect(a.greetings.whyNotAll(2)).to.equal(undefined);
@@ -132,8 +134,8 @@ describe('greetings (spec.md, "Greetings")', () => {
     const again = world.start(7001, disk);
     const older = world.start(7002, copy);
     await world.pass(50);
-    expect(again.refusal(7002)).to.match(/comes with less than it had \(1 groups of records, not 2\)/);
-    expect(older.greetings.obstacle).to.match(/an older copy of its disk was put back/);
+    expect(again.refusal(7002)).to.match(/has a shorter journal than before \(1 batches instead of 2\)/);
+    expect(older.greetings.obstacle).to.match(/disk was rolled back or truncated/);
   });
 
   it('refuse who has voted with a disk that was replaced while this member was away', async () => {
@@ -152,7 +154,7 @@ describe('greetings (spec.md, "Greetings")', () => {
     await world.pass(PATIENCE_MS + 100);
     expect(back.works(7003) || back.works(7001)).to.equal(false);
     expect(replaced.greetings.obstacle).to.match(/replaced/);
-    expect(a.refusal(7002)).to.match(/knows another disk of 127\.0\.0\.1:7003/);
+    expect(a.refusal(7002)).to.match(/and this node have recorded different journals for 127\.0\.0\.1:7003/);
   });
 
   it('learn of a member’s disk from others who have met it', async () => {
@@ -194,9 +196,9 @@ describe('greetings (spec.md, "Greetings")', () => {
       const b = world.start(7002, fresh('bb'));
       const c = world.start(7003, fresh('cc'));
       await world.pass(PATIENCE_MS + 50);
-      expect(b.refusal(7001)).to.match(/other list of members: 127\.0\.0\.1:7004 is missing here$/);
+      expect(b.refusal(7001)).to.match(/different member list: 127\.0\.0\.1:7004 is missing here$/);
       expect(a.refusal(7002)).to.match(
-        /other list of members: 127\.0\.0\.1:7004 is missing at 127\.0\.0\.1:7002$/,
+        /different member list: 127\.0\.0\.1:7004 is missing at 127\.0\.0\.1:7002$/,
       );
       expect(b.works(7003) && c.works(7002), 'the majority goes on').to.equal(true);
       expect(a.greetings.obstacle).to.match(/^127\.0\.0\.1:7002 and 127\.0\.0\.1:7003 take this node/);

@@ -39,7 +39,7 @@ describe('server, a leader whose application can’t answer', () => {
   }
 
   it('has a member lead whose application can, after as long as clients wait', () => {
-    const fault = 'the application exited with code 1; it is started again';
+    const fault = 'the application exited with code 1; restarting it';
     expect(calledAfter(4_999, fault, [undefined, undefined])).to.deep.equal([]);
     expect(calledAfter(5_000, fault, [undefined, undefined])).to.deep.equal([agentIndex(1)]);
     expect(calledAfter(5_000, fault, ['its application isn’t ready', undefined])).to.deep.equal([

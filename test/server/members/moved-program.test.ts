@@ -40,7 +40,7 @@ describe('a kept program that is moved', () => {
     const none = chooseHeir(members, [keeping(1)], HOLDER, undefined);
     expect(none.ok ? '' : none.text).to.match(/^member 2 keeps no program: .*--keep.*; member 3 keeps/);
     const learner = chooseHeir([member(1), member(2, 'learner')], [keeping(1), keeping(2)], HOLDER, 2);
-    expect(learner).to.eql({ ok: false, text: "member 2 doesn't vote, and only has a copy" });
+    expect(learner).to.eql({ ok: false, text: 'member 2 is not a voter, and only has a copy' });
     expect(chooseHeir([member(1)], [keeping(1)], HOLDER, undefined)).to.eql({
       ok: false,
       text: 'there is no other member',

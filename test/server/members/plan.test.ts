@@ -41,7 +41,7 @@ describe('the next step of a change', () => {
     const joining = membership('1 voter', '2 voter', '3 voter', '4 joining');
     expect(step(joining, 1, silent(4))).to.match(/^member 4 copies the log; /);
     expect(step(joining, 1, silent(3))).to.equal(
-      'member 4 gets its vote when 3 of the other voters answer; 2 do',
+      'member 4 becomes a voter when 3 other voters are reachable; currently reachable: 2',
     );
     expect(step(joining, 1, silent())).to.equal('1 voter, 2 voter, 3 voter, 4 voter');
   });
@@ -52,7 +52,7 @@ describe('the next step of a change', () => {
       ...silent()(one),
       ...(one.id === 4 && { too_old: 'update it' }),
     });
-    expect(step(joining, 1, conditions)).to.equal('member 4 gets no vote: update it');
+    expect(step(joining, 1, conditions)).to.equal('member 4 cannot become a voter: update it');
   });
 
   it('lets one voter alone take in a second one', () => {
@@ -79,8 +79,8 @@ describe('the next step of a change', () => {
   it('removes nobody without whom nothing could be logged, and says whom to bring back', () => {
     const leaving = membership('1 voter', '2 voter leaving', '3 voter');
     const why =
-      'without member 2 the voters are 1 and 3, and 3 does not answer: nothing could be logged any more; ' +
-      'bring 3 back, or remove it first';
+      'without member 2 the voters are 1 and 3, and 3 does not respond: the cluster would lose its quorum; ' +
+      'start 3, or remove it first';
     expect(step(leaving, 1, silent(3))).to.equal(why);
     expect(whyNotWithout(leaving, member('2 voter'), silent(3))).to.equal(why);
     expect(whyNotWithout(leaving, member('2 voter'), silent(2))).to.equal(undefined);

@@ -30,49 +30,49 @@ describe('server, what is said of versions', () => {
 
   it('names who runs what where none decides', () => {
     expect(told(null, old, next, next)).to.eql([
-      'Member 1 runs version old of the application and members 2 and 3 run new. If they are one program, start their nodes with the ' +
+      'Member 1 runs version old of the application and members 2 and 3 run new. If these are the same program, start their nodes with the ' +
         'same --app-version.',
     ]);
   });
 
   it('names who can’t say what it runs, as no version decides before that', () => {
     expect(told(null, {}, old, old)).to.eql([
-      "No new version of the application can take over as long as member 1 can't say which one runs there: upgrade paxosd there, or name " +
-        'it by --app-version.',
+      'No new application version can become active while the version of member 1 is unknown: upgrade paxosd there, or ' +
+        'set --app-version.',
     ]);
     expect(told(null, {}, {}, {}), 'a cluster without an application').to.eql([]);
   });
 
   it('says how another version does, and when it takes over', () => {
-    expect(told('old', old, old, { ...next, standby: 'has answered 3 of 3 requests alike' })).to.eql([
-      'Version old of the application answers.',
-      'Version new has answered 3 of 3 requests alike',
-      'It takes over when 1 more member has it. To drop it, start member 3 with version old.',
+    expect(told('old', old, old, { ...next, standby: 'matches 3 of 3 responses' })).to.eql([
+      'Version old of the application is active.',
+      'Version new matches 3 of 3 responses',
+      'It becomes active when 1 more member has it. To cancel the upgrade, start member 3 with version old.',
     ]);
   });
 
   it('says only when it takes over, while fresh processes of it have answered nothing', () => {
     const fresh = { ...next, standby: '' };
     expect(told('old', old, fresh, fresh)).to.eql([
-      'Version old of the application answers.',
-      'Version new takes over as soon as these members are ready. To drop it, start members 2 and 3 with version old.',
+      'Version old of the application is active.',
+      'Version new becomes active as soon as these members are ready. To cancel the upgrade, start members 2 and 3 with version old.',
     ]);
   });
 
   it('promises no takeover by a version whose application isn’t there', () => {
     expect(told('old', old, old, next)).to.eql([
-      'Version old of the application answers.',
-      "Version new isn't ready to take over. To drop it, start member 3 with version old.",
+      'Version old of the application is active.',
+      'Version new is not ready to become active. To cancel the upgrade, start member 3 with version old.',
     ]);
   });
 
   it('says why nobody is answered where no member has the version that has answered', () => {
-    const waits = { ...next, standby: 'has answered 1 of 2 requests alike; the first otherwise is entry 2' };
+    const waits = { ...next, standby: 'matches 1 of 2 responses; the first difference is at entry 2' };
     const unanswered = 'no member has version old of the application any more. Type: paxosd rewrite 2';
     expect(told({ deciding: 'old', unanswered }, waits, waits, waits)).to.eql([
       'Version old of the application has answered until now.',
-      'Version new has answered 1 of 2 requests alike; the first otherwise is entry 2',
-      `Nobody is answered: ${unanswered}`,
+      'Version new matches 1 of 2 responses; the first difference is at entry 2',
+      `No requests are served: ${unanswered}`,
     ]);
   });
 });

@@ -30,8 +30,8 @@ describe('server, the watch on the disk', () => {
     const { said, flush } = watch();
     for (const looks of [9, 26, 5]) flush(looks);
     expect(said).to.deep.equal([
-      'warn slow-disk: the disk took about 900 ms to make a write durable, which is too slow for a leader timeout ' +
-        'of 400 ms: leaders may be given up though they live. Use a faster disk, or start all nodes with ' +
+      'warn slow-disk: the disk took about 900 ms to flush a write, which is too slow for a leader timeout ' +
+        'of 400 ms and may cause unnecessary elections. Use a faster disk, or start all nodes with ' +
         '--leader-timeout-ms 4500',
     ]);
   });

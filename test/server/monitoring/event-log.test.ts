@@ -15,14 +15,17 @@ const LEADING: Partial<NodeSample> = { others: new Map([[2, true]]) };
 describe('monitoring: EventLog', () => {
   it('names members that the leader misses, and those that are back', () => {
     const without = { others: new Map([[2, false]]) };
-    expect(told([LEADING, without, without, LEADING])).to.eql(['node 2 fell silent', 'node 2 is back']);
+    expect(told([LEADING, without, without, LEADING])).to.eql([
+      'node 2 became unreachable',
+      'node 2 is back',
+    ]);
   });
 
   it('says what keeps a leader from answering if it lasts, and nothing of a moment, a start or a follower', () => {
     const hindered = { ...LEADING, reason: 'no' };
     expect(told([LEADING, hindered, hindered, hindered, hindered, LEADING])).to.eql([
-      'node 1 can’t serve: no',
-      'node 1 serves again',
+      'node 1 cannot serve requests: no',
+      'node 1 is serving requests again',
     ]);
     expect(told([LEADING, hindered, hindered, LEADING])).to.eql([]);
     expect(told([hindered, hindered, hindered, hindered, LEADING])).to.eql([]);
@@ -50,7 +53,7 @@ describe('monitoring: EventLog', () => {
     ]);
     expect(events.map(({ ago_ms, text }) => `${ago_ms}: ${text}`)).to.eql([
       '5: the disks of nodes 1, 2 and 3 took up to 500 ms for a write, 4 times',
-      '40: node 1 serves again',
+      '40: node 1 is serving requests again',
       '50: the disk of node 1 took 250 ms for a write',
     ]);
   });

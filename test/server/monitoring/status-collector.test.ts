@@ -126,7 +126,7 @@ describe('monitoring: StatusCollector', () => {
     const far = await say({ open: 1, next_ms: Date.UTC(2100, 0, 2, 3) });
     expect(far.alarms).to.equal('1 alarm, next at 2100-01-02 03:00:00 UTC');
     const [late] = (await say({ late_ms: 7_500 })).troubles;
-    expect(late?.text).to.equal('The application should have heard an alarm 7 seconds ago.');
+    expect(late?.text).to.equal('An alarm is overdue by 7 seconds.');
     const [unheard] = (await say({ is_heard: false })).troubles;
     expect(unheard?.text).to.equal('2 alarms wait for another version of the application.');
     const { collect } = surveying({ 2: JSON.stringify({ ...reportOf(2), alarms: undefined }) });
@@ -188,7 +188,7 @@ describe('monitoring: StatusCollector', () => {
     expect(view.kept?.held_back).to.eql(there.held_back);
     expect(view.troubles).to.eql([]);
     expect(view.events[0]?.text).to.equal(
-      'the program went on at node 2, 640 ms after node 3 had fallen silent',
+      'the program failed over to node 2, 640 ms after node 3 became unreachable',
     );
 
     const nowhere = (problem: string): Partial<SelfReport> => {
@@ -203,8 +203,8 @@ describe('monitoring: StatusCollector', () => {
     expect(stuck.kept?.member).to.equal(null);
     expect(stuck.troubles).to.eql([
       {
-        text: 'The program runs nowhere at the moment, so its clients wait.',
-        advice: 'What the nodes say: nodes 1 and 2: a; node 3: b.',
+        text: 'The program is not running on any node, so its clients are waiting.',
+        advice: 'Reported reasons: nodes 1 and 2: a; node 3: b.',
       },
     ]);
     expect((await surveying({}).collect()).kept).to.equal(null);
@@ -214,7 +214,7 @@ describe('monitoring: StatusCollector', () => {
     const slow = { flush_ms: 300, differs_at: 7, disk: { free_bytes: 2 ** 20, size_bytes: 2 ** 30 } };
     const wrong = surveying({ 2: JSON.stringify(reportOf(2, slow)) });
     expect((await wrong.collect()).troubles.map(({ text }) => text)).to.eql([
-      'The application of node 2 answered entry 7 otherwise than clients were told.',
+      'The application on node 2 diverged at entry 7: its response differs from the one that clients received.',
       'The disk of node 2 is nearly full: 1 MiB are left.',
       'The disk of node 2 took 300 ms for a write within the last minute.',
     ]);
@@ -244,12 +244,12 @@ describe('monitoring: StatusCollector', () => {
     }));
     const lacking = surveying({ 2: JSON.stringify(reportOf(2, { flush_ms: 300 })) }, { members, leader: 1 });
     expect((await lacking.collect()).troubles.map(({ text }) => text)).to.eql([
-      'Node 3 at 10.0.0.3:7001 has fallen silent.',
+      'Node 3 at 10.0.0.3:7001 is unreachable.',
       'The disk of node 2 took 300 ms for a write within the last minute.',
     ]);
     const halted = surveying({}, { leader: null, answering: 1, may_fail: -1 });
     const [first] = (await halted.collect()).troubles;
-    expect(first?.text).to.equal('No majority answers, so no request does: 1 more node has to.');
+    expect(first?.text).to.equal('No quorum, so no requests are served: 1 more node has to.');
     expect(first?.command).to.match(/^paxosd recover/);
   });
 
@@ -257,20 +257,22 @@ describe('monitoring: StatusCollector', () => {
     const members = places.map((address, i) => ({
       ...{ id: i + 1, address: formatAddress(address), role: 'voter' as const, presence: 'here' as const },
       ...{ state: 'follows', behind: 0, last_heard_ms_ago: 1, release: '0.3.0' },
-      ...(i === 2 ? { version: 'new', standby: 'has answered 8 of 8 requests alike' } : { version: 'old' }),
+      ...(i === 2 ? { version: 'new', standby: 'matches 8 of 8 responses' } : { version: 'old' }),
     }));
     const { versions, troubles } = await surveying({}, { members, deciding: 'old' }).collect();
     expect(versions).to.eql([
-      'Version old of the application answers.',
-      'Version new has answered 8 of 8 requests alike',
-      'It takes over when 1 more member has it. To drop it, start member 3 with version old.',
+      'Version old of the application is active.',
+      'Version new matches 8 of 8 responses',
+      'It becomes active when 1 more member has it. To cancel the upgrade, start member 3 with version old.',
     ]);
     expect(troubles).to.eql([]);
     const reason =
       'new answers entry 7 otherwise. Start one member with the old program, or type: paxosd rewrite 7';
     const hindered = surveying({ 2: JSON.stringify(reportOf(2, { ready: false, reason })) }, { members });
     const [first] = (await hindered.collect()).troubles;
-    expect(first?.text).to.match(/^Node 2 can’t answer: .* Start one member with the old program\.$/);
+    expect(first?.text).to.match(
+      /^Node 2 cannot serve requests: .* Start one member with the old program\.$/,
+    );
     expect(first?.command).to.equal(`paxosd rewrite 7 --ask ${formatAddress(places[1]!)}`);
   });
 
@@ -294,7 +296,7 @@ describe('monitoring: StatusCollector', () => {
     const view = await surveying({ 2: JSON.stringify(reportOf(2, { calls })) }).collect();
     expect(view.calls).to.equal('2 calls: 2 × pay, tried 9 times, again in 3 s (503 x)');
     expect(view.troubles.map(({ text }) => text)).to.eql([
-      'Calls of pay have come to nothing for a minute: 503 x.',
+      'Calls to pay have been failing for a minute: 503 x.',
     ]);
     const odd = { ...reportOf(2), calls: [{ open: 1 }, 7, { name: 'mail' }] };
     expect(readReport(JSON.stringify(odd))?.calls.map(({ name }) => name)).to.eql(['mail']);
@@ -308,7 +310,7 @@ describe('monitoring: StatusCollector', () => {
     const [change, waits_for] = ['member 4 is joining', 'it copies the log'];
     const { troubles } = await surveying({}, { neighbours, change, waits_for }, true).collect();
     expect(troubles[0]?.text).to.equal(
-      '10.0.0.8:7001 and 10.0.0.9:7001 take node 1 for a member of another cluster.',
+      '10.0.0.8:7001 and 10.0.0.9:7001 treat node 1 as a member of another cluster.',
     );
     expect(troubles.map(({ command }) => command)).to.eql([
       `paxosd remove ${formatAddress(places[0]!)} --ask 10.0.0.8:7001 --as FILE`,

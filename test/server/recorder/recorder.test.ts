@@ -72,7 +72,7 @@ describe('server: the flight recorder', () => {
     for (const recorder of recorders.values()) {
       const recording = readRecording(textIn(recorder));
       const gaps = recording.steps.filter((step) => 'cause' in step).map(({ cause }) => cause);
-      expect(gaps).to.include('more came than is recorded');
+      expect(gaps).to.include('events arrived faster than they could be recorded');
       expect(replayAll(recording).differences).to.deep.equal([]);
     }
   });
@@ -138,7 +138,7 @@ describe('server: the flight recorder', () => {
       const [name = ''] = readdirSync(join(data_dir, 'recordings'));
       const path = join(data_dir, 'recordings', name);
       expect(lines).to.deep.equal([
-        `recorded: what led there is in ${path}; "paxosd replay ${path}" runs it again`,
+        `recorded: flight recording saved to ${path}; replay it with "paxosd replay ${path}"`,
       ]);
       const recording = readRecording(readFileSync(path, 'utf8'));
       expect(recording.why).to.match(/^invariant broken: nothing is durable before it is appended/);
@@ -168,7 +168,7 @@ describe('server: the flight recorder', () => {
       writeFileSync(join(data_dir, 'recordings'), 'in the way');
       box.saveIfFailed();
       expect(lines).to.have.length(1);
-      expect(lines[0]).to.match(/^not-recorded: what led there can't be written to .*EEXIST/);
+      expect(lines[0]).to.match(/^not-recorded: cannot write the flight recording to .*EEXIST/);
     });
   });
 });

@@ -183,7 +183,7 @@ describe('server, the snapshots of a node (spec.md, "Snapshots")', () => {
     const damaged = storage.clone();
     damaged.bytes(newer)[30]! ^= 1;
     const error = await refusal(restore(damaged));
-    expect(error.message).to.contain(`begins with entry ${DUE + 5}, and no whole snapshot`);
-    expect(error.message).to.contain('copy its folder "snapshots" there');
+    expect(error.message).to.contain(`begins with entry ${DUE + 5}, but no complete snapshot`);
+    expect(error.message).to.contain('copy its "snapshots" directory here');
   });
 });

@@ -18,7 +18,7 @@ describe('server, snapshots that are lent', () => {
     const c = await lend('c', entry(1));
     expect([...open]).to.eql(['a', 'c']);
     const refusal: unknown = await b?.read('app', 0).catch((reason: unknown) => reason);
-    expect(refusal).to.be.instanceOf(Error).with.property('message').that.includes('ask again');
+    expect(refusal).to.be.instanceOf(Error).with.property('message').that.includes('try again');
     expect(String(await a?.read('app', 1))).to.equal('a');
     for (const lent of [a, b, c]) await lent?.close();
     expect([...open]).to.eql([]);

@@ -182,7 +182,7 @@ describe('taking a snapshot over (spec.md, "Installing a snapshot")', () => {
 
     // A is gone. B has another one, and A may come back: only when B is asked again it is taken.
     expect(transfer.ask(B, entry(4)), 'what else is missing').to.deep.equal({ begun });
-    expect(await transfer.take(others[0]!).catch(String)).to.contain('the peer has another snapshot');
+    expect(await transfer.take(others[0]!).catch(String)).to.contain("the peer's snapshot differs");
     expect(transfer.begun).to.deep.equal(begun);
     expect(transfer.ask(B, entry(4))).to.deep.equal({ begun });
     for (const part of others.slice(0, 3)) await transfer.take(part);

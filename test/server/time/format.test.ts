@@ -10,6 +10,6 @@ describe('server, alarms in words', () => {
     expect(text(NOW_MS + 86_400_000, 1234)).to.equal('1,234 alarms, next at 2026-12-22 12:00:00 UTC');
     expect(text(1)).to.equal('1 alarm, next at 1970-01-01 00:00:00 UTC');
     expect(text(8.64e15)).to.match(/^1 alarm, next at \+275760-09-13 00:00:00 UTC$/);
-    expect(text(Number.MAX_SAFE_INTEGER)).to.equal('1 alarm, for a time that never comes');
+    expect(text(Number.MAX_SAFE_INTEGER)).to.equal('1 alarm, never due');
   });
 });

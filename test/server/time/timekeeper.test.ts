@@ -102,8 +102,10 @@ describe('the time in the log (spec.md, "Time")', () => {
     one.keeper.poll();
     one.keeper.poll();
     expect(one.said).to.be.empty;
-    expect(one.logged).to.deep.equal([`no-time: the application can't be told the time yet: ${OLD}`]);
-    expect(one.keeper.obstacle).to.equal(`the application can't be told the time yet: ${OLD}`);
+    expect(one.logged).to.deep.equal([
+      `no-time: the cluster time is not available to the application yet: ${OLD}`,
+    ]);
+    expect(one.keeper.obstacle).to.equal(`the cluster time is not available to the application yet: ${OLD}`);
     one.lacking = undefined;
     one.keeper.poll();
     one.now_ms += 10;

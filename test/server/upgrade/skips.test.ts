@@ -69,10 +69,10 @@ describe('an entry that an operator wants passed over', () => {
     [
       'has not ended the application',
       { failing_entry: null },
-      /three times in a row, and it hasn't at entry 0$/,
+      /three times in a row, which has not happened at entry 0$/,
     ],
-    ['is another one than ends it', { failing_entry: 7 }, /dies at entry 7, and not at entry 0$/],
-    ['was answered to clients', { told: 5 }, /^clients were told what came of entry 0/],
+    ['is another one than ends it', { failing_entry: 7 }, /crashes at entry 7, not at entry 0$/],
+    ['was answered to clients', { told: 5 }, /^clients have received a response to entry 0/],
     ['a member of an older release would execute', { old: 'update member 2' }, /^update member 2$/],
     [
       'a silent member may have executed',
@@ -80,11 +80,15 @@ describe('an entry that an operator wants passed over', () => {
       /^member 2 may .*start it, or remove it$/,
     ],
     ['a member says nothing of', { hasGotPast: undefined }, /^member 3 may have executed entry 0/],
-    ['a member has got past', { hasGotPast: true }, /^the application of member 3 has got past entry 0/],
+    [
+      'a member has got past',
+      { hasGotPast: true },
+      /^the application on member 3 has already processed entry 0/,
+    ],
     [
       'a saved state rests on',
       { peerState: { saved: entry(1) } },
-      /^the application of member 2 has got past/,
+      /^the application on member 2 has already processed/,
     ],
   ];
   for (const [what, circumstances, why] of REFUSED) {
@@ -98,7 +102,7 @@ describe('an entry that an operator wants passed over', () => {
 
   it('says so if nobody can tell yet', async () => {
     const { answer, steps } = await skip({ accepts: false });
-    expect(answer).to.match(/^nobody can say yet/);
+    expect(answer).to.match(/^timed out, and the skip may still be applied/);
     expect(steps).to.eql(['held', 'released']);
   });
 });

@@ -65,7 +65,7 @@ describe('server, the next step of versions', () => {
 
   it('gives way to a member that has the version that decides', () => {
     expect(step('old', 'new', 'new', 'old')).to.eql({ kind: 'give-way', to: 2 });
-    const why = "member 3, which has version old of the application, can't lead yet";
+    const why = 'member 3, which runs version old of the application, cannot lead yet';
     expect(step('old', 'new', 'new', ['old', { is_unfit: true }])).to.eql({ kind: 'wait', why });
   });
 
@@ -74,6 +74,6 @@ describe('server, the next step of versions', () => {
     expect(step('old', ['new', alike], ['new', alike], 'new')).to.eql({ kind: 'take-over', version: 'new' });
     expect(step('old', 'new', 'new', 'new')).to.eql(WAIT);
     const { why } = step('old', 'new', 'third', 'fourth') as { why?: string };
-    expect(why).to.contain('no member has version old').and.to.contain('--app-version');
+    expect(why).to.contain('no member runs the active version old').and.to.contain('--app-version');
   });
 });

@@ -79,7 +79,7 @@ class Harness {
 }
 
 describe('server, why no version answers', () => {
-  const TAKES_OVER = 'version new of the application takes over from old';
+  const TAKES_OVER = 'version new of the application is replacing old';
 
   it('has nobody give answers up while members may still say what clients were told', () => {
     const harness = new Harness();
@@ -87,7 +87,7 @@ describe('server, why no version answers', () => {
     expect(harness.after(9_000)).to.equal(TAKES_OVER);
     expect(harness.log).to.eql([]);
     expect(harness.after(1_000)).to.match(
-      /nobody who is here knows .* entry 0\. Start one member with the old program, or type: paxosd rewrite 0$/,
+      /no reachable member knows .* entry 0\. Start one member with the old program, or type: paxosd rewrite 0$/,
     );
     expect(harness.log).to.have.length(1);
     harness.told.set(0, digestOf('mine'));
@@ -109,7 +109,7 @@ describe('server, why no version answers', () => {
     harness.away.add(2);
     expect(harness.after(9_000), 'it may have the old program').to.equal(TAKES_OVER);
     expect(harness.after(1_000)).to.match(
-      /Start member 3 again, or one member with the old program \(if neither can be done: paxosd rewrite 0\)$/,
+      /Start member 3 again, or one member with the old program \(as a last resort: paxosd rewrite 0\)$/,
     );
   });
 });

@@ -41,7 +41,7 @@ export class DivergenceHandler {
   get obstacle(): string | undefined {
     const { verdict, difference } = this.#options.check;
     if (verdict !== 'changed' || difference === undefined) return undefined;
-    return `the application answers entry ${difference.entry} otherwise than clients were told`;
+    return `the application diverges at entry ${difference.entry}`;
   }
 
   /**
@@ -107,22 +107,27 @@ export class DivergenceHandler {
     const { difference } = check;
     if (verdict === undefined || difference === undefined) return;
     const { entry, answer } = difference;
-    const what = `the application has answered entry ${entry} otherwise than clients were told`;
+    const what = `the application diverged at entry ${entry}: its response differs from the one that clients received`;
     const details = { entry, answer };
     this.turn();
     switch (verdict) {
       case 'suspected':
-        log('warn', 'app-diverged', `${what}; it is started again, to see whether it always does`, details);
+        log('warn', 'app-diverged', `${what}; restarting it to check whether this is reproducible`, details);
         // Deferred, because the caller is still processing the response.
         return queueMicrotask(reload);
       case 'unsteady':
-        log('error', 'app-diverged', `${what}: it depends on more than the log, and saves no state`, details);
+        log(
+          'error',
+          'app-diverged',
+          `${what}. The application is nondeterministic, so snapshots are disabled on this node`,
+          details,
+        );
         return;
       case 'changed': {
         const advice =
-          'start this node with the program that was here before, or one that answers as that did. To have clients hear ' +
-          `something else than they were told, stop this node, remove ${path}, and start it again`;
-        log('error', 'app-changed', `${what}, and answers nobody: ${advice}`, details);
+          'Start this node with the previous program or a compatible one. To accept ' +
+          `the different responses, stop this node, remove ${path}, and restart it`;
+        log('error', 'app-changed', `${what}. It will not serve clients. ${advice}`, details);
         driver.dispatch({ type: 'app-failed', reason: what });
       }
     }

@@ -21,7 +21,7 @@ function beginningOf(text: string): string {
 /** Describes a response of the local application. */
 export function differenceAt(entry: Entry, answer: Value, wishes = 0): Difference {
   const text = textOf(answer);
-  const shown = `${beginningOf(text)}${wishes === 0 ? '' : ' (and something to hear later)'}`;
+  const shown = `${beginningOf(text)}${wishes === 0 ? '' : ' (with alarms or calls)'}`;
   return { entry, digest: digestOf(text, wishes), answer: shown };
 }
 

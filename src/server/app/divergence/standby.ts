@@ -170,12 +170,12 @@ const MAX_TEXT_LENGTH = 60;
 /** Describes how the responses of version `own` compare with those of the active version. */
 export function describe({ compared, different, first }: Comparisons, deciding = '', own = ''): string {
   const count = (n: number): string => n.toLocaleString('en');
-  const alike = `has answered ${count(compared - different)} of ${count(compared)} requests alike`;
+  const alike = `matches ${count(compared - different)} of ${count(compared)} responses`;
   if (first === undefined) return alike;
   const { entry, asked = '', told = '', answer } = first;
   const width = Math.max(deciding.length, own.length);
   const line = (version: string, text: string): string => `  ${version.padEnd(width)}  ${short(text)}`;
-  const what = `${alike}; the first otherwise is entry ${count(entry)}${asked === '' ? '' : `: ${short(asked)}`}`;
+  const what = `${alike}; the first difference is at entry ${count(entry)}${asked === '' ? '' : `: ${short(asked)}`}`;
   return [what, ...(told === '' ? [] : [line(deciding, told)]), line(own, answer)].join('\n');
 }
 

@@ -74,7 +74,8 @@ export class AppExchange {
   }
 
   #newPath(): string {
-    if (this.#folder === undefined) throw new Error('there is no folder for the files of the application');
+    if (this.#folder === undefined)
+      throw new Error('the directory for exchanging snapshots with the application is not open');
     const room = join(this.#folder, randomBytes(16).toString('hex'));
     mkdirSync(room);
     // Set explicitly, to override the umask.

@@ -219,7 +219,7 @@ export class AppProcess {
    * rejects on failure.
    */
   save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
-    return this.#run?.save(entry, file) ?? Promise.reject(new Error('no application is there'));
+    return this.#run?.save(entry, file) ?? Promise.reject(new Error('the application is not running'));
   }
 
   /** Restarts the application if it is needed, so that it loads another snapshot. */
@@ -269,11 +269,7 @@ export class AppProcess {
       log,
       callbacks: {
         onAttached: (first, reads, later) => {
-          log(
-            'info',
-            'app-attached',
-            `the application is connected and wants the log from entry ${first} on`,
-          );
+          log('info', 'app-attached', `the application connected and requested the log from entry ${first}`);
           callbacks.onAttached(first, reads, later);
         },
         onDetached: () => callbacks.onDetached(this.#wanted),
@@ -324,15 +320,15 @@ export class AppProcess {
     }
     this.#lastEnd = end.reason;
     if (end.was_copied) {
-      this.#options.log('info', 'app-copied', `the application ${end.reason}; it is started anew`);
+      this.#options.log('info', 'app-copied', `the application ${end.reason}; restarting it`);
       this.#restartTimer = setTimeout(() => this.#begin(), this.#timing.copy_pause_ms);
       return;
     }
     this.#suspects = end.suspects ?? this.#suspects;
     this.#countCrash(end);
     const delay_ms = this.#nextDelay(end);
-    const where = end.entry === undefined ? '' : ` while entry ${end.entry} was unanswered`;
-    const text = `the application ${end.reason}${where}; it is started again in ${delay_ms} ms`;
+    const where = end.entry === undefined ? '' : ` while processing entry ${end.entry}`;
+    const text = `the application ${end.reason}${where}; restarting it in ${delay_ms} ms`;
     this.#report({ kind: 'exited', text, ...(end.entry === undefined ? {} : { entry: end.entry }) });
     this.#restartTimer = setTimeout(() => this.#restart(), delay_ms);
   }
@@ -363,8 +359,8 @@ export class AppProcess {
     this.#crashEntry = entry;
     if (this.#crashes < CRASH_LOOP_THRESHOLD) return;
     const text =
-      `the application has died ${this.#crashes} times with entry ${entry} unanswered, and answers nobody: mend what it does with that ` +
-      `value, or have the entry passed over: paxosd skip ${entry}`;
+      `the application has crashed ${this.#crashes} times at entry ${entry} and cannot serve ` +
+      `clients. Fix its handling of that request, or skip the entry: paxosd skip ${entry}`;
     this.#report({ kind: 'failing', text, entry });
   }
 

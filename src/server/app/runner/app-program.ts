@@ -8,8 +8,8 @@ import { packageFolder } from '../../common/version.js';
 
 /** In a container, only process 1 can reap orphaned processes, and Node.js does not. */
 const INIT_ADVICE =
-  'this node is process 1 of its container, where ended processes that an application has started stay for ever: ' +
-  'have an init in front of it (docker run --init, or tini)';
+  "this node is process 1 of its container and cannot reap the application's " +
+  'orphaned processes; run it under an init process (docker run --init, or tini)';
 
 export interface AppProgramOptions {
   /** The `--app` command; undefined if the application connects on its own. */

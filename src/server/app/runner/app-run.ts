@@ -152,7 +152,7 @@ export class AppRun {
       onLoadFailed: (state) => {
         // An application that is stopped while loading has not failed to load.
         if (this.#ending && !this.#closing) return;
-        this.#when = ' while it was loading its state';
+        this.#when = ' while loading a snapshot';
         options.callbacks.onLoadFailed?.(state);
       },
       onTrouble: (trouble) => {
@@ -229,13 +229,13 @@ export class AppRun {
       }
       pipes.drop();
       if (checked.ok || this.#hasEnded()) {
-        this.#onGone('was not wanted any more');
+        this.#onGone('was cancelled before it started');
         return;
       }
       callbacks.onTrouble({ kind: 'not-started', text: checked.text });
-      this.#onGone(`can't be run: ${checked.text}`);
+      this.#onGone(`cannot be run: ${checked.text}`);
     } catch (error) {
-      const text = `could not be given a port of its own: ${error instanceof Error ? error.message : String(error)}`;
+      const text = `could not be given a listening port: ${error instanceof Error ? error.message : String(error)}`;
       callbacks.onTrouble({ kind: 'not-started', text: `the application ${text}` });
       this.#onGone(text);
     }
@@ -312,7 +312,7 @@ export class AppRun {
     const was_copied = (await this.#options.watch?.wasCopied()) ?? false;
     if (!was_copied || this.#ending) return;
     this.#was_copied = true;
-    this.#cause = 'was changed while it started';
+    this.#cause = 'was modified during startup';
     this.end();
   }
 
@@ -329,7 +329,7 @@ export class AppRun {
     const { connect_ms } = this.#options.timing;
     clearTimeout(this.#connectTimer);
     this.#connectTimer = setTimeout(() => {
-      const text = `the application has not connected and asked for the log for ${connect_ms} ms; it is ended`;
+      const text = `the application did not connect and request the log within ${connect_ms} ms; terminating it`;
       this.#cause = `did not connect within ${connect_ms} ms`;
       this.#options.callbacks.onTrouble({ kind: 'never-connected', text } satisfies AppProblem);
       this.#child?.terminate();
@@ -357,13 +357,13 @@ export class AppRun {
     try {
       await this.#listener?.close(LISTENER_GRACE_MS);
     } catch (error) {
-      const text = `the application's listener did not close: ${error instanceof Error ? error.message : String(error)}`;
+      const text = `cannot close the application's listener: ${error instanceof Error ? error.message : String(error)}`;
       this.#options.log('warn', 'app-listener', text);
     }
     // A failure to load a snapshot is not the fault of the entry that follows it.
     const suspects = this.#when === '' ? this.#suspects : undefined;
     this.#options.onOver({
-      reason: this.#cause ?? `${this.#gone ?? 'ended'}${this.#when}`,
+      reason: this.#cause ?? `${this.#gone ?? 'exited'}${this.#when}`,
       entry: suspects?.first,
       suspects,
       connected_ms: this.#connected_ms,

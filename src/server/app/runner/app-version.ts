@@ -165,12 +165,15 @@ export class AppVersions {
   }
 }
 
-const VERSION_ADVICE = 'name each version of the program with --app-version';
+const VERSION_ADVICE = 'set --app-version for each version of the program';
 
-const NO_FILE = `--app names no file of the program, so a new version of it can't be told from the one before: ${VERSION_ADVICE}`;
+const NO_FILE = `--app does not refer to a program file, so a new version cannot be detected; ${VERSION_ADVICE}`;
 
 function tooMuch({ path }: Named): string {
-  return `--app: there is too much around ${printable(path)} to look for changes in all of it: ${VERSION_ADVICE}, or give it a folder of its own`;
+  return (
+    `--app: too many files near ${printable(path)} to scan for ` +
+    `changes; ${VERSION_ADVICE}, or move it to its own directory`
+  );
 }
 
 /** Splits a command into words, including the script passed to a shell with `-c`. */

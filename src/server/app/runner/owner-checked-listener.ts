@@ -18,8 +18,8 @@ export function openOwnerCheckedListener(app_user?: string, find: typeof ownerOf
     const users = [ROOT, process.getuid?.(), own];
     const whyNot = async (port: number): Promise<string | undefined> => {
       const owner = await find(port, Number(listener.address.port));
-      if (owner === undefined) return 'it was gone again at once';
-      return users.includes(owner) ? undefined : `it was a process of user ${owner}`;
+      if (owner === undefined) return 'the process disconnected before it could be identified';
+      return users.includes(owner) ? undefined : `the process belongs to user ${owner}`;
     };
     const entrance = new OwnerCheck(handlers, log, whyNot);
     const listener: AppListener = await openAppListener(entrance.handlers, log);
@@ -65,14 +65,18 @@ class OwnerCheck {
     const port = Number(/:(\d+)$/.exec(connection.remote)?.[1]);
     const refusal = await this.whyNot(port).catch((error: unknown) => {
       // Accept the connection: an unverified application is preferable to none.
-      this.log('warn', 'foreign-app', `can't tell whose process the application is: ${String(error)}`);
+      this.log(
+        'warn',
+        'foreign-app',
+        `cannot determine the owner of the application's process: ${String(error)}`,
+      );
       return undefined;
     });
     const waiting = this.#waiting.get(connection.id);
     if (waiting === undefined) return;
     if (refusal !== undefined) {
-      this.log('warn', 'foreign-app', `turned away who connected as the application: ${refusal}`);
-      connection.refuse('not-allowed', 'this port is for the application that the node has started');
+      this.log('warn', 'foreign-app', `rejected a connection to the application port: ${refusal}`);
+      connection.refuse('not-allowed', 'this port is reserved for the application that the node started');
       connection.close();
       return;
     }

@@ -108,8 +108,8 @@ export class VersionWatch {
     if (!this.#was_still) return true;
     this.#is_self_modifying = true;
     const text =
-      'the application changes files that --app names whenever it starts, so they do not tell its version: ' +
-      'name each version of the program with --app-version';
+      'the application modifies files named in --app at every start, so its version ' +
+      'cannot be detected; set --app-version for each version of the program';
     this.#options.log('warn', 'app-version', text);
     this.#set(undefined);
     return false;
@@ -120,7 +120,7 @@ export class VersionWatch {
     const before = this.#version;
     this.#version = version;
     if (version !== undefined && before !== undefined) {
-      const text = `version ${version} of the application is started; until now it was ${before}`;
+      const text = `starting version ${version} of the application; the previous version was ${before}`;
       this.#options.log('info', 'app-version', text);
     }
     this.#options.onVersion?.(version);
@@ -131,7 +131,7 @@ export class VersionWatch {
       return await this.#versions?.find();
     } catch (error) {
       // The application still runs, without a version.
-      const text = `can't tell the version of the application: ${error instanceof Error ? error.message : String(error)}`;
+      const text = `cannot determine the application version: ${error instanceof Error ? error.message : String(error)}`;
       this.#options.log('warn', 'app-version', text);
       return undefined;
     }

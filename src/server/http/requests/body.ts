@@ -34,12 +34,12 @@ export class Bodies {
     if (objection !== undefined) return objection;
     if (Number(headers['content-length'] ?? 0) > MAX_BODY_BYTES) return TOO_LARGE;
     if (this.#held_bytes >= MAX_BYTES_AT_ONCE)
-      return refused(503, 'overloaded', 'too much is being sent to this node at once');
+      return refused(503, 'overloaded', 'too much request data is being uploaded to this node; retry later');
     if (headers.expect?.toLowerCase() === '100-continue') response.writeContinue();
     const chunks: Buffer[] = [];
     let bytes = 0;
     let is_over = false;
-    const late = refused(408, 'too-slow', `the value didn't arrive within ${this.#timeout_ms} ms`);
+    const late = refused(408, 'too-slow', `the request body did not arrive within ${this.#timeout_ms} ms`);
     let timer: NodeJS.Timeout | undefined;
     const outcome = await new Promise<Refused | undefined>((resolve) => {
       timer = setTimeout(() => resolve(late), this.#timeout_ms);
@@ -68,15 +68,15 @@ function objectionTo(headers: IncomingMessage['headers']): Refused | undefined {
   const charset = /charset="?([\w-]+)/i.exec(type)?.[1] ?? 'utf-8';
   const encoding = headers['content-encoding'] ?? 'identity';
   if (headers['content-length'] === undefined && headers['transfer-encoding'] === undefined)
-    return refused(400, 'malformed', 'the value is missing: send it as the body, as curl does with --data');
+    return refused(400, 'malformed', 'the value is missing; send it as the request body (curl --data)');
   if (/^\s*multipart\//i.test(type))
     return refused(
       415,
       'wrong-type',
-      'the body is taken as it is: send the value alone, with --data and not --form',
+      'multipart bodies are not supported; send only the value (curl --data, not --form)',
     );
   if (!/^(utf-?8|us-ascii)$/i.test(charset) || encoding !== 'identity')
-    return refused(415, 'wrong-type', 'the body is taken as it is: send it in UTF-8, and not compressed');
+    return refused(415, 'wrong-type', 'unsupported encoding; send the body as uncompressed UTF-8');
   return undefined;
 }
 
@@ -84,6 +84,6 @@ function decode(bytes: Buffer): Body {
   try {
     return { text: new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes) };
   } catch {
-    return refused(400, 'malformed', 'a value is text, and this is no UTF-8; send other bytes as base64');
+    return refused(400, 'malformed', 'the body is not valid UTF-8; encode binary data as base64');
   }
 }

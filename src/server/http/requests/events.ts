@@ -24,11 +24,7 @@ export function lastEntry(header: string | string[] | undefined): number | Refus
   if (header === undefined || header === '') return 0;
   const entry = /^\d{1,16}$/.test(String(header)) ? Number(header) : Number.NaN;
   if (Number.isSafeInteger(entry)) return entry;
-  return refused(
-    400,
-    'malformed',
-    'last-event-id: it is the id of an event that came from here, a whole number',
-  );
+  return refused(400, 'malformed', 'last-event-id: expected the integer ID of an event from this cluster');
 }
 
 /** Returns a response that streams the updates until either side closes it. */

@@ -60,7 +60,7 @@ const MAX_OPEN = 1024;
 const CLOSED = refused(
   403,
   'not-allowed',
-  'this node only shows itself here; to take requests it has to be started with --http-requests',
+  'requests over HTTP are disabled; start the node with --http-requests',
 );
 
 /**
@@ -104,7 +104,10 @@ export class RequestHandler implements RequestRoutes {
     if (forwarder === undefined) return write(CLOSED, as_text);
     const { max_open = MAX_OPEN } = this.#options;
     if (this.#open >= max_open)
-      return write(refused(503, 'overloaded', `${max_open} requests wait here already`), as_text);
+      return write(
+        refused(503, 'overloaded', `${max_open} requests are already pending on this node`),
+        as_text,
+      );
     const gone = new AbortController();
     response.once('close', () => gone.abort());
     const body = (): ReturnType<Bodies['read']> => this.#bodies.read(request, response);
@@ -151,13 +154,14 @@ function asRefusal({ code, body, headers }: Answer): Outcome {
 
 function wrongMethod(method: string, actions: Readonly<Record<string, Action>>): Outcome {
   const allow = allowed(Object.keys(actions));
-  return refused(405, 'wrong-method', `${method} does nothing here; there is ${allow}`, { allow });
+  return refused(405, 'wrong-method', `method ${method} is not allowed; use ${allow}`, { allow });
 }
 
 const NO_KEY = refused(
   400,
   'malformed',
-  'idempotency-key: it is SESSION:NUMBER, with a session that POST /sessions has given and a number of your own, from 1 on',
+  'idempotency-key: expected SESSION:NUMBER, with a session from ' +
+    'POST /sessions and a number of your choice, starting at 1',
 );
 
 /** Parses an idempotency key. Quotes are allowed because some libraries add them. */
@@ -204,7 +208,7 @@ async function watch(
   }
   try {
     const first = await all.next();
-    if (first.done === true) return refused(503, 'stopping', 'this node is stopping; ask another one');
+    if (first.done === true) return refused(503, 'stopping', 'this node is stopping; retry at another node');
     const update = read(first.value);
     if (update !== undefined) return { stream: eventStream(mapUpdates(all, read), update) };
     await all.return();
@@ -282,11 +286,7 @@ async function putKey(context: RequestContext): Promise<Outcome> {
 
 const NOT_KV = "the cluster's application is not the key-value store; POST to /requests and /reads instead";
 const OTHER_APPLICATION = refused(501, 'other-application', NOT_KV);
-const BAD_NAME = refused(
-  400,
-  'malformed',
-  'what stands in the path is no UTF-8, or has a % that stands for nothing',
-);
+const BAD_NAME = refused(400, 'malformed', 'the path contains invalid percent-encoding or is not UTF-8');
 
 function decodeName(name: string): string | undefined {
   try {
@@ -325,7 +325,7 @@ function refusalOf(error: unknown, kind: Kind): Refused {
   if (!isRequestError(error)) return refused(503, 'unreachable', (error as Error).message);
   const { code, certainty, asked, message } = error;
   const said = message === code ? '' : message.slice(code.length + 2);
-  const text = code === 'closed' ? 'this node is stopping; ask another one' : said;
+  const text = code === 'closed' ? 'this node is stopping; retry at another node' : said;
   return {
     status: statusOf(code, certainty, kind === 'keyed'),
     code,

@@ -163,14 +163,14 @@ export class ClusterForwarder implements RequestForwarder {
     const refuse = (code: string, text: string): never => {
       throw new DefiniteError(code, text, { id, no, value });
     };
-    if (!isLoggable(value))
-      refuse('value-too-large', 'with its quotes and other signs it is more than can be logged');
+    if (!isLoggable(value)) refuse('value-too-large', 'the value exceeds the size limit after JSON escaping');
     const shared =
       [...this.#clients].find(({ client }) => client.session?.id === id) ?? make({ id, no: no + 1 });
     // Its request numbers are now shared with HTTP clients, so the node must stop assigning them.
     if (this.#own.get('write') === shared) this.#own.delete('write');
     return this.#use(shared, async ({ client, asked }) => {
-      if ((asked.get(no) ?? value) !== value) refuse('number-reused', 'another value is being asked with it');
+      if ((asked.get(no) ?? value) !== value)
+        refuse('number-reused', 'a request with this key and a different value is pending');
       asked.set(no, value);
       try {
         return await client.askAgain({ id, no, value }, { timeout_ms });

@@ -66,9 +66,7 @@ describe('server, what follows where an application answers otherwise than clien
     expect(harness.news).to.deep.equal([
       ...['reads', 'no reads', 'others first', 'error app-changed, and how', 'app-failed'],
     ]);
-    expect(harness.divergence.obstacle).to.equal(
-      'the application answers entry 1 otherwise than clients were told',
-    );
+    expect(harness.divergence.obstacle).to.equal('the application diverges at entry 1');
   });
 
   it('is no more than a warning and the lead for others, if it depends on more than the log', async () => {

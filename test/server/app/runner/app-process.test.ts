@@ -194,7 +194,9 @@ describe('the life of an application (spec.md, "Applications")', () => {
     const harness = play('echo', ['a']);
     await harness.app.stop();
     expect(harness.app.status.state).to.equal('stopped');
-    expect(harness.lines).to.include('app-stopped: the application was stopped: it was not wanted any more');
+    expect(harness.lines).to.include(
+      'app-stopped: the application was stopped: it was cancelled before it started',
+    );
     expect(harness.heard).to.deep.equal([]);
     expect(harness.troubles).to.deep.equal([]);
   });
@@ -210,9 +212,7 @@ describe('the life of an application (spec.md, "Applications")', () => {
       'detached, expected',
     ]);
     expect(harness.kinds()[0]).to.equal('exited');
-    expect(harness.troubles[0]!.text).to.match(
-      /^the application exited with code 0; it is started again in 1 ms$/,
-    );
+    expect(harness.troubles[0]!.text).to.match(/^the application exited with code 0; restarting it in 1 ms$/);
     await harness.until(() => harness.heard.filter((what) => what === '2 = last words').length === 2);
     expect(harness.app.status.restarts).to.be.at.least(1);
   });
@@ -225,7 +225,7 @@ describe('the life of an application (spec.md, "Applications")', () => {
     expect(harness.app.status.last_end).to.equal('exited with code 3');
     expect(harness.kinds().filter((kind) => kind === 'exited 1')).to.have.length(3);
     expect(
-      harness.lines.some((line) => line.startsWith('app-failing: the application has died 3 times')),
+      harness.lines.some((line) => line.startsWith('app-failing: the application has crashed 3 times')),
     ).to.equal(true);
     await writeFile(cure, '');
     await harness.hears('2 = ok');
@@ -319,7 +319,7 @@ describe('the life of an application (spec.md, "Applications")', () => {
     const harness = play('silent', ['a'], { connect_ms: 300, grace_ms: 300 });
     await harness.until(() => harness.kinds().filter((kind) => kind === 'never-connected').length === 2);
     expect(harness.heard).to.deep.equal([]);
-    expect(harness.troubles[1]!.text).to.include('did not connect within 300 ms; it is started again');
+    expect(harness.troubles[1]!.text).to.include('did not connect within 300 ms; restarting it');
     expect(harness.app.status.restarts).to.equal(1);
   });
 
@@ -461,14 +461,16 @@ describe('the life of an application (spec.md, "Applications")', () => {
     harness.app.start();
     await harness.until(() => harness.kinds().filter((kind) => kind === 'not-started').length === 2);
     expect(harness.troubles[0]!.text).to.equal(
-      'the application could not be given a port of its own: no listener, 999 failures left',
+      'the application could not be given a listening port: no listener, 999 failures left',
     );
   });
 
   it('waits longer and longer before a restart, and not for ever', async () => {
     const harness = perform('/does/not/exist', [], { restart_min_ms: 1, restart_max_ms: 5 });
     await harness.until(() => harness.kinds().filter((kind) => kind === 'exited').length === 5);
-    const waits = harness.troubles.map(({ text }) => /again in (\d+) ms/.exec(text)?.[1]).filter(Boolean);
+    const waits = harness.troubles
+      .map(({ text }) => /restarting it in (\d+) ms/.exec(text)?.[1])
+      .filter(Boolean);
     expect(waits).to.deep.equal(['1', '2', '4', '5', '5']);
   });
 

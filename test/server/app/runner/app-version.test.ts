@@ -161,7 +161,7 @@ describe('the version of an application', () => {
     ]) {
       const { version, note } = await find(folder, command);
       expect(version).to.match(/^[0-9a-f]{8}$/);
-      expect(note, command).to.match(/names no file of the program.*--app-version/);
+      expect(note, command).to.match(/does not refer to a program file.*--app-version/);
     }
   });
 
@@ -170,7 +170,7 @@ describe('the version of an application', () => {
     await Promise.all(Array.from({ length: 2_001 }, (_, i) => symlink('bank.py', join(crowded, `${i}.py`))));
     for (const folder of [crowded, await folderOf({ ...BANK, 'large.py': 65 * 2 ** 20 })]) {
       const first = await find(folder, 'python3 bank.py');
-      expect(first.note).to.match(/too much around .*bank\.py .*--app-version/);
+      expect(first.note).to.match(/too many files near .*bank\.py .*--app-version/);
       await write(folder, { 'rules.py': 'LIMIT = 1' });
       expect(await find(folder, 'python3 bank.py')).to.deep.equal(first);
       await write(folder, { 'bank.py': '' });

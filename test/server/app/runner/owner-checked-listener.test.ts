@@ -154,7 +154,7 @@ const goneAtOnce: Guard = async (owning) => {
 const MISTAKES: Readonly<Record<string, { readonly guard: Guard; readonly changes: readonly Change[] }>> = {
   owner_unchecked: {
     guard: onlyOwnProcesses,
-    changes: [['`it was a process of user ${owner}`', 'undefined']],
+    changes: [['`the process belongs to user ${owner}`', 'undefined']],
   },
   inode_unchecked: { guard: goneAtOnce, changes: [["isIt && inode !== '0'", 'isIt']] },
 };
