@@ -6,7 +6,7 @@ import { createProgram } from './program.js';
 import { exitWithoutTerminal } from './terminal/terminal.js';
 import { requireText } from './arguments/encoding.js';
 
-/** Runs what the arguments ask for, and turns every failure into one line and an exit code. */
+/** Runs the command and reports any failure as one line and an exit code. */
 export async function main(): Promise<void> {
   exitWithoutTerminal();
   try {

@@ -1,12 +1,14 @@
 #!/usr/bin/env node
-/** The command `paxosd`. Where it can't run, it says so before it loads anything that would fail in its own words. */
+/**
+ * Entry point of `paxosd`. Checks the Node.js version before loading modules that would crash on an old one.
+ */
 import { Exit } from './terminal/failure.js';
 import { checkPlatform } from './platform.js';
 
-/** What shells add to the number of the signal that has ended a command. */
+/** Shell convention: a command killed by a signal exits with 128 plus the signal number. */
 const SIGNALLED = 128;
 
-// The system spares process 1 of a container every signal that nobody listens to: this listens until a command does.
+// The kernel ignores signals for which PID 1 has no handler. Handle them until a command installs its own.
 if (process.pid === 1) {
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.on(signal, (_: string, number: number) => {

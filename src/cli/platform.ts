@@ -1,12 +1,12 @@
-/** Versions of Node on which the whole program runs; package.json says the same to npm. */
+/** Minimum Node.js versions. Keep in sync with `engines` in package.json. */
 const OLDEST = [
   { major: 20, minor: 19 },
   { major: 22, minor: 12 },
 ] as const;
 
 /**
- * Why this program can't run here, if so, in one line. Imports nothing: on a platform that lacks something, loading
- * what needs it ends in a stack trace.
+ * Returns an error message if this Node.js version is unsupported. The module has no imports, because an
+ * import could crash on such a version.
  */
 export function checkPlatform(version = process.versions.node): string | undefined {
   const [major = 0, minor = 0] = version.split('.').map(Number);

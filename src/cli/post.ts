@@ -1,4 +1,4 @@
-/** `paxosd post` alone: what calls to a URL run. To load all the other commands would take longer than most calls do. */
+/** Entry point for outbound calls to a URL. Loading the other commands would take longer than most calls. */
 import { readService } from '../server/calls/service.js';
 import { postTo } from './commands/post.js';
 import { exitProcess } from './terminal/exit.js';

@@ -37,7 +37,7 @@ Examples:
 
 Every command explains itself: paxosd COMMAND --help`;
 
-/** The whole command line. Refusals throw a CommanderError once they have been written. */
+/** Builds the command tree. On a usage error, parsing prints the message and throws a CommanderError. */
 export function createProgram(): Command {
   const program = new Command('paxosd')
     .description(

@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
 
 /**
- * Looks for required options that are missing after all others were looked at. By itself the parser does it first, and
- * never comes to name the flag that was misspelt.
+ * Checks required options after all others. By default commander checks them first, so a misspelt flag is
+ * reported as a missing one.
  */
 export function deferRequiredOptions(command: Command): void {
   const required = command.options.filter(({ mandatory }) => mandatory);

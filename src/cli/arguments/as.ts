@@ -4,12 +4,12 @@ import { wholeNumber } from './values.js';
 
 const MAX_TIMEOUT_MS = 3_600_000;
 
-/** Who somebody is, at a cluster with a key. `readCredentials` reads the file. */
+/** The path of the credentials file, which `readCredentials` reads. */
 export interface AsFlag {
   readonly as?: string;
 }
 
-/** The flag of all commands that speak to nodes. */
+/** Adds `--as` to a command that connects to nodes. */
 export function addAs(command: Command): Command {
   return command.option(
     '--as <file>',
@@ -17,7 +17,7 @@ export function addAs(command: Command): Command {
   );
 }
 
-/** The flag that bounds how long they wait. */
+/** Creates the `--timeout-ms` option. */
 export function timeoutFlag(help: string, default_ms: number): Option {
   return new Option('--timeout-ms <ms>', help).argParser(wholeNumber(1, MAX_TIMEOUT_MS)).default(default_ms);
 }

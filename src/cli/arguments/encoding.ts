@@ -2,12 +2,12 @@ import { isUtf8 } from 'node:buffer';
 import { readFileSync } from 'node:fs';
 import { OptionError } from '../../index.js';
 
-/** What the platform puts where bytes are no text. */
+/** Node.js substitutes this character for invalid UTF-8. */
 const REPLACEMENT = '\uFFFD';
 
 /**
- * Refuses a command line that isn't UTF-8, with an OptionError: the platform has replaced what it couldn't read, and a
- * file or an application of another name than the one that was typed would be used without a word.
+ * Throws an OptionError if an argument is not valid UTF-8. Node.js has already replaced the invalid bytes, so
+ * the command would silently use a different file or application name.
  */
 export function requireText(words: readonly string[], read = ownCommandLine): void {
   if (!words.some((word) => word.includes(REPLACEMENT))) return;
@@ -19,7 +19,7 @@ export function requireText(words: readonly string[], read = ownCommandLine): vo
   );
 }
 
-/** The words as the system has them. */
+/** Returns the raw bytes of each argument (Linux only). */
 function ownCommandLine(): Buffer[] {
   if (process.platform !== 'linux') return [];
   const bytes = readFileSync('/proc/self/cmdline');

@@ -6,7 +6,10 @@ import { CALL, CALL_ONCE, readCall } from '../../server/calls/programs.js';
 import { APP_PLACES, parseAppVersion } from '../../server/common/options.js';
 import { wholeNumber } from './values.js';
 
-/** The flags that `start` and `cluster` share, as commander gives them; `NODE_FLAGS` has the others. */
+/**
+ * Parsed flags shared by `start` and `cluster`. Only those that are read by name are declared; see
+ * `NODE_FLAGS`.
+ */
 export interface NodeFlags {
   readonly app?: string;
   readonly call?: readonly string[];
@@ -14,38 +17,38 @@ export interface NodeFlags {
   readonly key?: string;
 }
 
-/** What flags can set: options of the library, and its limits. */
+/** The library options and limits that a flag can set. */
 type Settings = Required<Omit<AgentOptions, 'data_dir' | 'limits'> & ListenerLimits>;
 
 interface NodeFlag<Value> {
   readonly help: string;
-  /** What stands for its value; absent: the flag alone says yes. */
+  /** Placeholder for the value in the help. Absent for a boolean flag. */
   readonly value?: string;
   readonly choices?: readonly Value[];
   readonly parse?: (text: string) => Value;
-  /** Whether it may be given again: each time it adds one to a list. `check` throws an OptionError. */
+  /** Each occurrence appends to a list. `check` validates one occurrence and throws an OptionError. */
   readonly is_repeated?: boolean;
   readonly check?: (text: string) => void;
-  /** Its name, if that doesn't follow from what it sets. */
+  /** Overrides the flag name that is derived from the setting. */
   readonly name?: string;
 }
 
 const KEY_VARIABLE = 'PAXOSD_KEY_FILE';
 
-/** A day; the platform's timers end at 24 of them. */
+/** One day. Node.js timers overflow after 24 days. */
 const MAX_TIME_MS = 24 * 3600 * 1000;
 
-/** More descriptors than any system gives to one process. */
+/** Above any realistic file descriptor limit. */
 const MAX_CONNECTIONS = 1_000_000;
 
-/** Below this the shortest messages don't fit; above a gigabyte the number is a mistake in the unit. */
+/** Short messages need 1 KiB. A value above 1 GiB is probably given in the wrong unit. */
 const MIN_BYTES = 1024;
 const MAX_BYTES = 2 ** 30;
 
-/** A log of a terabyte takes hours to be read again. */
+/** Replaying a terabyte of log takes hours. */
 const MAX_SNAPSHOT_LOG_BYTES = 2 ** 40;
 
-/** The shared flags in the order of the help, by what they set: `http_idle_ms` by `--http-idle-ms`. */
+/** The shared flags in help order, keyed by setting: `--http-idle-ms` sets `http_idle_ms`. */
 const NODE_FLAGS: { readonly [Name in keyof Settings]?: NodeFlag<Settings[Name]> } = {
   app: {
     value: '<command>',
@@ -150,7 +153,7 @@ const OPTIONS = Object.entries(NODE_FLAGS).map(([sets, flag]) => ({ sets, option
 
 function optionOf(sets: string, flag: NodeFlag<unknown>): Option {
   const { value = '', help, choices, parse, is_repeated, check } = flag;
-  // A flag that adds a name to http_names is called --http-name.
+  // Repeatable flags are singular: --http-name appends to http_names.
   const name = flag.name ?? (is_repeated ? sets.slice(0, -1) : sets).replaceAll('_', '-');
   const option = new Option(`--${name} ${value}`.trimEnd(), help);
   if (choices !== undefined) option.choices(choices.map(String));
@@ -163,13 +166,13 @@ function optionOf(sets: string, flag: NodeFlag<unknown>): Option {
   return name === 'key' ? option.env(KEY_VARIABLE) : option;
 }
 
-/** Declares the shared flags; their values are checked here, and their sense together where the agent is made. */
+/** Adds the shared flags. Each value is validated here; `createAgent` validates their combination. */
 export function addNodeFlags(command: Command): Command {
   for (const { option } of OPTIONS) command.addOption(option);
   return command;
 }
 
-/** Declares what all commands take that make a data directory. */
+/** Adds the flags of commands that create a data directory. */
 export function addFolderFlags(command: Command): Command {
   const key = new Option(
     '--key <file>',
@@ -181,7 +184,7 @@ export function addFolderFlags(command: Command): Command {
     .option('--insecure', 'without a key, say nothing of who can reach the node');
 }
 
-/** Those of the shared flags that were given, with their values. */
+/** Returns the shared flags that are set, with their values. */
 function given(flags: NodeFlags): { sets: string; flag: string; value: unknown }[] {
   const values = new Map<string, unknown>(Object.entries(flags));
   return OPTIONS.map(({ sets, option }) => {
@@ -189,7 +192,7 @@ function given(flags: NodeFlags): { sets: string; flag: string; value: unknown }
   }).filter(({ value }) => value !== undefined);
 }
 
-/** The shared flags as the library wants them. */
+/** Converts the shared flags to library options. */
 export function agentOptionsFrom(flags: NodeFlags): Omit<AgentOptions, 'data_dir'> {
   const settings = given(flags).map(({ sets, value }) => [sets, value] as const);
   const isLimit = ([name]: readonly [string, unknown]): boolean => name in DEFAULT_LISTENER_LIMITS;
@@ -199,7 +202,7 @@ export function agentOptionsFrom(flags: NodeFlags): Omit<AgentOptions, 'data_dir
   };
 }
 
-/** The shared flags as they would be typed: only those that were given. */
+/** Converts the shared flags that are set back to command-line arguments. */
 export function nodeArguments(flags: NodeFlags): string[] {
   return given(flags).flatMap(({ flag, value }) => {
     if (value === true) return [flag];

@@ -3,7 +3,7 @@ import { MAX_AGENTS } from '../../core/types/limits.js';
 import { isWildcard, isLoopback } from '../../net/common/hosts.js';
 import { membersFrom, OptionError, parseAddress, type Address } from '../../index.js';
 
-/** Reads a whole number within bounds; both belong to it. */
+/** Returns a parser for an integer from `min` to `max`, inclusive. */
 export function wholeNumber(min: number, max: number): (text: string) => number {
   return (text) => {
     const value = Number(text);
@@ -16,12 +16,12 @@ export function addressOf(flag: string): (text: string) => Address {
   return (text) => parseAddress(text, flag);
 }
 
-/** `HOST:PORT,…`; a flag that is given again adds to what it said before. */
+/** Returns a parser for `HOST:PORT,…`. Repeating the flag appends to the list. */
 export function addressesOf(flag: string): (text: string, earlier?: readonly Address[]) => Address[] {
   return (text, earlier = []) => [...earlier, ...text.split(',').map((part) => parseAddress(part, flag))];
 }
 
-/** A node to talk to; a bare port is one of this machine. */
+/** Returns a parser for a node address. A bare port refers to 127.0.0.1. */
 export function targetOf(what: string): (text: string, earlier?: readonly Address[]) => Address[] {
   return (text, earlier = []) => [
     ...earlier,
@@ -29,7 +29,7 @@ export function targetOf(what: string): (text: string, earlier?: readonly Addres
   ];
 }
 
-/** A member by its id, or by its address; a number that is no id is a port of this machine. */
+/** Returns a parser for a member id or address. A number too large for an id is a port on 127.0.0.1. */
 export function memberOf(what: string): (text: string) => number | Address {
   return (text) => {
     const isNumber = /^[0-9]+$/.test(text);
@@ -41,7 +41,7 @@ export function memberOf(what: string): (text: string) => number | Address {
   };
 }
 
-/** Throws an OptionError if no node can be reached at this address. */
+/** Throws an OptionError for a wildcard or otherwise unroutable address. */
 export function requireReachable(node: Address, flag: string): void {
   if (!node.address.startsWith('0.') && !isWildcard(node)) return;
   const advice =
@@ -52,8 +52,8 @@ export function requireReachable(node: Address, flag: string): void {
 }
 
 /**
- * All members of a cluster, if they can reach each other under the addresses given. Throws an OptionError. `flag`: the one that
- * has named `self`.
+ * Returns the member list, or throws an OptionError if the members could not reach each other at these
+ * addresses. `flag` is the flag that supplied `self`.
  */
 export function reachableMembers(self: Address, peers: readonly Address[], flag = '--listen'): Address[] {
   const agents = membersFrom(self, peers);

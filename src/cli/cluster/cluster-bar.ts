@@ -1,9 +1,9 @@
 import type { StatusLine } from '../terminal/progress.js';
 import { progressLine, type Progress } from '../terminal/progress-text.js';
 
-/** What takes the nodes of a cluster their time, on the one line that there is for it: that of the first who has begun. */
+/** Shares one status line among all nodes. It shows the progress of the task that started first. */
 export class ClusterBar {
-  /** By the nodes' ports. */
+  /** Keyed by node port. */
   readonly #nodes = new Map<string, Progress>();
 
   constructor(
@@ -11,14 +11,14 @@ export class ClusterBar {
     private readonly columns: () => number,
   ) {}
 
-  /** How a node gets on; undefined: it is done with that. */
+  /** Updates a node's progress; undefined means that its task has finished. */
   set(port: string, progress: Progress | undefined): void {
     if (progress === undefined) this.#nodes.delete(port);
     else this.#nodes.set(port, progress);
     this.#draw();
   }
 
-  /** Has something written to the terminal by another way. */
+  /** Hides the bar while `write` prints to the terminal through another stream. */
   aside(write: () => void): void {
     this.bottom.footer = '';
     write();

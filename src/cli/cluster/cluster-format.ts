@@ -4,9 +4,9 @@ import { list as listed } from '../../server/members/plan.js';
 import type { NodePlan } from './cluster-layout.js';
 import { clientCommand, commandLine, ownCommand } from '../terminal/shell.js';
 
-/** What `paxosd cluster` says to the person in front of it. */
+/** Console output of `paxosd cluster`. */
 
-/** The command that starts a node by hand, as it can be pasted. */
+/** Returns a shell command that starts the node outside the cluster command. */
 export function manualStartCommand(args: readonly string[]): string {
   return commandLine([...ownCommand(), 'start', ...args]);
 }
@@ -29,20 +29,20 @@ export function leaderLine(address: string, pid: number | undefined): string {
   return `${address} leads${pid === undefined ? '' : ` (pid ${pid})`}.`;
 }
 
-/** Whether an application's command is one of our key-value applications, which `kvclient` can talk to. */
+/** Whether the command runs a bundled key-value application, which `kvclient` can query. */
 function isKeyValue(app: string | undefined): boolean {
   return app !== undefined && /(^|[/\s])kvapp(\.\w+)?(\s|$)/.test(app);
 }
 
-/** What the cluster runs, as far as its user can speak to it. */
+/** The service that the cluster offers to clients. */
 export interface ClusterEndpoints {
-  /** An application's command. */
+  /** The `--app` command. */
   readonly app?: string | undefined;
-  /** Where clients of a kept program come in, one place for each node. */
+  /** The proxy address (`--front`) of each node. */
   readonly fronts?: readonly string[];
 }
 
-/** What a newcomer can type next, with this cluster's own numbers. */
+/** Returns example commands for this cluster's ports and leader. */
 export function nextSteps(
   plans: readonly NodePlan[],
   leader: { address: string; pid: number | undefined },

@@ -10,7 +10,7 @@ import {
   type Identity,
 } from '../../index.js';
 
-/** One node of a cluster on this machine, before it runs. */
+/** Addresses and data directory of one local node. */
 export interface NodePlan {
   readonly address: Address;
   readonly http: Address;
@@ -27,10 +27,10 @@ export interface LayoutOptions {
 const LOOPBACK = '127.0.0.1';
 const MAX_PORT = 65_535;
 
-/** Where the nodes' status ports begin unless a flag says it: far enough that no cluster's ports reach them. */
+/** Default offset of the HTTP ports. It exceeds the largest cluster size, so the ranges cannot overlap. */
 const HTTP_PORT_DISTANCE = 1000;
 
-/** Which addresses, status addresses and folders the nodes get. Throws an OptionError if the ports don't fit. */
+/** Assigns addresses and data directories. Throws an OptionError if the ports overlap or are out of range. */
 export function planNodes(options: LayoutOptions): NodePlan[] {
   const { nodes, basePort, dataDir } = options;
   const httpBasePort = options.httpBasePort ?? basePort + HTTP_PORT_DISTANCE;
@@ -57,8 +57,8 @@ function requireRange(flag: string, first: number, count: number): void {
 }
 
 /**
- * Initialises the nodes' folders if there is none yet, and otherwise makes sure that they are those of this cluster.
- * Rejects with an OptionError or a JournalError about the first that is not, before anything was changed.
+ * Initializes the data directories if none exists; otherwise verifies that they belong to this cluster. A
+ * mismatch rejects with an OptionError or a JournalError before anything is modified.
  */
 export async function prepareDirectories(
   dataDir: string,
@@ -75,7 +75,7 @@ export async function prepareDirectories(
   return 'initialised';
 }
 
-/** Makes all or none: some of the folders would stand in the way of the next attempt. */
+/** Creates all directories or none, because a partial set would block the next attempt. */
 async function makeAll(plans: readonly NodePlan[]): Promise<void> {
   const agents = plans.map(({ address }) => address);
   const made: string[] = [];
@@ -85,7 +85,7 @@ async function makeAll(plans: readonly NodePlan[]): Promise<void> {
       made.push(directory);
     }
   } catch (error) {
-    // The others may be those of the same command, typed twice: its nodes may run already.
+    // Remove only our own. The others may belong to a concurrent invocation whose nodes already run.
     for (const directory of made) await rm(directory, { recursive: true, force: true });
     throw error;
   }
@@ -117,7 +117,7 @@ function incomplete(dataDir: string, plans: readonly NodePlan[], found: readonly
   );
 }
 
-/** A cluster on other ports has its folders here: two in one place would be mistaken for each other. */
+/** Rejects a directory that contains a cluster on other ports, since the two could be confused. */
 async function requireNoOthers(dataDir: string, plans: readonly NodePlan[]): Promise<void> {
   let names: string[];
   try {
@@ -158,7 +158,7 @@ function list(agents: readonly Address[]): string {
   return agents.map(formatAddress).join(', ');
 }
 
-/** The flags follow the folders: `paxosd cluster` adds no members. */
+/** Suggests flags that match the existing directories. `paxosd cluster` never changes the membership. */
 function howToRun({ agents }: Identity, dataDir: string): string {
   const ports = agents.map(({ port }) => Number(port));
   const first = Math.min(...ports);

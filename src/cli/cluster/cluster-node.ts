@@ -6,32 +6,31 @@ import type { NodePlan } from './cluster-layout.js';
 import { SCRIPT } from '../terminal/shell.js';
 import { asReport, type NodeReport } from './supervised.js';
 
-/** How a node's process came to its end. */
+/** The outcome of a node process. */
 export interface NodeExit {
-  /** The exit code; null if a signal ended it, or if it could not even be made. */
+  /** Null if the process was killed by a signal or could not be spawned. */
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
-  /** Why the process could not be made. */
+  /** Set if the process could not be spawned. */
   readonly error?: Error;
-  /** Whether it had come so far as to listen. */
+  /** Whether the node had started listening. */
   readonly had_started: boolean;
-  /** How long it had lived. */
   readonly lived_ms: number;
   readonly pid: number | undefined;
 }
 
 export interface ClusterNodeOptions {
   readonly plan: NodePlan;
-  /** What follows `paxosd start`. */
+  /** Arguments of `paxosd start`. */
   readonly args: readonly string[];
   readonly onReport: (report: NodeReport) => void;
-  /** A line of the node's log. */
+  /** Receives each line of the node's log. */
   readonly onLine: (line: string) => void;
-  /** The process is gone and all its lines were handed on; called once for each life. */
+  /** Called once per process, after it has exited and all its output was delivered. */
   readonly onEnded: (end: NodeExit) => void;
 }
 
-/** A node as a child process, over one life or several. */
+/** A node that runs as a child process and can be restarted. */
 export class ClusterNode {
   readonly address: string;
   readonly plan: NodePlan;
@@ -49,7 +48,7 @@ export class ClusterNode {
     return this.#child !== undefined;
   }
 
-  /** Whether it listens, in this life. */
+  /** Whether the current process is listening. */
   get hasStarted(): boolean {
     return this.#has_started;
   }
@@ -59,8 +58,8 @@ export class ClusterNode {
   }
 
   /**
-   * Starts the process, in a group of its own: a Ctrl-C on the terminal reaches the cluster command only, which then
-   * stops the nodes. The channel between them ends with either, however it ends.
+   * Spawns the node in its own process group, so that Ctrl-C reaches only the cluster command, which then
+   * stops the nodes. The IPC channel closes when either process exits, for any reason.
    */
   launch(): void {
     const { args, onReport, onLine } = this.#options;
@@ -88,7 +87,7 @@ export class ClusterNode {
       this.#options.onEnded({ code, signal, had_started, lived_ms, pid, ...(error && { error }) });
     };
     child.once('close', end);
-    // Before it had a pid there was no process; after that, an error is about a signal or the channel, and no end.
+    // Without a pid, spawning failed. Later errors concern a signal or the IPC channel and are not an exit.
     child.on('error', (error) => {
       if (child.pid === undefined) end(null, null, error);
     });

@@ -13,42 +13,42 @@ import { Exit, isPermanent } from '../terminal/failure.js';
 import type { Progress } from '../terminal/progress-text.js';
 import type { NodeReport } from './supervised.js';
 
-/** The first wait before a dead node is started again, and the longest; it doubles from one to the other. */
+/** Bounds of the exponential restart backoff. */
 const RESTART_MIN_MS = 500;
 const RESTART_MAX_MS = 10_000;
 
-/** A node that lived this long was well: its next restart waits as little as the first. */
+/** Uptime after which the backoff is reset. */
 const STEADY_MS = 10_000;
 
-/** How long nodes may take to stop by themselves: more than their clients, application and journal together get. */
+/** Time until SIGKILL. It exceeds the combined shutdown timeouts for clients, application and journal. */
 const STOP_GRACE_MS = 10_000;
 
 export interface ClusterOptions {
   readonly plans: readonly NodePlan[];
-  /** What follows `paxosd start` for a node, as one would type it. */
+  /** Returns the arguments of `paxosd start` that are also shown to the user for a manual start. */
   readonly argsOf: (plan: NodePlan) => string[];
-  /** What follows it beyond that, of no use by hand. */
+  /** Additional arguments that apply only under the cluster command. */
   readonly extra_args: readonly string[];
   readonly spoken: ClusterEndpoints;
   readonly restart: boolean;
-  /** Lines of the nodes' logs, each with the node's port in front. */
+  /** Receives the nodes' log lines, each prefixed with the node's port. */
   readonly onLogLine: (line: string) => void;
-  /** How a node gets on with what takes it its time; undefined: that is over. */
+  /** Receives a node's progress; undefined means that its task has finished. */
   readonly onProgress: (plan: NodePlan, progress: Progress | undefined) => void;
-  /** What the person who started the cluster is to read. */
+  /** Prints a message for the user. */
   readonly say: (line: string) => void;
 }
 
 interface Member {
   readonly node: ClusterNode;
   readonly args: readonly string[];
-  /** Lives that it has had, the present one included. */
+  /** Number of launches, including the current one. */
   lives: number;
   restart_ms: number;
   restart_timer?: NodeJS.Timeout | undefined;
 }
 
-/** The nodes of a cluster on this machine, as child processes; `run` resolves when all have ended. */
+/** Supervises the nodes of a local cluster. `run` resolves when all have exited. */
 export class Cluster {
   readonly #options: ClusterOptions;
   readonly #members: Member[];
@@ -81,7 +81,10 @@ export class Cluster {
     return ended;
   }
 
-  /** Ends all nodes: asks first, and kills those that don't follow. `run` resolves with `exit` if they all do. */
+  /**
+   * Sends SIGTERM to all nodes, and SIGKILL after `STOP_GRACE_MS`. `run` resolves with `exit` if all stop
+   * cleanly.
+   */
   stop(exit: Exit = Exit.Ok): void {
     if (this.#is_stopping) return;
     this.#is_stopping = true;
@@ -116,14 +119,14 @@ export class Cluster {
   #onLeader(node: ClusterNode, leader: string | null): void {
     if (leader !== node.address && this.#leader === node.address) this.#leader = undefined;
     if (leader === null || leader === this.#leader) return;
-    // A living node of ours is believed about itself only: others may hear late of what it knows first.
+    // Trust only the leader's own report if it is a running child: reports from its peers may be stale.
     const named = this.#nodeAt(leader);
     if (named?.isAlive && named !== node) return;
     this.#leader = leader;
     this.#options.say(leaderLine(leader, named?.pid));
   }
 
-  /** Says once what to type next: when there is a leader, and every node that would be asked listens. */
+  /** Prints the next steps once, when a leader exists and every running node is listening. */
   #explain(): void {
     const address = this.#leader;
     const are_ready = this.#members.every(({ node }) => node.hasStarted || !node.isAlive);
@@ -148,20 +151,20 @@ export class Cluster {
   }
 
   #onStopped(node: ClusterNode, end: NodeExit): void {
-    // The signal may come so early that nobody catches it yet.
+    // SIGTERM may arrive before the node has installed its handler.
     if (end.code === 0 || end.signal === 'SIGTERM') return;
     this.#exit = Exit.Failed;
     this.#options.say(`${describeNode(node, end)} ${describeExit(end)}.`);
   }
 
-  /** Says what became of a node, and does what follows from it. */
+  /** Reports a node's exit, then restarts the node or stops the cluster if necessary. */
   #report(member: Member, end: NodeExit): void {
     const { say, restart } = this.#options;
     const { node, args } = member;
     say(`${describeNode(node, end)} ${describeExit(end)}.`);
     if (end.code !== 0) this.#exit = Exit.Failed;
     const refused = !end.had_started && end.signal === null && end.code !== 0;
-    // One that was removed is no reason to do without the others.
+    // A removed member exits with `Exit.Refused`; the remaining nodes keep running.
     if (refused && member.lives === 1 && end.code !== Exit.Refused) {
       say(
         'The cluster could not be started, so the other nodes end too. Put right what stands above, and try again.',

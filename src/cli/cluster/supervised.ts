@@ -2,21 +2,22 @@ import { Exit } from '../terminal/failure.js';
 import type { Progress } from '../terminal/progress-text.js';
 
 /**
- * What a node that `paxosd cluster` has started tells it, over the channel between them.
- * `started`: it listens. `leader`: whom it follows, itself perhaps; null: it knows nobody. `progress`: of what takes it its time;
- * null: that is over.
+ * IPC message from a node to `paxosd cluster`.
+ * - `started`: the node is listening.
+ * - `leader`: the current leader, possibly the node itself; null if unknown.
+ * - `progress`: progress of a long task; null when it has finished.
  */
 export type NodeReport =
   | { readonly report: 'started' }
   | { readonly report: 'leader'; readonly leader: string | null }
   | { readonly report: 'progress'; readonly progress: Progress | null };
 
-/** Tells the cluster command; it may be gone, and then nobody is to be told. */
+/** Sends a report to the cluster command, unless that has exited. */
 export function reportToCluster(report: NodeReport): void {
   if (process.connected) process.send?.(report, undefined, undefined, () => undefined);
 }
 
-/** A child's report, if what came is one. */
+/** Validates an IPC message; returns undefined if it is not a report. */
 export function asReport(message: unknown): NodeReport | undefined {
   if (typeof message !== 'object' || message === null || !('report' in message)) return undefined;
   if (message.report === 'started') return { report: 'started' };
@@ -27,10 +28,10 @@ export function asReport(message: unknown): NodeReport | undefined {
   return typeof leader === 'string' || leader === null ? { report: 'leader', leader } : undefined;
 }
 
-/** How long a node that has lost the cluster command may take to stop; nobody else would end one that hangs. */
+/** Shutdown timeout of an orphaned node, which has no parent to kill it if it hangs. */
 const ORPHAN_GRACE_MS = 10_000;
 
-/** Calls `stop` when the cluster command is gone, however it ended: its nodes must not be left over. */
+/** Calls `stop` when the cluster command exits for any reason, so that no node outlives it. */
 export function onClusterGone(stop: () => void): void {
   const end = (): void => {
     setTimeout(() => process.exit(Exit.Failed), ORPHAN_GRACE_MS).unref();

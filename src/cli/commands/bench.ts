@@ -32,19 +32,18 @@ Each request logs a put for the key-value application (kvapp), under keys "bench
 cluster whose application must not see them. A cluster without an application answers too. The requests stay in the
 log. Exit codes: 0 measured, 1 no request was answered, or the cluster can't be reached.`;
 
-/** Sessions that are still told apart by a cluster: more would push each other out of its table. */
+/** More clients would evict each other from the cluster's session table. */
 const MAX_CLIENTS = 4000;
 const MAX_SECONDS = 86_400;
 
-/** Answers before this don't count: connections and compilers get warm. */
+/** Responses during warm-up (connection setup, JIT compilation) are not measured. */
 const WARM_UP_MS = 1_000;
 
-/** How often a person who waits is told how far it is. */
 const TELL_EVERY_MS = 1_000;
 
 const MAX_VALUE_BYTES = maxValueBytes(`bench-${MAX_CLIENTS}`);
 
-/** `paxosd bench`: loads a cluster and measures it. */
+/** `paxosd bench`: measures throughput and latency. */
 export function addBench(program: Command): void {
   const command = program
     .command('bench')
@@ -96,13 +95,13 @@ async function bench(servers: readonly Address[], flags: BenchFlags): Promise<Ex
   }
 }
 
-/** Puts a value under each key that is going to be read. */
+/** Writes each key that the benchmark will read. */
 async function putAll(plan: LoadPlan, credentials: Credentials | undefined): Promise<void> {
   const once = { requests: plan.clients, in_flight: 1, warm_up_ms: 0, measure_ms: Infinity };
   await new Load({ ...plan, ...once, reads: false }, credentials).run();
 }
 
-/** One line on the terminal, written anew; returns what ends it. */
+/** Redraws a progress line periodically. Returns a function that stops and clears it. */
 function tellProgress(load: Load): () => void {
   let before = load.sample();
   const timer = setInterval(() => {

@@ -46,7 +46,7 @@ Examples:
 Its data directory stays the same one: stop the node, take the directory along, and start it there. Clients learn where it
 is.${NOTES}`;
 
-/** A change waits for a moment in which the leader can log it. */
+/** A change may have to wait until the leader can safely log it. */
 const DEFAULT_TIMEOUT_MS = 20_000;
 
 interface ChangeFlags extends AsFlag {
@@ -56,7 +56,7 @@ interface ChangeFlags extends AsFlag {
   readonly timeoutMs: number;
 }
 
-/** `paxosd add`, `remove`, `replace` and `move`: members that come, go, and live elsewhere. */
+/** `paxosd add`, `remove`, `replace` and `move`: membership changes. */
 export function addMemberChanges(program: Command): void {
   const add = program
     .command('add')
@@ -124,12 +124,12 @@ function nameOf(member: number | Address): string {
   return typeof member === 'number' ? String(member) : formatAddress(member);
 }
 
-/** What is told of a change beside whose it was. */
+/** Details for the message that confirms a change. */
 interface Changed {
-  /** Who has answered. */
+  /** The node that responded. */
   readonly node: Address;
   readonly is_here: boolean;
-  /** What `init` and `start` need besides where the cluster has a key. */
+  /** Extra arguments for `init` and `start` if the cluster has a key. */
   readonly secured: readonly string[];
 }
 
@@ -155,7 +155,7 @@ async function change(
   process.exitCode = Exit.Failed;
 }
 
-/** Where others find the node that was asked here, perhaps over the loopback. */
+/** Returns the advertised address of a node that may have been contacted over loopback. */
 async function knownPlaceOf(node: Address, credentials: Credentials | undefined): Promise<Address> {
   const answer = await requestMembers(node, 'list', DEFAULT_TIMEOUT_MS, credentials);
   if (!answer.ok) return node;
@@ -172,7 +172,7 @@ function moved(member: number, address: Address): string {
   );
 }
 
-/** What whoever sits at the new machine types there. */
+/** Returns the instructions for starting the new member. */
 function joining(member: number, address: Address, node: Address, secured: readonly string[]): string {
   const directory = `data/member-${member}`;
   const [here, there] = [address, node].map(formatAddress) as [string, string];

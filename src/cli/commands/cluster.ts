@@ -46,7 +46,7 @@ Node i listens on 127.0.0.1:(base port + i), its data lies in DIR/node-PORT. The
 after that, the same command starts the same cluster again. Ctrl-C ends all nodes. Exit codes: 0 all stopped,
 1 a node failed, 2 wrong usage, 3 a node was refused until somebody has put right what it says.`;
 
-/** `paxosd cluster`: a whole cluster on this machine. */
+/** `paxosd cluster`: runs a local cluster. */
 export function addCluster(program: Command): void {
   const port = wholeNumber(1, MAX_PORT);
   const command = program
@@ -120,7 +120,7 @@ async function runCluster(flags: ClusterFlags): Promise<Exit> {
 
 function startArguments({ directory, http }: NodePlan, index: number, flags: ClusterFlags): string[] {
   const status = ['--data-dir', directory, '--http', formatAddress(http)];
-  // Its ports are this machine's own, and so are those for clients. The log of a kept program takes no requests.
+  // HTTP requests are safe to enable, since all ports are on loopback. With --keep the log accepts none.
   const requests = flags.keep === undefined ? ['--http-requests'] : [];
   return [...status, ...requests, ...nodeArguments(flags), ...keepArguments(flags, index)];
 }

@@ -17,7 +17,7 @@ const SHELLS = { bash: bashCompletion, zsh: zshCompletion, fish: fishCompletion 
   Record<string, (program: Outline) => string>
 >;
 
-/** `paxosd completion`: what a shell needs to complete commands, flags and files. */
+/** `paxosd completion`: prints a shell completion script. */
 export function addCompletion(program: Command): void {
   program
     .command('completion')

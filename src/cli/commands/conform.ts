@@ -31,11 +31,11 @@ interface ClientFlags extends ConformFlags {
 const MAX_JOBS = 64;
 const DEFAULT_JOBS = 4;
 
-/** Longer than a client or an election needs on a busy machine. */
+/** Long enough for a client or an election on a busy machine. */
 const DEFAULT_PATIENCE_MS = 10_000;
 const MAX_PATIENCE_MS = 600_000;
 
-/** What a shell says of a program that SIGINT has ended. */
+/** Conventional exit code after SIGINT. */
 const INTERRUPTED = 130;
 
 const EXAMPLES = `
@@ -48,7 +48,7 @@ Examples:
 docs/how-to/conformance.md says how a program is started and told what to do.
 Exit codes: 0 every rule that must be kept is, 1 one isn't, 2 wrong usage.`;
 
-/** `paxosd conform`: examines programs that others have written from spec.md. */
+/** `paxosd conform`: tests third-party implementations against spec.md. */
 export function addConform(program: Command): void {
   const conform = program
     .command('conform')
@@ -77,7 +77,7 @@ interface AppFlags extends ConformFlags {
   readonly value?: readonly string[];
 }
 
-/** Values that mean nothing to most applications, and have to be answered all the same. */
+/** Most applications do not recognize these values, but must still respond to them. */
 const PLAIN_VALUES = ['one', 'two', 'one', 'three', 'two'];
 
 function addApp(conform: Command): void {

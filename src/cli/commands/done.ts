@@ -22,10 +22,10 @@ Examples:
 Nodes obey from their own machine only, unless started with --allow-remote-done.
 Exit codes: 0 every node stops, 1 one refused or could not be reached.`;
 
-/** A node gives its application and its clients some seconds to end. */
+/** A node waits several seconds for its application and clients during shutdown. */
 const DEFAULT_TIMEOUT_MS = 10_000;
 
-/** An Error is a few hundred bytes; what isn't a node may send anything. */
+/** An Error takes a few hundred bytes. The limit guards against a server that is not a node. */
 const MAX_LINE_BYTES = 64 * 1024;
 
 interface DoneFlags extends AsFlag {
@@ -34,7 +34,7 @@ interface DoneFlags extends AsFlag {
 
 type Outcome = { readonly ok: true } | { readonly ok: false; readonly reason: string };
 
-/** `paxosd done`: tells nodes to stop. */
+/** `paxosd done`: stops nodes. */
 export function addDone(program: Command): void {
   const done = program
     .command('done')
@@ -55,7 +55,7 @@ export function addDone(program: Command): void {
   });
 }
 
-/** Resolves when the node has closed the connection, or has refused, or the time is over. */
+/** Resolves when the node closes the connection or rejects the request, or on timeout. */
 function sendDone(node: Address, timeout_ms: number, credentials: Credentials | undefined): Promise<Outcome> {
   return new Promise((resolve) => {
     const socket = dial(node, credentials);
@@ -72,7 +72,7 @@ function sendDone(node: Address, timeout_ms: number, credentials: Credentials | 
       socket.write(`${encodeMessage({ type: MessageType.Done, ...tokenOf(credentials) }, undefined)}\n`);
     });
     socket.once('error', (error) => {
-      // A node that ends while the message is on its way may reset the connection.
+      // A node that exits while the message is in flight may reset the connection.
       if (has_connected) finish({ ok: true });
       else
         fail(
@@ -100,7 +100,7 @@ function sendDone(node: Address, timeout_ms: number, credentials: Credentials | 
   });
 }
 
-/** Why the node did not obey; a node that is stopping says that too, and is no refusal. */
+/** Returns the reason if the node rejected Done. A `stopping` error is not a rejection. */
 function refusalIn(decoded: Decoded, credentials: Credentials | undefined): string | undefined {
   if (!decoded.ok)
     return "what answers there is not a node's client port; give the address of init's --listen";

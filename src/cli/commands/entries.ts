@@ -30,7 +30,7 @@ Examples:
 All members have to run, and the application has to have died at the entry on the leader, three times in a row. The value stays in
 the log; the client that sent it is told that nothing came of it.${NOTES}`;
 
-/** What is to be logged waits for a majority. */
+/** The decision is a log entry, so it has to wait for a majority. */
 const DEFAULT_TIMEOUT_MS = 20_000;
 
 interface EntryFlags extends AsFlag {
@@ -38,7 +38,7 @@ interface EntryFlags extends AsFlag {
   readonly timeoutMs: number;
 }
 
-/** `paxosd rewrite` and `skip`: what an operator may decide about entries of the log. */
+/** `paxosd rewrite` and `skip`: operator decisions about log entries. */
 export function addEntryCommands(program: Command): void {
   const rewrite = program
     .command('rewrite')
@@ -69,7 +69,7 @@ export function addEntryCommands(program: Command): void {
   });
 }
 
-/** Reads the number of an entry, also as it is shown: 2,612. */
+/** Parses an entry number. Accepts thousands separators as displayed: 2,612. */
 function entryNumber(text: string): number {
   const digits = /^[0-9]{1,3}(,[0-9]{3})+$/.test(text) ? text.replaceAll(',', '') : text;
   if (/^[0-9]{1,15}$/.test(digits)) return Number(digits);

@@ -2,27 +2,28 @@ import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 
 /**
- * By how much the heap may grow between two collections of all of it, in percent of what was alive. The platform would let
- * it grow by more, which answers no more requests and takes a leader under overload some 30 MiB.
+ * Heap growth between full collections, in percent of live data. V8's default is larger: it adds no
+ * throughput and costs an overloaded leader about 30 MiB.
  */
 const HEAP_GROWTH_PERCENT = 150;
 
 /**
- * Room for young objects beyond which it doesn't grow. Node 24 goes up to 128 MB, which answers no more requests and is what
- * takes a leader's memory past 250 MB.
+ * Maximum size of the young generation. Node 24 allows 128 MB, which adds no throughput and pushes a leader's
+ * memory above 250 MB.
  */
 const MAX_YOUNG_BYTES = 48 * 1024 * 1024;
 
 /**
- * Fits the platform's heap to a node that runs for long, in this process.
+ * Tunes the V8 heap for a long-running node.
  *
- * Node's documents warn of flags that change while a process runs. The platform reads these ones anew whenever it collects
- * memory, and lays out none by them. Nor can they be set earlier: a command has no flags of its own, Node takes none of these
- * from `NODE_OPTIONS`, and a second process, with the flags, would cost each node 40 MB.
+ * The Node.js documentation warns against changing flags at run time. These are safe: V8 reads them at each
+ * collection and bases no memory layout on them. They cannot be set earlier, because an npm executable cannot
+ * pass flags to `node`, `NODE_OPTIONS` rejects them, and re-executing with the flags would cost each node 40
+ * MB.
  *
- * Young objects stay young. Where most of a kind outlive a collection, the platform makes them among the old ones from then
- * on. A node keeps its latest entries for a moment and then forgets them: each would lie there, dead, until all of the heap
- * is collected, and keep alive whatever it refers to.
+ * Pretenuring is disabled. V8 allocates directly in the old generation when most objects of an allocation
+ * site survive a collection. A node caches recent entries only briefly, so pretenured entries would retain
+ * memory until the next full collection.
  */
 export function configureHeap(): void {
   setFlagsFromString('--no-allocation-site-pretenuring');
@@ -31,9 +32,9 @@ export function configureHeap(): void {
 }
 
 /**
- * Ends the growth of the room for young objects when it has reached `max_bytes`, and lets it come back there in one step
- * when the platform has shrunk it, as newer ones do after a quiet time. Its largest size can only be given to `node`
- * itself; the factor by which it grows may change while it runs.
+ * Caps the young generation at `max_bytes`, and lets it regrow to that size in one step after V8 has shrunk
+ * it, as newer versions do when idle. The maximum size is a startup flag, but the growth factor can be
+ * changed at run time.
  */
 export function limitYoungSpace(max_bytes: number): void {
   let set = 0;
@@ -46,12 +47,12 @@ export function limitYoungSpace(max_bytes: number): void {
   observer.observe({ entryTypes: ['gc'] });
 }
 
-/** How many times its size the room may be after it has grown once more. */
+/** Returns the largest growth factor that keeps the young generation within `max_bytes`. */
 export function youngGrowth(bytes: number, max_bytes: number): number {
   return Math.max(1, Math.floor(max_bytes / bytes));
 }
 
-/** The room for young objects: two halves, of which one is in use at a time. Infinity where nothing is known of it. */
+/** Returns the size of both semi-spaces of the young generation, or Infinity if V8 does not report it. */
 export function youngSpace_bytes(): number {
   const space = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space');
   return space === undefined ? Infinity : 2 * (space.space_used_size + space.space_available_size);

@@ -3,7 +3,7 @@ import type { Address, AgentStatus } from '../../index.js';
 import type { Credentials } from '../../keys/credentials.js';
 import { explainHttp, fetchText, NOT_A_NODE } from './http-text.js';
 
-/** A status is a few kilobytes; what isn't a node may send anything. */
+/** A status takes a few kilobytes. The limit guards against a server that is not a node. */
 const MAX_BODY_BYTES = 1024 * 1024;
 
 export type StatusResponse =
@@ -22,7 +22,7 @@ const object = (properties: Record<string, object>, optional: readonly string[] 
 
 const snapshot = object({ entry: count, bytes: count, total_bytes: count }, ['total_bytes']);
 
-/** The part of a status that is shown; whatever else a later release says besides is let through. */
+/** Schema of the displayed status fields. Additional fields from later releases are allowed. */
 const SHOWN = object(
   {
     address: { type: 'string' },
@@ -102,7 +102,7 @@ const SHOWN = object(
   ['snapshots', 'security', 'alarms', 'calls'],
 );
 
-/** Loads ajv, which takes longer than asking does, and which no other command needs. */
+/** Imports ajv lazily: loading it takes longer than the request, and no other command needs it. */
 async function newStatusCheck(): Promise<ValidateFunction<AgentStatus>> {
   const { Ajv2020 } = await import('ajv/dist/2020.js');
   return new Ajv2020({ strict: true, allowUnionTypes: true }).compile<AgentStatus>(SHOWN);
@@ -110,7 +110,7 @@ async function newStatusCheck(): Promise<ValidateFunction<AgentStatus>> {
 
 let check: Promise<ValidateFunction<AgentStatus>> | undefined;
 
-/** Asks a node for its status over HTTP. Never rejects: what is wrong, and what to do, is in the answer. */
+/** Fetches a node's /status. Never rejects; a failure is returned with its remedy. */
 export async function fetchStatus(
   target: Address,
   timeout_ms: number,

@@ -4,7 +4,7 @@ import type { Credentials } from '../../keys/credentials.js';
 import { reasonOf } from '../../net/common/dial.js';
 import { printable } from '../../common/logging.js';
 
-/** What HTTP says to those who have to show who they are, and to those who may not. */
+/** Unauthorized and Forbidden. */
 const REFUSALS: ReadonlySet<number | undefined> = new Set([401, 403]);
 
 export const NOT_A_NODE = "what answers there is no paxosd node; give the address of the node's --http";
@@ -12,12 +12,12 @@ const CLIENT_PORT =
   "that is a node's client port; its status is served at the address given with --http, which " +
   '"paxosd cluster" puts 1000 above';
 
-/** The node wants a token, or refuses the one that it got. */
+/** The node requires a token or rejected the one presented. */
 class Refusal extends Error {}
 
 export interface FetchTextOptions {
   readonly timeout_ms: number;
-  /** What isn't a node may send anything. */
+  /** Guards against a server that is not a node. */
   readonly max_bytes: number;
   readonly credentials: Credentials | undefined;
 }
@@ -27,7 +27,7 @@ export interface FetchTextResult {
   readonly body: string;
 }
 
-/** Asks a node over HTTP. Rejects with what `explainHttp` puts into words. */
+/** Sends a GET request to a node. Format rejections with `explainHttp`. */
 export function fetchText(
   { address, port }: Address,
   path: string,
@@ -64,13 +64,13 @@ export function fetchText(
   });
 }
 
-/** What a node says in JSON about why it doesn't answer. */
+/** Extracts the message from a node's JSON error response. */
 export function errorIn(body: string): string {
   const said = JSON.parse(body) as { readonly error?: unknown } | null;
   return typeof said?.error === 'string' ? said.error : body;
 }
 
-/** What went wrong while a node was asked, and what to do. */
+/** Formats a `fetchText` error with its remedy. */
 export function explainHttp(
   error: unknown,
   timeout_ms: number,
@@ -91,7 +91,7 @@ export function explainHttp(
   return `can't be reached (${reasonOf(error)}); is the node running, with --http?`;
 }
 
-/** Whether bytes that are no HTTP look like a node's Error message. */
+/** Whether a non-HTTP response looks like an Error message from a node's client port. */
 function isMessage(bytes: unknown): boolean {
   return bytes instanceof Uint8Array && /^\{"type":16[,}]/.test(Buffer.from(bytes).toString('latin1'));
 }

@@ -21,7 +21,7 @@ import type { AsFlag } from '../arguments/as.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { requestMembers } from './members-request.js';
 
-/** The members may be electing a leader. */
+/** Allows for an election in progress. */
 const JOIN_TIMEOUT_MS = 10_000;
 
 interface InitFlags extends AsFlag {
@@ -45,7 +45,7 @@ Run it once on each node, each time with the other nodes as --peers. To a cluste
 "paxosd add" or "paxosd replace", which print the line with --join.
 Exit codes: 0 made, 1 failed, 2 wrong usage, 3 refused, 6 made but could not be printed.`;
 
-/** `paxosd init`: makes a data directory for a new member. */
+/** `paxosd init`: creates the data directory of a new member. */
 export function addInit(program: Command): void {
   const init = program
     .command('init')
@@ -83,7 +83,7 @@ export function addInit(program: Command): void {
       const member = flags.join?.at(-1);
       if (member !== undefined) {
         requireReachable(self, flags.address === undefined ? '--listen' : '--address');
-        // Whoever has the key needs no client file, and one that the environment names may be of another cluster.
+        // Prefer the cluster key: a credentials file from the environment may belong to another cluster.
         const hasKey = keyring !== undefined && flags.as === undefined;
         const shown = hasKey ? ownCredentials(keyring) : await readCredentials(flags.as);
         const joined = await invitation(self, member, shown, flags.as);
@@ -103,7 +103,7 @@ export function addInit(program: Command): void {
     });
 }
 
-/** Most who make such a cluster expect more of it. */
+/** Users often expect a two-node cluster to tolerate a failure. */
 const TWO_MEMBERS =
   'Two nodes survive no loss: both are needed for every answer. A third node makes a cluster that survives one.';
 
@@ -115,7 +115,7 @@ interface Invitation {
   readonly membership: unknown;
 }
 
-/** A member of a running cluster says how a new one is to begin. */
+/** Requests the new member's id and initial membership from the running cluster. */
 async function invitation(
   self: Address,
   member: Address,

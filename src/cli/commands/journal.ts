@@ -13,10 +13,10 @@ Examples:
 
 It changes nothing and works while the node runs. Exit codes: 0 whole, 1 damaged or unreadable.`;
 
-/** Output is written in parts of about this size: a line at a time would cost more than reading the journal. */
+/** Output is written in chunks, because a write per line would cost more than reading the journal. */
 const CHUNK_LENGTH = 64 * 1024;
 
-/** `paxosd journal`: prints what a node has promised, accepted and learnt, and verifies it. */
+/** `paxosd journal`: prints and verifies a node's journal. */
 export function addJournal(program: Command): void {
   program
     .command('journal')
@@ -36,7 +36,7 @@ export function addJournal(program: Command): void {
     });
 }
 
-/** Hands the journal's lines on in parts, and resolves with what was found. */
+/** Passes the formatted journal to `write` in chunks and resolves with the verification result. */
 async function read(directory: string, write: (text: string) => Promise<void>): Promise<Verification> {
   const lines = printJournal(directory);
   let part = '';
@@ -56,7 +56,7 @@ async function handOver(text: string): Promise<void> {
   await printed();
 }
 
-/** What stands for entries that the journal has given up, or will. */
+/** Lists the snapshots, which replace compacted entries. */
 async function describeSnapshots(directory: string): Promise<string> {
   const entries = await entriesOfSnapshots(disk, directory);
   return entries.length === 0 ? '' : `snapshots: of all entries below ${entries.join(', and below ')}`;

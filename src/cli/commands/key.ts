@@ -25,14 +25,14 @@ const KEY_FILE = 'the file with the key of a cluster';
 
 interface ClientFlags {
   readonly role: Role;
-  /** In seconds since 1970. */
+  /** Expiry in Unix seconds. */
   readonly ends?: number;
   readonly key: string;
   readonly name?: string;
   readonly ca?: string;
 }
 
-/** `paxosd key`: makes and changes the key of a cluster, and what clients need of it. No secret is ever an argument. */
+/** `paxosd key`: manages the cluster key and client credentials. Secrets are never passed as arguments. */
 export function addKey(program: Command): void {
   const key = program
     .command('key')
@@ -143,7 +143,7 @@ function dayToCome(text: string): number {
   throw new InvalidArgumentError('Write a day that is to come, such as 2030-12-31.');
 }
 
-/** The shell makes the file that output goes to, as a rule for every user of the machine to read. */
+/** Restricts a redirected standard output to its owner. Shells usually create the file world-readable. */
 function hideOutput(): void {
   const output = fstatSync(1);
   if (!output.isFile() || (output.mode & 0o007) === 0) return;

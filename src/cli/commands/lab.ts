@@ -14,14 +14,14 @@ Examples:
 
 It ends with Ctrl-C. The page runs in the browser, and speaks to nobody: any web server may have its file.`;
 
-/** Any free port of this machine. */
+/** A free port on loopback. */
 const ANYWHERE: Address = { address: '127.0.0.1', port: '0' };
 
 interface LabFlags {
   readonly http?: Address;
 }
 
-/** `paxosd lab`: the laboratory, for a browser. */
+/** `paxosd lab`: serves the laboratory. */
 export function addLab(program: Command): void {
   program
     .command('lab')
@@ -50,7 +50,7 @@ async function read(file: string): Promise<string> {
   }
 }
 
-/** Serves the laboratory, with something open in it or not, until the process is told to stop. */
+/** Serves the laboratory until a stop signal arrives. `opened` is a scenario or recording to load. */
 export async function openLaboratory(http: Address = ANYWHERE, opened?: string): Promise<void> {
   const { url, close } = await serveLaboratory(http, opened);
   print(

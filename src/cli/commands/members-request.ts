@@ -11,22 +11,22 @@ import { printable } from '../../common/logging.js';
 import { encodeMessage } from '../../wire/codec/encode.js';
 import { MessageReader } from '../../wire/stream/message-reader.js';
 
-/** `npm start` and the pages of docs/ put the first node there. */
+/** The first node's address in `npm start` and in the documentation. */
 export const DEFAULT_NODE = parseAddress('127.0.0.1:7001', 'the usual node');
 
-/** What 31 members say of themselves takes some kilobytes; what isn't a node may send anything. */
+/** A list of 31 members takes a few kilobytes. The limit guards against a server that is not a node. */
 const MAX_LINE_BYTES = 64 * 1024;
 
-/** A leader that hands over while it is asked names the next one; more in a row means that they name each other. */
+/** A leadership transfer adds a redirect. A longer chain indicates a redirect loop. */
 const MAX_REDIRECTS = 4;
 
 export type MembersResponse =
-  /** `node`: who has answered. */
+  /** `node` is the node that responded. */
   | { readonly ok: true; readonly value: string; readonly node: Address }
   /** `is_absent`: the connection failed. `is_refused`: a node responded, but did not execute the request. */
   | { readonly ok: false; readonly error: string; readonly is_absent?: true; readonly is_refused?: true };
 
-/** A refusal says what to do, with the commands for it. */
+/** Long enough for an error that includes recovery commands. */
 const MAX_REFUSAL_LENGTH = 1_000;
 
 const ABSENT = "can't be reached";
@@ -34,12 +34,12 @@ const ABSENT = "can't be reached";
 const NOT_A_NODE = "what answers there is not a node's client port; give the address of init's --listen";
 
 /**
- * Where a node of this machine is looked for if nobody says where one is: at the usual port, of the loopback first. A node that others
- * reach listens at the address of the machine only.
+ * Returns the addresses to try when none is given: the default port on loopback, then on each interface. A
+ * node of a multi-machine cluster listens only on its interface address.
  */
 export function defaultNodes(interfaces = networkInterfaces()): [Address, ...Address[]] {
   const all = Object.values(interfaces).flatMap((addresses = []) => addresses);
-  // One of a single link is of no use without the name of the link.
+  // A link-local address is unusable without a zone id.
   const others = all.filter(({ internal, address }) => !internal && !address.startsWith('fe80:'));
   const hosts = [...others.filter(({ family }) => family === 'IPv4'), ...others].map(
     ({ address }) => address,
@@ -48,8 +48,8 @@ export function defaultNodes(interfaces = networkInterfaces()): [Address, ...Add
 }
 
 /**
- * Asks a node something about the members, and the leader if the node names it; without a node, one of this machine. Never
- * rejects.
+ * Sends an administration request to `node`, or to a local node if undefined, and follows redirects to the
+ * leader. Never rejects.
  */
 export async function requestMembers(
   node: Address | undefined,
@@ -103,7 +103,7 @@ async function askVia(
   return { ok: false, error: 'the nodes name each other as the leader; try again' };
 }
 
-/** The first message that comes, or what was in the way. */
+/** Resolves with the first message received, or with an error text. */
 function askOnce(
   node: Address,
   members: string,

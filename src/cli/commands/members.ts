@@ -21,16 +21,16 @@ Examples:
 
 Exit codes: 0 the node has answered, 1 it has not.`;
 
-/** A node answers within milliseconds, or has a problem. */
+/** A healthy node responds within milliseconds. */
 const DEFAULT_TIMEOUT_MS = 2_000;
 
-/** Between two looks at a change that is awaited. */
+/** Poll interval of `--wait`. */
 const LOOK_MS = 250;
 
-/** A change that takes longer may wait for somebody, who has to hear of it. */
+/** After this delay `--wait` prints why it is waiting, since the change may need operator action. */
 const PATIENCE_MS = 2_000;
 
-/** Between two looks for somebody who watches. */
+/** Poll interval of `--watch`. */
 const WATCH_MS = 1_000;
 
 interface MembersFlags extends AsFlag {
@@ -40,7 +40,7 @@ interface MembersFlags extends AsFlag {
   readonly timeoutMs: number;
 }
 
-/** `paxosd members`: who belongs to the cluster, how each is, and how many may fail. */
+/** `paxosd members`: lists the members, their states and the current fault tolerance. */
 export function addMembers(program: Command): void {
   const members = program
     .command('members')
@@ -79,7 +79,7 @@ export function addMembers(program: Command): void {
         as,
       );
       if (watch) {
-        // Whoever reads it has left, or still has to read what came before.
+        // `printed` applies backpressure, and rejects once the reader has closed the pipe.
         if (text !== shown) print(shown === '' ? text : `\n${text}`);
         await printed();
         shown = text;

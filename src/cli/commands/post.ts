@@ -20,10 +20,10 @@ URL, or localhost, is.
 Exit codes: 0 done (2xx), 65 refused, 1 not known or not yet (no answer, 5xx, 408, 409, 425, 429): try again with the same key,
 2 wrong usage.`;
 
-/** Less than a call may take, so that its reason is told. */
+/** Shorter than the call timeout, so that the specific cause is reported. */
 const TIMEOUT_MS = 50_000;
 
-/** As long as the longest value of a log. */
+/** The maximum size of a log value. */
 const MAX_INPUT_BYTES = 1024 * 1024;
 
 interface PostFlags {
@@ -31,7 +31,7 @@ interface PostFlags {
   readonly inside?: boolean;
 }
 
-/** `paxosd post`: what a call to a URL runs. */
+/** `paxosd post`: the command behind an outbound call to a URL. */
 export function addPost(program: Command): void {
   program
     .command('post')
@@ -49,7 +49,7 @@ export function addPost(program: Command): void {
     });
 }
 
-/** Sends standard input, and prints the answer. */
+/** Posts standard input and prints the response body. */
 export async function postTo({ url, headers: file, inside }: Service): Promise<Exit> {
   const headers = file === undefined ? {} : await readHeaders(file).catch(refuse);
   const key = process.env['PAXOS_CALL'];

@@ -25,12 +25,12 @@ Examples:
 A node keeps what it did in the last minutes, or seconds under full load; "paxosd replay" runs it again.
 Exit codes: 0 written, 1 failed, 2 wrong usage.`;
 
-/** Where "paxosd cluster" has the first node serve HTTP. */
+/** The first node's HTTP address under `paxosd cluster`. */
 const USUAL_HTTP: Address = { address: '127.0.0.1', port: '8001' };
 
 const DEFAULT_TIMEOUT_MS = 60_000;
 
-/** As long as the platform's texts get, about. */
+/** Close to V8's maximum string length. */
 const MAX_RECORDING_BYTES = 500 * 1024 * 1024;
 
 interface RecordFlags extends AsFlag {
@@ -40,7 +40,7 @@ interface RecordFlags extends AsFlag {
   readonly timeoutMs: number;
 }
 
-/** `paxosd record`: writes down what a node has done lately. */
+/** `paxosd record`: saves a node's flight recorder to a file. */
 export function addRecord(program: Command): void {
   const record = program
     .command('record')
@@ -74,7 +74,7 @@ export function addRecord(program: Command): void {
   });
 }
 
-/** A device or a pipe, such as /dev/null, would be gone for the whole machine. */
+/** Renaming over a device or pipe, such as /dev/null, would destroy it for the entire machine. */
 async function requireReplaceable(path: string): Promise<void> {
   const found = await stat(path).catch(() => undefined);
   if (found === undefined || found.isFile()) return;
@@ -102,7 +102,7 @@ function reasonIn(body: string): string {
   }
 }
 
-/** Says whose it is, and when it was made. */
+/** Builds a file name from the node address and the recording time. */
 function newName({ nodes, made }: Recording): string {
   const whose = (nodes[0]?.address ?? 'node').replaceAll(/[^\w.-]+/g, '-');
   return `recording-${whose}-${made.replaceAll(/[^\w.-]/g, '')}.jsonl`;

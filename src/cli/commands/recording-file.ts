@@ -3,7 +3,7 @@ import type { Recording } from '../../recording/recording.js';
 import { readRecording } from '../../recording/text.js';
 import { CommandFailure } from '../terminal/failure.js';
 
-/** Reads a recording that somebody has named. */
+/** Reads and parses a recording. Throws a CommandFailure that names the file. */
 export async function openRecording(path: string): Promise<{ recording: Recording; text: string }> {
   try {
     const text = await readFile(path, 'utf8');
@@ -13,7 +13,7 @@ export async function openRecording(path: string): Promise<{ recording: Recordin
   }
 }
 
-/** How much a recording holds, of whom. */
+/** Summarizes a recording: steps, nodes and duration. */
 export function extentOf({ nodes, steps }: Recording): string {
   const [first, last] = [steps[0], steps.at(-1)];
   const seconds = first === undefined || last === undefined ? 0 : (last.at_ms - first.at_ms) / 1000;

@@ -30,7 +30,7 @@ interface ReplayFlags {
 
 const stepNumber = wholeNumber(0, Number.MAX_SAFE_INTEGER);
 
-/** `paxosd replay`: runs a recording through the core again, and compares. */
+/** `paxosd replay`: replays a recording through the core and compares the effects. */
 export function addReplay(program: Command): void {
   program
     .command('replay')
@@ -82,7 +82,7 @@ async function replay(recording: Recording, flags: ReplayFlags): Promise<Exit> {
   return Exit.Ok;
 }
 
-/** Which steps are printed; undefined: none is. */
+/** Returns the filter for printed steps, or undefined if no flag selects any. */
 function chooser({ step, from, to, grep }: ReplayFlags): ((taken: Replayed) => boolean) | undefined {
   if ([step, from, to, grep].every((flag) => flag === undefined)) return undefined;
   const first = step ?? from ?? 0;

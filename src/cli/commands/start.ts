@@ -34,9 +34,9 @@ export interface StartFlags extends NodeFlags, KeepFlags {
   readonly http?: Address;
   readonly httpRequests?: true;
   readonly logFormat?: 'pretty' | 'json';
-  /** Hidden: the parent is `paxosd cluster`, which wants reports, and without which the node is to end. */
+  /** Hidden. The node reports to its parent, `paxosd cluster`, and stops when the parent exits. */
   readonly supervised?: true;
-  /** Hidden: the parent shows how it goes, as it has the terminal. */
+  /** Hidden. The parent owns the terminal and displays the node's progress. */
   readonly reportProgress?: true;
 }
 
@@ -50,7 +50,7 @@ LOG_LEVEL is one of trace, debug, info (default), warn, error, fatal, silent; th
 SIGINT and SIGTERM stop the node properly, a second one at once. Exit codes: 0 stopped, 1 failed (starting it again may
 help), 2 wrong usage, 3 refused until somebody has put right what it says.`;
 
-/** `paxosd start`: runs a node until it is told to stop. */
+/** `paxosd start`: runs a node until it is stopped. */
 export function addStart(program: Command): void {
   const command = program
     .command('start')
@@ -83,7 +83,7 @@ export function addStart(program: Command): void {
     });
 }
 
-/** Runs the node; resolves with the exit code once it has ended. */
+/** Runs the node and resolves with its exit code. */
 async function start(flags: StartFlags): Promise<Exit> {
   checkKeepFlags(flags);
   configureHeap();
@@ -140,7 +140,7 @@ async function start(flags: StartFlags): Promise<Exit> {
   return ended;
 }
 
-/** Where the person looks who has started the node. */
+/** Selects the progress display: a terminal bar, log lines, or reports to the parent. */
 function displayFor({ reportProgress }: StartFlags, log: Log): Display {
   if (reportProgress !== true) return canDraw() ? barOn(standardError, columnsOfTerminal) : linesIn(log);
   return throttled({
@@ -156,7 +156,10 @@ function endOf(agent: Agent): Promise<Exit> {
   });
 }
 
-/** Stops a running agent properly. One that still recovers has promised and sent nothing: it just ends. */
+/**
+ * Stops a running agent gracefully. During recovery the agent has sent nothing yet, so the process just
+ * exits.
+ */
 function stopper(
   agent: Agent,
   keeper: Keeper | undefined,

@@ -16,7 +16,7 @@ Examples:
 
 Ask the addresses given with --http; "paxosd cluster" prints them. Exit codes: 0 all have answered, 1 not all.`;
 
-/** A node answers within milliseconds, or has a problem. */
+/** A healthy node responds within milliseconds. */
 const DEFAULT_TIMEOUT_MS = 2_000;
 
 interface StatusFlags extends AsFlag {
@@ -24,7 +24,7 @@ interface StatusFlags extends AsFlag {
   readonly timeoutMs: number;
 }
 
-/** `paxosd status`: how nodes are, by their own account. */
+/** `paxosd status`: shows the status that each node reports. */
 export function addStatus(program: Command): void {
   const status = program
     .command('status')

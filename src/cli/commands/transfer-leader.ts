@@ -20,7 +20,7 @@ Clients wait for a moment, and get no error. A node that stops on SIGTERM does t
 Nodes obey from the members' machines only, unless started with --allow-remote-members.
 Exit codes: 0 that member leads, 1 refused or failed; the text says why.`;
 
-/** A leader gives its successor a few of its timeouts. */
+/** The leader waits a few leader timeouts for its successor. */
 const DEFAULT_TIMEOUT_MS = 10_000;
 
 interface TransferFlags extends AsFlag {
@@ -28,7 +28,7 @@ interface TransferFlags extends AsFlag {
   readonly timeoutMs: number;
 }
 
-/** `paxosd transfer-leader`: has another member lead. */
+/** `paxosd transfer-leader`: transfers leadership to another member. */
 export function addTransferLeader(program: Command): void {
   const transfer = program
     .command('transfer-leader')

@@ -8,26 +8,28 @@ import { dial } from '../../net/common/dial.js';
 import { onceConnected } from '../../net/common/hosts.js';
 import { helloLine, parseMessage, ResponseReader, type NodeMessage, type RequestTemplate } from './lines.js';
 
-/** Numbers that may lie between the oldest unanswered request and the next; a power of two above what is in flight. */
+/** Maximum span of unanswered request numbers: a power of two above the in-flight limit. */
 const WINDOW = 2 * MAX_REQUESTS_PER_CLIENT;
 
-/** How long a client waits at least before it tries the next server, or asks again: little beside an election. */
+/** Minimum delay before a reconnect or retry. It is short compared with an election. */
 const MIN_RETRY_MS = 5;
 
-/** Attempts per millisecond of all clients together: more would be a load of their own. */
+/** Limit for all clients together, so that retries do not become a load themselves. */
 const MAX_ATTEMPTS_PER_MS = 2;
 
 export function retryMs(clients: number): number {
   return Math.max(MIN_RETRY_MS, clients / MAX_ATTEMPTS_PER_MS);
 }
 
-/** A server that doesn't take a connection within this is as good as gone. */
+/** A server that takes longer to accept a connection is treated as down. */
 const CONNECT_TIMEOUT_MS = 1_000;
 
-/** Where all clients read into, one after the other: a stream's own events and buffers cost more than the answers do. */
+/**
+ * Read buffer shared by all clients. Stream events and buffers would cost more than parsing the responses.
+ */
 const INPUT = Buffer.allocUnsafeSlow(64 * 1024);
 
-/** Who was found to lead last, and when: a client that looks for the leader after that need not ask others. */
+/** The most recently discovered leader, shared so that other clients can connect to it directly. */
 export interface Found {
   leader: Address | undefined;
   at_ms: number;
@@ -35,34 +37,31 @@ export interface Found {
 
 export interface LoadClientOptions {
   readonly servers: readonly Address[];
-  /** What is shown to them. */
   readonly credentials: Credentials | undefined;
   readonly template: RequestTemplate;
-  /** How long to wait before the next attempt of any kind, on average. */
+  /** Mean delay before a reconnect or retry. */
   readonly retry_ms: number;
-  /** Of all clients of this load. */
+  /** Shared by all clients of the load. */
   readonly found: Found;
   readonly now_ms: () => number;
-  /** The session is open and there is room for requests: for the first time, or again after a reconnect. */
+  /** The session is open and accepts requests, initially or after a reconnect. */
   readonly onReady: (client: LoadClient, is_first: boolean) => void;
-  /** A request was answered. */
   readonly onAnswered: (client: LoadClient, due_ms: number, now_ms: number) => void;
-  /** A request was refused for good. */
+  /** A request failed and will not be retried. */
   readonly onRefused: (client: LoadClient, code: string, due_ms: number, now_ms: number) => void;
-  /** Something that doesn't end a request, by name: an answer to none, a reconnect, an Error after which it asks again. */
+  /** Counts an event that completes no request: an unmatched response, a reconnect, or a retried error. */
   readonly onNote: (name: string) => void;
-  /** What was read at one time was handled; what it set free can be sent. */
+  /** All responses of one read were handled, so the freed slots can be refilled. */
   readonly onTurn: (client: LoadClient) => void;
 }
 
 /**
- * One client of a load: a session that follows the leader and keeps its unanswered requests over reconnects. Requests
- * are numbered from 1; those that are queued in one turn leave in one write.
+ * A load generator's session. It follows the leader and resends unanswered requests after a reconnect.
+ * Requests are numbered from 1, and those queued together are sent in one write.
  */
 export class LoadClient {
-  /** Requests that wait for an answer. */
   in_flight = 0;
-  /** When the present connection was made. */
+  /** When the current connection was established. */
   connected_ms = 0;
   readonly #options: LoadClientOptions;
   readonly #numbers = new Float64Array(WINDOW);
@@ -70,9 +69,9 @@ export class LoadClient {
   #socket: Socket | undefined;
   #timer: NodeJS.Timeout | undefined;
   #server = 0;
-  /** Where the present connection leads. */
+  /** The server of the current connection. */
   #at: Address | undefined;
-  /** When the last connection was given up; the first one is made where the servers begin. */
+  /** When the last connection was lost. The initial value makes the first attempt use `servers[0]`. */
   #lost_ms = Infinity;
   #redirects = 0;
   #had_session = false;
@@ -96,7 +95,7 @@ export class LoadClient {
     if (server !== undefined) this.#connect(server);
   }
 
-  /** Queues a request that was due at `due_ms`; false if there is no room for it now. */
+  /** Queues a request that was due at `due_ms`. Returns false if disconnected or the window is full. */
   queue(due_ms: number): boolean {
     const slot = this.#next_no % WINDOW;
     if (!this.#ready || this.#numbers[slot] !== 0) return false;
@@ -109,7 +108,6 @@ export class LoadClient {
     return true;
   }
 
-  /** Sends what is queued. */
   flush(): void {
     if (this.#output === '') return;
     const output = this.#output;
@@ -154,7 +152,7 @@ export class LoadClient {
     this.#socket = socket;
     this.#at = server;
     this.#timer = setTimeout(() => this.#tryNext(), CONNECT_TIMEOUT_MS);
-    // The node is there: over TLS it has more to do before it can answer, for all clients of this process.
+    // The timeout covers only TCP: TLS handshakes for all clients of this process may take longer.
     socket.once('connect', () => clearTimeout(this.#timer));
     onceConnected(socket, () => {
       this.connected_ms = this.#options.now_ms();
@@ -172,7 +170,7 @@ export class LoadClient {
     if (this.#ready) this.#options.onTurn(this);
   }
 
-  /** When the chunk arrived that is being read. */
+  /** Arrival time of the chunk being parsed. */
   #now_ms = 0;
 
   #tryNext(): void {
@@ -181,7 +179,7 @@ export class LoadClient {
     this.#options.onNote(this.#had_session ? 'reconnect' : 'no-connection');
     this.#server++;
     this.#lost_ms = this.#options.now_ms();
-    // Not all at the same time: the first find out who leads.
+    // Jitter lets the first clients discover the leader for the rest.
     this.#timer = setTimeout(() => this.start(), 2 * Math.random() * this.#options.retry_ms);
   }
 
@@ -191,7 +189,7 @@ export class LoadClient {
     else this.#options.onAnswered(this, due_ms, this.#now_ms);
   }
 
-  /** Ends a request; undefined if there is none of this number. */
+  /** Frees a request's slot and returns its due time, or undefined for an unknown number. */
   #release(no: number): number | undefined {
     const slot = no % WINDOW;
     if (no === 0 || this.#numbers[slot] !== no) return undefined;
@@ -214,7 +212,7 @@ export class LoadClient {
     }
   }
 
-  /** Two nodes that take each other for the leader would send a client to and fro: then it waits a little. */
+  /** Follows a redirect. Backs off if nodes redirect to each other in a loop. */
   #follow(leader: Address): void {
     if (++this.#redirects > this.#options.servers.length) {
       this.#redirects = 0;
@@ -222,7 +220,7 @@ export class LoadClient {
     } else this.#connect(leader);
   }
 
-  /** The session is open, perhaps again: what is unanswered is asked once more, under the same numbers. */
+  /** Resends the unanswered requests under their original numbers once the session is open. */
   #onSession(id: number): void {
     const is_first = !this.#had_session;
     this.#had_session = true;
@@ -241,7 +239,7 @@ export class LoadClient {
     const certainty = Object.hasOwn(ERROR_CODES, code)
       ? ERROR_CODES[code as keyof typeof ERROR_CODES]
       : 'unknown';
-    // Asked again in a session that is forgotten, a request would be refused for ever.
+    // A retry in an expired session would be rejected forever.
     if (no === 0 || code === 'not-connected' || code === 'session-expired') return this.#onTrouble(code);
     if (certainty === 'unknown') return this.#askAgain(no, code);
     const due_ms = this.#release(no);
@@ -249,7 +247,10 @@ export class LoadClient {
     else this.#options.onNote('answer-to-none');
   }
 
-  /** An Error about the connection: a session that is lost can't be gone on with, and its requests end unknown. */
+  /**
+   * Handles a connection-level error. A lost session cannot be resumed, and its requests have unknown
+   * outcomes.
+   */
   #onTrouble(code: string): void {
     this.#options.onNote(code);
     if (code === 'session-expired' || code === 'no-such-session') {
@@ -262,7 +263,10 @@ export class LoadClient {
     this.#tryNext();
   }
 
-  /** It may have happened: the same number again tells. On a connection that is redirected, the answer is a redirect. */
+  /**
+   * Retries a request with an unknown outcome under the same number. A former leader responds with a
+   * redirect.
+   */
   #askAgain(no: number, code: string): void {
     this.#options.onNote(code);
     const socket = this.#socket;

@@ -1,18 +1,18 @@
-/** Sub-buckets of each power of two: a bucket is at most 1/128 of its values wide, so figures are true to 1 %. */
+/** Sub-buckets per power of two. A bucket's width is at most 1/128 of its values, for an error below 1%. */
 const SUB_BITS = 7;
 const SUB_BUCKETS = 2 ** SUB_BITS;
 
-/** Values below this have a bucket of their own. */
+/** Smaller values are recorded exactly. */
 const EXACT_BELOW = 2 * SUB_BUCKETS;
 
-/** More than half an hour in microseconds; longer ones are counted as this. */
+/** About 36 minutes in microseconds. Longer durations are clamped. */
 const MAX_VALUE = 2 ** 31 - 1;
 
 const BUCKETS = EXACT_BELOW + (31 - SUB_BITS - 1) * SUB_BUCKETS;
 
 const US_PER_MS = 1000;
 
-/** What is told of a set of durations, in microseconds; all 0 if there were none. */
+/** Latency statistics in microseconds; all 0 without samples. */
 export interface LatencySummary {
   readonly count: number;
   readonly mean_us: number;
@@ -23,7 +23,7 @@ export interface LatencySummary {
   readonly max_us: number;
 }
 
-/** Counts durations in buckets that widen with the value: recording is two additions, and memory is fixed. */
+/** A log-linear latency histogram with fixed memory and constant recording cost. */
 export class Histogram {
   readonly #counts = new Float64Array(BUCKETS);
   #count = 0;
@@ -43,7 +43,7 @@ export class Histogram {
     if (us > this.#max_us) this.#max_us = us;
   }
 
-  /** The smallest value, to 1 %, that at least this share (0 to 1) of all values doesn't exceed; 0 if there are none. */
+  /** Returns the quantile for `share` (0 to 1) within 1%, or 0 without samples. */
   quantile_us(share: number): number {
     const wanted = Math.max(1, Math.ceil(share * this.#count));
     let seen = 0;

@@ -4,7 +4,7 @@ import { fitsLog } from '../../core/types/value.js';
 
 const NEWLINE = 0x0a;
 
-/** A request's line is these two with its number in between. */
+/** A request line is `before`, the request number, then `after`. */
 export interface RequestTemplate {
   readonly before: string;
   readonly after: string;
@@ -14,12 +14,12 @@ function putOf(key: string, value: string): string {
   return JSON.stringify({ op: 'put', key, value });
 }
 
-/** The most bytes that a value of the key-value application can have under a key, if `most` are logged: the rest frames it. */
+/** Returns the largest value for `key` whose encoded put request fits into `most` bytes. */
 export function maxValueBytes(key: string, most = MAX_LARGE_VALUE_COST): number {
   return most - valueCost(putOf(key, ''));
 }
 
-/** The lines of requests that put a value of `value_bytes` ASCII letters under `key`. */
+/** Returns the template of a put of `value_bytes` ASCII letters. */
 export function putTemplate(key: string, value_bytes: number): RequestTemplate {
   const value = putOf(key, 'v'.repeat(value_bytes));
   if (!fitsLog(value)) throw new RangeError(`a value has at most ${maxValueBytes(key)} bytes`);
@@ -27,31 +27,31 @@ export function putTemplate(key: string, value_bytes: number): RequestTemplate {
   return { before: `{"type":${type},"request":{"no":`, after: `,"value":${JSON.stringify(value)}}}\n` };
 }
 
-/** The lines of reads that get what stands under `key`. */
+/** Returns the template of a read-only get. */
 export function getTemplate(key: string): RequestTemplate {
   const value = JSON.stringify(JSON.stringify({ op: 'get', key }));
   const type = MessageType.ClientRequest;
   return { before: `{"type":${type},"request":{"no":`, after: `,"value":${value}},"read":true}\n` };
 }
 
-/** The line that opens a session, or goes on with one. */
+/** Returns the line that opens a session, or resumes session `id`. */
 export function helloLine(id: number, token?: string): string {
   const type = MessageType.ClientConnectRequest;
   return `${JSON.stringify({ type, ...(id > 0 && { request: { id } }), token })}\n`;
 }
 
-/** The parts of a message that a load needs; zero values where it has none. */
+/** The message fields that the load generator uses. Absent fields have zero values. */
 export interface NodeMessage {
   readonly type: number;
   readonly id: number;
   readonly no: number;
-  /** The code of an Error; '' otherwise. */
+  /** The error code, or '' for other messages. */
   readonly code: string;
   readonly leader_host: string;
   readonly leader_port: number;
 }
 
-/** Reads any message of a node, at leisure; undefined if it is none. */
+/** Slow path that parses any message. Returns undefined for invalid input. */
 export function parseMessage(text: string): NodeMessage | undefined {
   let parsed: unknown;
   try {
@@ -77,16 +77,16 @@ const RESPONSE_START = Buffer.from(`{"type":${MessageType.ClientResponse},`);
 const NO_KEY = Buffer.from('"no":');
 
 export interface LineHandlers {
-  /** A ClientResponse to request `no`. */
+  /** Called for a ClientResponse to request `no`. */
   onResponse(no: number): void;
-  /** A line that is something else. */
+  /** Called for any other line. */
   onOther(text: string): void;
 }
 
 /**
- * Cuts a stream into lines and reads the number out of each ClientResponse without parsing it. Within a JSON text, the
- * bytes `"no":` can only be the key: in a string, a quote has a backslash before it. Where the key was in the last
- * response it usually is in the next one.
+ * Splits a stream into lines and extracts each ClientResponse's request number without parsing the JSON. The
+ * bytes `"no":` can only be the key, because quotes inside strings are escaped. The key's offset in the
+ * previous response is tried first.
  */
 export class ResponseReader {
   readonly #handlers: LineHandlers;
@@ -97,7 +97,7 @@ export class ResponseReader {
     this.#handlers = handlers;
   }
 
-  /** Takes what has come. What it is in may be written over afterwards. */
+  /** Consumes a chunk. The caller may reuse its memory afterwards. */
   push(chunk: Buffer): void {
     const bytes = this.#rest === undefined ? chunk : Buffer.concat([this.#rest, chunk]);
     let start = 0;
@@ -134,7 +134,7 @@ function startsWith(bytes: Buffer, at: number, wanted: Buffer): boolean {
   return true;
 }
 
-/** The digit at a place; −1 if there is none. */
+/** Returns the decimal digit at an offset, or -1. */
 function digitAt(bytes: Buffer, at: number): number {
   const digit = (bytes[at] ?? 0) - 0x30;
   return digit >= 0 && digit <= 9 ? digit : -1;

@@ -4,35 +4,34 @@ import type { Credentials } from '../../keys/credentials.js';
 import { Histogram } from './histogram.js';
 import { getTemplate, putTemplate } from './lines.js';
 
-/** The load gives up if no further session has been opened for this long: more than an election takes. */
+/** The run fails if no further session opens within this time, which exceeds an election. */
 const OPEN_TIMEOUT_MS = 10_000;
 
-/** How long answers that are still out when the load ends are waited for; more than the request timeout of 5 s. */
+/** Wait for outstanding responses at the end of a run. It exceeds the 5 s request timeout. */
 const DRAIN_TIMEOUT_MS = 10_000;
 
-/** Sessions opened at a time: more would overflow the queue in which a system keeps connections to be accepted. */
+/** Limits concurrent connection attempts so that the listen backlog does not overflow. */
 const MAX_OPENING = 100;
 
-/** A client that was refused asks again after this, lest an overload be a busy loop on both sides. */
+/** Delay after a rejection, so that overload does not cause a busy loop on both sides. */
 const REFUSED_PAUSE_MS = 10;
 
-/** The grid on which an open loop's requests are due; timers of the platform have no finer one. */
+/** Scheduling interval of an open loop: the resolution of Node.js timers. */
 const TICK_MS = 1;
 
 /**
- * A request of an open loop that leaves this much after it was due is counted from when it left: the delay is a
- * timer's. Beyond it, it is counted from when it was due, so that a stall isn't hidden by requests that wait for it.
+ * A send delay up to this is timer jitter and is not counted as latency. After a longer delay, latency is
+ * measured from the due time, which avoids coordinated omission.
  */
 const TICK_TOLERANCE_MS = 2;
 
-/** The timeline's buckets. */
 export const TIMELINE_BUCKET_MS = 10;
 
-/** Milliseconds of the clock that all processes of a machine share. */
+/** Offset from `performance.now()` to the monotonic clock that all local processes share. */
 const CLOCK_OFFSET_MS = Number(process.hrtime.bigint() / 1000n) / 1000 - performance.now();
 export const sharedNow_ms = (): number => performance.now() + CLOCK_OFFSET_MS;
 
-/** A load could not be put on the cluster; the message says why. */
+/** The load could not be started. */
 export class LoadError extends Error {
   override readonly name = 'LoadError';
 }
@@ -40,8 +39,8 @@ export class LoadError extends Error {
 type Phase = 'opening' | 'running' | 'draining';
 
 /**
- * Puts requests on a cluster and measures their answers: in a closed loop each client keeps so many requests in flight;
- * in an open loop (`rate_per_s`) requests are due at fixed times, whether earlier ones were answered or not.
+ * Generates requests and measures the responses. In a closed loop each client keeps a fixed number in flight.
+ * In an open loop (`rate_per_s`) requests are due at fixed times, regardless of earlier responses.
  */
 export class Load {
   readonly #plan: LoadPlan;
@@ -66,7 +65,7 @@ export class Load {
   #started_ms = 0;
   #marks: { at_ms: number; resolve: (ms: number) => void }[] = [];
   #stopped = false;
-  /** Ends the present phase. */
+  /** Ends the current phase. */
   #wake: () => void = () => undefined;
 
   constructor(plan: LoadPlan, credentials?: Credentials) {
@@ -92,7 +91,7 @@ export class Load {
     }
   }
 
-  /** Runs the whole plan. Rejects with a LoadError if sessions can't be opened. */
+  /** Runs the plan. Rejects with a LoadError if sessions cannot be opened. */
   async run(): Promise<LoadResult> {
     this.#started_ms = sharedNow_ms();
     try {
@@ -105,19 +104,19 @@ export class Load {
     return this.#result();
   }
 
-  /** Ends the loop early; `run` resolves after what is in flight has been answered. */
+  /** Stops sending. `run` resolves once the requests in flight have completed. */
   stop(): void {
     this.#measure_to_ms = Math.min(this.#measure_to_ms, sharedNow_ms());
     this.#stopped = true;
     this.#wake();
   }
 
-  /** When, by the shared clock, the first answer arrived on a connection that was made after `at_ms`. */
+  /** Resolves with the shared-clock time of the first response on a connection established after `at_ms`. */
   firstAnswerAfter(at_ms: number): Promise<number> {
     return new Promise((resolve) => this.#marks.push({ at_ms, resolve }));
   }
 
-  /** How far it is. */
+  /** Returns the current counters. */
   sample(): LoadSample {
     const out = this.#clients.reduce((sum, { in_flight }) => sum + in_flight, 0);
     return { at_ms: sharedNow_ms(), answered: this.#answered, refused: this.#refusals, in_flight: out };
@@ -163,7 +162,7 @@ export class Load {
     clearInterval(ticker);
   }
 
-  /** Resolves after a time, or when the load is stopped. */
+  /** Resolves after `after_ms`, or when the load is stopped. */
   #end(after_ms: number): Promise<void> {
     return new Promise((resolve) => {
       const timer = Number.isFinite(after_ms) ? setTimeout(resolve, after_ms) : undefined;
@@ -190,7 +189,7 @@ export class Load {
     } else this.#fill(client);
   }
 
-  /** Closed loop: as many requests as the client may have out. */
+  /** Closed loop: refills the client's in-flight requests. */
   #fill(client: LoadClient): void {
     const { rate_per_s, in_flight, requests = Infinity } = this.#plan;
     if (this.#phase === 'running' && rate_per_s === undefined) {
@@ -201,7 +200,7 @@ export class Load {
     client.flush();
   }
 
-  /** Open loop: what is due by now, by turns. What no client has room for stays due. */
+  /** Open loop: distributes the due requests round-robin. Requests that no client can accept remain due. */
   #tick(rate_per_s: number): void {
     const now_ms = sharedNow_ms();
     const wanted = Math.floor(((now_ms - this.#loop_from_ms) * rate_per_s) / 1000);

@@ -3,56 +3,56 @@ import type { LatencySummary } from './histogram.js';
 
 export { formatAddress as addressName } from '../../core/types/address.js';
 
-/** What load to put on which cluster. */
+/** Parameters of a load run. */
 export interface LoadPlan {
   /** Client addresses of some or all nodes. */
   readonly servers: readonly Address[];
-  /** Sessions, each on a connection of its own. */
+  /** Number of sessions, each with its own connection. */
   readonly clients: number;
-  /** Requests that each client has out at a time, from 1 to 128; in an open loop, at most. */
+  /** Requests in flight per client, from 1 to 128. In an open loop this is an upper bound. */
   readonly in_flight: number;
-  /** Size of the value that each request puts, in bytes. */
+  /** Size of each written value. */
   readonly value_bytes: number;
-  /** Requests get what was put under their keys before, and may be answered off the log; absent: they put. */
+  /** Sends read-only gets of previously written keys instead of puts. */
   readonly reads?: boolean;
-  /** Answers during this time aren't measured. */
+  /** Responses during this time are not measured. */
   readonly warm_up_ms: number;
-  /** How long to measure after that; `Infinity`: until `stop`. */
+  /** Duration of the measurement after warm-up. `Infinity` runs until `stop`. */
   readonly measure_ms: number;
-  /** An open loop of this many requests per second, over all clients; absent: a closed loop. */
+  /** Total request rate of an open loop. Absent for a closed loop. */
   readonly rate_per_s?: number;
-  /** A closed loop ends after this many requests; absent: it doesn't. */
+  /** Optional number of requests after which a closed loop ends. */
   readonly requests?: number;
 }
 
 export interface LoadResult {
-  /** How long was measured. */
+  /** Duration of the measurement. */
   readonly seconds: number;
-  /** Answers within that time. */
+  /** Responses during the measurement. */
   readonly answered: number;
   readonly per_second: number;
   readonly latency: LatencySummary;
-  /** How long refusals took. */
+  /** Latency of rejected requests. */
   readonly refused_latency: LatencySummary;
-  /** Requests that were refused for good, by the code of their Error. */
+  /** Requests that failed without a retry, by error code. */
   readonly refused: Readonly<Record<string, number>>;
-  /** Reconnects, answers to nothing, Errors after which was asked again. */
+  /** Counts of reconnects, unmatched responses and retried errors. */
   readonly notes: Readonly<Record<string, number>>;
-  /** Everything from the first request to the last answer, warm-up included. */
+  /** Counts for the entire run, including warm-up. */
   readonly totals: {
     readonly sent: number;
     readonly answered: number;
     readonly refused: number;
-    /** Requests without an answer when the load gave up waiting. */
+    /** Requests still outstanding at the drain timeout. */
     readonly unanswered: number;
   };
-  /** When the load began, by the clock that the machine's processes share. */
+  /** Start time on the shared clock (`sharedNow_ms`). */
   readonly started_ms: number;
-  /** Answers in each TIMELINE_BUCKET_MS since then. */
+  /** Responses per `TIMELINE_BUCKET_MS` since the start. */
   readonly timeline: readonly number[];
 }
 
-/** How far a load is. */
+/** Counters of a running load. */
 export interface LoadSample {
   readonly at_ms: number;
   readonly answered: number;

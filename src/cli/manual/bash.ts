@@ -1,6 +1,6 @@
 import { allOf, type Kind, type Outline } from './outline.js';
 
-/** What is offered where one of these is wanted. The shell looks for files by itself where it is told so. */
+/** Completion command for each kind of argument. With `compopt`, bash completes paths itself. */
 const OFFERS = {
   file: 'compopt -o default',
   directory: 'compopt -o dirnames',
@@ -8,9 +8,9 @@ const OFFERS = {
   text: ':',
 } as const;
 
-/** Completion for bash: one function, which knows by the words before the cursor what may come. */
+/** Generates the bash completion: one function that matches on the words before the cursor. */
 export function bashCompletion(program: Outline): string {
-  // "key show FILE" also looks like "key SOMETHING": the longer one comes first.
+  // Longest path first, because "key show FILE" also matches "key *".
   const commands = allOf(program).sort((a, b) => b.path.length - a.path.length);
   const inner = commands.filter(({ path }) => path.length === 2).map(({ path }) => pattern(path));
   return `# Completion of paxosd for bash: source <(paxosd completion bash)
@@ -53,14 +53,16 @@ function flagNames({ flags }: Outline): string {
   return flags.flatMap(({ names }) => names).join(' ');
 }
 
-/** A command has either others in it or arguments, and those behind the first are of the same kind. */
+/**
+ * A command has either subcommands or arguments. Later arguments are assumed to be of the first one's kind.
+ */
 function firstOffer({ commands, places }: Outline): string {
   return offer(
     commands.length > 0 ? commands.map(({ path }) => path.at(-1) ?? '') : (places[0]?.kind ?? 'text'),
   );
 }
 
-/** Flags with a value, each behind its command, by what is offered for them. */
+/** Generates the cases for flags that take a value, grouped by completion command. */
 function flagCases(commands: readonly Outline[]): string {
   const patterns = new Map<string, string[]>();
   for (const { path, flags } of commands) {

@@ -8,7 +8,7 @@ name, or an IPv6 address in brackets. Exit codes, and where the log goes, are in
 
 This page is made from the commands: \`REWRITE=1 npx mocha --no-config dist/test/cli/manual.test.js\` writes it again.`;
 
-/** The page docs/reference/commands.md. `others`: what further programs of the package say of themselves. */
+/** Generates docs/reference/commands.md. `others` maps the package's other executables to their help. */
 export function commandsPage(
   program: Outline,
   epilogueOf: Epilogues,
@@ -34,7 +34,7 @@ export function commandsPage(
   ].join('\n\n')}\n`;
 }
 
-/** Those that \`start\` and \`cluster\` have in common. */
+/** Returns the flags common to `start` and `cluster`. */
 function sharedFlags(commands: readonly Outline[]): readonly Flag[] {
   const flagsOf = (name: string): readonly Flag[] =>
     commands.find(({ path }) => path[0] === name)?.flags ?? [];
@@ -72,7 +72,7 @@ function tableOf(items: readonly Pick<Flag, 'names' | 'value' | 'help'>[]): stri
   return ['| | |', '| --- | --- |', ...rows].join('\n');
 }
 
-/** Text that is shown as it is, in a cell of a table. */
+/** Escapes text for a Markdown table cell. */
 function textOf(help: string): string {
   return help.replaceAll(/[|<*_]/g, '\\$&');
 }

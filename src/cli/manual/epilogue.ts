@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 
-/** What a command says of itself behind its usage and its flags: examples, and what there is to know beside them. */
+/** Returns the help text that follows a command's usage and flags: its examples and notes. */
 export function epilogueOf(program: Command, path: readonly string[]): string {
   let command = program;
   for (const name of path) {

@@ -1,6 +1,6 @@
 import { allOf, type Flag, type Kind, type Outline } from './outline.js';
 
-/** What comes where one of these is wanted. */
+/** Options of `complete` for each kind of argument. */
 const OFFERS = {
   file: '--force-files',
   directory: "--no-files --arguments '(__fish_complete_directories (commandline -ct))'",
@@ -8,7 +8,7 @@ const OFFERS = {
   text: '--no-files',
 } as const;
 
-/** Completion for fish: a line for each thing that may come, with the command that it belongs to. */
+/** Generates the fish completion: one `complete` line per subcommand, flag and argument. */
 export function fishCompletion(program: Outline): string {
   return `# Completion of paxosd for fish: paxosd completion fish | source
 function __paxosd_in --description 'Whether the words behind paxosd begin so'

@@ -1,20 +1,20 @@
 import type { Argument, Command, Option } from 'commander';
 
-/** What is expected in a place of the command line; a list: one of these words. */
+/** The kind of value that an argument or flag takes. An array lists the allowed choices. */
 export type Kind = 'file' | 'directory' | 'command' | 'text' | readonly string[];
 
 export interface Flag {
   /** Such as `-h` and `--help`. */
   readonly names: readonly string[];
-  /** Such as `<file>`; undefined if nothing comes behind it. */
+  /** Such as `<file>`; undefined for a boolean flag. */
   readonly value: string | undefined;
   readonly kind: Kind;
-  /** With its default, and what else there is to know. */
+  /** Includes the default, choices and environment variable. */
   readonly help: string;
 }
 
 export interface Positional {
-  /** As the usage has it, such as `<dir...>`. */
+  /** As shown in the usage, such as `<dir...>`. */
   readonly term: string;
   readonly name: string;
   readonly kind: Kind;
@@ -22,9 +22,9 @@ export interface Positional {
   readonly is_repeated: boolean;
 }
 
-/** A command as the argument library knows it. */
+/** A command's definition, extracted from commander. */
 export interface Outline {
-  /** The words in front of its own flags; of the whole program none. */
+  /** Subcommand names that lead to this command; empty for the program itself. */
   readonly path: readonly string[];
   readonly usage: string;
   readonly summary: string;
@@ -34,7 +34,7 @@ export interface Outline {
   readonly commands: readonly Outline[];
 }
 
-/** What the placeholders in flags and arguments stand for; all others want a text that nobody can guess. */
+/** Kinds by placeholder. Any other placeholder is free text and is not completed. */
 const KINDS: Readonly<Record<string, Kind>> = {
   file: 'file',
   database: 'file',
@@ -43,7 +43,7 @@ const KINDS: Readonly<Record<string, Kind>> = {
   command: 'command',
 };
 
-/** Lists a command, with what is in it, for those who write of it in another form than its `--help`. */
+/** Describes a command and its subcommands for the generators of documentation and completions. */
 export function outlineOf(command: Command, path: readonly string[] = []): Outline {
   const help = command.createHelp();
   const commands = help.visibleCommands(command);
@@ -62,7 +62,7 @@ export function outlineOf(command: Command, path: readonly string[] = []): Outli
     })),
     commands: commands.map((each) => {
       const inner = outlineOf(each, [...path, each.name()]);
-      // The one that explains the others takes their names.
+      // The argument of `help` is the name of a sibling command.
       const places = inner.places.map((place) => ({ ...place, kind: names }));
       return each.name() === 'help' ? { ...inner, places } : inner;
     }),
@@ -90,7 +90,7 @@ function kindOf(placeholder = ''): Kind {
   return KINDS[placeholder.replaceAll(/[<>]/g, '')] ?? 'text';
 }
 
-/** A command and all that are in it, however deep. */
+/** Returns a command and all its descendants. */
 export function allOf(outline: Outline): Outline[] {
   return [outline, ...outline.commands.flatMap(allOf)];
 }

@@ -1,9 +1,9 @@
 import type { Outline } from './outline.js';
 
-/** What commands print behind their usage and flags, by their names. */
+/** Looks up the examples and notes of the command at `path`. */
 export type Epilogues = (path: readonly string[]) => string;
 
-/** The page `paxosd(1)`, for man: all that the commands say of themselves. */
+/** Generates the man page `paxosd(1)` from the help of all commands. */
 export function manualPage(program: Outline, epilogueOf: Epilogues, version: string): string {
   const lines = [
     '.\\" Made from the commands by "npm run build".',
@@ -39,12 +39,12 @@ function commandLines(outline: Outline, epilogueOf: Epilogues): string[] {
   ];
 }
 
-/** All but the one that explains the others: this page does. */
+/** Returns the subcommands except `help`. */
 function commandsIn({ commands }: Outline): Outline[] {
   return commands.filter(({ path }) => path.at(-1) !== 'help');
 }
 
-/** Arguments and flags, each with its explanation. */
+/** Formats arguments and flags as tagged paragraphs. */
 function itemsOf({ places, flags }: Outline): string[] {
   const items = [
     ...places.map(({ term, help }) => [term, help] as const),
@@ -53,18 +53,18 @@ function itemsOf({ places, flags }: Outline): string[] {
   return items.flatMap(([term, help]) => ['.TP', `.B ${escape(term)}`, text(help)]);
 }
 
-/** Text with lines of its own, such as examples. */
+/** Formats a preformatted block, such as examples. */
 function asItIs(block: string): string[] {
   if (block.trim() === '') return [];
   return ['.PP', '.nf', ...block.trim().split('\n').map(text), '.fi'];
 }
 
-/** A line of text: one that begins with a dot or an apostrophe would be taken for a command. */
+/** Escapes a line. A leading dot or apostrophe would start a roff request. */
 function text(line: string): string {
   return escape(line).replace(/^[.']/, '\\&$&');
 }
 
-/** Characters by their names, so that the page reads the same in every locale, and dashes can be copied. */
+/** Uses roff escapes so that the page renders identically in every locale and dashes can be copied. */
 function escape(line: string): string {
   return line
     .replaceAll('\\', '\\e')

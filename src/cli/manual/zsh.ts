@@ -1,6 +1,6 @@
 import type { Flag, Kind, Outline, Positional } from './outline.js';
 
-/** What the shell's own completion looks for. One space: nothing, and what is wanted is said. */
+/** The `_arguments` action for each kind. A single space displays the placeholder and completes nothing. */
 const ACTIONS = {
   file: '_files',
   directory: '_files -/',
@@ -8,7 +8,7 @@ const ACTIONS = {
   text: ' ',
 } as const;
 
-/** Completion for zsh: a function for each command that has others in it, with what the others take. */
+/** Generates the zsh completion: one function per command that has subcommands. */
 export function zshCompletion(program: Outline): string {
   return `#compdef paxosd
 # Completion of paxosd for zsh: source <(paxosd completion zsh), behind compinit; or as a file _paxosd in $fpath.

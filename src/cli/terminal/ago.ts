@@ -1,7 +1,7 @@
-/** Within this, a member that greets once a second at least is heard all the time. */
+/** Members send a greeting at least once per second, so a healthy one is always shown as "now". */
 const NOW_MS = 1_500;
 
-/** How long ago something was, or for how long it lasts. */
+/** Formats an age or a duration. */
 export function agoText(ms: number | null): string {
   if (ms === null) return 'never';
   if (ms < NOW_MS) return 'now';

@@ -1,38 +1,38 @@
 import { withoutSecrets } from '../../common/secrets.js';
 
-/**
- * The exit codes of every command; README.md ("Exit codes") says what a supervisor makes of them. Those of `kvclient`
- * mean the same where both have them.
- */
+/** Exit codes of all commands. Codes that `kvclient` also uses have the same meaning there. */
 export const Exit = {
   Ok: 0,
-  /** It was asked for properly and could not be done. The same may work later, or when somebody has put a directory right. */
+  /** The command was valid but failed. It may succeed later, or after a data directory is repaired. */
   Failed: 1,
-  /** The command line, an option's value or an environment variable makes no sense. */
+  /** Invalid command line, option value or environment variable. */
   Usage: 2,
-  /** This machine can't run it, however often it is tried. */
+  /** The command cannot run on this machine; retrying does not help. */
   Refused: 3,
-  /** It is done, but what there is to say about it could not be written. */
+  /** The command succeeded, but its output could not be written. */
   Unsaid: 6,
-  /** A service doesn't take what it was sent, and won't later: EX_DATAERR, one of the codes by which the programs of calls say so. */
+  /**
+   * A service permanently rejected the request. This is EX_DATAERR, by which call commands report a
+   * rejection.
+   */
   Declined: 65,
 } as const;
 export type Exit = (typeof Exit)[keyof typeof Exit];
 
-/** Whether a process that ended with this code would end so again, whatever happens meanwhile. */
+/** Whether a restart would fail with the same exit code. */
 export function isPermanent(code: number | null): code is typeof Exit.Usage | typeof Exit.Refused {
   return code === Exit.Usage || code === Exit.Refused;
 }
 
-/** Errors of these names are about what was asked for, not about what happened. */
+/** Names of the errors that map to `Exit.Usage`. */
 const USAGE_ERRORS: ReadonlySet<string> = new Set(['OptionError', 'RangeError']);
 
-/** Something that a command can't do; the message says what, where, and what to do. */
+/** An expected failure of a command. The message names the operation, the cause and the remedy. */
 export class CommandFailure extends Error {
   override readonly name = 'CommandFailure';
 }
 
-/** What went wrong in one line, and with LOG_LEVEL=debug where in the program. Secrets that were typed don't stand there. */
+/** Formats an error as one line, or with its stack if LOG_LEVEL is debug or trace. Secrets are redacted. */
 export function describeFailure(
   error: unknown,
   env: Readonly<Record<string, string | undefined>> = process.env,

@@ -7,10 +7,10 @@ import { table } from './status-table.js';
 
 const HEADINGS = ['ID', 'ADDRESS', 'ROLE', 'STATE', 'BEHIND', 'HEARD', 'RELEASE'];
 
-/** A longer state would make the table wider than terminals are: what it adds to "follows" stands below. */
+/** A longer state would overflow the terminal, so its details are printed below the table. */
 const MAX_STATE_LENGTH = 40;
 
-/** A line for each member, and what they can stand. `has_key`: a command has to say who asks. */
+/** Formats the member table and the fault tolerance. With `has_key`, suggested commands include `--as`. */
 export function membersText(list: MemberList, has_key: boolean): string {
   return `${table([HEADINGS, ...list.members.map(rowOf)])}${outlook(list, has_key)}\n`;
 }

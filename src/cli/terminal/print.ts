@@ -1,10 +1,10 @@
 import { describeError, hasCode } from '../../common/errors.js';
 import { standardOutput } from '../../server/common/output.js';
 
-/** What a command has to say could not be written. */
+/** Standard output could not be written. */
 export class OutputError extends Error {
   override readonly name = 'OutputError';
-  /** Whether the reader has just left, as in `paxosd journal DIR | head`: nobody is to be told then. */
+  /** The reader closed the pipe, as in `paxosd journal DIR | head`. This is not reported as an error. */
   readonly has_no_reader: boolean;
 
   constructor(cause: unknown) {
@@ -15,12 +15,12 @@ export class OutputError extends Error {
   }
 }
 
-/** Writes to standard output; `printed` tells what became of it. */
+/** Writes to standard output. Await `printed` for the result. */
 export function print(text: string): void {
   standardOutput.write(text);
 }
 
-/** Resolves when the reader has everything that was printed; rejects with an OutputError if it never will. */
+/** Resolves when all output is flushed; rejects with an OutputError if a write failed. */
 export async function printed(): Promise<void> {
   await standardOutput.settled().catch((error: unknown) => {
     throw new OutputError(error);

@@ -1,9 +1,8 @@
 import { amountText, type Task } from './task.js';
 
-/** How a task goes. */
 export interface Progress {
   readonly task: Task;
-  /** How much of it was done when it was first seen. */
+  /** The value of `task.done` when the task was first observed. */
   readonly from: number;
   readonly elapsed_ms: number;
 }
@@ -11,13 +10,13 @@ export interface Progress {
 const MAX_BAR_LENGTH = 40;
 const MIN_BAR_LENGTH = 8;
 
-/** One line about a task that fits a terminal of so many columns: with less room it says less. */
+/** Formats progress as the most detailed line that fits into `columns`. */
 export function progressLine(progress: Progress, columns: number): string {
   const { task } = progress;
   const amount = amountText(task);
   const time = timeText(progress);
   const share = shareOf(task);
-  // Some terminals go on to the next line as soon as one is full.
+  // Some terminals wrap as soon as the last column is written.
   const room = columns - 1;
   const bar_length = Math.min(MAX_BAR_LENGTH, room - task.what.length - amount.length - time.length - 4);
   const texts = [
@@ -31,7 +30,7 @@ export function progressLine(progress: Progress, columns: number): string {
   return texts.find((text) => text.length <= room) ?? '';
 }
 
-/** The same in words, for a log. */
+/** Formats progress without a bar, for the log. */
 export function progressText(progress: Progress): string {
   const { task } = progress;
   const share = shareOf(task);
@@ -50,7 +49,7 @@ function bar(share: number, length: number): string {
   return '█'.repeat(full) + '░'.repeat(length - full);
 }
 
-/** How long the rest takes if it goes on as so far; where nobody can tell, how long it has taken. */
+/** Estimates the remaining time at the average rate so far. Falls back to the elapsed time. */
 function timeText({ task: { done, total }, from, elapsed_ms }: Progress): string {
   if (done === undefined || total === undefined || done <= from) return `${durationText(elapsed_ms)} so far`;
   return `${durationText((elapsed_ms * Math.max(0, total - done)) / (done - from))} left`;

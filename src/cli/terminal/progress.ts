@@ -2,26 +2,26 @@ import type { Log } from '../../index.js';
 import { durationText, progressLine, progressText, type Progress } from './progress-text.js';
 import type { Task } from './task.js';
 
-/** What is over sooner is shown on no terminal, and stands in no log. */
+/** Shorter tasks are not displayed or logged. */
 const SHOWN_AFTER_MS = 500;
 const LOGGED_AFTER_MS = 2_000;
 
-/** How often the log says how far something is. */
+/** Interval between progress lines in the log. */
 const LINE_EVERY_MS = 10_000;
 
-/** How often a node is asked how far it is, and what it is busy with if that was nothing before. */
+/** Poll intervals while a task is running and while the node is idle. */
 const LOOK_MS = 250;
 const IDLE_LOOK_MS = 1_000;
 
-/** Where it is shown how a task goes. */
+/** An output for task progress. */
 export interface Display {
-  /** Called whenever the figures have changed. */
+  /** Called on every update. */
   show(progress: Progress): void;
-  /** The task is over, or another one has taken its place. */
+  /** The task has finished or was replaced by another. */
   end(progress: Progress): void;
 }
 
-/** Follows the tasks of a node, one after the other. */
+/** Tracks a node's tasks, one at a time. */
 export class ProgressWatch {
   #progress: Progress | undefined;
   #began_ms = 0;
@@ -33,7 +33,7 @@ export class ProgressWatch {
     private readonly now_ms: () => number = () => performance.now(),
   ) {}
 
-  /** To be called now and then with what the node is busy with. */
+  /** Records the current task, or undefined if the node is idle. */
   update(task: Task | undefined): void {
     if (this.#is_over) return;
     if (task === undefined || task.what !== this.#progress?.task.what) this.end();
@@ -44,7 +44,7 @@ export class ProgressWatch {
     this.display.show(this.#progress);
   }
 
-  /** Looks by itself from now on, until `stop`. */
+  /** Polls for the current task until `stop` is called. */
   follow(look: () => Task | undefined): void {
     const again = (): void => {
       if (this.#is_over) return;
@@ -59,7 +59,7 @@ export class ProgressWatch {
     again();
   }
 
-  /** Nothing is shown any more. */
+  /** Ends the current task and ignores further updates. */
   stop(): void {
     clearTimeout(this.#timer);
     this.end();
@@ -74,10 +74,10 @@ export class ProgressWatch {
   }
 }
 
-/** How often a bar is drawn, at most. */
+/** Minimum interval between redraws. */
 const DRAWN_EVERY_MS = 100;
 
-/** Passes on what lasts, and no more of it than one can read. */
+/** Suppresses short tasks and limits the update rate. */
 export function throttled(display: { show(progress: Progress): void; end(): void }): Display {
   let next_ms = SHOWN_AFTER_MS;
   return {
@@ -93,12 +93,12 @@ export function throttled(display: { show(progress: Progress): void; end(): void
   };
 }
 
-/** A terminal whose last line can be kept for something that stays below all that is written there. */
+/** A terminal line that stays below all other output. */
 export interface StatusLine {
   set footer(text: string);
 }
 
-/** A bar at the bottom of a terminal, without colours. */
+/** Displays progress as an uncoloured bar on the status line. */
 export function barOn(bottom: StatusLine, columns: () => number): Display {
   return throttled({
     show: (progress) => (bottom.footer = progressLine(progress, columns())),
@@ -106,7 +106,7 @@ export function barOn(bottom: StatusLine, columns: () => number): Display {
   });
 }
 
-/** Lines of the log: when a task turns out to take long, now and then, and when it is over. */
+/** Logs progress once a task proves slow, periodically after that, and on completion. */
 export function linesIn(log: Log): Display {
   let next_ms = LOGGED_AFTER_MS;
   return {

@@ -2,28 +2,28 @@ import { spawn } from 'node:child_process';
 import type { Log } from '../../index.js';
 
 /**
- * Hands each line on. Node opens no datagram socket by a name, which is what systemd listens to; a shell that waits costs
- * next to nothing, and starts the little program without a copy of the node.
+ * Forwards each input line to systemd-notify, because Node.js cannot open the Unix datagram socket that
+ * systemd listens on. An idle shell costs little and avoids forking the node for each notification.
  */
 const MESSENGER = `command -v systemd-notify >/dev/null || exit 127
 while read -r states; do systemd-notify $states; done`;
 
-/** So often within the time after which it takes the node for hung. */
+/** Watchdog notifications per watchdog timeout. */
 const SIGNS_PER_LIMIT = 3;
 
-/** How often it is told where it expects no signs of life. */
+/** Notification interval if no watchdog is configured. */
 const SIGN_MS = 10_000;
 
-/** What tells systemd how a service of `Type=notify` is. */
+/** Reports the state of a `Type=notify` service to systemd. */
 export interface ServiceManager {
-  /** It serves; from now on systemd wants signs of life, if the unit has a `WatchdogSec`. */
+  /** Reports readiness and starts the watchdog notifications (`WatchdogSec`). */
   started(): void;
   stops(): void;
 }
 
 /**
- * Finds out whether systemd has started this process, and waits for word. The variables are taken out of the environment:
- * the application, which inherits it, has nothing to say there.
+ * Returns a notifier if systemd started this process and expects notifications. Removes the variables from
+ * the environment so that the application does not inherit them.
  */
 export function serviceManager(log: Log, env: NodeJS.ProcessEnv = process.env): ServiceManager | undefined {
   const { NOTIFY_SOCKET, WATCHDOG_USEC, WATCHDOG_PID = `${process.pid}` } = env;
@@ -42,11 +42,11 @@ export function serviceManager(log: Log, env: NodeJS.ProcessEnv = process.env): 
     if (code === 127) complain('there is no systemd-notify; have Type=exec in the unit, without WatchdogSec');
   });
   messenger.stdin.on('error', () => undefined);
-  // It ends with this process, and never holds it up.
+  // The shell exits with this process and must not keep it alive.
   messenger.unref();
   const limit_ms = WATCHDOG_PID === `${process.pid}` ? Number(WATCHDOG_USEC ?? 0) / 1000 : 0;
-  // Before version 246 systemd disregards what came from a process that has ended meanwhile, as systemd-notify does: so each
-  // sign says again that the node is ready. A systemd that knows it already takes no notice.
+  // systemd before 246 drops a notification whose sender has already exited, as systemd-notify may have. Each
+  // watchdog notification therefore repeats the state; duplicates are ignored.
   let state = 'READY=1';
   const say = (states: string): unknown => messenger.stdin.writable && messenger.stdin.write(`${states}\n`);
   return {

@@ -3,10 +3,10 @@ import { basename, delimiter, dirname, isAbsolute, join, relative, resolve } fro
 import { CLIENT_VARIABLE } from '../../keys/credentials.js';
 import { packageFolder } from '../../server/common/version.js';
 
-/** The built command itself, to be run by `process.execPath`. */
+/** Path of the built executable, to be run with `process.execPath`. */
 export const SCRIPT = join(packageFolder(), 'dist/src/cli/paxosd.js');
 
-/** A command as it can be pasted into a shell. */
+/** Joins arguments into a quoted shell command. */
 export function commandLine(words: readonly string[]): string {
   return words.map(quote).join(' ');
 }
@@ -15,7 +15,7 @@ function quote(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 }
 
-/** What to type in this folder to run paxosd as it runs now. */
+/** Returns the command that runs this installation of paxosd from the current directory. */
 export function ownCommand(): string[] {
   const script = process.argv[1] ?? SCRIPT;
   if (basename(script) === 'paxosd') return installed('paxosd', script);
@@ -23,8 +23,8 @@ export function ownCommand(): string[] {
 }
 
 /**
- * What a node has said, with its commands as they can be typed here: by `as`, the client file that this command was given, or that of
- * the environment.
+ * Rewrites the commands in a node's message so that they can be pasted here. The `--as FILE` placeholder is
+ * replaced by `as`, or dropped if the environment names a credentials file.
  */
 export function asTyped(text: string, as: string | undefined, env = process.env): string {
   const known = as === undefined ? '' : ` --as ${quote(as)}`;
@@ -35,37 +35,39 @@ export function asTyped(text: string, as: string | undefined, env = process.env)
   });
 }
 
-/** What to type in this folder to run the key-value client that lies beside this command. */
+/** Returns the command that runs this installation's `kvclient` from the current directory. */
 export function clientCommand(): string[] {
   const script = process.argv[1] ?? SCRIPT;
   if (basename(script) === 'paxosd') return installed('kvclient', join(dirname(script), 'kvclient'));
   return ['npx', 'kvclient'];
 }
 
-/** A command that npm has installed: for everybody, for the project of this folder, or somewhere else. */
+/**
+ * Returns the command for an executable that npm installed globally, in the current project, or elsewhere.
+ */
 function installed(name: string, script: string): string[] {
   if (isOnPath(name, script)) return [name];
   const project = /^(.*)\/node_modules\/\.bin\/[^/]+$/.exec(resolve(script))?.[1];
-  // In a checkout npx runs the package that is there, by a link elsewhere.
+  // In a checkout, npx runs the local package through a link in its cache.
   const isOwn = project !== undefined && basename(dirname(project)) === '_npx' && isWithin(packageFolder());
   if (isOwn || (project !== undefined && isWithin(project))) return ['npx', name];
   return [nearby(script)];
 }
 
-/** Whether this folder is `folder` or lies below it. */
+/** Whether the current directory is `folder` or inside it. */
 function isWithin(folder: string): boolean {
   const way = relative(folder, '');
   return way === '' || !(way.startsWith('..') || isAbsolute(way));
 }
 
-/** A path as short as it gets: relative if it lies below the current folder. */
+/** Makes a path relative if it is inside the current directory. */
 function nearby(path: string): string {
   const short = relative('', path);
   if (short === '' || short.startsWith('..') || isAbsolute(short)) return path;
   return short.includes('/') ? short : `./${short}`;
 }
 
-/** Whether typing `name` runs `path`: in a terminal, where the folders are missing that npm and npx put in front. */
+/** Whether `name` resolves to `path` in the user's shell, ignoring the PATH entries that npm and npx add. */
 function isOnPath(name: string, path: string): boolean {
   const folders = (process.env['PATH'] ?? '').split(delimiter);
   for (const folder of folders.filter((one) => !one.endsWith('/node_modules/.bin'))) {

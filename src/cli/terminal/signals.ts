@@ -3,8 +3,8 @@ import { Exit } from './failure.js';
 import { is_on_terminal } from './terminal.js';
 
 /**
- * One Ctrl-C may arrive twice, from the terminal and handed on by npm; a signal this much later is a person who has
- * lost patience.
+ * One Ctrl-C may arrive twice, from the terminal and forwarded by npm. Only a signal after this interval
+ * counts as a second request.
  */
 const SAME_WISH_MS = 500;
 
@@ -13,8 +13,8 @@ export interface SignalSource {
 }
 
 /**
- * Calls `stop` at the first signal that asks for the end, and `force` at a later one. SIGHUP is such a signal where it
- * means that the terminal is gone. Source, clock and terminal can be others in tests.
+ * Calls `stop` on the first termination signal and `force` on a later one. SIGHUP counts only if the process
+ * has a terminal. The remaining parameters are for tests.
  */
 export function onStopSignals(
   stop: (signal: string) => void,
@@ -37,8 +37,8 @@ export function onStopSignals(
 }
 
 /**
- * Lets the process live through the signals by which other servers open their log anew, read their settings again or
- * say how they are; the platform would end it, or open a port for debuggers. `tell` gets a sentence about each.
+ * Ignores the signals that other servers use to reopen logs, reload settings or dump status. By default
+ * Node.js would exit or open a debugger port. Each signal is reported through `report`.
  */
 export function ignoreOtherSignals(
   tell: (text: string) => void,
@@ -53,23 +53,23 @@ export function ignoreOtherSignals(
 }
 
 /**
- * A write beyond the file size that the process may have (`ulimit -f`) fails like one on a full disk, and the journal
- * says so. Without a listener of its own, the process would be ended by the signal that comes with it wherever a small
- * file was replaced before: what replaces them listens meanwhile, and leaves the signal to the system afterwards.
+ * Makes a write beyond `ulimit -f` fail like one on a full disk, which the journal reports. Without this
+ * handler SIGXFSZ would kill the process after any atomic file replacement, because write-file-atomic
+ * installs a temporary handler and restores the default action afterwards.
  */
 export function ignoreFileSizeSignal(): void {
   process.on('SIGXFSZ', () => undefined);
 }
 
-/** The platform's own warnings go to the log: it would write them itself, and wait for a reader that hangs. */
+/** Routes Node.js warnings to the log. The default handler would block on a stalled standard error. */
 export function logWarnings(logger: Logger): void {
   process.removeAllListeners('warning');
   process.on('warning', ({ name, message }) => logger.warn({ code: 'platform' }, `${name}: ${message}`));
 }
 
 /**
- * An error that nobody caught leaves the process in a state that nobody has thought about: it says so and ends.
- * Rejections that nobody handles arrive here too. `record`: writes down what led there.
+ * Logs an uncaught exception or unhandled rejection and exits, since the process state is then undefined.
+ * `record` saves the flight recorder.
  */
 export function exitOnUncaught(logger: Logger, record: (why: string) => void = () => undefined): void {
   process.on('uncaughtException', (error: unknown) => {

@@ -22,7 +22,7 @@ const NODE_HEADINGS = [
 const KEPT_HEADINGS = ['NODE', 'PORT', 'KEPT', 'SIZE', 'RUNS ON', 'EPOCH', 'SINCE', 'HELD BACK, P50, P99'];
 const PEER_HEADINGS = ['NODE', 'HEARD PEER', 'WHEN', 'LAST MESSAGE'];
 
-/** Tables for people: a line per node, and a line for each peer of each; below them, what is wrong. */
+/** Formats the tables of nodes and their peers, followed by any problems. */
 export function statusText(nodes: readonly AgentStatus[]): string {
   const peers = nodes.flatMap((node) => node.peers.map((peer) => peerRow(node, peer)));
   const chosen = Math.max(
@@ -37,14 +37,14 @@ export function statusText(nodes: readonly AgentStatus[]): string {
   return tables.join('\n');
 }
 
-/** What the leader says of versions of the application that differ, or else the first node that knows of some. */
+/** Returns the leader's report on differing application versions, or else that of the first node with one. */
 function versionsOf(nodes: readonly AgentStatus[]): string[] {
   const knowing = nodes.filter(({ versions = [] }) => versions.length > 0);
   const { versions = [] } = knowing.find(({ role }) => role === 'leader') ?? knowing[0] ?? {};
   return versions.flatMap((text) => text.split('\n'));
 }
 
-/** What the application is to hear later, and whom it has called, as its leader's node says. */
+/** Returns the pending alarms and outbound calls, which the leader reports. */
 function laterOf(nodes: readonly AgentStatus[]): string[] {
   return nodes.flatMap(({ alarms = NO_ALARMS, calls }) => {
     const parts = [alarmsText(alarms, Date.now()), callsText(calls?.open ?? [])].filter(
@@ -54,7 +54,7 @@ function laterOf(nodes: readonly AgentStatus[]): string[] {
   });
 }
 
-/** Why a node isn't ready, whose votes it doesn't count, and what it is busy with. */
+/** Lists why a node is not ready, the members it rejects, its current task, and other warnings. */
 function troublesOf(node: AgentStatus): string[] {
   const { address, reason, peers, kept } = node;
   const refused = peers.flatMap((peer) =>
@@ -71,7 +71,7 @@ function troublesOf(node: AgentStatus): string[] {
   ];
 }
 
-/** Who could listen or speak where nobody but members and clients should. */
+/** Lists security warnings: unauthenticated or unencrypted access, and use of an old key. */
 function opennessOf({ address, security }: AgentStatus): string[] {
   if (security === undefined) return [];
   const { key, is_open, unsealed, keys, plain, anonymous } = security;
@@ -86,7 +86,7 @@ function opennessOf({ address, security }: AgentStatus): string[] {
   ];
 }
 
-/** `chosen`: how many entries anyone knows chosen, as far as these nodes have heard. */
+/** `chosen` is the highest commit index known to any of the listed nodes. */
 function nodeRow(node: AgentStatus, chosen: number): string[] {
   const { entries, journal } = node;
   return [
@@ -105,7 +105,7 @@ function nodeRow(node: AgentStatus, chosen: number): string[] {
   ];
 }
 
-/** What the log has given up, and what has taken its place. */
+/** Describes the start of the compacted log and the newest snapshot. */
 function compactionOf({ snapshots }: AgentStatus): string {
   if (snapshots === undefined) return '';
   const newest = snapshots.kept.at(-1);
@@ -113,7 +113,7 @@ function compactionOf({ snapshots }: AgentStatus): string {
   return newest === undefined ? from : `${from}, snapshot of ${newest.entry} (${sizeText(newest.bytes)})`;
 }
 
-/** A node that keeps a program has one line of it, as it sees that program. */
+/** Returns the node's row for the managed program (`--keep`), if it has one. */
 function keptRow({ address, kept }: AgentStatus): string[][] {
   if (kept === undefined) return [];
   const { ports, file, bytes, runs_on, epoch, since_ms, held_back } = kept;
@@ -142,10 +142,10 @@ function appText(app: AppSummary): string {
   return parts.join(', ');
 }
 
-/** Of what a node says that is wrong. */
+/** Limit for a problem description received from a node. */
 const MAX_LINE_LENGTH = 1_000;
 
-/** Columns as wide as their widest cell. Cells come from elsewhere and are made printable. */
+/** Formats aligned columns. Cells are untrusted, so they pass through `printable`. */
 export function table(rows: readonly (readonly string[])[]): string {
   const cells = rows.map((row) => row.map((cell) => printable(cell)));
   const widths = (cells[0] ?? []).map((_, i) => Math.max(...cells.map((row) => row[i]?.length ?? 0)));

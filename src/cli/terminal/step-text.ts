@@ -7,7 +7,7 @@ import { isEvent, type RecordedStep } from '../../recording/recording.js';
 import type { Replayed } from '../../recording/replay.js';
 import { traceEffect, traceEvent } from '../../driver/trace.js';
 
-/** What happened in a step, in the words of the log at `debug`: first what came, and indented what came of it. */
+/** Formats a step as in the debug log: the event, then its effects, indented. */
 export function linesOfStep({ step, effects, failure }: Replayed): string[] {
   const came = isEvent(step) ? linesOfEvent(step.event) : [`goes on from another state: ${step.cause}`];
   const failed = failure === undefined ? [] : [`fails: ${failure.message}`];
@@ -16,7 +16,7 @@ export function linesOfStep({ step, effects, failure }: Replayed): string[] {
   );
 }
 
-/** When and where a step was taken. */
+/** Formats a step's index, time and node. */
 export function headOfStep(
   index: number,
   { node, at_ms }: RecordedStep,
@@ -36,7 +36,7 @@ export function lineOfEffect(effect: Effect): string {
   return collect((log) => traceEffect(log, effect))[0] ?? lineOfPlain(effect);
 }
 
-/** What was recorded of an effect. */
+/** Describes a recorded effect, of which only a digest is stored. */
 export function lineOfDigest(digest: Digest | undefined): string {
   return digest === undefined ? 'nothing more' : `${kindOf(digest)}, with other figures or at another place`;
 }
@@ -49,7 +49,7 @@ function collect(trace: (log: Log) => void): string[] {
   return lines;
 }
 
-/** Of what the log doesn't speak of. */
+/** Fallback for events and effects that the debug log omits. */
 function lineOfPlain(thing: { readonly type: string }): string {
   const figures = Object.entries(thing).flatMap(([name, held]: [string, unknown]) => {
     const isPlain = typeof held === 'string' || typeof held === 'number' || typeof held === 'boolean';
@@ -58,12 +58,12 @@ function lineOfPlain(thing: { readonly type: string }): string {
   return [thing.type, ...figures].join(' ');
 }
 
-/** Steps count agents from 0, as the log at `debug` does; `paxosd members` names them by their ids. */
+/** Steps and the debug log number agents from 0; member ids start at 1. */
 function who(agent: number): string {
   return `agent ${agent} (member ${agent + 1})`;
 }
 
-/** What an agent is, in a line. */
+/** Summarizes an agent's state in one line. */
 export function lineOfState({ acceptor, learner, proposer, election }: AgentState): string {
   const { reign, candidate } = proposer;
   const leads =

@@ -1,26 +1,26 @@
 import type { AgentStatus } from '../../index.js';
 
-/** Something that takes a node its time. */
+/** A long-running activity of a node. */
 export interface Task {
-  /** As a sentence about the node, without its name. */
+  /** A description such as "reading the journal". */
   readonly what: string;
   readonly unit: 'bytes' | 'entries';
-  /** Of its lines in the log, if not `progress`. */
+  /** The log code; `progress` by default. */
   readonly code?: string;
-  /** Absent: nobody can tell. */
+  /** Absent if unknown. */
   readonly done?: number | undefined;
   readonly total?: number | undefined;
 }
 
-/** A node that starts reads all that it has written down. */
+/** The task of reading the journal at startup. */
 export function recovery(done: number, total: number): Task {
   return { what: 'reads its journal', unit: 'bytes', done, total, code: 'recovering' };
 }
 
-/** Who lacks less has it within a moment. */
+/** A smaller backlog is cleared too quickly to display. */
 const LEAST_ENTRIES = 4096;
 
-/** What a node is busy with before it is of full use, if anything: a state or a part of the log that it, or its application, lacks. */
+/** Returns the node's catch-up task, if any: receiving, loading or applying a snapshot or log entries. */
 export function taskOf({ snapshots, entries, app }: AgentStatus): Task | undefined {
   const coming = snapshots?.coming;
   if (coming)
@@ -39,13 +39,13 @@ export function taskOf({ snapshots, entries, app }: AgentStatus): Task | undefin
 const KIB = 1024;
 const SIZES = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
 
-/** A number of bytes in the unit that suits it. */
+/** Formats a size with a binary unit. */
 export function sizeText(bytes: number): string {
   const power = Math.min(SIZES.length - 1, Math.max(0, Math.floor(Math.log(bytes) / Math.log(KIB))));
   return `${Number((bytes / KIB ** power).toFixed(1))} ${SIZES[power] ?? ''}`;
 }
 
-/** How much of how much is done, as far as that is known. */
+/** Formats the completed and total amounts, as far as they are known. */
 export function amountText({ unit, done, total }: Task): string {
   const text = (count: number): string => (unit === 'bytes' ? sizeText(count) : count.toLocaleString('en'));
   const noun = unit === 'bytes' ? '' : ` ${unit}`;
