@@ -14,5 +14,5 @@ export function checkPlatform(version = process.versions.node): string | undefin
   const is_old_enough = major === old.major && minor >= old.minor;
   const is_recent = major > recent.major || (major === recent.major && minor >= recent.minor);
   if (is_old_enough || is_recent) return undefined;
-  return `needs Node ${old.major}.${old.minor} or a later 20, or ${recent.major}.${recent.minor} or later; this is ${version}`;
+  return `requires Node ${old.major}.${old.minor} or a later 20.x, or ${recent.major}.${recent.minor} or later; found ${version}`;
 }

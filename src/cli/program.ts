@@ -30,28 +30,28 @@ import { addTransferLeader } from './commands/transfer-leader.js';
 
 const EXAMPLES = `
 Examples:
-  paxosd cluster --nodes 3 --base-port 7001 --data-dir data --app kvapp   a whole cluster here
-  paxosd status 8001 8002 8003                                            how it is
-  paxosd init --listen 127.0.0.1:7001 --data-dir data/single              once per node
-  paxosd start --data-dir data/single --app kvapp                         run a node by hand
+  paxosd cluster --nodes 3 --base-port 7001 --data-dir data --app kvapp   run a local cluster
+  paxosd status 8001 8002 8003                                            show node status
+  paxosd init --listen 127.0.0.1:7001 --data-dir data/single              create a data directory
+  paxosd start --data-dir data/single --app kvapp                         run one node
 
-Every command explains itself: paxosd COMMAND --help`;
+Run "paxosd COMMAND --help" for the options of a command.`;
 
 /** Builds the command tree. On a usage error, parsing prints the message and throws a CommanderError. */
 export function createProgram(): Command {
   const program = new Command('paxosd')
     .description(
-      'Replicates any program over several machines: a Multi-Paxos log that speaks plain JSON lines.',
+      'Replicate a deterministic application or an unmodified SQLite program with Multi-Paxos and automatic failover.',
     )
     .version(VERSION, '-V, --version', 'print the version')
-    .helpOption('-h, --help', 'explain')
-    .helpCommand('help [command]', 'explain a command')
+    .helpOption('-h, --help', 'show help')
+    .helpCommand('help [command]', 'show help for a command')
     .configureOutput({
       writeOut: print,
       writeErr: (text) => standardError.write(text),
       outputError: (text, write) => write(withoutSecrets(text.replace(/^error: /, 'paxosd: '))),
     })
-    .showHelpAfterError('(paxosd --help explains; paxosd COMMAND --help a single command)')
+    .showHelpAfterError('(run "paxosd --help" or "paxosd COMMAND --help" for usage)')
     .exitOverride()
     .addHelpText('after', EXAMPLES);
   addInit(program);

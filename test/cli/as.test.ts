@@ -53,7 +53,7 @@ describe('paxosd --as', function () {
     const ports = ['--base-port', String(base), '--http-base-port', String(base + 3)];
     const where = ['--data-dir', path('data'), '--key', path('cluster.key')];
     cluster = launch(['cluster', '--nodes', String(nodes), ...ports, ...where, ...QUICK, '--app', 'kvapp']);
-    const isReady = (): true | undefined => cluster.stdout.includes('Ctrl-C ends all nodes.') || undefined;
+    const isReady = (): true | undefined => cluster.stdout.includes('Ctrl-C stops all nodes.') || undefined;
     await cluster.until('the end of its beginning', isReady);
   }
 
@@ -91,8 +91,12 @@ describe('paxosd --as', function () {
     const refused = await say(run('done', String(base), ...reader));
     expect(refused.code).to.equal(1);
     expect(refused.stderr).to.include('this needs role operate');
-    expect((await say(run('members', String(base)))).stderr).to.include('name a client file: --as FILE');
-    expect((await say(run('status', String(base + 3)))).stderr).to.include('name a client file: --as FILE');
+    expect((await say(run('members', String(base)))).stderr).to.include(
+      'specify a credentials file: --as FILE',
+    );
+    expect((await say(run('status', String(base + 3)))).stderr).to.include(
+      'specify a credentials file: --as FILE',
+    );
     const env = { PAXOSD_CLIENT: path('operate') };
     expect((await say(runWith(env, 'done', String(base)))).stdout).to.include('stops');
     expect((await cluster.ended).code).to.equal(0);
@@ -158,7 +162,7 @@ describe('paxosd without --as', () => {
       ]) {
         const { code, stderr } = await run(...words.map(String));
         expect({ code, stderr }).to.deep.include({ code: 1 });
-        expect(stderr).to.include('a token').and.include('name a client file: --as FILE');
+        expect(stderr).to.include('a token').and.include('specify a credentials file: --as FILE');
       }
     } finally {
       http.close();

@@ -49,7 +49,7 @@ describe('paxosd cluster', function () {
   /** The cluster, when it has said everything that it says at the start. */
   async function running(...flags: readonly string[]): Promise<Program> {
     const cluster = launch([...words, ...flags]);
-    await said(cluster, /Ctrl-C ends all nodes\./);
+    await said(cluster, /Ctrl-C stops all nodes\./);
     return cluster;
   }
 
@@ -102,7 +102,7 @@ describe('paxosd cluster', function () {
     const cluster = await running();
     expect((await run('done', String(base))).code).to.equal(0);
     expect(await cluster.ended).to.deep.equal({ code: 0, signal: null });
-    expect(cluster.stdout).to.include('has stopped.').and.include('No node is left.');
+    expect(cluster.stdout).to.include(' stopped.').and.include('All nodes have exited.');
   });
 
   it('reports a death, the new leader, and the command that brings the dead back', async () => {
@@ -117,7 +117,7 @@ describe('paxosd cluster', function () {
     const second = await cluster.until('a second leader', () => leadersOf(cluster)[1]);
     expect(second).not.to.equal(leader);
 
-    const [, command = ''] = await said(cluster, /type in another terminal:\n {2}(.* start .*)$/m);
+    const [, command = ''] = await said(cluster, /run in another terminal:\n {2}(.* start .*)$/m);
     expect(command)
       .to.include(`--http 127.0.0.1:`)
       .and.include('--app kvapp')
@@ -132,7 +132,7 @@ describe('paxosd cluster', function () {
     const cluster = await running('--restart');
     const [first, second] = nodesOf(cluster);
     process.kill(first!.pid, 'SIGKILL');
-    await said(cluster, /^Starts 127\.0\.0\.1:\d+ again in \d+ ms\.$/m);
+    await said(cluster, /^Restarting 127\.0\.0\.1:\d+ in \d+ ms\.$/m);
     const reborn = await cluster.until('a fourth process', () => nodesOf(cluster)[3]);
     expect(reborn.port).to.equal(first!.port);
     expect(reborn.pid).not.to.equal(first!.pid);
@@ -143,7 +143,7 @@ describe('paxosd cluster', function () {
     expect((await run('done', String(second!.port))).code).to.equal(0);
     await said(
       cluster,
-      new RegExp(`^node 127\\.0\\.0\\.1:${second!.port} .* has stopped\\.\nTo start it again`, 'm'),
+      new RegExp(`^node 127\\.0\\.0\\.1:${second!.port} .* stopped\\.\nTo restart it`, 'm'),
     );
     cluster.signal('SIGTERM');
     expect(await cluster.ended).to.deep.equal({ code: 0, signal: null });
@@ -160,7 +160,7 @@ describe('paxosd cluster', function () {
     expect(stdout)
       .to.include(`node 127.0.0.1:${base + 1} `)
       .and.include('could not start (exit code 1)');
-    expect(stdout).to.include('the other nodes end too. Put right what stands above');
+    expect(stdout).to.include('stopping the other nodes. Fix the error above');
   });
 
   it('ends with the reason when the application is not there', async () => {

@@ -46,14 +46,14 @@ describe('paxosd', function () {
 
   it('init says of two nodes that they survive no loss', async () => {
     const two = ['init', '--listen', address, '--peers', '127.0.0.1:1', '--data-dir', path('two')];
-    expect((await run(...two)).stdout).to.include('Two nodes survive no loss');
+    expect((await run(...two)).stdout).to.include('A two-node cluster tolerates no failure');
   });
 
   it('init says what to type next, and that works', async () => {
     const words = ['init', '--listen', address, '--data-dir', path('a b')];
     const { code, stdout } = await run(...words);
     expect(code).to.equal(0);
-    expect(stdout).to.include(`data directory of node ${address} in a cluster of its own`);
+    expect(stdout).to.include(`data directory of node ${address} in a single-node cluster`);
     const command = stdout.trimEnd().split('\n').at(-1)!.trim();
     const node = new Program(command, ['sh', '-c', `exec ${command}`]);
     try {
@@ -123,8 +123,8 @@ describe('paxosd', function () {
     const outcome = await run('status', http, port, String(nobody), '--timeout-ms', '20000');
     expect(outcome.code).to.equal(1);
     expect(outcome.stdout).to.include(`${address} `);
-    expect(outcome.stderr).to.include(`paxosd: ${address}: that is a node's client port`);
-    expect(outcome.stderr).to.include(`paxosd: ${LOOPBACK}:${nobody}: can't be reached`);
+    expect(outcome.stderr).to.include(`paxosd: ${address}: this is a node's client port`);
+    expect(outcome.stderr).to.include(`paxosd: ${LOOPBACK}:${nobody}: cannot connect`);
     const some = await run('status', String(nobody), http, '--json');
     expect(some.code).to.equal(1);
     const items = JSON.parse(some.stdout) as { http: string; error?: string }[];
@@ -140,7 +140,7 @@ describe('paxosd', function () {
     expect(await node.ended).to.deep.equal({ code: 0, signal: null });
     const again = await run('done', port);
     expect(again.code).to.equal(1);
-    expect(again.stderr).to.include(`paxosd: ${address}: can't be reached`).and.include('ECONNREFUSED');
+    expect(again.stderr).to.include(`paxosd: ${address}: cannot connect`).and.include('ECONNREFUSED');
   });
 
   it('done stops a node from its own machine, also where it listens on no loopback', async function () {
@@ -172,7 +172,7 @@ describe('paxosd', function () {
     expect(stdout).to.equal('');
     expect(stderr).to.include(`${ports[0]!}: refused: not-allowed: Done is obeyed from the loopback only\n`);
     expect(stderr).to.include(`${ports[1]!}: did not stop within 3000 ms\n`);
-    expect(stderr).to.include(`${ports[2]!}: what answers there is not a node's client port`);
+    expect(stderr).to.include(`${ports[2]!}: this is not a node's client port`);
   });
 
   it('journal prints and verifies, while the node runs and after it', async () => {

@@ -96,7 +96,7 @@ describe('paxosd key', function () {
     );
     expect(known(await key(...words, '--name', 'db.example'))).to.equal('name db.example\n');
     expectRefusal(await run('key', ...words, '--ca', ca), 2, '--name db.example');
-    expectRefusal(await run('key', ...words, '--name', '10.0.0.1'), 2, 'the name of a host');
+    expectRefusal(await run('key', ...words, '--name', '10.0.0.1'), 2, 'Expected a host name');
   });
 
   it('refuses what makes no sense, and quotes no secret', async () => {
@@ -104,11 +104,7 @@ describe('paxosd key', function () {
     expectRefusal(await client('--role', 'admin', '--key', 'x'), 2, 'read, write, app, operate');
     expectRefusal(await client('--role', 'read'), 2, "'--key <file>' not specified");
     for (const day of ['2020-01-01', '2999-02-30', 'soon', 'pxt1.read.a.0.4f1c2a9e.abc'])
-      expectRefusal(
-        await client('--role', 'read', '--key', 'x', '--ends', day),
-        2,
-        'Write a day that is to come',
-      );
+      expectRefusal(await client('--role', 'read', '--key', 'x', '--ends', day), 2, 'Expected a future date');
     expectRefusal(await run('key', 'show', 'pxk1.4f1c2a9e.abc'), 1, 'name the file');
     expectRefusal(await run('pxk1.4f1c2a9e.abc'), 2, "unknown command 'pxk1.…'");
     expectRefusal(await run('journal', 'pxk1.4f1c2a9e.abc'), 1);

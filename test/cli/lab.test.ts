@@ -25,6 +25,6 @@ describe('paxosd lab', function () {
   it('names a file that is not there', async () => {
     const { code, stderr } = await run('lab', path('none.txt'));
     expect(code).to.equal(1);
-    expect(stderr).to.match(/^paxosd: \S+none\.txt: can't be read: ENOENT/);
+    expect(stderr).to.match(/^paxosd: cannot read \S+none\.txt: ENOENT/);
   });
 });

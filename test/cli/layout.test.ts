@@ -36,8 +36,11 @@ describe('ports of a cluster', () => {
   it('are refused past the last port, and where the two rows meet', () => {
     const plan = (basePort: number, httpBasePort?: number) => () =>
       planNodes({ nodes: 3, basePort, dataDir: 'data', ...(httpBasePort !== undefined && { httpBasePort }) });
-    expect(plan(65_534)).to.throw(OptionError, '--base-port: 3 ports from 65534 on go past 65535; use 65533');
-    expect(plan(65_533)).to.throw(OptionError, '--http-base-port: 3 ports from 66533 on go past 65535');
+    expect(plan(65_534)).to.throw(
+      OptionError,
+      '--base-port: 3 ports starting at 65534 exceed 65535; use 65533',
+    );
+    expect(plan(65_533)).to.throw(OptionError, '--http-base-port: 3 ports starting at 66533 exceed 65535');
     expect(plan(65_533, 8001)).not.to.throw();
     expect(plan(7001, 7003)).to.throw(OptionError, 'overlap');
     expect(plan(7003, 7001)).to.throw(OptionError, 'overlap');
@@ -182,10 +185,12 @@ describe('words of the cluster command', () => {
   it('say how a node ended', () => {
     const end = { code: null, signal: null, had_started: true, lived_ms: 1, pid: 1 };
     expect(describeExit({ ...end, signal: 'SIGKILL' })).to.equal('was killed by SIGKILL');
-    expect(describeExit({ ...end, code: 0 })).to.equal('has stopped');
-    expect(describeExit({ ...end, code: 1 })).to.include('has failed (exit code 1)');
+    expect(describeExit({ ...end, code: 0 })).to.equal('stopped');
+    expect(describeExit({ ...end, code: 1 })).to.include('failed (exit code 1)');
     expect(describeExit({ ...end, code: 2, had_started: false })).to.include('could not start (exit code 2)');
-    expect(describeExit({ ...end, error: new Error('no memory') })).to.equal('could not be run: no memory');
+    expect(describeExit({ ...end, error: new Error('no memory') })).to.equal(
+      'could not be spawned: no memory',
+    );
   });
 
   it('give the command that starts a node by hand', () => {

@@ -138,7 +138,7 @@ describe('a log that nobody takes', function () {
     await node.logged('started');
     for (const signal of ['SIGHUP', 'SIGUSR1', 'SIGUSR2'] as const) {
       node.signal(signal);
-      await node.logged('signal', ({ msg }) => msg.startsWith(`${signal}: goes on`));
+      await node.logged('signal', ({ msg }) => msg.startsWith(`${signal}: ignored`));
     }
     expect(node.stderr).not.to.include('Debugger');
     await expectLife(node);

@@ -30,7 +30,7 @@ describe('the manual page', () => {
         expect(words).to.include([names.join(', '), value].join(' ').trimEnd());
     }
     // Of the examples too, as they can be pasted.
-    expect(words).to.include('paxosd key new cluster.key once for a cluster');
+    expect(words).to.include('paxosd key new cluster.key once per cluster');
   });
 
   itWith('mandoc')('is one that mandoc takes without a warning', async () => {

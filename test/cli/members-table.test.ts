@@ -41,7 +41,7 @@ describe('the list of members', () => {
         .slice(1, -1),
     ).to.deep.equal([
       '2   10.0.0.2:7001  voter  follows; see below  0       now    0.3.0',
-      '1 of 1 voters answers: none of them may fail now.',
+      '1 of 1 voters is reachable: the cluster tolerates no failure.',
       'Member 2: its application crashes repeatedly at entry 7: it exited with code 1',
     ]);
   });

@@ -27,11 +27,11 @@ describe('what a command cannot print', function () {
     return { code, stderr };
   }
 
-  it('is told by a code of its own, as everything else is done', async () => {
+  it('is told by a code of its own, as the command itself completed', async () => {
     const { code, stderr } = await runInto('full', ...init, path('node'));
     expect(code).to.equal(6);
     expect(stderr).to.match(
-      /^paxosd: standard output could not be written \(ENOSPC[^\n]*everything else is done\n$/,
+      /^paxosd: cannot write to standard output \(ENOSPC[^\n]*the command itself completed\n$/,
     );
     expect(await readFile(path('node', 'identity.json'), 'utf8')).to.include('127.0.0.1:7001');
     for (const words of [

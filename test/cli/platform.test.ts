@@ -15,7 +15,7 @@ describe('platforms', function () {
       expect(checkPlatform(version), version).to.equal(undefined);
     for (const version of ['18.20.8', '20.18.3', '21.7.3', '22.0.0', '22.11.0'])
       expect(checkPlatform(version), version).to.match(
-        /^needs Node 20\.19 or a later 20, or 22\.12 .* this is [\d.]+$/,
+        /^requires Node 20\.19 or a later 20\.x, or 22\.12 .* found [\d.]+$/,
       );
     const { engines } = JSON.parse(await readFile(`${PROJECT}package.json`, 'utf8')) as { engines: object };
     expect(engines).to.eql({ node: '^20.19 || >=22.12' });

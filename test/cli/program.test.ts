@@ -35,7 +35,7 @@ async function expectUsage(words: readonly string[], ...parts: readonly string[]
   expect((error as CommanderError).exitCode).not.to.equal(0);
   expect(stdout).to.equal('');
   expect(stderr).to.match(/^paxosd: /);
-  for (const part of [...parts, 'paxosd --help explains']) expect(stderr).to.include(part);
+  for (const part of [...parts, 'run "paxosd --help"']) expect(stderr).to.include(part);
 }
 
 async function expectOptionError(words: readonly string[], ...parts: readonly string[]): Promise<void> {
@@ -109,7 +109,7 @@ describe('the command line', () => {
     await expectUsage(cluster('three', '7001'), "argument 'three'");
     await expectUsage(cluster('3', '65536'), "'--base-port <port>' argument '65536'", 'from 1 to 65535');
     const start = (...flags: string[]) => ['start', '--data-dir', 'x', ...flags];
-    await expectUsage(start('--heartbeat-ms', '0.5'), "'--heartbeat-ms <ms>' argument '0.5'", 'whole number');
+    await expectUsage(start('--heartbeat-ms', '0.5'), "'--heartbeat-ms <ms>' argument '0.5'", 'an integer');
     await expectUsage(start('--segment-bytes', '1'), "'--segment-bytes <n>' argument '1'", 'from 1024');
     await expectUsage(start('--log-format', 'xml'), 'Allowed choices are pretty, json');
     await expectUsage(['done', '7001', '--timeout-ms', '0'], "'--timeout-ms <ms>' argument '0'");

@@ -91,10 +91,10 @@ describe('how far a node is with what takes its time', () => {
       after(percent === 0 ? 0 : 250, recovery(percent * MIB, 100 * MIB));
     after(0, undefined);
     expect(shown).to.deep.equal([
-      'recovering: reads its journal: 8 MiB of 100 MiB, 8 %, 23 s left',
-      'recovering: reads its journal: 48 MiB of 100 MiB, 48 %, 13 s left',
-      'recovering: reads its journal: 88 MiB of 100 MiB, 88 %, 3 s left',
-      'recovering: reads its journal: over after 25 s',
+      'recovering: reading the journal: 8 MiB of 100 MiB, 8 %, 23 s left',
+      'recovering: reading the journal: 48 MiB of 100 MiB, 48 %, 13 s left',
+      'recovering: reading the journal: 88 MiB of 100 MiB, 88 %, 3 s left',
+      'recovering: reading the journal: finished after 25 s',
     ]);
   });
 

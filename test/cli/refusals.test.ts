@@ -45,7 +45,7 @@ describe('paxosd refuses what was typed', function () {
 
   it('ports of a cluster past the last one', async () => {
     const words = ['cluster', '--nodes', '3', '--base-port', '65535', '--data-dir', path('c')];
-    expectRefusal(await run(...words), 2, '--base-port: 3 ports from 65535 on go past 65535');
+    expectRefusal(await run(...words), 2, '--base-port: 3 ports starting at 65535 exceed 65535');
   });
 
   it('backups and directories that are not there, with no word about votes', async () => {
@@ -75,8 +75,8 @@ describe('paxosd refuses what was typed', function () {
     expectRefusal(
       await init('0.0.0.0:7001'),
       2,
-      '--listen: 0.0.0.0 is not an address at which other nodes can reach a member',
-      'say with --address where they do',
+      '--listen: 0.0.0.0 is not an address that other nodes can connect to',
+      'set the advertised address with --address',
     );
     expectRefusal(
       await init(good, '--peers', '10.0.0.256:7001'),

@@ -66,7 +66,7 @@ describe('tables of status', () => {
       .trimEnd()
       .split('\n')
       .slice(-2);
-    expect(first).to.equal('127.0.0.1:7001 refuses a member: 127.0.0.1:7002 has a different journal');
+    expect(first).to.equal('127.0.0.1:7001 rejects a member: 127.0.0.1:7002 has a different journal');
     expect(second).to.equal('127.0.0.1:7002 is not ready: no leader is known');
     const earlier = { ...follower, reason: undefined } as unknown as AgentStatus;
     expect(statusText([earlier])).to.not.contain('not ready');
@@ -207,9 +207,9 @@ describe('asking for status', () => {
     ];
     for (const body of bodies) {
       const error = errorOf(await ask(createHttpServer(answering(body))));
-      expect(error, body.slice(0, 20)).to.include('no paxosd node');
+      expect(error, body.slice(0, 20)).to.include('not a paxosd node');
     }
-    expect(errorOf(await ask(saying('SSH-2.0-x\r\n')))).to.include('no paxosd node');
+    expect(errorOf(await ask(saying('SSH-2.0-x\r\n')))).to.include('not a paxosd node');
   });
 
   it("knows a node's client port", async () => {
@@ -218,11 +218,11 @@ describe('asking for status', () => {
 
   it('does not wait for ever, and says so if nobody is there', async () => {
     const silent = createServer((socket) => socket.on('error', () => undefined).resume());
-    expect(errorOf(await ask(silent, 50))).to.include('no answer within 50 ms');
+    expect(errorOf(await ask(silent, 50))).to.include('no response within 50 ms');
     const { port } = silent.address() as AddressInfo;
     silent.close();
     await once(silent, 'close');
     const gone = await fetchStatus({ address: '127.0.0.1', port: String(port) }, 1_000);
-    expect(errorOf(gone)).to.include("can't be reached").and.include('ECONNREFUSED');
+    expect(errorOf(gone)).to.include('cannot connect').and.include('ECONNREFUSED');
   });
 });

@@ -33,14 +33,17 @@ describe('values of the command line', () => {
     expect(read('1')).to.equal(1);
     expect(read('65535')).to.equal(65_535);
     for (const text of ['0', '65536', '', ' 1', '1.5', '1e3', '0x10', '-1', 'many', '9'.repeat(400)]) {
-      expect(() => read(text), text).to.throw(InvalidArgumentError, 'a whole number from 1 to 65535');
+      expect(() => read(text), text).to.throw(InvalidArgumentError, 'an integer from 1 to 65535');
     }
   });
 
   it('reads members by their ids and addresses, and says which command was given something else', () => {
     expect(memberOf('remove')('3')).to.equal(3);
     expect(memberOf('remove')('7002')).to.deep.equal(at('127.0.0.1:7002'));
-    expect(() => memberOf('remove')('10.0.0.5')).to.throw(OptionError, 'remove: "10.0.0.5" is no member');
+    expect(() => memberOf('remove')('10.0.0.5')).to.throw(
+      OptionError,
+      'remove: "10.0.0.5" is not a member id',
+    );
   });
 
   it('looks for a node of this machine, at the usual port of each of its addresses', () => {

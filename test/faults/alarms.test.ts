@@ -61,7 +61,7 @@ describe('faults: alarms', function () {
         if (entry === null) return undefined;
         const { stdout, stderr } = await all.command('skip', String(entry), '--ask', leader.name);
         said = stdout + stderr;
-        return /is passed over/.test(said) ? true : undefined;
+        return /is skipped/.test(said) ? true : undefined;
       },
       { timeout_ms: 60_000, seen: () => said },
     );

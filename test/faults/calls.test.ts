@@ -90,7 +90,7 @@ describe('faults: calls', function () {
       return /paxosd (rewrite) (\d+)/.exec(String(body['reason']))?.slice(1);
     });
     const { stdout } = await all.command(...typed, '--ask', (await all.leader()).name);
-    expect(stdout).to.match(/any more, from entry \d+ on/);
+    expect(stdout).to.match(/no longer valid, starting at entry \d+/);
     const ended = (order: string): Promise<string> =>
       eventually(`the end of ${order}`, async () => {
         const { value } = await client.read(order);

@@ -169,10 +169,7 @@ describe('integration: applications that fail', function () {
       await away.process.end('SIGKILL');
       await skip(entry, /member \d may have executed entry \d+: start it, or remove it/);
       await away.start();
-      await skip(
-        entry,
-        /^entry \d+ is passed over: its client is told that nothing came of it, and those behind/,
-      );
+      await skip(entry, /^entry \d+ is skipped: its client receives an error, and later entries/);
 
       const { raw: again } = await all.session(id);
       again.request(2, deadly).request(3, 'behind it');

@@ -128,7 +128,7 @@ describe('integration: members that come and go', function () {
     expect(value).to.equal('x');
     expect((await all.command('members', '--wait', first.name)).stdout).to.include('1 of 1 voters answers');
     expect((await all.command(...add)).stdout).to.equal(
-      'member 2 follows already, and votes as soon as it has caught up\n',
+      'member 2 is already a learner and becomes a voter once it has caught up\n',
     );
     expect((await all.command('members', '--wait', first.name)).stdout).to.include('2 of 2 voters answer');
   });

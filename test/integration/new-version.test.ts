@@ -141,7 +141,9 @@ describe('integration: another version of an application', function () {
     const { stderr } = await rewrite(0);
     expect(stderr).to.match(/^paxosd: change-refused: nothing was changed: .* begins at entry \d+\n$/);
     const { stdout } = await rewrite(Number(/entry (\d+)/.exec(stderr)?.[1]));
-    expect(stdout).to.match(/^\d+ answers? .* any more, from entry \d+ on\. Version \w+ answers now\.\n$/);
+    expect(stdout).to.match(
+      /^\d+ responses? .* no longer valid, starting at entry \d+\. Version \w+ is now active\.\n$/,
+    );
     expect(await deposits(all, 'ann 0', 'ann 100')).to.deep.equal(['ann has 900', 'ann has 1000']);
   });
 });

@@ -26,7 +26,7 @@ describe('integration: recordings', function () {
     const recorded = followers.map(async ({ http_port, port }) => {
       const path = workshop.path(`${port}.jsonl`);
       const { stdout } = await run('record', http_port, '--out', path);
-      expect(stdout).to.match(/ steps of node 127\.0\.0\.1:\d+, .* All values are in it/);
+      expect(stdout).to.match(/ steps of node 127\.0\.0\.1:\d+, .* It contains all user values/);
       const text = await readFile(path, 'utf8');
       expect(text).to.include('secret');
       const recording = readRecording(text);
@@ -42,7 +42,7 @@ describe('integration: recordings', function () {
       run('replay', path, '--grep', 'Prepare'),
       run('record', '--from', path, '--without-values', '--out', veiled),
     ]);
-    expect(first.stdout).to.match(/^step 0, 0\.0000 s\nstart\n[^]*Behind it, the node knows no leader/);
+    expect(first.stdout).to.match(/^step 0, 0\.0000 s\nstart\n[^]*After this step, the node knows no leader/);
     expect(prepares.stdout).to.match(
       /^step \d+, [\d.]+ s\n[^]*sends Prepare to=[^]*: all effects as recorded\n$/,
     );
@@ -63,7 +63,7 @@ describe('integration: recordings', function () {
     const replaced = await run('record', node!.http_port, '--out', folder);
     expect([replaced.code, replaced.stderr]).to.deep.equal([
       2,
-      `paxosd: --out: ${folder} is no file, and can't be replaced by one; name a file\n`,
+      `paxosd: --out: ${folder} is not a regular file and cannot be replaced; choose another path\n`,
     ]);
     const [journal = ''] = await readdir(join(node!.directory, 'journal'));
     const broken = await run('replay', join(node!.directory, 'journal', journal));

@@ -50,7 +50,7 @@ async function expectShown(all: Cluster, node: TestNode, text: string, launch: (
     () => terminal.stdout.includes(`\r\u001b[K${text}: `) || undefined,
   );
   const { stdout: status } = await all.command('status', node.http_port);
-  expect(status).to.contain(`${node.name} has its application load its state: `);
+  expect(status).to.contain(`${node.name} is loading the application snapshot: `);
   await rm(slow);
   await terminal.until('its end', () => terminal.stdout.endsWith('\r\u001b[K') || undefined);
   await all.command('done', node.name);
@@ -168,12 +168,12 @@ describe('integration: snapshots on their way to a node that was away', function
       expect(Number((await all.client().request('x')).value)).to.equal(Number(count) + 1);
 
       await node.kill();
-      await expectShown(all, node, 'has its application load its state', () => node.launchUnder(ON_TERMINAL));
+      await expectShown(all, node, 'loading the application snapshot', () => node.launchUnder(ON_TERMINAL));
       // The same node, as `paxosd cluster` finds it.
       await rename(node.directory, join(all.folder, `node-${node.port}`));
       const places = ['--base-port', node.port, '--http-base-port', node.http_port, '--data-dir', all.folder];
       const command = paxosd('cluster', '--nodes', '1', ...places, '--app', SAVING_APP);
-      await expectShown(all, node, `${node.port} | has its application load its state`, () =>
+      await expectShown(all, node, `${node.port} | loading the application snapshot`, () =>
         all.run('cluster', [...ON_TERMINAL, ...command], {}, all.folder),
       );
     },

@@ -13,7 +13,7 @@ export interface AsFlag {
 export function addAs(command: Command): Command {
   return command.option(
     '--as <file>',
-    `client file, for a cluster with a key (default: $${CLIENT_VARIABLE})`,
+    `credentials file, if the cluster has a key (default: $${CLIENT_VARIABLE})`,
   );
 }
 

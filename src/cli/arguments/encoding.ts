@@ -14,7 +14,7 @@ export function requireText(words: readonly string[], read = ownCommandLine): vo
   const broken = read().find((word) => !isUtf8(word));
   if (broken === undefined) return;
   throw new OptionError(
-    `"${broken.toString('latin1')}" on the command line is not UTF-8; set the terminal, or what has made this command, ` +
+    `"${broken.toString('latin1')}" on the command line is not UTF-8; set the terminal or the calling program ` +
       'to UTF-8, and rename files whose names are in another encoding',
   );
 }

@@ -53,23 +53,23 @@ const NODE_FLAGS: { readonly [Name in keyof Settings]?: NodeFlag<Settings[Name]>
   app: {
     value: '<command>',
     help:
-      'the application: a command as a shell splits it, such as kvapp, ./kvapp or "python3 kvapp.py"; ' +
-      'without it, the first ClientApp connection is the application',
+      'application command, split into words as by a shell, such as kvapp, ./kvapp or "python3 kvapp.py"; ' +
+      'if omitted, the first ClientApp connection is the application',
   },
   app_on: {
     value: '<nodes>',
     choices: APP_PLACES,
-    help: 'where it runs: on every node, ready to go on, or on the leader only (default: all, or leader on one machine)',
+    help: 'nodes that run the application: all, for fast failover, or only the leader (default: all; leader if the cluster is on one machine)',
   },
   app_version: {
     value: '<text>',
-    help: "the name of its version, the same on all nodes that run the same program (default: a checksum of the program's files)",
+    help: "application version label, identical on all nodes that run the same program (default: a checksum of the program's files)",
     parse: parseAppVersion,
   },
   calls: {
     value: '<name=command>',
     help:
-      'what the application may call: a command that gets the value on standard input, or a URL with the flags of "paxosd post"; ' +
+      'target for outbound calls: a command that reads the value from standard input, or a URL with the flags of "paxosd post"; ' +
       'may be repeated',
     is_repeated: true,
     check: (text) => readCall(text, CALL),
@@ -77,63 +77,63 @@ const NODE_FLAGS: { readonly [Name in keyof Settings]?: NodeFlag<Settings[Name]>
   once_calls: {
     name: 'call-once',
     value: '<name=command>',
-    help: 'the same for what must never happen twice: if a machine dies meanwhile, the application hears "unknown"; may be repeated',
+    help: 'like --call, but at most once: if a node fails during the call, the outcome is "unknown"; may be repeated',
     is_repeated: true,
     check: (text) => readCall(text, CALL_ONCE),
   },
-  heartbeat_ms: time('how often a leader shows that it lives (default: 200)'),
-  leader_timeout_ms: time('how long a leader may be silent before another is elected (default: 400)'),
+  heartbeat_ms: time('leader heartbeat interval (default: 200)'),
+  leader_timeout_ms: time('time without a message from the leader before an election starts (default: 400)'),
   request_timeout_ms: time(
-    'after how long a client is told that its request may or may not happen (default: 5000)',
+    'time after which a pending request fails with an unknown outcome (default: 5000)',
   ),
   max_connections: number(
     [1, MAX_CONNECTIONS],
-    'clients and applications connected at a time, places for peers included (default: 2048)',
+    'maximum client and application connections, including slots reserved for peers (default: 2048)',
   ),
-  idle_ms: time('after how long without anything outstanding a connection is closed (default: 300000)'),
+  idle_ms: time('idle timeout for connections with no pending requests (default: 300000)'),
   http_idle_ms: time(
-    'after how long without a request an HTTP connection is closed; longer than balancers keep theirs (default: 620000)',
+    'idle timeout for HTTP connections; set it above that of any load balancer (default: 620000)',
   ),
-  max_line_bytes: number([MIN_BYTES, MAX_BYTES], 'longest message of a client (default: 1310720)'),
+  max_line_bytes: number([MIN_BYTES, MAX_BYTES], 'maximum size of a client message (default: 1310720)'),
   max_buffered_bytes: number(
     [MIN_BYTES, MAX_BYTES],
-    'output that may wait for one slow reader before it is cut off (default: 142606336)',
+    'maximum output buffered for a slow reader before it is disconnected (default: 142606336)',
   ),
-  segment_bytes: number([MIN_BYTES, MAX_BYTES], 'size of new journal files (default: 16777216)'),
+  segment_bytes: number([MIN_BYTES, MAX_BYTES], 'size of new journal segments (default: 16777216)'),
   snapshot_log_bytes: number(
     [MIN_BYTES, MAX_SNAPSHOT_LOG_BYTES],
-    'how much is logged until the application is asked to save its state, if it can (default: 67108864)',
+    'log growth that triggers a snapshot, if the application supports snapshots (default: 67108864)',
   ),
   record_bytes: number(
     [0, MAX_BYTES],
-    'memory for the latest events, which "paxosd record" writes to a file; 0 for none (default: 16777216)',
+    'memory for the flight recorder (see "paxosd record"); 0 disables it (default: 16777216)',
   ),
-  http_names: names('one more name under which HTTP requests are taken, such as that of a balancer'),
-  key: { value: '<file>', help: 'the file with the key of the cluster; see "paxosd key"' },
+  http_names: names('additional host name accepted in HTTP requests, such as that of a load balancer'),
+  key: { value: '<file>', help: 'cluster key file; see "paxosd key"' },
   app_user: {
     value: '<user>',
-    help: 'with a key, as which user the application runs, if its command changes that',
+    help: 'user that the application runs as, if its command switches users; requires --key',
   },
   tls_cert: {
     value: '<file>',
-    help: 'with a key, a certificate of your own authority, for clients that know that one',
+    help: 'TLS certificate from your own CA, for clients that trust that CA; requires --key',
   },
-  tls_key: { value: '<file>', help: 'its private key' },
-  tls_names: names('with a key, one more name by which clients reach the node'),
+  tls_key: { value: '<file>', help: 'private key for --tls-cert' },
+  tls_names: names('additional host name for the certificate that the node generates; requires --key'),
   plain: {
     value: '<who>',
     choices: ['local', 'all'],
-    help: 'with a key, who may speak in plain text: clients on this machine, or all, as long as others have no key (default: local)',
+    help: 'clients that may connect without TLS: local ones, or all while migrating to a key; requires --key (default: local)',
   },
   anonymous: {
     value: '<role>',
     choices: ROLES,
-    help: 'with a key, what clients without a token may do (default: nothing)',
+    help: 'role of clients without a token; requires --key (default: no access)',
   },
-  insecure: { help: 'without a key, say nothing of who can reach the node' },
-  allow_remote_done: { help: 'stop on a Done message from other machines too, not only from this one' },
+  insecure: { help: 'suppress the warning about running without a cluster key' },
+  allow_remote_done: { help: 'accept Done messages ("paxosd done") from other machines' },
   allow_remote_members: {
-    help: "obey add, remove, replace, move, transfer-leader, move-program, rewrite and skip from other machines too, not only the members'",
+    help: 'accept add, remove, replace, move, transfer-leader, move-program, rewrite and skip from machines that are not members',
   },
 };
 
@@ -174,14 +174,11 @@ export function addNodeFlags(command: Command): Command {
 
 /** Adds the flags of commands that create a data directory. */
 export function addFolderFlags(command: Command): Command {
-  const key = new Option(
-    '--key <file>',
-    'the file with the key of the cluster, with which it will be started',
-  );
+  const key = new Option('--key <file>', 'cluster key file that the node will be started with');
   return command
-    .requiredOption('--data-dir <dir>', 'an empty or a new directory')
+    .requiredOption('--data-dir <dir>', 'data directory to create; must be empty or absent')
     .addOption(key.env(KEY_VARIABLE))
-    .option('--insecure', 'without a key, say nothing of who can reach the node');
+    .option('--insecure', 'suppress the warning about running without a cluster key');
 }
 
 /** Returns the shared flags that are set, with their values. */

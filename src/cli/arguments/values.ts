@@ -8,7 +8,7 @@ export function wholeNumber(min: number, max: number): (text: string) => number 
   return (text) => {
     const value = Number(text);
     if (/^[0-9]{1,15}$/.test(text) && value >= min && value <= max) return value;
-    throw new InvalidArgumentError(`Write a whole number from ${min} to ${max}.`);
+    throw new InvalidArgumentError(`Expected an integer from ${min} to ${max}.`);
   };
 }
 
@@ -35,9 +35,7 @@ export function memberOf(what: string): (text: string) => number | Address {
     const isNumber = /^[0-9]+$/.test(text);
     if (isNumber && Number(text) <= MAX_AGENTS) return Number(text);
     if (isNumber || text.includes(':')) return parseAddress(isNumber ? `127.0.0.1:${text}` : text, what);
-    throw new OptionError(
-      `${what}: "${text}" is no member: write its id or its address with the port, as "paxosd members" shows them`,
-    );
+    throw new OptionError(`${what}: "${text}" is not a member id or HOST:PORT; "paxosd members" lists both`);
   };
 }
 
@@ -46,9 +44,11 @@ export function requireReachable(node: Address, flag: string): void {
   if (!node.address.startsWith('0.') && !isWildcard(node)) return;
   const advice =
     flag === '--listen'
-      ? 'say with --address where they do'
-      : "give that of the machine's network interface, its name, or 127.0.0.1";
-  throw new OptionError(`${flag}: ${node.address} is no address under which others reach a node; ${advice}`);
+      ? 'set the advertised address with --address'
+      : 'use an interface address, a host name or 127.0.0.1';
+  throw new OptionError(
+    `${flag}: ${node.address} is not an address that other nodes can connect to; ${advice}`,
+  );
 }
 
 /**
@@ -62,7 +62,7 @@ export function reachableMembers(self: Address, peers: readonly Address[], flag 
   const near = agents.filter(isLoopback).length;
   if (near > 0 && near < agents.length) {
     throw new OptionError(
-      `${flag}, --peers: some of these addresses are loopback (127.…) and some are not, so the nodes could not reach ` +
+      `${flag}, --peers: loopback (127.…) and other addresses are mixed, so the nodes could not reach ` +
         'each other; give every node the address of its network interface',
     );
   }

@@ -12,10 +12,10 @@ export function manualStartCommand(args: readonly string[]): string {
 }
 
 export function describeExit({ code, signal, error, had_started }: NodeExit): string {
-  if (error !== undefined) return `could not be run: ${error.message}`;
+  if (error !== undefined) return `could not be spawned: ${error.message}`;
   if (signal !== null) return `was killed by ${signal}`;
-  if (code === 0) return 'has stopped';
-  return `${had_started ? 'has failed' : 'could not start'} (exit code ${String(code)}); why stands above`;
+  if (code === 0) return 'stopped';
+  return `${had_started ? 'failed' : 'could not start'} (exit code ${String(code)}); see its log above`;
 }
 
 export function nodeLine(plan: NodePlan, pid: number | undefined): string {
@@ -53,20 +53,20 @@ export function nextSteps(
   const [front] = fronts;
   const lines =
     front === undefined
-      ? ['Type in another terminal:', ...requestLines(ports, leader.address, app)]
+      ? ['Try in another terminal:', ...requestLines(ports, leader.address, app)]
       : [
-          `The program is at ${listed(fronts)}, whichever node runs it; in a browser at http://${front}/`,
-          'Type in another terminal:',
+          `The program is available through the proxies at ${listed(fronts)}. In a browser, open http://${front}/`,
+          'Try in another terminal:',
         ];
   lines.push(`  ${commandLine([...ownCommand(), 'status', ...http_ports])}`);
   if (leader.pid !== undefined && plans.length > 2) {
     lines.push(
-      `  kill -9 ${leader.pid}    # ${front === undefined ? 'the leader: another node takes over' : 'the leader, with the program: another node goes on'}, and how to start it again is said here`,
+      `  kill -9 ${leader.pid}    # ${front === undefined ? 'kill the leader' : 'kill the leader and the program'} to see a failover; the restart command appears here`,
     );
   }
   const [first] = plans;
   if (first !== undefined) lines.push(`http://${formatAddress(first.http)}/ shows the cluster in a browser.`);
-  return [...lines, 'Ctrl-C ends all nodes.'];
+  return [...lines, 'Ctrl-C stops all nodes.'];
 }
 
 function requestLines(ports: readonly string[], leader: string, app: string | undefined): string[] {

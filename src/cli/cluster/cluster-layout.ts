@@ -38,7 +38,7 @@ export function planNodes(options: LayoutOptions): NodePlan[] {
   requireRange('--http-base-port', httpBasePort, nodes);
   if (Math.abs(httpBasePort - basePort) < nodes) {
     throw new OptionError(
-      `--http-base-port: the ${nodes} status ports from ${httpBasePort} on overlap the nodes' own from ${basePort} on; ` +
+      `--http-base-port: the ${nodes} HTTP ports starting at ${httpBasePort} overlap the node ports starting at ${basePort}; ` +
         `use ${basePort + nodes} or above`,
     );
   }
@@ -52,7 +52,7 @@ export function planNodes(options: LayoutOptions): NodePlan[] {
 function requireRange(flag: string, first: number, count: number): void {
   if (first + count - 1 <= MAX_PORT) return;
   throw new OptionError(
-    `${flag}: ${count} ports from ${first} on go past ${MAX_PORT}; use ${MAX_PORT - count + 1} or below`,
+    `${flag}: ${count} ports starting at ${first} exceed ${MAX_PORT}; use ${MAX_PORT - count + 1} or below`,
   );
 }
 
@@ -103,7 +103,7 @@ async function exists(path: string): Promise<boolean> {
 
 function unusable(path: string, error: unknown): OptionError {
   const reason = error instanceof Error ? error.message : String(error);
-  return new OptionError(`--data-dir: can't look into ${path}: ${reason}; name a folder that you may use`);
+  return new OptionError(`--data-dir: cannot read ${path}: ${reason}; choose an accessible directory`);
 }
 
 function incomplete(dataDir: string, plans: readonly NodePlan[], found: readonly boolean[]): OptionError {
@@ -111,9 +111,9 @@ function incomplete(dataDir: string, plans: readonly NodePlan[], found: readonly
   const there = directories.filter((_, i) => found[i]);
   const missing = directories.filter((_, i) => !found[i]);
   return new OptionError(
-    `--data-dir: ${dataDir} holds ${there.join(', ')}, but not ${missing.join(', ')}. If the cluster was set up with ` +
-      'another number of nodes, give that one; if folders were lost, restore them, as a member must not vote without ' +
-      'its journal; if this cluster has never run, and nobody starts it just now, remove what is there, or name another --data-dir',
+    `--data-dir: ${dataDir} contains ${there.join(', ')}, but not ${missing.join(', ')}. If the cluster was set up with ` +
+      'a different --nodes, use that value. If directories were lost, restore them: a member must not vote without ' +
+      'its journal. If this cluster has never run and is not starting now, remove its directories or choose another --data-dir',
   );
 }
 
@@ -130,8 +130,8 @@ async function requireNoOthers(dataDir: string, plans: readonly NodePlan[]): Pro
   if (others.length === 0) return;
   const port = plans[0]?.address.port ?? '';
   throw new OptionError(
-    `--base-port: ${dataDir} holds the nodes of a cluster on other ports (${others.join(', ')}), none on ${port}; ` +
-      'give its --base-port, or name another --data-dir for a new cluster',
+    `--base-port: ${dataDir} contains a cluster on other ports (${others.join(', ')}), none on ${port}; ` +
+      'use its --base-port, or choose another --data-dir for a new cluster',
   );
 }
 
@@ -144,7 +144,7 @@ async function requireMember(plan: NodePlan, plans: readonly NodePlan[], dataDir
   if (formatAddress(identity.self) !== formatAddress(plan.address)) {
     throw new OptionError(
       `--data-dir: ${plan.directory} is the data directory of node ${formatAddress(identity.self)}, not of ` +
-        `${formatAddress(plan.address)}: was it copied or renamed? Put the right one there, or name another --data-dir`,
+        `${formatAddress(plan.address)}; it may have been copied or renamed. Restore the correct directory or choose another --data-dir`,
     );
   }
   if (list(identity.agents) === list(wanted)) return;
@@ -165,6 +165,6 @@ function howToRun({ agents }: Identity, dataDir: string): string {
   const is_local = agents.every(({ address }) => address === LOOPBACK);
   const is_row = ports.every((port, i) => port === first + i);
   return is_local && is_row
-    ? `run it with --nodes ${agents.length} --base-port ${first}, or name another --data-dir than ${dataDir}`
-    : `start its nodes one by one with "paxosd start", or name another --data-dir than ${dataDir}`;
+    ? `run it with --nodes ${agents.length} --base-port ${first}, or choose a --data-dir other than ${dataDir}`
+    : `start its nodes one by one with "paxosd start", or choose a --data-dir other than ${dataDir}`;
 }

@@ -166,21 +166,19 @@ export class Cluster {
     const refused = !end.had_started && end.signal === null && end.code !== 0;
     // A removed member exits with `Exit.Refused`; the remaining nodes keep running.
     if (refused && member.lives === 1 && end.code !== Exit.Refused) {
-      say(
-        'The cluster could not be started, so the other nodes end too. Put right what stands above, and try again.',
-      );
+      say('The cluster could not be started; stopping the other nodes. Fix the error above and try again.');
       return this.stop(Exit.Failed);
     }
     if (restart && end.code !== 0 && !isPermanent(end.code)) return this.#restartLater(member, end);
     if (end.code !== Exit.Refused)
-      say(`To start it again, type in another terminal:\n  ${manualStartCommand(args)}`);
+      say(`To restart it, run in another terminal:\n  ${manualStartCommand(args)}`);
   }
 
   #restartLater(member: Member, { lived_ms, had_started }: NodeExit): void {
     if (had_started && lived_ms >= STEADY_MS) member.restart_ms = RESTART_MIN_MS;
     const wait_ms = member.restart_ms;
     member.restart_ms = Math.min(wait_ms * 2, RESTART_MAX_MS);
-    this.#options.say(`Starts ${formatAddress(member.node.plan.address)} again in ${wait_ms} ms.`);
+    this.#options.say(`Restarting ${formatAddress(member.node.plan.address)} in ${wait_ms} ms.`);
     member.restart_timer = setTimeout(() => this.#launch(member), wait_ms);
   }
 
@@ -189,7 +187,7 @@ export class Cluster {
       ({ node, restart_timer }) => !node.isAlive && (this.#is_stopping || restart_timer === undefined),
     );
     if (!is_over) return;
-    if (!this.#is_stopping) this.#options.say('No node is left.');
+    if (!this.#is_stopping) this.#options.say('All nodes have exited.');
     this.#onAllEnded(this.#exit);
   }
 }

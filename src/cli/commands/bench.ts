@@ -23,14 +23,15 @@ interface BenchFlags extends AsFlag {
 
 const EXAMPLES = `
 Examples:
-  paxosd bench 7001 7002 7003                              bare ports are those of this machine
-  paxosd bench 10.0.0.1:7000 --clients 100 --seconds 30    one node is enough: clients follow it to the leader
+  paxosd bench 7001 7002 7003                              a bare port refers to 127.0.0.1
+  paxosd bench 10.0.0.1:7000 --clients 100 --seconds 30    any node redirects to the leader
   paxosd bench 7001 --clients 10 --in-flight 50 --json
-  paxosd bench 7001 --clients 100 --reads                  how fast what changes nothing is answered
+  paxosd bench 7001 --clients 100 --reads                  measure read-only requests
 
-Each request logs a put for the key-value application (kvapp), under keys "bench-0", "bench-1" and so on: don't load a
-cluster whose application must not see them. A cluster without an application answers too. The requests stay in the
-log. Exit codes: 0 measured, 1 no request was answered, or the cluster can't be reached.`;
+Each request is a put for the key-value application (kvapp), with keys "bench-0", "bench-1" and so on. The requests
+remain in the log, so do not benchmark a cluster whose application must not receive them. A cluster without an
+application can also be measured.
+Exit codes: 0 success, 1 no request succeeded or the cluster is unreachable.`;
 
 /** More clients would evict each other from the cluster's session table. */
 const MAX_CLIENTS = 4000;
@@ -47,24 +48,24 @@ const MAX_VALUE_BYTES = maxValueBytes(`bench-${MAX_CLIENTS}`);
 export function addBench(program: Command): void {
   const command = program
     .command('bench')
-    .summary('load a cluster and measure it')
-    .description('Puts a load of key-value requests on a running cluster, and shows throughput and latency.')
-    .argument('<host:port...>', 'client addresses, or ports of this machine', targetOf('bench'))
-    .option('--clients <n>', 'connections, each with a session', wholeNumber(1, MAX_CLIENTS), 10)
+    .summary('measure throughput and latency')
+    .description('Send key-value requests to a running cluster and report throughput and latency.')
+    .argument('<host:port...>', 'client addresses or local ports', targetOf('bench'))
     .option(
-      '--in-flight <n>',
-      'requests that each client has out at a time',
-      wholeNumber(1, MAX_REQUESTS_PER_CLIENT),
-      1,
+      '--clients <n>',
+      'number of connections, each with its own session',
+      wholeNumber(1, MAX_CLIENTS),
+      10,
     )
+    .option('--in-flight <n>', 'concurrent requests per client', wholeNumber(1, MAX_REQUESTS_PER_CLIENT), 1)
     .option('--value-bytes <n>', 'size of each value', wholeNumber(1, MAX_VALUE_BYTES), 64)
     .option(
       '--seconds <n>',
-      'how long to measure, after a second of warm-up',
+      'duration of the measurement, after one second of warm-up',
       wholeNumber(1, MAX_SECONDS),
       10,
     )
-    .option('--reads', 'get values instead of putting them, after one put for each client')
+    .option('--reads', 'send gets instead of puts, after one initial put per client')
     .option('--json', 'print the result as JSON')
     .addHelpText('after', EXAMPLES);
   addAs(command).action(async (servers: readonly Address[], flags: BenchFlags) => {
@@ -109,7 +110,7 @@ function tellProgress(load: Load): () => void {
     const rate = ((now.answered - before.answered) * 1000) / (now.at_ms - before.at_ms);
     before = now;
     standardError.write(
-      `\r${Math.round(rate)} answers/s, ${now.answered} in all, ${now.refused} refused\x1b[K`,
+      `\r${Math.round(rate)} responses/s, ${now.answered} total, ${now.refused} refused\x1b[K`,
     );
   }, TELL_EVERY_MS);
   return () => {

@@ -10,41 +10,42 @@ import { print } from '../terminal/print.js';
 import { asTyped, commandLine, ownCommand } from '../terminal/shell.js';
 import { requestMembers } from './members-request.js';
 
-const ANY_NODE = 'client address of any node: it knows the leader (default: 7001)';
+const ANY_NODE = 'client address of any node, which redirects to the leader (default: 7001)';
 
 const NOTES = `
-Nodes obey from the members' machines only, unless started with --allow-remote-members.
-Exit codes: 0 done, 1 refused or failed; the text says why.`;
+Run this command on a member's machine, unless the nodes were started with --allow-remote-members.
+Exit codes: 0 success, 1 rejected or failed.`;
 
 const ADD_EXAMPLES = `
 Examples:
-  paxosd add 10.0.0.4:7001                      a fourth machine: what to type there is printed
-  paxosd add 10.0.0.4:7001 --learner            a copy that doesn't vote; added again without this, it does
-  paxosd add 10.0.0.4:7001 --ask 10.0.0.1:7001  from another member's machine
+  paxosd add 10.0.0.4:7001                      add a fourth machine and print its setup commands
+  paxosd add 10.0.0.4:7001 --learner            add a non-voting member; repeat without --learner to promote it
+  paxosd add 10.0.0.4:7001 --ask 10.0.0.1:7001  send the request through another node
 
-The new node copies the log, and votes as soon as it has caught up; "paxosd members --wait" ends then.${NOTES}`;
+The new node copies the log and becomes a voter once it has caught up. "paxosd members --wait" waits for that.${NOTES}`;
 
 const REMOVE_EXAMPLES = `
 Examples:
   paxosd remove 2                               member 2 of "paxosd members"
   paxosd remove 10.0.0.2:7001                   the member with this address
 
-The command ends when the others do without it. Switch the machine off only then.${NOTES}`;
+The command returns when the removal has taken effect. Do not shut the machine down before that.${NOTES}`;
 
 const REPLACE_EXAMPLES = `
 Examples:
-  paxosd replace 2 10.0.0.9:7001                member 2 burnt down: this machine takes its place
+  paxosd replace 2 10.0.0.9:7001                replace failed member 2 with a new machine
   paxosd replace 2 10.0.0.2:7001                the same machine with a new disk
 
-What to type on the new machine is printed. Clients notice nothing; "paxosd members --wait" ends when it is done.${NOTES}`;
+The command prints the setup commands for the new machine. Clients are not interrupted.
+"paxosd members --wait" waits until the replacement is complete.${NOTES}`;
 
 const MOVE_EXAMPLES = `
 Examples:
-  paxosd move 2 10.0.0.9:7001                   member 2 has another address from now on
-  paxosd move 2 db-2.example:7001               it goes by a name, so that its address may change
+  paxosd move 2 10.0.0.9:7001                   change the address of member 2
+  paxosd move 2 db-2.example:7001               use a host name, so that the IP address can change
 
-Its data directory stays the same one: stop the node, take the directory along, and start it there. Clients learn where it
-is.${NOTES}`;
+The member keeps its data directory: stop the node, move the directory, and start the node at the new address.
+Clients discover the new address automatically.${NOTES}`;
 
 /** A change may have to wait until the leader can safely log it. */
 const DEFAULT_TIMEOUT_MS = 20_000;
@@ -61,35 +62,35 @@ export function addMemberChanges(program: Command): void {
   const add = program
     .command('add')
     .summary('add a member to a cluster')
-    .description('Adds a member to a running cluster, and says what to type on its machine.')
-    .argument('<host:port>', 'where the new node will listen', addressOf('add'))
-    .option('--learner', "it follows, and doesn't vote");
+    .description('Add a member to a running cluster and print the commands that set it up.')
+    .argument('<host:port>', 'address of the new node', addressOf('add'))
+    .option('--learner', 'add a non-voting member');
   withFlags(add, ADD_EXAMPLES).action(async (address: Address, flags: ChangeFlags) => {
     const wish = `add ${formatAddress(address)}${flags.learner ? ' learner' : ''}`;
     await change(wish, flags, (member, { node, is_here, secured }) =>
       is_here
-        ? `member ${member} follows already, and votes as soon as it has caught up\n`
+        ? `member ${member} is already a learner and becomes a voter once it has caught up\n`
         : joining(member, address, node, secured),
     );
   });
   const remove = program
     .command('remove')
     .summary('remove a member from a cluster')
-    .description('Removes a member from a running cluster, and ends when the others do without it.')
-    .argument('<member>', 'its id or its address', memberOf('remove'));
+    .description('Remove a member from a running cluster and wait until the removal has taken effect.')
+    .argument('<member>', 'member id or address', memberOf('remove'));
   withFlags(remove, REMOVE_EXAMPLES).action(async (member: number | Address, flags: ChangeFlags) => {
-    await change(`remove ${nameOf(member)}`, flags, (id) => `member ${id} is removed; its machine can go\n`);
+    await change(
+      `remove ${nameOf(member)}`,
+      flags,
+      (id) => `member ${id} is removed; its machine can be shut down\n`,
+    );
   });
   const replace = program
     .command('replace')
-    .summary('have a new machine take the place of a member')
-    .description('Adds a member in the place of another one, which leaves as soon as that is safe.')
-    .argument('<member>', 'id or address of the member that is to go', memberOf('replace'))
-    .argument(
-      '<host:port>',
-      'where the new node will listen; the address may be the old one',
-      addressOf('replace'),
-    );
+    .summary('replace a member with a new node')
+    .description('Add a new member and remove the old one as soon as that is safe.')
+    .argument('<member>', 'id or address of the member to replace', memberOf('replace'))
+    .argument('<host:port>', 'address of the new node; may equal the old address', addressOf('replace'));
   withFlags(replace, REPLACE_EXAMPLES).action(
     async (member: number | Address, address: Address, flags: ChangeFlags) => {
       const wish = `replace ${nameOf(member)} ${formatAddress(address)}`;
@@ -98,12 +99,10 @@ export function addMemberChanges(program: Command): void {
   );
   const move = program
     .command('move')
-    .summary('have a member go by another address')
-    .description(
-      'Tells a running cluster that a member is to be found at another address, with the same data.',
-    )
-    .argument('<member>', 'its id or its old address', memberOf('move'))
-    .argument('<host:port>', 'where others find it from now on', addressOf('move'));
+    .summary('change the address of a member')
+    .description('Change the address of a member of a running cluster. The member keeps its data.')
+    .argument('<member>', 'member id or old address', memberOf('move'))
+    .argument('<host:port>', 'new address', addressOf('move'));
   withFlags(move, MOVE_EXAMPLES).action(
     async (member: number | Address, address: Address, flags: ChangeFlags) => {
       const wish = `move ${nameOf(member)} ${formatAddress(address)}`;
@@ -115,7 +114,7 @@ export function addMemberChanges(program: Command): void {
 function withFlags(command: Command, examples: string): Command {
   return addAs(command)
     .option('--ask <host:port>', ANY_NODE, targetOf('--ask'))
-    .addOption(timeoutFlag('how long to wait', DEFAULT_TIMEOUT_MS))
+    .addOption(timeoutFlag('request timeout', DEFAULT_TIMEOUT_MS))
     .option('--json', 'print the id of the member as JSON')
     .addHelpText('after', examples);
 }
@@ -167,8 +166,8 @@ async function knownPlaceOf(node: Address, credentials: Credentials | undefined)
 function moved(member: number, address: Address): string {
   const here = formatAddress(address);
   return (
-    `member ${member} is expected at ${here} from now on. If it ran elsewhere, stop it, take its data directory there, and start it as ` +
-    `before; if it listened on its old address, with --listen ${here}, once\n`
+    `member ${member} is expected at ${here} from now on. If it is on another machine, stop it, move its data directory there, and start it with ` +
+    `the same flags. If it listened on its old address, add --listen ${here} for the first start.\n`
   );
 }
 
@@ -189,7 +188,7 @@ function joining(member: number, address: Address, node: Address, secured: reado
   ];
   const start = [...ownCommand(), 'start', '--data-dir', directory, ...secured];
   return (
-    `member ${member} is expected at ${here}. Type there, and start it with the other flags of its fellows, such as --app, or --run, ` +
+    `member ${member} is expected at ${here}. Run these commands there, adding the start flags of the other members, such as --app, or --run, ` +
     `--keep and --front:\n  ${commandLine(init)}\n  ${commandLine(start)}\n`
   );
 }

@@ -42,31 +42,33 @@ Examples:
   paxosd cluster --nodes 5 --base-port 7101 --data-dir data5 --app "python3 kvapp.py" --restart
   paxosd cluster --nodes 1 --base-port 7201 --data-dir single
 
-Node i listens on 127.0.0.1:(base port + i), its data lies in DIR/node-PORT. The folders are made if there is none yet;
-after that, the same command starts the same cluster again. Ctrl-C ends all nodes. Exit codes: 0 all stopped,
-1 a node failed, 2 wrong usage, 3 a node was refused until somebody has put right what it says.`;
+Node i listens on 127.0.0.1:(base port + i) and stores its data in DIR/node-PORT. The first run creates the directories;
+the same command later restarts the same cluster. Ctrl-C stops all nodes.
+Exit codes: 0 all nodes stopped, 1 a node failed, 2 usage error, 3 a node cannot start until the reported problem is fixed.`;
 
 /** `paxosd cluster`: runs a local cluster. */
 export function addCluster(program: Command): void {
   const port = wholeNumber(1, MAX_PORT);
   const command = program
     .command('cluster')
-    .summary('run a whole cluster on this machine')
-    .description('Makes a cluster on this machine, if need be, and runs its nodes as processes until Ctrl-C.')
-    .requiredOption('--nodes <n>', `how many nodes, up to ${MAX_AGENTS}`, wholeNumber(1, MAX_AGENTS))
-    .requiredOption('--base-port <port>', "the first node's port; the others follow", port)
-    .requiredOption('--data-dir <dir>', "the folder for the nodes' data directories")
+    .summary('run a local cluster')
+    .description(
+      'Run a cluster on this machine until Ctrl-C, creating it if necessary. Each node is a child process.',
+    )
+    .requiredOption('--nodes <n>', `number of nodes, up to ${MAX_AGENTS}`, wholeNumber(1, MAX_AGENTS))
+    .requiredOption('--base-port <port>', 'port of the first node; the others use consecutive ports', port)
+    .requiredOption('--data-dir <dir>', "parent of the nodes' data directories")
     .option(
       '--http-base-port <port>',
-      "the first node's port for status and requests over HTTP (default: base port + 1000)",
+      'HTTP port of the first node, for status and requests (default: base port + 1000)',
       port,
     )
-    .option('--restart', 'start nodes again that died, with growing pauses; not those that stopped on Done');
+    .option('--restart', 'restart failed nodes with exponential backoff; nodes stopped by Done stay stopped');
   addKeepFlags(addNodeFlags(command))
     .addOption(
       new Option(
         '--log-format <format>',
-        "how the nodes' logs are written (default: pretty on a terminal, else json)",
+        "format of the nodes' logs (default: pretty on a terminal, else json)",
       ).choices(['pretty', 'json']),
     )
     .addHelpText('after', EXAMPLES)
@@ -82,16 +84,16 @@ async function runCluster(flags: ClusterFlags): Promise<Exit> {
   if (flags.key !== undefined && !existsSync(flags.key)) {
     if (plans.some(({ directory }) => needsKey(directory)))
       throw new OptionError(
-        `--key: there is no ${flags.key}, and these nodes have a key already; name its file`,
+        `--key: ${flags.key} does not exist, but these nodes already use a key; specify the existing key file`,
       );
     await makeKeyFile(flags.key);
-    print(`Made the key of the cluster: ${flags.key}\n`);
+    print(`Created the cluster key: ${flags.key}\n`);
   }
   const bar = new ClusterBar(standardError, columnsOfTerminal);
   const say = (line: string): void => bar.aside(() => print(`${line}\n`));
   const how = await prepareDirectories(flags.dataDir, plans);
   say(
-    `${how === 'found' ? 'Found' : 'Made'} the data directories of ${plans.length} nodes in ${flags.dataDir}.`,
+    `${how === 'found' ? 'Found' : 'Created'} the data directories of ${plans.length} nodes in ${flags.dataDir}.`,
   );
   const format = flags.logFormat ?? (isatty(2) ? 'pretty' : 'json');
   const cluster = new Cluster({
@@ -107,7 +109,7 @@ async function runCluster(flags: ClusterFlags): Promise<Exit> {
   ignoreOtherSignals(say);
   onStopSignals(
     (signal) => {
-      say(`${signal}: ends all nodes.`);
+      say(`${signal}: stopping all nodes.`);
       cluster.stop();
     },
     () => {

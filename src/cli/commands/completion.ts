@@ -7,11 +7,11 @@ import { print } from '../terminal/print.js';
 
 const EXAMPLES = `
 Examples:
-  source <(paxosd completion bash)       now, or for ever in ~/.bashrc
-  source <(paxosd completion zsh)        in ~/.zshrc, behind compinit
+  source <(paxosd completion bash)       in the current shell, or in ~/.bashrc
+  source <(paxosd completion zsh)        in ~/.zshrc, after compinit
   paxosd completion fish > ~/.config/fish/completions/paxosd.fish
 
-What it prints holds for this release: ask again after an upgrade.`;
+Regenerate a saved script after each upgrade.`;
 
 const SHELLS = { bash: bashCompletion, zsh: zshCompletion, fish: fishCompletion } as const satisfies Readonly<
   Record<string, (program: Outline) => string>
@@ -21,9 +21,9 @@ const SHELLS = { bash: bashCompletion, zsh: zshCompletion, fish: fishCompletion 
 export function addCompletion(program: Command): void {
   program
     .command('completion')
-    .summary('complete commands with the Tab key')
-    .description('Prints what a shell needs to complete the commands of paxosd, their flags, and files.')
-    .addArgument(new Argument('<shell>', 'the shell that is to read it').choices(Object.keys(SHELLS)))
+    .summary('print a shell completion script')
+    .description('Print a script that completes paxosd commands, flags and file names.')
+    .addArgument(new Argument('<shell>', 'target shell').choices(Object.keys(SHELLS)))
     .addHelpText('after', EXAMPLES)
     .action((shell: keyof typeof SHELLS) => print(SHELLS[shell](outlineOf(program))));
 }

@@ -40,28 +40,28 @@ const INTERRUPTED = 130;
 
 const EXAMPLES = `
 Examples:
-  paxosd conform client -- python3 ask.py       lines in, answers out; PAXOS_SERVERS says where the nodes are
+  paxosd conform client -- python3 ask.py       the client finds the nodes in PAXOS_SERVERS
   paxosd conform app --value 'add a' --value take -- python3 jobs.py
   paxosd conform agent -- ./agent --me {self} --others {peers} --data {dir}
   paxosd conform client --list
 
-docs/how-to/conformance.md says how a program is started and told what to do.
-Exit codes: 0 every rule that must be kept is, 1 one isn't, 2 wrong usage.`;
+docs/how-to/conformance.md describes how the program under test is started and controlled.
+Exit codes: 0 all required checks passed, 1 a required check failed, 2 usage error.`;
 
 /** `paxosd conform`: tests third-party implementations against spec.md. */
 export function addConform(program: Command): void {
   const conform = program
     .command('conform')
-    .summary('examine a client, an application or an agent of your own')
+    .summary('run conformance tests on a client, application or agent')
     .description(
-      'Plays the other side of a program that was written from spec.md, and says which of its rules are broken.',
+      'Test an implementation of spec.md against simulated peers and report the rules that it violates.',
     )
     .addHelpText('after', EXAMPLES);
   addFlags(
-    conform.command('client').description('Plays a cluster towards a client.'),
-    'a program that reads a value from each line of its input, and prints the answer on a line',
+    conform.command('client').description('Test a client against a mock cluster.'),
+    'client command; reads one value per input line and prints one response per line',
   )
-    .option('--driver', 'the program is told by JSON instead, as in clients/README.md, "Driver"')
+    .option('--driver', 'control the client with the JSON protocol in clients/README.md, "Driver"')
     .action((command: readonly string[], flags: ClientFlags) =>
       examine(
         command,
@@ -82,12 +82,12 @@ const PLAIN_VALUES = ['one', 'two', 'one', 'three', 'two'];
 
 function addApp(conform: Command): void {
   addFlags(
-    conform.command('app').description('Plays a node towards an application.'),
-    'a program as it would stand behind --app',
+    conform.command('app').description('Test an application against a mock node.'),
+    'application command, as given to --app',
   )
     .option(
       '--value <text>',
-      'a value that the application knows; repeat it, so that one builds on the other',
+      'valid request for the application; repeat the flag with requests that depend on each other',
       collect,
     )
     .action((command: readonly string[], { value: values = PLAIN_VALUES, ...flags }: AppFlags) =>
@@ -101,10 +101,10 @@ interface AgentFlags extends ConformFlags {
 
 function addAgent(conform: Command): void {
   addFlags(
-    conform.command('agent').description('Plays peers, clients and an application towards an agent.'),
-    'a program that runs an agent until it is killed; {self}, {peers} and {dir} stand for its address, those of its peers, and its data directory',
+    conform.command('agent').description('Test an agent against mock peers, clients and an application.'),
+    'command that runs an agent until it is killed; {self}, {peers} and {dir} expand to its address, its peer addresses and its data directory',
   )
-    .option('--init <command>', 'run this first, to make the data directory', splitWords)
+    .option('--init <command>', 'command that creates the data directory first', splitWords)
     .action((command: readonly string[], { init = [], ...flags }: AgentFlags) =>
       examine(command, flags, agentSuite({ command, init, patience_ms: flags.patienceMs })),
     );
@@ -117,14 +117,14 @@ function collect(text: string, earlier: readonly string[] = []): readonly string
 function addFlags(command: Command, what: string): Command {
   return command
     .argument('[command...]', what)
-    .option('--only <name>', 'play this check, or all whose names begin so; may be repeated', collect)
-    .option('--list', 'print the checks with their rules, and play none')
-    .option('--json', 'print what was found as JSON, with all that was said')
-    .option('--strict', 'fail also if an extension is absent, or advice is not followed')
-    .option('--jobs <n>', 'checks at a time', wholeNumber(1, MAX_JOBS), DEFAULT_JOBS)
+    .option('--only <name>', 'run only checks with this name or prefix; may be repeated', collect)
+    .option('--list', 'list the checks and their rules without running them')
+    .option('--json', 'print the results as JSON, including transcripts')
+    .option('--strict', 'also fail on missing extensions and ignored recommendations')
+    .option('--jobs <n>', 'number of concurrent checks', wholeNumber(1, MAX_JOBS), DEFAULT_JOBS)
     .option(
       '--patience-ms <ms>',
-      'how long to wait for what must come',
+      'timeout for each expected message',
       wholeNumber(1, MAX_PATIENCE_MS),
       DEFAULT_PATIENCE_MS,
     );
@@ -138,14 +138,14 @@ async function examine<Of extends Harness, One extends Check<Of>>(
   const { only = [] } = flags;
   const checks = chosen(suite.checks, only);
   if (checks.length === 0)
-    throw new RangeError(`--only: no check is called ${only.join(' or ')}; --list names all`);
+    throw new RangeError(`--only: no check is named ${only.join(' or ')}; --list shows all checks`);
   if (flags.list) {
     print(flags.json ? asJson(checks.map(describe)) : checks.map(listed).join(''));
     return;
   }
   const [file] = command;
-  if (file === undefined) throw new RangeError('name the program to examine behind "--"');
-  if (!isThere(file)) throw new RangeError(`"${file}" behind "--" is no program here`);
+  if (file === undefined) throw new RangeError('missing command: specify the program to test after "--"');
+  if (!isThere(file)) throw new RangeError(`cannot run "${file}": program not found`);
   onStopSignals(
     () => {
       endAll();

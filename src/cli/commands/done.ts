@@ -16,11 +16,11 @@ import { targetOf } from '../arguments/values.js';
 
 const EXAMPLES = `
 Examples:
-  paxosd done 7001                          a bare port is one of this machine
+  paxosd done 7001                          a bare port refers to 127.0.0.1
   paxosd done 127.0.0.1:7001 127.0.0.1:7002
 
-Nodes obey from their own machine only, unless started with --allow-remote-done.
-Exit codes: 0 every node stops, 1 one refused or could not be reached.`;
+Run this command on the node's own machine, unless the node was started with --allow-remote-done.
+Exit codes: 0 all nodes are stopping, 1 a node rejected the request or was unreachable.`;
 
 /** A node waits several seconds for its application and clients during shutdown. */
 const DEFAULT_TIMEOUT_MS = 10_000;
@@ -38,10 +38,10 @@ type Outcome = { readonly ok: true } | { readonly ok: false; readonly reason: st
 export function addDone(program: Command): void {
   const done = program
     .command('done')
-    .summary('tell nodes to stop')
-    .description('Sends Done to nodes at their client addresses, and waits until each one lets go.')
-    .argument('<host:port...>', 'client addresses, or ports of this machine', targetOf('done'))
-    .addOption(timeoutFlag('how long to wait for each', DEFAULT_TIMEOUT_MS))
+    .summary('stop nodes')
+    .description('Send Done to each node and wait until it closes the connection.')
+    .argument('<host:port...>', 'client addresses or local ports', targetOf('done'))
+    .addOption(timeoutFlag('timeout per node', DEFAULT_TIMEOUT_MS))
     .addHelpText('after', EXAMPLES);
   addAs(done).action(async (targets: readonly Address[], { timeoutMs, as }: DoneFlags) => {
     const credentials = await readCredentials(as);
@@ -77,7 +77,7 @@ function sendDone(node: Address, timeout_ms: number, credentials: Credentials | 
       else
         fail(
           credentials?.explain(error) ??
-            `can't be reached (${reasonOf(error)}); is the node running, and is this its client address?`,
+            `cannot connect (${reasonOf(error)}); check that the node is running and that this is its client address`,
         );
     });
     const input = new MessageReader({ max_line_bytes: MAX_LINE_BYTES });
@@ -102,8 +102,7 @@ function sendDone(node: Address, timeout_ms: number, credentials: Credentials | 
 
 /** Returns the reason if the node rejected Done. A `stopping` error is not a rejection. */
 function refusalIn(decoded: Decoded, credentials: Credentials | undefined): string | undefined {
-  if (!decoded.ok)
-    return "what answers there is not a node's client port; give the address of init's --listen";
+  if (!decoded.ok) return "this is not a node's client port; use the address given to init with --listen";
   const { message } = decoded;
   if (message.type !== MessageType.Error || message.error.startsWith('stopping')) return undefined;
   return `refused: ${advise(printable(message.error), credentials)}`;

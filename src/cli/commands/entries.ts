@@ -12,23 +12,23 @@ import { asTyped } from '../terminal/shell.js';
 import { requestMembers } from './members-request.js';
 
 const NOTES = `
-Nodes obey from the members' machines only, unless started with --allow-remote-members.
-Exit codes: 0 done, 1 refused or failed; the text says why.`;
+Run this command on a member's machine, unless the nodes were started with --allow-remote-members.
+Exit codes: 0 success, 1 rejected or failed.`;
 
 const REWRITE_EXAMPLES = `
 Examples:
-  paxosd rewrite 2612                           the entry that "paxosd members" and /readyz name
-  paxosd rewrite 2612 --ask 10.0.0.1:7001       from elsewhere: any living node knows the leader
+  paxosd rewrite 2612                           the entry that "paxosd members" and /readyz report
+  paxosd rewrite 2612 --ask 10.0.0.1:7001       send the request through another node
 
-Use it only if nobody has the program that answered before: one member with that program saves every answer.${NOTES}`;
+Use this only if the previous version is no longer available. Running that version on one member preserves all responses.${NOTES}`;
 
 const SKIP_EXAMPLES = `
 Examples:
-  paxosd skip 7                                 the entry that "paxosd status" and /readyz name
-  paxosd skip 7 --ask 10.0.0.1:7001             from elsewhere: any living node knows the leader
+  paxosd skip 7                                 the entry that "paxosd status" and /readyz report
+  paxosd skip 7 --ask 10.0.0.1:7001             send the request through another node
 
-All members have to run, and the application has to have died at the entry on the leader, three times in a row. The value stays in
-the log; the client that sent it is told that nothing came of it.${NOTES}`;
+All members must be running, and the application must have crashed at this entry on the leader three times in a row.
+The value remains in the log. Its client receives an error stating that the request had no effect.${NOTES}`;
 
 /** The decision is a log entry, so it has to wait for a majority. */
 const DEFAULT_TIMEOUT_MS = 20_000;
@@ -42,29 +42,28 @@ interface EntryFlags extends AsFlag {
 export function addEntryCommands(program: Command): void {
   const rewrite = program
     .command('rewrite')
-    .summary('have a new version of the application answer, though it takes answers back')
+    .summary('activate an application version whose responses differ')
     .description(
-      'Has the version of the application that runs now answer clients, although it answers an entry of the log otherwise than clients ' +
-        'were told.',
+      'Activate the running application version even though its response to a log entry differs from the response that ' +
+        'clients received.',
     )
-    .argument('<entry>', 'the first entry that it answers otherwise', entryNumber);
+    .argument('<entry>', 'first entry whose response differs', entryNumber);
   withFlags(rewrite, REWRITE_EXAMPLES).action(async (entry: number, flags: EntryFlags) => {
     await decide(`rewrite ${entry}`, flags, (answer) => rewritten(entry, answer as Rewritten));
   });
   const skip = program
     .command('skip')
-    .summary('pass over a value that ends the application')
+    .summary('skip a log entry that crashes the application')
     .description(
-      'Has no application execute an entry of the log that ends it on every member, so that clients are answered again.',
+      'Skip a log entry that crashes the application on every member, so that the cluster can serve requests again.',
     )
-    .argument('<entry>', 'the entry at which the application dies', entryNumber);
+    .argument('<entry>', 'entry at which the application crashes', entryNumber);
   withFlags(skip, SKIP_EXAMPLES).action(async (entry: number, flags: EntryFlags) => {
     const at = entry.toLocaleString('en');
     await decide(
       `skip ${entry}`,
       flags,
-      () =>
-        `entry ${at} is passed over: its client is told that nothing came of it, and those behind it are answered`,
+      () => `entry ${at} is skipped: its client receives an error, and later entries are executed`,
     );
   });
 }
@@ -73,17 +72,17 @@ export function addEntryCommands(program: Command): void {
 function entryNumber(text: string): number {
   const digits = /^[0-9]{1,3}(,[0-9]{3})+$/.test(text) ? text.replaceAll(',', '') : text;
   if (/^[0-9]{1,15}$/.test(digits)) return Number(digits);
-  throw new InvalidArgumentError('Write the number of an entry, as "paxosd members" shows it.');
+  throw new InvalidArgumentError('Expected an entry number, as shown by "paxosd members".');
 }
 
 function withFlags(command: Command, examples: string): Command {
   return addAs(command)
     .option(
       '--ask <host:port>',
-      'client address of any node: it knows the leader (default: 7001)',
+      'client address of any node, which redirects to the leader (default: 7001)',
       targetOf('--ask'),
     )
-    .addOption(timeoutFlag('how long to wait', DEFAULT_TIMEOUT_MS))
+    .addOption(timeoutFlag('request timeout', DEFAULT_TIMEOUT_MS))
     .addHelpText('after', examples);
 }
 
@@ -104,11 +103,10 @@ async function decide(
 function rewritten(entry: number, { version, different }: Rewritten): string {
   const at = entry.toLocaleString('en');
   const count = different.toLocaleString('en');
-  const answers =
-    different === 1 ? "answer that clients were given doesn't" : "answers that clients were given don't";
+  const answers = different === 1 ? 'response sent to clients is' : 'responses sent to clients are';
   const lost =
     different === 0
-      ? `What clients were told about entry ${at} and later ones doesn't count any more.`
-      : `${count} ${answers} hold any more, from entry ${at} on.`;
-  return `${lost} Version ${printable(version)} answers now.`;
+      ? `Responses sent to clients for entry ${at} and later are no longer valid.`
+      : `${count} ${answers} no longer valid, starting at entry ${at}.`;
+  return `${lost} Version ${printable(version)} is now active.`;
 }

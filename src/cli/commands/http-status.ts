@@ -81,15 +81,21 @@ const SHOWN = object(
       anonymous: texts,
     }),
     alarms: object({
-      ...{ open: count, next_ms: { type: ['number', 'null'] } },
-      ...{ late_ms: { type: 'number' }, is_heard: { type: 'boolean' } },
+      open: count,
+      next_ms: { type: ['number', 'null'] },
+      late_ms: { type: 'number' },
+      is_heard: { type: 'boolean' },
     }),
     calls: object({
       open: {
         type: 'array',
         items: object({
-          ...{ name: { type: 'string' }, open: count, is_named: { type: 'boolean' }, tries: count },
-          ...{ next_in_ms: { type: ['number', 'null'] }, reason: { type: 'string' } },
+          name: { type: 'string' },
+          open: count,
+          is_named: { type: 'boolean' },
+          tries: count,
+          next_in_ms: { type: ['number', 'null'] },
+          reason: { type: 'string' },
         }),
       },
     }),

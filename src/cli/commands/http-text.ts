@@ -7,10 +7,10 @@ import { printable } from '../../common/logging.js';
 /** Unauthorized and Forbidden. */
 const REFUSALS: ReadonlySet<number | undefined> = new Set([401, 403]);
 
-export const NOT_A_NODE = "what answers there is no paxosd node; give the address of the node's --http";
+export const NOT_A_NODE = 'the server is not a paxosd node; use the address given with --http';
 const CLIENT_PORT =
-  "that is a node's client port; its status is served at the address given with --http, which " +
-  '"paxosd cluster" puts 1000 above';
+  "this is a node's client port; use the address given with --http " +
+  '(the client port plus 1000 under "paxosd cluster")';
 
 /** The node requires a token or rejected the one presented. */
 class Refusal extends Error {}
@@ -78,17 +78,17 @@ export function explainHttp(
 ): string {
   if (!(error instanceof Error)) return String(error);
   if (error instanceof Refusal)
-    return `refused: ${error.message}${credentials === undefined ? '; name a client file: --as FILE' : ''}`;
+    return `refused: ${error.message}${credentials === undefined ? '; specify a credentials file: --as FILE' : ''}`;
   const about_keys = credentials?.explain(error);
   if (about_keys !== undefined) return about_keys;
   if (error.name === 'AbortError' || error.name === 'TimeoutError') {
-    return `no answer within ${timeout_ms} ms; is that the address given with --http?`;
+    return `no response within ${timeout_ms} ms; check that this is the address given with --http`;
   }
   if (error instanceof SyntaxError) return NOT_A_NODE;
   if ('code' in error && typeof error.code === 'string' && error.code.startsWith('HPE_')) {
     return 'rawPacket' in error && isMessage(error.rawPacket) ? CLIENT_PORT : NOT_A_NODE;
   }
-  return `can't be reached (${reasonOf(error)}); is the node running, with --http?`;
+  return `cannot connect (${reasonOf(error)}); check that the node is running with --http`;
 }
 
 /** Whether a non-HTTP response looks like an Error message from a node's client port. */

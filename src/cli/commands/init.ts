@@ -41,41 +41,41 @@ Examples:
   paxosd init --listen 0.0.0.0:7000 --address db-1:7000 --peers db-2:7000,db-3:7000 --data-dir /var/lib/paxosd
   paxosd init --listen 10.0.0.4:7000 --join 10.0.0.1:7000 --data-dir /var/lib/paxosd
 
-Run it once on each node, each time with the other nodes as --peers. To a cluster that runs already a node is added by
-"paxosd add" or "paxosd replace", which print the line with --join.
-Exit codes: 0 made, 1 failed, 2 wrong usage, 3 refused, 6 made but could not be printed.`;
+Run this once on each node, with the other nodes as --peers. To join a running cluster, first run "paxosd add" or
+"paxosd replace", which print the command with --join.
+Exit codes: 0 created, 1 failed, 2 usage error, 3 refused, 6 created but the output could not be written.`;
 
 /** `paxosd init`: creates the data directory of a new member. */
 export function addInit(program: Command): void {
   const init = program
     .command('init')
-    .summary('make the data directory of a new node')
+    .summary('create the data directory of a new node')
     .description(
-      'Makes the data directory of a new node: who it is, who its peers are, and an empty journal. ' +
-        'Refuses a directory that holds anything.',
+      'Create the data directory of a new node, with its identity, its peers and an empty journal. ' +
+        'The directory must be empty or absent.',
     )
     .requiredOption(
       '--listen <host:port>',
-      "the node's own address and port, for UDP and TCP; the same in its peers' --peers",
+      'UDP and TCP listen address; the other nodes list it in --peers',
       addressOf('--listen'),
     )
     .option(
       '--address <host:port>',
-      'where the others find it, if that differs: listen on 0.0.0.0 and name the machine here',
+      'advertised address, if it differs from --listen (for example with 0.0.0.0)',
       addressOf('--address'),
     )
     .option(
       '--peers <host:port,…>',
-      'all other nodes of the cluster, may be repeated; none for a cluster of one',
+      'addresses of all other nodes; may be repeated; omit for a single-node cluster',
       addressesOf('--peers'),
     )
     .addOption(
-      new Option('--join <host:port>', 'any member of a running cluster, to which this node was added')
+      new Option('--join <host:port>', 'any member of the running cluster to which this node was added')
         .argParser(targetOf('--join'))
         .conflicts('peers'),
     );
   addFolderFlags(init)
-    .option('--as <file>', 'with --join: client file, for a cluster with a key, if its key is not here')
+    .option('--as <file>', 'credentials file for --join, if the cluster key is not on this machine')
     .addHelpText('after', EXAMPLES)
     .action(async (flags: InitFlags) => {
       const { listen, address: self = listen, peers = [], dataDir, key } = flags;
@@ -92,20 +92,20 @@ export function addInit(program: Command): void {
           whatNext(
             flags,
             `the cluster of ${formatAddress(member)}, as member ${joined.joined.id}`,
-            'It needs the other flags of its fellows, too, such as --app, or --run, --keep and --front.\n',
+            'Add the start flags of the other members, such as --app, or --run, --keep and --front.\n',
           ),
         );
       }
       const agents = reachableMembers(self, peers, flags.address === undefined ? '--listen' : '--address');
       await initialise(dataDir, { self, listen, agents });
-      const cluster = agents.length === 1 ? 'a cluster of its own' : `a cluster of ${agents.length}`;
+      const cluster = agents.length === 1 ? 'a single-node cluster' : `a cluster of ${agents.length}`;
       print(whatNext(flags, cluster, agents.length === 2 ? `${TWO_MEMBERS}\n` : ''));
     });
 }
 
 /** Users often expect a two-node cluster to tolerate a failure. */
 const TWO_MEMBERS =
-  'Two nodes survive no loss: both are needed for every answer. A third node makes a cluster that survives one.';
+  'A two-node cluster tolerates no failure: every request needs both nodes. Use three nodes to tolerate one failure.';
 
 interface Invitation {
   readonly id: number;
@@ -127,7 +127,9 @@ async function invitation(
   const said = JSON.parse(answer.value) as Invitation;
   const membership = readMembership(said.membership);
   if (membership === undefined)
-    throw new CommandFailure(`${formatAddress(member)} runs a release that this one doesn't understand`);
+    throw new CommandFailure(
+      `${formatAddress(member)} runs an incompatible release: cannot parse its membership`,
+    );
   const agents = said.agents.map((agent) => parseAddress(agent, '--join'));
   const { cluster, before = [] } = said;
   return { agents, cluster, before, joined: { id: said.id, membership } };

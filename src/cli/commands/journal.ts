@@ -8,10 +8,11 @@ import { print, printed } from '../terminal/print.js';
 
 const EXAMPLES = `
 Examples:
-  paxosd journal data/node-7001 | less     every record, with its place in the file
-  paxosd journal data/node-7001 --verify   only whether it is whole
+  paxosd journal data/node-7001 | less     print every record with its offset
+  paxosd journal data/node-7001 --verify   check integrity only
 
-It changes nothing and works while the node runs. Exit codes: 0 whole, 1 damaged or unreadable.`;
+The command is read-only and can be used while the node is running.
+Exit codes: 0 intact, 1 damaged or unreadable.`;
 
 /** Output is written in chunks, because a write per line would cost more than reading the journal. */
 const CHUNK_LENGTH = 64 * 1024;
@@ -21,11 +22,9 @@ export function addJournal(program: Command): void {
   program
     .command('journal')
     .summary("print and verify a node's journal")
-    .description(
-      'Prints every record of the journal in a data directory, checks it to the end, and sums it up.',
-    )
+    .description('Print every journal record in a data directory, verify the journal, and print a summary.')
     .argument('<dir>', 'the data directory of a node')
-    .option('--verify', 'only check and sum up')
+    .option('--verify', 'print only the summary')
     .addHelpText('after', EXAMPLES)
     .action(async (directory: string, { verify }: { readonly verify?: true }) => {
       const found = await read(directory, verify === true ? async () => {} : handOver);
@@ -65,7 +64,7 @@ async function describeSnapshots(directory: string): Promise<string> {
 function describe({ segments, records, entries, promised, committed, torn, damage }: Verification): string {
   if (damage) return `DAMAGED: ${damage.text}`;
   const promise = promised ? `round ${promised.round} to ${formatAddress(promised.owner)}` : 'nothing yet';
-  const end = torn ? `; its end is unfinished (${torn.text}), which a start puts right` : '';
+  const end = torn ? `; the last write is incomplete (${torn.text}) and is discarded at the next start` : '';
   return (
     `whole: ${segments} segments, ${records} records, ${entries} entries; promised ${promise}, ` +
     `chosen below ${committed}${end}`

@@ -11,17 +11,17 @@ import { commandLine, ownCommand } from '../terminal/shell.js';
 
 const EXAMPLES = `
 Examples:
-  paxosd key new cluster.key                 once for a cluster
+  paxosd key new cluster.key                 once per cluster
   paxosd key client billing --role write --key cluster.key > billing.client
-  paxosd key rotate cluster.key              a new key beside the old one
-  paxosd key rotate cluster.key --finish     the new one only
-  paxosd key revoke cluster.key billing      a client that is not to be served any more
-  paxosd key show cluster.key                which keys are in it, by name
+  paxosd key rotate cluster.key              add a new key and keep the old one
+  paxosd key rotate cluster.key --finish     remove the old key
+  paxosd key revoke cluster.key billing      revoke a client
+  paxosd key show cluster.key                list the key names
 
-Nodes are started with --key FILE, clients with --as FILE; docs/how-to/security.md has the rest.
-Exit codes: 0 done, 1 failed, 2 wrong usage.`;
+Start nodes with --key FILE and clients with --as FILE. See docs/how-to/security.md.
+Exit codes: 0 success, 1 failed, 2 usage error.`;
 
-const KEY_FILE = 'the file with the key of a cluster';
+const KEY_FILE = 'cluster key file';
 
 interface ClientFlags {
   readonly role: Role;
@@ -36,41 +36,39 @@ interface ClientFlags {
 export function addKey(program: Command): void {
   const key = program
     .command('key')
-    .summary('make and change the key of a cluster')
-    .description(
-      'Makes and changes the file that holds the key of a cluster, and makes those of its clients.',
-    )
+    .summary('manage the cluster key and client credentials')
+    .description('Create and rotate the cluster key, and issue and revoke client credentials.')
     .addHelpText('after', EXAMPLES);
   key
     .command('new')
-    .description('Makes a file with a new key. Only its owner may read it.')
-    .argument('<file>', 'a new file')
+    .description('Create a key file that only its owner can read.')
+    .argument('<file>', 'file to create')
     .action(async (file: string) => {
       const { keys } = await makeKeyFile(file);
-      print(`${file} holds the new key ${keys[0].name}\n`);
+      print(`${file} contains the new key ${keys[0].name}\n`);
     });
   key
     .command('rotate')
-    .description('Puts a new key in front of the one that a file holds. Both count until --finish.')
+    .description('Add a new key to a key file. Both keys are valid until --finish.')
     .argument('<file>', KEY_FILE)
-    .option('--finish', 'take the old key out')
+    .option('--finish', 'remove the old key')
     .action(async (file: string, { finish }: { readonly finish?: true }) => {
       print(describe(file, finish ? await finishRotation(file) : await beginRotation(file)));
     });
   key
     .command('show')
-    .description('Lists what a file holds, by names: of its keys, and of clients that are revoked.')
+    .description('List the names of the keys and of the revoked clients in a key file.')
     .argument('<file>', KEY_FILE)
     .action(async (file: string) => print(describe(file, await readKeyring(file))));
   key
     .command('revoke')
-    .description('Takes back what was made for a client, in this file: each node goes by its own.')
+    .description('Revoke the credentials of a client in a key file. Each node reads only its own file.')
     .argument('<file>', KEY_FILE)
-    .argument('<name>', 'what the client is called')
+    .argument('<name>', 'client name')
     .action(async (file: string, name: string) => {
       await revoke(file, name);
       print(
-        `${name} is revoked in ${file}. A node that goes by this file serves it no longer, within ten seconds; do the same on the ` +
+        `${name} is revoked in ${file}. Nodes that use this file reject the client within ten seconds; repeat this on the ` +
           'other machines, or copy the file there\n',
       );
     });
@@ -80,28 +78,27 @@ export function addKey(program: Command): void {
 function addClient(key: Command): void {
   key
     .command('client')
-    .description('Prints the file that a client needs: its token, and by what it knows the nodes.')
-    .argument('<name>', 'what the client is called in logs, and when it is revoked')
+    .description(
+      'Print a credentials file for a client: its token and the CA certificates that verify the nodes.',
+    )
+    .argument('<name>', 'client name, used in logs and for revocation')
     .addOption(
-      new Option('--role <role>', 'what it may do: app is to be the application')
+      new Option('--role <role>', 'permissions of the client; app allows it to register as the application')
         .choices(ROLES)
         .makeOptionMandatory(),
     )
     .option(
       '--ends <date>',
-      'the day on which the token ends, such as 2030-12-31 (UTC); without it, never',
+      'expiry date of the token in UTC, such as 2030-12-31 (default: no expiry)',
       dayToCome,
     )
     .requiredOption('--key <file>', KEY_FILE)
     .option(
       '--name <name>',
-      'know nodes by this name in certificates of your own authority, which they were started with (--tls-cert)',
+      'host name to verify in node certificates from your own CA (--tls-cert)',
       hostName,
     )
-    .option(
-      '--ca <file>',
-      "with --name, that authority's certificate; without it, those that the client's machine trusts",
-    )
+    .option('--ca <file>', "CA certificate for --name (default: the CAs that the client's machine trusts)")
     .action(async (name: string, flags: ClientFlags) => {
       const { role, ends = 0, key: file } = flags;
       const text = clientFile(
@@ -117,12 +114,12 @@ function addClient(key: Command): void {
 async function otherAuthority({ name, ca }: ClientFlags): Promise<OtherAuthority | undefined> {
   if (name !== undefined) return { name, certificates: ca === undefined ? '' : await readCertificates(ca) };
   if (ca === undefined) return undefined;
-  throw new RangeError('--ca: say also by which name nodes prove themselves: --name db.example');
+  throw new RangeError('--ca requires the host name in the node certificates, such as --name db.example');
 }
 
 function hostName(text: string): string {
   if (isHostName(text)) return text;
-  throw new InvalidArgumentError('Write the name of a host, such as db.example; addresses change.');
+  throw new InvalidArgumentError('Expected a host name such as db.example, not an IP address.');
 }
 
 function describe(file: string, { keys, revoked }: Keyring): string {
@@ -130,7 +127,7 @@ function describe(file: string, { keys, revoked }: Keyring): string {
   const finish = commandLine([...ownCommand(), 'key', 'rotate', file, '--finish']);
   const lines = [
     `${newest}  ${older.length === 0 ? 'the only key' : 'the new key'}`,
-    ...older.map((name) => `${name}  the old key, which counts until: ${finish}`),
+    ...older.map((name) => `${name}  the old key, valid until you run: ${finish}`),
     ...[...revoked].map((name) => `${name}  revoked`),
   ];
   return `${lines.join('\n')}\n`;
@@ -140,7 +137,7 @@ function dayToCome(text: string): number {
   const day_ms = /^\d{4}-\d\d-\d\d$/.test(text) ? Date.parse(text) : Number.NaN;
   const isDay = !Number.isNaN(day_ms) && new Date(day_ms).toISOString().startsWith(text);
   if (isDay && day_ms > Date.now()) return day_ms / 1000;
-  throw new InvalidArgumentError('Write a day that is to come, such as 2030-12-31.');
+  throw new InvalidArgumentError('Expected a future date, such as 2030-12-31.');
 }
 
 /** Restricts a redirected standard output to its owner. Shells usually create the file world-readable. */
@@ -151,7 +148,7 @@ function hideOutput(): void {
     fchmodSync(1, 0o600);
   } catch {
     throw new CommandFailure(
-      'every user of this machine may read the file that this is to be written to; name another one',
+      'cannot write credentials: the output file is world-readable and its mode cannot be changed; choose another file',
     );
   }
 }

@@ -9,10 +9,10 @@ import { onStopSignals } from '../terminal/signals.js';
 
 const EXAMPLES = `
 Examples:
-  paxosd lab                        see Paxos at work, and take it apart
-  paxosd lab counterexample.txt     go through a scenario, step by step
+  paxosd lab                        open the lessons
+  paxosd lab counterexample.txt     step through a scenario
 
-It ends with Ctrl-C. The page runs in the browser, and speaks to nobody: any web server may have its file.`;
+Ctrl-C stops the server. The simulation runs entirely in the browser, so any web server can host the page.`;
 
 /** A free port on loopback. */
 const ANYWHERE: Address = { address: '127.0.0.1', port: '0' };
@@ -25,16 +25,12 @@ interface LabFlags {
 export function addLab(program: Command): void {
   program
     .command('lab')
-    .summary('see Paxos at work in a browser')
+    .summary('explore Paxos interactively in a browser')
     .description(
-      'Serves the laboratory: a page in which nodes run, and in which one can kill them, lose their messages and step back.',
+      'Serve the laboratory, a simulated cluster in which you can kill nodes, drop messages and step backwards.',
     )
-    .argument('[file]', 'a scenario or a recording to open in it')
-    .option(
-      '--http <host:port>',
-      'where to serve it; without it, at a free port of 127.0.0.1',
-      addressOf('--http'),
-    )
+    .argument('[file]', 'scenario or recording to open')
+    .option('--http <host:port>', 'listen address (default: a free port on 127.0.0.1)', addressOf('--http'))
     .addHelpText('after', EXAMPLES)
     .action(async (file: string | undefined, { http = ANYWHERE }: LabFlags) => {
       const opened = file === undefined ? undefined : await read(file);
@@ -46,7 +42,7 @@ async function read(file: string): Promise<string> {
   try {
     return await readFile(file, 'utf8');
   } catch (error) {
-    throw new CommandFailure(`${file}: can't be read: ${(error as Error).message}`);
+    throw new CommandFailure(`cannot read ${file}: ${(error as Error).message}`);
   }
 }
 
@@ -54,7 +50,7 @@ async function read(file: string): Promise<string> {
 export async function openLaboratory(http: Address = ANYWHERE, opened?: string): Promise<void> {
   const { url, close } = await serveLaboratory(http, opened);
   print(
-    `the laboratory is at ${url}\nits file, for any web server or for a browser at once: ${laboratoryFile()}\n`,
+    `the laboratory is at ${url}\nstandalone file, for a browser or any web server: ${laboratoryFile()}\n`,
   );
   await new Promise<void>((resolve) => {
     onStopSignals(

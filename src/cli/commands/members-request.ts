@@ -12,7 +12,7 @@ import { encodeMessage } from '../../wire/codec/encode.js';
 import { MessageReader } from '../../wire/stream/message-reader.js';
 
 /** The first node's address in `npm start` and in the documentation. */
-export const DEFAULT_NODE = parseAddress('127.0.0.1:7001', 'the usual node');
+export const DEFAULT_NODE = parseAddress('127.0.0.1:7001', 'the default node');
 
 /** A list of 31 members takes a few kilobytes. The limit guards against a server that is not a node. */
 const MAX_LINE_BYTES = 64 * 1024;
@@ -29,9 +29,9 @@ export type MembersResponse =
 /** Long enough for an error that includes recovery commands. */
 const MAX_REFUSAL_LENGTH = 1_000;
 
-const ABSENT = "can't be reached";
+const ABSENT = 'cannot connect';
 
-const NOT_A_NODE = "what answers there is not a node's client port; give the address of init's --listen";
+const NOT_A_NODE = "this is not a node's client port; use the address given to init with --listen";
 
 /**
  * Returns the addresses to try when none is given: the default port on loopback, then on each interface. A
@@ -68,7 +68,7 @@ export async function requestMembers(
   const how = members === 'list' ? 'paxosd members HOST:PORT' : '--ask HOST:PORT';
   return {
     ...answer,
-    error: `no node listens at port ${first.port} of this machine; name another one: ${how}`,
+    error: `no node is listening on port ${first.port} of this machine; specify a node: ${how}`,
   };
 }
 
@@ -97,10 +97,10 @@ async function askVia(
     }
     if (answer.type !== MessageType.ClientResponse) return { ok: false, error: NOT_A_NODE };
     if (answer.members === members) return { ok: true, value: textOf(answer.value), node: target };
-    const error = `${formatAddress(target)} runs a release that knows nothing of this; upgrade it first`;
+    const error = `${formatAddress(target)} runs a release that does not support this command; upgrade it first`;
     return { ok: false, error, is_refused: true };
   }
-  return { ok: false, error: 'the nodes name each other as the leader; try again' };
+  return { ok: false, error: 'cannot find the leader: the nodes redirect to each other; try again' };
 }
 
 /** Resolves with the first message received, or with an error text. */
@@ -117,7 +117,7 @@ function askOnce(
       resolve(answer);
       socket.destroy();
     };
-    const timer = setTimeout(() => finish(`no answer within ${timeout_ms} ms`), timeout_ms);
+    const timer = setTimeout(() => finish(`no response within ${timeout_ms} ms`), timeout_ms);
     const input = new MessageReader({ max_line_bytes: MAX_LINE_BYTES });
     const take = (): void => {
       const decoded = input.take()?.decoded;
@@ -137,13 +137,13 @@ function askOnce(
       .once('error', (error) =>
         finish(
           credentials?.explain(error) ??
-            `${ABSENT} (${reasonOf(error)}); name a running node by its client address`,
+            `${ABSENT} (${reasonOf(error)}); specify the client address of a running node`,
         ),
       )
       .on('data', (chunk) => {
         input.put(chunk);
         take();
       })
-      .once('close', () => finish('closed the connection without an answer'));
+      .once('close', () => finish('connection closed without a response'));
   });
 }

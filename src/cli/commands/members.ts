@@ -13,13 +13,13 @@ import { requestMembers, type MembersResponse } from './members-request.js';
 
 const EXAMPLES = `
 Examples:
-  paxosd members                      asks 127.0.0.1:7001
-  paxosd members 10.0.0.2:7001        any living node knows all the others
-  paxosd members 7002 --json          a bare port is one of this machine
-  paxosd members --wait               ends when no change among the members is under way
-  paxosd members --watch              looks again every second, until Ctrl-C
+  paxosd members                      query 127.0.0.1:7001
+  paxosd members 10.0.0.2:7001        query any running node
+  paxosd members 7002 --json          a bare port refers to 127.0.0.1
+  paxosd members --wait               wait for a membership change to complete
+  paxosd members --watch              refresh every second until Ctrl-C
 
-Exit codes: 0 the node has answered, 1 it has not.`;
+Exit codes: 0 the node responded, 1 it did not.`;
 
 /** A healthy node responds within milliseconds. */
 const DEFAULT_TIMEOUT_MS = 2_000;
@@ -45,21 +45,16 @@ export function addMembers(program: Command): void {
   const members = program
     .command('members')
     .summary('list the members of a cluster')
-    .description('Asks a node who belongs to its cluster, how each is, and how many may fail now.')
-    .argument(
-      '[host:port]',
-      "a node's client address, or port of this machine (default: 7001)",
-      targetOf('members'),
+    .description(
+      'List the members of a cluster, their states, and the number of failures that it can currently tolerate.',
     )
-    .option('--json', 'print what the node says as JSON')
-    .option('--wait', 'wait until no change is under way')
+    .argument('[host:port]', 'client address or local port of any node (default: 7001)', targetOf('members'))
+    .option('--json', 'print the member list as JSON')
+    .option('--wait', 'wait until no membership change is in progress')
     .addOption(
-      new Option('--watch', 'print them again whenever anything has changed, until Ctrl-C').conflicts([
-        'wait',
-        'json',
-      ]),
+      new Option('--watch', 'print the list whenever it changes, until Ctrl-C').conflicts(['wait', 'json']),
     )
-    .addOption(timeoutFlag('how long to wait for the answer', DEFAULT_TIMEOUT_MS))
+    .addOption(timeoutFlag('request timeout', DEFAULT_TIMEOUT_MS))
     .addHelpText('after', EXAMPLES);
   addAs(members).action(async (nodes: readonly Address[] | undefined, flags: MembersFlags) => {
     const { json, wait, watch, timeoutMs, as } = flags;
@@ -96,7 +91,7 @@ export function addMembers(program: Command): void {
 }
 
 function waitingFor({ change, waits_for }: MemberList): string {
-  return `waits: ${change ?? ''}${waits_for === null ? '' : `; ${waits_for}`}`;
+  return `waiting: ${change ?? ''}${waits_for === null ? '' : `; ${waits_for}`}`;
 }
 
 function failureOf(answer: MembersResponse): string {

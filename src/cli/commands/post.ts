@@ -13,12 +13,12 @@ Examples:
   echo 17 | paxosd post https://pay.example/charges --headers pay.headers
   echo 17 | PAXOS_CALL=order-17 paxosd post http://127.0.0.1:8000/charges
 
-Sends standard input by POST, with what the variable PAXOS_CALL holds as Idempotency-Key, and prints the answer. FILE has a header
-on each line, such as "Authorization: Bearer …" or "Content-Type: application/json". Certificates are checked, and no redirect is
-followed. A name that leads to a loopback, private, link-local or metadata address isn't called without --inside; an address in the
-URL, or localhost, is.
-Exit codes: 0 done (2xx), 65 refused, 1 not known or not yet (no answer, 5xx, 408, 409, 425, 429): try again with the same key,
-2 wrong usage.`;
+The variable PAXOS_CALL is sent as the Idempotency-Key header. The --headers file has one header per line, such as
+"Authorization: Bearer …" or "Content-Type: application/json". Certificates are verified and redirects are not followed.
+A host name that resolves to a loopback, private, link-local or metadata address requires --inside; a literal address
+or localhost does not.
+Exit codes: 0 success (2xx), 65 rejected, 2 usage error, 1 unknown outcome or temporary failure (no response, 5xx, 408,
+409, 425, 429): retry with the same key.`;
 
 /** Shorter than the call timeout, so that the specific cause is reported. */
 const TIMEOUT_MS = 50_000;
@@ -35,13 +35,13 @@ interface PostFlags {
 export function addPost(program: Command): void {
   program
     .command('post')
-    .summary('send a text to a service over HTTP, as calls do')
+    .summary('send an HTTP POST request as an outbound call does')
     .description(
-      'Sends standard input to a service by POST, and tells whether that is done, refused or to be tried again.',
+      'POST standard input to a URL and print the response. The exit code indicates success, rejection or a retryable failure.',
     )
-    .argument('<url>', 'where to, such as https://pay.example/charges')
-    .option('--headers <file>', 'a file with more headers, for what is secret')
-    .option('--inside', 'call a name that leads to this machine or its network, too')
+    .argument('<url>', 'target URL, such as https://pay.example/charges')
+    .option('--headers <file>', 'file with additional headers, such as secrets')
+    .option('--inside', 'allow host names that resolve to internal addresses')
     .addHelpText('after', EXAMPLES)
     .action(async (url: string, flags: PostFlags) => {
       const { headers, inside = false } = flags;
@@ -67,7 +67,7 @@ export async function postTo({ url, headers: file, inside }: Service): Promise<E
   if (outcome === 'again') throw new CommandFailure(status);
   if (outcome === 'refused') standardError.write(`paxosd: refused: ${status}\n`);
   if (answer === undefined)
-    standardError.write('paxosd: the answer is no text in UTF-8, or longer than 1 MiB, and is left out\n');
+    standardError.write('paxosd: response body omitted: it is not UTF-8 or exceeds 1 MiB\n');
   print(answer ?? '');
   return outcome === 'done' ? Exit.Ok : Exit.Declined;
 }
@@ -91,7 +91,7 @@ async function input(): Promise<Uint8Array> {
     parts.push(part);
     length += part.length;
     if (length > MAX_INPUT_BYTES)
-      throw new OptionError('post: standard input is longer than 1 MiB, which no value of a log is');
+      throw new OptionError('post: standard input exceeds 1 MiB, the maximum size of a log value');
   }
   return Buffer.concat(parts);
 }

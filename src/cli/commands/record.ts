@@ -17,13 +17,13 @@ import { extentOf, openRecording } from './recording-file.js';
 
 const EXAMPLES = `
 Examples:
-  paxosd record                               of the node whose --http is 127.0.0.1:8001
+  paxosd record                               record the node whose --http is 127.0.0.1:8001
   paxosd record 10.0.0.2:8001 --out slow.jsonl
-  paxosd record --without-values              to be sent to others
+  paxosd record --without-values              redact values for sharing
   paxosd record --from data/7001/recordings/2030-01-01T120000.000Z.jsonl --without-values --out failure.jsonl
 
-A node keeps what it did in the last minutes, or seconds under full load; "paxosd replay" runs it again.
-Exit codes: 0 written, 1 failed, 2 wrong usage.`;
+The flight recorder covers the last few minutes, or seconds under full load. "paxosd replay" replays the file.
+Exit codes: 0 written, 1 failed, 2 usage error.`;
 
 /** The first node's HTTP address under `paxosd cluster`. */
 const USUAL_HTTP: Address = { address: '127.0.0.1', port: '8001' };
@@ -44,20 +44,13 @@ interface RecordFlags extends AsFlag {
 export function addRecord(program: Command): void {
   const record = program
     .command('record')
-    .summary('write down what a node has done lately')
-    .description('Asks a running node for all that it did in the last minutes, and writes it to a file.')
-    .argument(
-      '[host:port]',
-      'address given with --http, or a port of this machine (default: 8001)',
-      targetOf('record'),
-    )
-    .option(
-      '--out <file>',
-      'where to write it; a file that is there is replaced (default: one with a new name)',
-    )
-    .addOption(new Option('--from <file>', 'take a recording that is there, in place of asking a node'))
-    .option('--without-values', 'put something else, as long, in the place of every value of a user')
-    .addOption(timeoutFlag('how long to wait for all of it', DEFAULT_TIMEOUT_MS))
+    .summary('save the recent events of a node to a file')
+    .description('Download the flight recorder of a running node and write it to a file.')
+    .argument('[host:port]', 'HTTP address (--http) or local port (default: 8001)', targetOf('record'))
+    .option('--out <file>', 'output file, replaced if it exists (default: a generated name)')
+    .addOption(new Option('--from <file>', 'read an existing recording instead of querying a node'))
+    .option('--without-values', 'replace each user value with a placeholder of the same length')
+    .addOption(timeoutFlag('timeout for the entire download', DEFAULT_TIMEOUT_MS))
     .addHelpText('after', EXAMPLES);
   addAs(record).action(async (targets: readonly Address[] | undefined, flags: RecordFlags) => {
     const { from, out, withoutValues, timeoutMs, as } = flags;
@@ -78,7 +71,7 @@ export function addRecord(program: Command): void {
 async function requireReplaceable(path: string): Promise<void> {
   const found = await stat(path).catch(() => undefined);
   if (found === undefined || found.isFile()) return;
-  throw new OptionError(`--out: ${path} is no file, and can't be replaced by one; name a file`);
+  throw new OptionError(`--out: ${path} is not a regular file and cannot be replaced; choose another path`);
 }
 
 async function askRecording(
@@ -112,7 +105,7 @@ function describe(recording: Recording, path: string, bytes: number, is_veiled: 
   const size = (bytes / 1024 / 1024).toFixed(1);
   const replay = commandLine([...ownCommand(), 'replay', path]);
   const values = is_veiled
-    ? 'No value of a user is in it; addresses of nodes are.'
-    : 'All values are in it: to send it to others, add --without-values.';
-  return `${path} has ${extentOf(recording)} (${size} MiB). ${values}\nTo run it again: ${replay}\n`;
+    ? 'It contains no user values, but does contain node addresses.'
+    : 'It contains all user values; add --without-values before sharing it.';
+  return `${path} has ${extentOf(recording)} (${size} MiB). ${values}\nTo replay it: ${replay}\n`;
 }

@@ -12,13 +12,13 @@ import { extentOf, openRecording } from './recording-file.js';
 
 const EXAMPLES = `
 Examples:
-  paxosd replay FILE                           does the same come of it?
-  paxosd replay FILE --step 1204               one step, with all that came and the state behind it
+  paxosd replay FILE                           verify that the effects match
+  paxosd replay FILE --step 1204               show one step, its event and the resulting state
   paxosd replay FILE --from 1200 --to 1210
-  paxosd replay FILE --grep Prepare            steps in which a message of this type comes or goes
-  paxosd replay FILE --grep 57                 steps that name entry 57
+  paxosd replay FILE --grep Prepare            show steps that send or receive this message type
+  paxosd replay FILE --grep 57                 show steps that mention entry 57
 
-Exit codes: 0 all came as recorded, 1 something else came or the file is no good, 2 wrong usage.`;
+Exit codes: 0 all effects match, 1 an effect differs or the file is invalid, 2 usage error.`;
 
 interface ReplayFlags {
   readonly step?: number;
@@ -34,14 +34,16 @@ const stepNumber = wholeNumber(0, Number.MAX_SAFE_INTEGER);
 export function addReplay(program: Command): void {
   program
     .command('replay')
-    .summary('run again what a node did, and look at any step')
-    .description('Runs a recording through the protocol again, compares every effect, and prints steps.')
-    .argument('<file>', 'what "paxosd record" has written, or a node that failed')
-    .option('--step <n>', 'print this step, and the state behind it', stepNumber)
-    .option('--from <n>', 'print steps from this one on', stepNumber)
-    .option('--to <n>', 'print steps up to this one', stepNumber)
-    .option('--grep <what>', 'print steps with this type of message, word or entry')
-    .option('--open', 'open it in the laboratory, in a browser')
+    .summary('replay a recording and inspect its steps')
+    .description(
+      'Replay a recording through the protocol core, compare every effect, and print the selected steps.',
+    )
+    .argument('<file>', 'recording written by "paxosd record" or by a failed node')
+    .option('--step <n>', 'print this step and the resulting state', stepNumber)
+    .option('--from <n>', 'first step to print', stepNumber)
+    .option('--to <n>', 'last step to print', stepNumber)
+    .option('--grep <what>', 'print steps that contain this message type, word or entry number')
+    .option('--open', 'serve the recording in the laboratory')
     .addHelpText('after', EXAMPLES)
     .action(async (path: string, flags: ReplayFlags) => {
       const { recording, text } = await openRecording(path);
@@ -66,7 +68,7 @@ async function replay(recording: Recording, flags: ReplayFlags): Promise<Exit> {
     if (isShown && flags.step !== undefined) {
       const state = run.states[step.node];
       if (isEvent(step)) print(`${JSON.stringify(pack(step.event), undefined, 2)}\n`);
-      if (state !== undefined) print(`Behind it, the node ${lineOfState(state)}\n`);
+      if (state !== undefined) print(`After this step, the node ${lineOfState(state)}\n`);
     }
     if (difference !== undefined) {
       print(describeDifference(recording, taken));
@@ -75,9 +77,11 @@ async function replay(recording: Recording, flags: ReplayFlags): Promise<Exit> {
     last = taken;
   }
   if (flags.step !== undefined && flags.step >= recording.steps.length)
-    throw new CommandFailure(`there is no step ${flags.step}: it has ${recording.steps.length}, from 0 on`);
+    throw new CommandFailure(
+      `there is no step ${flags.step}: the recording has ${recording.steps.length} steps, numbered from 0`,
+    );
   const failure = last?.failure;
-  const again = failure === undefined ? '' : `The last one fails again: ${failure.message}\n`;
+  const again = failure === undefined ? '' : `The last step fails again: ${failure.message}\n`;
   print(`${extentOf(recording)}: all effects as recorded\n${again}`);
   return Exit.Ok;
 }
@@ -103,6 +107,6 @@ function describeDifference({ release }: Recording, { index, difference, failure
   const other =
     release === VERSION
       ? ''
-      : `It was recorded by release ${release}, and this is ${VERSION}: that may be why.\n`;
+      : `Possible cause: it was recorded by release ${release}, and this is ${VERSION}.\n`;
   return `Step ${index} differs, at effect ${place + 1}:\n  recorded: ${was}\n  now:      ${now}\n${other}`;
 }

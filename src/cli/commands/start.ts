@@ -44,36 +44,36 @@ const EXAMPLES = `
 Examples:
   paxosd start --data-dir data/7001 --app kvapp
   paxosd start --data-dir data/7001 --app "python3 kvapp.py" --http 127.0.0.1:8001
-  LOG_LEVEL=debug paxosd start --data-dir data/7001      follows every entry from request to response
+  LOG_LEVEL=debug paxosd start --data-dir data/7001      trace every entry from request to response
 
 LOG_LEVEL is one of trace, debug, info (default), warn, error, fatal, silent; the log goes to standard error.
-SIGINT and SIGTERM stop the node properly, a second one at once. Exit codes: 0 stopped, 1 failed (starting it again may
-help), 2 wrong usage, 3 refused until somebody has put right what it says.`;
+SIGINT or SIGTERM stops the node gracefully; a second signal stops it immediately.
+Exit codes: 0 stopped, 1 failed (a restart may help), 2 usage error, 3 cannot start until the reported problem is fixed.`;
 
 /** `paxosd start`: runs a node until it is stopped. */
 export function addStart(program: Command): void {
   const command = program
     .command('start')
     .summary('run a node')
-    .description('Runs the node whose data directory "paxosd init" has made, until it is stopped.')
+    .description('Run a node from a data directory created by "paxosd init".')
     .requiredOption('--data-dir <dir>', "the node's data directory")
     .option(
       '--listen <host:port>',
-      'where to listen from now on; others go on looking for the node at its address in "paxosd members" (default: as before)',
+      'new listen address, saved for later starts; peers still use the address in "paxosd members" (default: unchanged)',
       addressOf('--listen'),
     )
     .option(
       '--http <host:port>',
-      'where a page shows the cluster, and /metrics, /status and others are served; nowhere if absent',
+      'listen address for the status page, /metrics, /status and the other routes (default: disabled)',
       addressOf('--http'),
     )
-    .option('--http-requests', 'take requests there, too: without a key, those of whoever reaches it');
+    .option('--http-requests', 'accept client requests over HTTP; without a key they are not authenticated');
   addKeepFlags(addNodeFlags(command))
     .addOption(
-      new Option(
-        '--log-format <format>',
-        'how the log is written (default: pretty on a terminal, else json)',
-      ).choices(['pretty', 'json']),
+      new Option('--log-format <format>', 'log format (default: pretty on a terminal, else json)').choices([
+        'pretty',
+        'json',
+      ]),
     )
     .addOption(new Option('--supervised').hideHelp())
     .addOption(new Option('--report-progress').hideHelp())
@@ -114,7 +114,7 @@ async function start(flags: StartFlags): Promise<Exit> {
     log(
       'warn',
       'first-process',
-      'is process 1: what the application leaves behind stays; use "docker run --init"',
+      'running as PID 1: orphaned processes of the application are not reaped; use "docker run --init"',
     );
   }
   const stop = stopper(agent, keeper, log, progress);
@@ -122,13 +122,13 @@ async function start(flags: StartFlags): Promise<Exit> {
   onStopSignals(
     (signal) => {
       manager?.stops();
-      stop.because(`${signal}: stops`);
+      stop.because(`${signal}: stopping`);
     },
     () => process.exit(Exit.Failed),
   );
   if (flags.supervised) {
     agent.on('leader', (leader) => reportToCluster({ report: 'leader', leader: leader ?? null }));
-    onClusterGone(() => stop.because('the cluster command is gone: stops'));
+    onClusterGone(() => stop.because('the cluster command exited: stopping'));
   }
   await keeper?.open();
   await agent.start().finally(() => progress.end());

@@ -11,10 +11,11 @@ import { targetOf } from '../arguments/values.js';
 
 const EXAMPLES = `
 Examples:
-  paxosd status 8001 8002 8003        bare ports are those of this machine
-  paxosd status 10.0.0.1:8001 --json  everything that the node says, for programs
+  paxosd status 8001 8002 8003        a bare port refers to 127.0.0.1
+  paxosd status 10.0.0.1:8001 --json  print the full status as JSON
 
-Ask the addresses given with --http; "paxosd cluster" prints them. Exit codes: 0 all have answered, 1 not all.`;
+Use the addresses given with --http; "paxosd cluster" prints them.
+Exit codes: 0 all nodes responded, 1 at least one did not.`;
 
 /** A healthy node responds within milliseconds. */
 const DEFAULT_TIMEOUT_MS = 2_000;
@@ -28,11 +29,14 @@ interface StatusFlags extends AsFlag {
 export function addStatus(program: Command): void {
   const status = program
     .command('status')
-    .summary('show how nodes are')
-    .description('Asks nodes over HTTP for their state, and shows it as tables or as JSON.')
-    .argument('<host:port...>', 'addresses given with --http, or ports of this machine', targetOf('status'))
-    .option('--json', 'print an array of what each node says, or {http, error} of one that does not answer')
-    .addOption(timeoutFlag('how long to wait for each', DEFAULT_TIMEOUT_MS))
+    .summary('show the status of nodes')
+    .description('Fetch the status of nodes over HTTP and print it as tables or JSON.')
+    .argument('<host:port...>', 'HTTP addresses (--http) or local ports', targetOf('status'))
+    .option(
+      '--json',
+      'print a JSON array with the status of each node, or {http, error} if it does not respond',
+    )
+    .addOption(timeoutFlag('timeout per node', DEFAULT_TIMEOUT_MS))
     .addHelpText('after', EXAMPLES);
   addAs(status).action(async (targets: readonly Address[], { json, timeoutMs, as }: StatusFlags) => {
     const credentials = await readCredentials(as);

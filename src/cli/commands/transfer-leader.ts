@@ -11,14 +11,14 @@ import { requestMembers } from './members-request.js';
 
 const EXAMPLES = `
 Examples:
-  paxosd transfer-leader                        to the member that is furthest
+  paxosd transfer-leader                        to the most up-to-date member
   paxosd transfer-leader 2                      to member 2 of "paxosd members"
-  paxosd transfer-leader 10.0.0.2:7001          to the member with this address, which is asked itself
-  paxosd transfer-leader 2 --ask 10.0.0.1:7001  any living node will do: it knows the leader
+  paxosd transfer-leader 10.0.0.2:7001          to the member with this address
+  paxosd transfer-leader 2 --ask 10.0.0.1:7001  send the request through another node
 
-Clients wait for a moment, and get no error. A node that stops on SIGTERM does this by itself.
-Nodes obey from the members' machines only, unless started with --allow-remote-members.
-Exit codes: 0 that member leads, 1 refused or failed; the text says why.`;
+Clients see a short delay but no errors. A leader transfers leadership automatically on SIGTERM.
+Run this command on a member's machine, unless the nodes were started with --allow-remote-members.
+Exit codes: 0 the member is the leader, 1 rejected or failed.`;
 
 /** The leader waits a few leader timeouts for its successor. */
 const DEFAULT_TIMEOUT_MS = 10_000;
@@ -32,11 +32,11 @@ interface TransferFlags extends AsFlag {
 export function addTransferLeader(program: Command): void {
   const transfer = program
     .command('transfer-leader')
-    .summary('have another member lead')
-    .description('Has the leader hand over to another member, without an election by timeout.')
+    .summary('transfer leadership to another member')
+    .description('Transfer leadership to another member without waiting for an election timeout.')
     .argument(
       '[member]',
-      'id, or address, of the member that is to lead; the furthest if absent',
+      'id or address of the new leader (default: the most up-to-date member)',
       memberOf('transfer-leader'),
     )
     .option(
@@ -44,7 +44,7 @@ export function addTransferLeader(program: Command): void {
       'client address of any node (default: the member, or 7001)',
       targetOf('--ask'),
     )
-    .addOption(timeoutFlag('how long to wait', DEFAULT_TIMEOUT_MS))
+    .addOption(timeoutFlag('request timeout', DEFAULT_TIMEOUT_MS))
     .addHelpText('after', EXAMPLES);
   addAs(transfer).action(
     async (member: number | Address | undefined, { ask, timeoutMs, as }: TransferFlags) => {

@@ -140,8 +140,8 @@ export class Load {
   #notOpened(): LoadError {
     const { servers, clients } = this.#plan;
     return new LoadError(
-      `only ${this.#opened} of ${clients} sessions could be opened at ${servers.map(addressName).join(', ')}: are these ` +
-        `nodes' client addresses, is there a leader, and does --max-connections allow so many?${this.#told()}`,
+      `only ${this.#opened} of ${clients} sessions could be opened at ${servers.map(addressName).join(', ')}; check that these ` +
+        `are client addresses, that there is a leader, and that --max-connections is high enough${this.#told()}`,
     );
   }
 

@@ -16,7 +16,7 @@ export function bashCompletion(program: Outline): string {
   return `# Completion of paxosd for bash: source <(paxosd completion bash)
 _paxosd() {
   local word=\${COMP_WORDS[COMP_CWORD]} flag=\${COMP_WORDS[COMP_CWORD - 1]} command='' words=''
-  # Readline makes three words of --flag=value.
+  # Readline splits --flag=value into three words.
   if [[ $word == = ]]; then
     word=''
   elif [[ $flag == = ]]; then

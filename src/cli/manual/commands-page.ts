@@ -3,10 +3,10 @@ import type { Epilogues } from './page.js';
 
 const INTRODUCTION = `# Commands
 
-All commands with their flags, as \`--help\` has them, too; after a global install \`man paxosd\` shows the same. \`HOST\` is an IPv4 address, a
-name, or an IPv6 address in brackets. Exit codes, and where the log goes, are in [operating.md](../how-to/deploy.md#what-a-node-says).
+This page lists every command and flag. The same text is available from \`--help\` and, after a global install, from \`man paxosd\`.
+\`HOST\` is an IPv4 address, a host name, or an IPv6 address in brackets.
 
-This page is made from the commands: \`REWRITE=1 npx mocha --no-config dist/test/cli/manual.test.js\` writes it again.`;
+The page is generated: \`REWRITE=1 npx mocha --no-config dist/test/cli/manual.test.js\` updates it.`;
 
 /** Generates docs/reference/commands.md. `others` maps the package's other executables to their help. */
 export function commandsPage(
@@ -24,11 +24,11 @@ export function commandsPage(
       const runsNodes = own.length < command.flags.length - 1;
       return [
         ...sectionOf({ ...command, flags: runsNodes ? own : command.flags }, epilogueOf),
-        ...(runsNodes ? ['[The flags of a node](#flags-of-a-node) belong to it, too.'] : []),
+        ...(runsNodes ? ['This command also accepts the [node flags](#flags-of-a-node).'] : []),
       ];
     }),
     '## Flags of a node',
-    'Of `paxosd start`, and of `paxosd cluster`, which hands them on to all its nodes.',
+    'These flags apply to `paxosd start` and to `paxosd cluster`, which passes them to every node.',
     tableOf(ofNodes),
     ...Object.entries(others).flatMap(([name, help]) => [`## ${name}`, codeOf(help)]),
   ].join('\n\n')}\n`;
@@ -69,7 +69,7 @@ function tableOf(items: readonly Pick<Flag, 'names' | 'value' | 'help'>[]): stri
   const rows = items.map(
     ({ names, value = '', help }) => `| \`${`${names.join(', ')} ${value}`.trimEnd()}\` | ${textOf(help)} |`,
   );
-  return ['| | |', '| --- | --- |', ...rows].join('\n');
+  return ['| Argument or flag | Description |', '| --- | --- |', ...rows].join('\n');
 }
 
 /** Escapes text for a Markdown table cell. */

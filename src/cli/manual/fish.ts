@@ -11,12 +11,12 @@ const OFFERS = {
 /** Generates the fish completion: one `complete` line per subcommand, flag and argument. */
 export function fishCompletion(program: Outline): string {
   return `# Completion of paxosd for fish: paxosd completion fish | source
-function __paxosd_in --description 'Whether the words behind paxosd begin so'
+function __paxosd_in --description 'Test whether the arguments of paxosd start with these words'
     set --local words (commandline --tokenize --cut-at-cursor --current-process)[2..]
     test (count $words) -ge (count $argv); or return
     test (count $argv) -eq 0; or test "$words[1..$(count $argv)]" = "$argv"
 end
-function __paxosd_at --description 'Whether these are all words behind paxosd'
+function __paxosd_at --description 'Test whether the arguments of paxosd equal these words'
     set --local words (commandline --tokenize --cut-at-cursor --current-process)[2..]
     test "$words" = "$argv"
 end

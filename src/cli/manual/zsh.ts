@@ -11,9 +11,9 @@ const ACTIONS = {
 /** Generates the zsh completion: one function per command that has subcommands. */
 export function zshCompletion(program: Outline): string {
   return `#compdef paxosd
-# Completion of paxosd for zsh: source <(paxosd completion zsh), behind compinit; or as a file _paxosd in $fpath.
+# Completion of paxosd for zsh: source <(paxosd completion zsh), after compinit; or install it as _paxosd in $fpath.
 ${functionsOf(program).join('\n')}
-# In $fpath this file is the function itself, when it is first needed.
+# When autoloaded from $fpath, this file is the body of the function.
 if [[ $funcstack[1] == _paxosd ]]; then
   _paxosd "$@"
 else

@@ -36,14 +36,14 @@ function outlook(list: MemberList, has_key: boolean): string {
     ...members.flatMap(({ id, state }) =>
       isLong(state) ? [`Member ${id}: ${state.slice(state.indexOf('; ') + 2)}`] : [],
     ),
-    ...(change === null ? [] : [`A change is under way: ${change}${reason}.`]),
+    ...(change === null ? [] : [`Membership change in progress: ${change}${reason}.`]),
     ...versionLines(list),
     ...members.flatMap(({ id, refusal }) =>
-      refusal === undefined ? [] : [`The votes of member ${id} don't count: ${refusal}.`],
+      refusal === undefined ? [] : [`The votes of member ${id} are ignored: ${refusal}.`],
     ),
     ...foreignClusters(list).map(
       ([cluster, addresses]) =>
-        `${listed(addresses)} ${addresses.length > 1 ? 'take' : 'takes'} member ${self} for one of ${cluster}. Both clusters go on; have that one go on without this address: ` +
+        `${listed(addresses)} ${addresses.length > 1 ? 'treat' : 'treats'} member ${self} as a member of ${cluster}. Both clusters keep running; remove this address from the other one: ` +
         `"${commandsVia(addresses[0] ?? '', has_key)(`remove ${own}`)}".`,
     ),
   ].join('\n');
@@ -51,8 +51,9 @@ function outlook(list: MemberList, has_key: boolean): string {
 
 function chances({ members, answering, may_fail }: MemberList): string {
   const voters = members.filter(({ role }) => role === 'voter').length;
-  const found = `${answering} of ${voters} voters ${answering === 1 ? 'answers' : 'answer'}`;
-  if (may_fail > 0) return `${found}: ${may_fail} of them may fail now.`;
-  if (may_fail === 0) return `${found}: none of them may fail now.`;
-  return `${found}: nothing can be logged until ${-may_fail} more ${may_fail === -1 ? 'is' : 'are'} back.`;
+  const found = `${answering} of ${voters} voters ${answering === 1 ? 'is reachable' : 'are reachable'}`;
+  if (may_fail > 0)
+    return `${found}: the cluster tolerates ${may_fail} ${may_fail === 1 ? 'failure' : 'failures'}.`;
+  if (may_fail === 0) return `${found}: the cluster tolerates no failure.`;
+  return `${found}: no quorum until ${-may_fail} more ${may_fail === -1 ? 'is' : 'are'} back.`;
 }

@@ -8,7 +8,7 @@ export class OutputError extends Error {
   readonly has_no_reader: boolean;
 
   constructor(cause: unknown) {
-    super(`standard output could not be written (${describeError(cause)}); everything else is done`, {
+    super(`cannot write to standard output (${describeError(cause)}); the command itself completed`, {
       cause,
     });
     this.has_no_reader = hasCode(cause, 'EPIPE');

@@ -123,7 +123,7 @@ export function linesIn(log: Log): Display {
       const isKnown = next_ms > LOGGED_AFTER_MS;
       next_ms = LOGGED_AFTER_MS;
       if (isKnown)
-        log('info', task.code ?? 'progress', `${task.what}: over after ${durationText(elapsed_ms)}`);
+        log('info', task.code ?? 'progress', `${task.what}: finished after ${durationText(elapsed_ms)}`);
     },
   };
 }

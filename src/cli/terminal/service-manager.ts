@@ -35,11 +35,10 @@ export function serviceManager(log: Log, env: NodeJS.ProcessEnv = process.env): 
     env: { PATH: env['PATH'], NOTIFY_SOCKET },
     stdio: ['pipe', 'ignore', 'ignore'],
   });
-  const complain = (why: string): void =>
-    log('warn', 'service-manager', `systemd can't be told how this node is: ${why}`);
+  const complain = (why: string): void => log('warn', 'service-manager', `cannot notify systemd: ${why}`);
   messenger.once('error', (error) => complain(error.message));
   messenger.once('exit', (code) => {
-    if (code === 127) complain('there is no systemd-notify; have Type=exec in the unit, without WatchdogSec');
+    if (code === 127) complain('systemd-notify not found; use Type=exec without WatchdogSec in the unit');
   });
   messenger.stdin.on('error', () => undefined);
   // The shell exits with this process and must not keep it alive.

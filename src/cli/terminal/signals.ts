@@ -46,7 +46,7 @@ export function ignoreOtherSignals(
   has_terminal = is_on_terminal,
 ): void {
   const handle = (signal: string): void =>
-    tell(`${signal}: goes on; it has no settings to read again and no log file to open anew`);
+    tell(`${signal}: ignored; there is no configuration to reload and no log file to reopen`);
   source.on('SIGUSR1', handle);
   source.on('SIGUSR2', handle);
   if (!has_terminal) source.on('SIGHUP', handle);
@@ -76,7 +76,7 @@ export function exitOnUncaught(logger: Logger, record: (why: string) => void = (
     try {
       logger.fatal(
         { code: 'uncaught', err: error },
-        'an error that nobody expected: stops at once; please report it with these lines',
+        'uncaught exception: exiting immediately; please report this with these log lines',
       );
       record(error instanceof Error ? error.message : String(error));
     } finally {

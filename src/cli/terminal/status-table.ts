@@ -58,10 +58,10 @@ function laterOf(nodes: readonly AgentStatus[]): string[] {
 function troublesOf(node: AgentStatus): string[] {
   const { address, reason, peers, kept } = node;
   const refused = peers.flatMap((peer) =>
-    peer.refused ? [`${address} refuses a member: ${peer.refused}`] : [],
+    peer.refused ? [`${address} rejects a member: ${peer.refused}`] : [],
   );
   const task = taskOf(node);
-  const busy = task ? [`${address} ${task.what}: ${amountText(task)}`] : [];
+  const busy = task ? [`${address} is ${task.what}: ${amountText(task)}`] : [];
   return [
     ...(reason ? [`${address} is not ready: ${reason}`] : []),
     ...refused,
@@ -75,14 +75,16 @@ function troublesOf(node: AgentStatus): string[] {
 function opennessOf({ address, security }: AgentStatus): string[] {
   if (security === undefined) return [];
   const { key, is_open, unsealed, keys, plain, anonymous } = security;
-  const advice = '"paxosd key new" makes one, --insecure accepts it';
+  const advice = 'create one with "paxosd key new", or suppress this warning with --insecure';
   const old = Object.entries(keys).filter(([name]) => name !== key);
   return [
-    ...(is_open ? [`${address} has no key, and serves whoever reaches it; ${advice}`] : []),
-    ...unsealed.map((peer) => `${address} has agreed on no seal with ${peer}`),
-    ...(plain.length > 0 ? [`${address} is spoken to in plain text from ${plain.join(', ')}`] : []),
-    ...(anonymous.length > 0 ? [`${address} is asked without a token from ${anonymous.join(', ')}`] : []),
-    ...old.map(([name, count]) => `${address} has ${count} connections by the old key ${name}`),
+    ...(is_open ? [`${address} has no cluster key and accepts unauthenticated clients; ${advice}`] : []),
+    ...unsealed.map((peer) => `${address} has not established a seal with ${peer}`),
+    ...(plain.length > 0 ? [`${address} has plaintext connections from ${plain.join(', ')}`] : []),
+    ...(anonymous.length > 0
+      ? [`${address} has connections without a token from ${anonymous.join(', ')}`]
+      : []),
+    ...old.map(([name, count]) => `${address} has ${count} connections that use the old key ${name}`),
   ];
 }
 
@@ -121,8 +123,14 @@ function keptRow({ address, kept }: AgentStatus): string[][] {
   const since = since_ms === null ? '-' : agoText(since_ms);
   return [
     [
-      ...[address, ports.join(', '), file, bytes === 0 ? '-' : sizeText(bytes)],
-      ...[runs_on ?? 'nowhere', String(epoch), since, waits ?? '-'],
+      address,
+      ports.join(', '),
+      file,
+      bytes === 0 ? '-' : sizeText(bytes),
+      runs_on ?? 'nowhere',
+      String(epoch),
+      since,
+      waits ?? '-',
     ],
   ];
 }
@@ -136,7 +144,8 @@ function appText(app: AppSummary): string {
   const parts: string[] = [app.state];
   if ('pid' in app && app.pid !== undefined) parts.push(`pid ${app.pid}`);
   if ('restarts' in app && app.restarts > 0) parts.push(`restarted ${app.restarts} times`);
-  if ('failing_entry' in app && app.failing_entry !== null) parts.push(`dies at entry ${app.failing_entry}`);
+  if ('failing_entry' in app && app.failing_entry !== null)
+    parts.push(`crashes at entry ${app.failing_entry}`);
   if ('hanging_entry' in app && app.hanging_entry !== null) parts.push(`hangs at entry ${app.hanging_entry}`);
   if ('differs_at' in app) parts.push(`differs at entry ${app.differs_at}`);
   return parts.join(', ');

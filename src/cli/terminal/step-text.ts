@@ -9,7 +9,7 @@ import { traceEffect, traceEvent } from '../../driver/trace.js';
 
 /** Formats a step as in the debug log: the event, then its effects, indented. */
 export function linesOfStep({ step, effects, failure }: Replayed): string[] {
-  const came = isEvent(step) ? linesOfEvent(step.event) : [`goes on from another state: ${step.cause}`];
+  const came = isEvent(step) ? linesOfEvent(step.event) : [`state replaced: ${step.cause}`];
   const failed = failure === undefined ? [] : [`fails: ${failure.message}`];
   return [...came, ...[...effects.map(lineOfEffect), ...failed].map((line) => `  ${line}`)].map((line) =>
     printable(line),
@@ -38,7 +38,9 @@ export function lineOfEffect(effect: Effect): string {
 
 /** Describes a recorded effect, of which only a digest is stored. */
 export function lineOfDigest(digest: Digest | undefined): string {
-  return digest === undefined ? 'nothing more' : `${kindOf(digest)}, with other figures or at another place`;
+  return digest === undefined
+    ? 'nothing more'
+    : `${kindOf(digest)}, with different values or at a different position`;
 }
 
 function collect(trace: (log: Log) => void): string[] {
@@ -70,7 +72,7 @@ export function lineOfState({ acceptor, learner, proposer, election }: AgentStat
     reign !== undefined
       ? `leads at round ${reign.round}`
       : candidate !== undefined
-        ? `stands at round ${candidate.round}`
+        ? `is a candidate at round ${candidate.round}`
         : election.leader === undefined
           ? 'knows no leader'
           : `follows ${who(election.leader)}`;

@@ -14,7 +14,7 @@ export interface Task {
 
 /** The task of reading the journal at startup. */
 export function recovery(done: number, total: number): Task {
-  return { what: 'reads its journal', unit: 'bytes', done, total, code: 'recovering' };
+  return { what: 'reading the journal', unit: 'bytes', done, total, code: 'recovering' };
 }
 
 /** A smaller backlog is cleared too quickly to display. */
@@ -24,16 +24,16 @@ const LEAST_ENTRIES = 4096;
 export function taskOf({ snapshots, entries, app }: AgentStatus): Task | undefined {
   const coming = snapshots?.coming;
   if (coming)
-    return { what: 'gets a snapshot', unit: 'bytes', done: coming.bytes, total: coming.total_bytes };
+    return { what: 'receiving a snapshot', unit: 'bytes', done: coming.bytes, total: coming.total_bytes };
   const { chosen, known_chosen_elsewhere: known } = entries;
   if (known - chosen >= LEAST_ENTRIES)
-    return { what: 'gets the log', unit: 'entries', done: chosen, total: known };
+    return { what: 'catching up with the log', unit: 'entries', done: chosen, total: known };
   if (!('command' in app)) return undefined;
   const { busy, state_bytes, done, replay_to } = app;
   if (busy === 'loading')
-    return { what: 'has its application load its state', unit: 'bytes', total: state_bytes };
+    return { what: 'loading the application snapshot', unit: 'bytes', total: state_bytes };
   if (done === null || replay_to === undefined || replay_to - done < LEAST_ENTRIES) return undefined;
-  return { what: 'gives its application the log', unit: 'entries', done, total: replay_to };
+  return { what: 'replaying the log to the application', unit: 'entries', done, total: replay_to };
 }
 
 const KIB = 1024;

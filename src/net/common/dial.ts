@@ -29,5 +29,5 @@ export function tokenOf(credentials: Credentials | undefined): { readonly token?
 /** A node's refusal, and what it leaves open to those who have shown nothing. */
 export function advise(refusal: string, credentials: Credentials | undefined): string {
   if (credentials !== undefined || !/^not-allowed:.*\b(token|TLS)\b/s.test(refusal)) return refusal;
-  return `${refusal}; name a client file: --as FILE`;
+  return `${refusal}; specify a credentials file: --as FILE`;
 }
