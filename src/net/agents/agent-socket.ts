@@ -28,10 +28,10 @@ import { unbatched, type Batch } from '../common/batch.js';
 import type { PeerAuth } from './peer-auth.js';
 import { enlargeBuffers, checkSendBuffer, newUdpSocket } from './udp-socket.js';
 
-/** Reads of 32 datagrams each that `drain` waits for at most: more than a receive buffer of small ones holds. */
+/** Limit on the polling rounds of `drain`. At 32 datagrams each, they cover a full receive buffer. */
 const MAX_DRAIN_ROUNDS = 512;
 
-/** Why a datagram, or a message in one, was dropped: on the way in, or (the last five) on the way out. */
+/** The reason for dropping a datagram or message. The last five apply to sending. */
 export type DropCode =
   | 'datagram-stranger'
   | 'datagram-malformed'
@@ -47,63 +47,61 @@ export type DropCode =
 
 export interface AgentSocketOptions {
   readonly self: AgentIndex;
-  /** The agents that the cluster began with, sorted. */
+  /** The cluster's initial agents, sorted. */
   readonly agents: readonly Address[];
-  /** Where the socket is bound, by number; absent: where the agent was when the cluster began. */
+  /** Numeric bind address. Defaults to this agent's entry in `agents`. */
   readonly address?: LocalEndpoint;
-  /** Where the cluster has a key: what seals datagrams, and proves who connects. Absent: addresses decide. */
+  /** Seals datagrams and authenticates connections. Without it, peers are identified by address. */
   readonly trust?: PeerAuth | undefined;
-  /** A validated message of types 1 to 6 from a configured peer. */
+  /** Receives a validated message of types 1 to 6 from a configured peer. */
   onMessage(from: AgentIndex, message: PeerMessage): void;
-  /** A peer said who it is. */
+  /** Receives a peer's greeting. */
   onGreeting?(from: AgentIndex, greeting: Greeting): void;
-  /** An agent that is no peer of this one introduced itself, so that it takes this one for its own. */
+  /** Receives a greeting from an unknown sender that considers this agent its peer. */
   readonly onStranger?: OnUnknownSender;
-  /** A peer said Done. */
+  /** A peer sent Done. */
   onDone(from: AgentIndex): void;
-  /** Something was dropped; for counting. */
+  /** Counts a dropped datagram or message. */
   onDropped(code: DropCode): void;
-  /** For the messages of one datagram; absent: each is handled by itself. */
+  /** Wraps the handling of the messages of one datagram. Defaults to `unbatched`. */
   readonly together?: Batch;
   readonly log: Log;
-  /** Milliseconds of a clock that never goes back; for tests. */
+  /** Monotonic clock, replaceable in tests. */
   readonly now_ms?: () => number;
 }
 
-/** UDP between agents (spec.md, "Encoding"). Sends are best effort: they may be lost, and nothing is reported. */
+/** UDP transport between agents (spec.md, "Encoding"). Sends are best effort, and loss is not reported. */
 export interface AgentSocket {
-  /** Takes the agent's own address, once. Rejects with a `ListenError` that says what to do if it can't be had. */
+  /** Binds the socket. Call once; rejects with a `ListenError` on failure. */
   bind(): Promise<void>;
   /**
-   * Sends a message. Those of one turn to the same peer share datagrams, unless the peer is not known to understand
-   * that or `alone` is set; they leave at the turn's end. The message object must not change: a broadcast of the same
-   * object is encoded once.
+   * Queues a message until the end of the tick. Messages to one peer are coalesced if the peer supports it
+   * and `alone` is false. The caller must not modify the message, because a broadcast encodes it only once.
    */
   send(to: AgentIndex, message: PeerMessage, alone: boolean): void;
-  /** Says who this agent is, at once and in a datagram of its own. */
+  /** Sends a greeting immediately, in its own datagram. */
   greet(to: AgentIndex, greeting: Greeting): void;
   /**
-   * A ticket was shown on a connection. Whether it is one that was offered to the peer at its other end: then the connection
-   * carries large messages to that peer from now on.
+   * Returns whether `ticket` was offered to the peer at `end`. If so, the connection now carries large
+   * messages to that peer.
    */
   redeem(end: StreamEnd, ticket: string): boolean;
-  /** Whether a peer can be sent messages that no datagram carries. If it can't, it is asked for the connection. */
+  /** Whether a connection for large messages to the peer is open. If not, offers the peer a ticket. */
   reaches(to: AgentIndex): boolean;
-  /** Others belong to the cluster from now on, or are found elsewhere. This agent's own place among them is passed over. */
+  /** Replaces the peer addresses. This agent's own route is ignored. */
   follow(routes: readonly Route[]): void;
-  /** Lets what waits for the end of the turn leave now. */
+  /** Sends queued messages without waiting for the end of the tick. */
   flush(): void;
-  /** Resolves when what had arrived before has been read and handed on; to be awaited before a timer is believed. */
+  /** Resolves once previously arrived datagrams have been handled. Await it before acting on a timeout. */
   drain(): Promise<void>;
   close(): Promise<void>;
 }
 
 /**
- * Binds the agent's own address. Rejects with a `ListenError` that says what to do if it can't be had.
+ * Creates and binds an agent socket. Rejects with a `ListenError` on failure.
  *
- * Accepted are only datagrams whose source is a configured peer and whose objects all name that peer as sender; what
- * comes from elsewhere is dropped before it is parsed. A malformed object is dropped alone, and nothing that is
- * dropped is ever answered (spec.md, "Limits").
+ * A datagram is accepted only if it comes from a configured peer and all its objects name that peer as
+ * sender. A malformed object is dropped individually. Dropped input never gets a reply (spec.md, "Limits").
  */
 export async function openAgentSocket(options: AgentSocketOptions): Promise<AgentSocket> {
   const socket = new UdpAgentSocket(options);
@@ -111,19 +109,21 @@ export async function openAgentSocket(options: AgentSocketOptions): Promise<Agen
   return socket;
 }
 
-/** The same, which has yet to `bind`. */
+/** Creates an agent socket without binding it. */
 export function newAgentSocket(options: AgentSocketOptions): AgentSocket {
   return new UdpAgentSocket(options);
 }
 
-/** A message as it travels, and how many bytes it takes. */
+/** A message with its cached encoding and size. */
 interface Sized {
   readonly message: PeerMessage;
   readonly encoded: Encoded;
   readonly size_bytes: number;
 }
 
-/** What is small and rare, and must reach a peer that was silent: who hears it answers, or follows. */
+/**
+ * Heartbeats and Prepares are small and rare, and must reach an unresponsive peer to re-establish contact.
+ */
 function isUrgent({ type }: PeerMessage): boolean {
   return type === MessageType.Heartbeat || type === MessageType.Prepare;
 }
@@ -131,7 +131,7 @@ function isUrgent({ type }: PeerMessage): boolean {
 class UdpAgentSocket implements AgentSocket {
   readonly #options: AgentSocketOptions;
   readonly #self: LocalEndpoint;
-  /** What its messages name as their sender. */
+  /** The sender address in outgoing messages. */
   readonly #name: Address;
   readonly #writer: MessageWriter;
   readonly #log: Log;
@@ -141,7 +141,7 @@ class UdpAgentSocket implements AgentSocket {
   readonly #queue: SendQueue;
   readonly #peers: PeerTable;
   readonly #probe: string;
-  /** What a datagram holds. */
+  /** Maximum datagram payload. */
   readonly #max_bytes: number;
   readonly #joiner = new DatagramJoiner();
   readonly #outsiders: UnknownSenders;
@@ -251,7 +251,8 @@ class UdpAgentSocket implements AgentSocket {
       this.#options.onDropped('nack-limited');
       return;
     }
-    // To write a large one down for nothing takes long, and it is asked for again and again.
+    // Large messages are retransmitted often and are expensive to encode, so skip one that is still in
+    // flight.
     if (alone && peer.largeOut.isUnderWay(message, this.#now_ms())) return;
     const encoded = this.#encode(message);
     if (encoded.size_bytes > this.#max_bytes) return this.#sendLarge(peer, encoded);
@@ -263,9 +264,10 @@ class UdpAgentSocket implements AgentSocket {
     if (alone) peer.size.alone(message, this.#now_ms());
     this.#touch(peer, message);
     if (alone && peer.size.isSuspect(message, this.#now_ms())) peer.tries_large = false;
-    // A Heartbeat to another machine leaves by itself: in a group that goes over TCP it would wait behind large messages.
+    // A Heartbeat to another machine is sent separately: in a group sent over TCP it would queue behind large
+    // messages.
     if (alone || !peer.coalesces || (urgent && !peer.isNear)) {
-      // What was sent before goes first, so that order is kept as far as UDP keeps it.
+      // Flush earlier messages first to preserve order.
       this.#flushPeer(peer);
       this.#carry(peer, joined([encoded.encoded]), urgent, alone);
     } else {
@@ -280,7 +282,7 @@ class UdpAgentSocket implements AgentSocket {
       let received = this.#received;
       const look = (): void => {
         rounds++;
-        // The first round may have begun after this turn's polling: only a quiet one after it proves anything.
+        // The first round may start after this tick's poll phase, so only a later quiet round is conclusive.
         const quiet = rounds > 1 && this.#received === received;
         received = this.#received;
         if (quiet || rounds >= MAX_DRAIN_ROUNDS || this.#state === 'closed') resolve();
@@ -313,12 +315,12 @@ class UdpAgentSocket implements AgentSocket {
   }
 
   #unsealed(why: SealRefusal, from: string): void {
-    // Whoever has begun anew forgets seals: another one is agreed on at once.
+    // Expected after a restart, which loses all seals. A new seal is negotiated immediately.
     if (why === 'unknown-seal') return this.#options.onDropped(`datagram-${why}`);
     this.#dropped(`datagram-${why}`, `dropped a datagram of ${from}, as its seal is no good (${why})`);
   }
 
-  /** A peer's messages have come, as a datagram or in the form of one. */
+  /** Handles a peer's messages, received as a datagram or in datagram format over TCP. */
   #receiveFrom(peer: Peer, bytes: Buffer): void {
     const now_ms = this.#now_ms();
     peer.hearing.heard(now_ms);
@@ -333,18 +335,19 @@ class UdpAgentSocket implements AgentSocket {
     });
   }
 
-  /** Nothing of a stranger counts. That it takes this agent for its own is worth to be known. */
+  /** Handles a datagram from an unknown address. Only a greeting is processed. */
   #receiveStranger(datagram: Buffer, source: Address): void {
     const from = formatAddress(source);
     const bytes = this.#options.trust?.openAny(datagram) ?? datagram;
     if (typeof bytes === 'string') return this.#unsealed(bytes, from);
-    // Who was removed while it was away knocks until it is told, and who is new until its entry is read here.
+    // No warning for a removed member that has not learnt of its removal, or a new one that is not yet known
+    // here.
     if (this.#outsiders.take(bytes, source)) return this.#options.onDropped('datagram-stranger');
     this.#dropped('datagram-stranger', `dropped a datagram of ${from}, which is no agent of this cluster`);
   }
 
   #deliver(peer: Peer, message: Message): void {
-    // A handler before this one may have closed the socket.
+    // An earlier handler may have closed the socket.
     if (this.#state !== 'bound') return;
     if (isPeerMessage(message)) this.#options.onMessage(peer.index, message);
     else if (message.type === MessageType.Done) this.#options.onDone(peer.index);
@@ -358,7 +361,7 @@ class UdpAgentSocket implements AgentSocket {
     }
   }
 
-  /** A message as it is sent. A broadcast sends the same object to one peer after another. */
+  /** Encodes a message, reusing the last result because a broadcast sends one object to every peer. */
   #encode(message: PeerMessage): Sized {
     if (this.#encoded?.message !== message) {
       const encoded = this.#writer.write(message);
@@ -367,7 +370,7 @@ class UdpAgentSocket implements AgentSocket {
     return this.#encoded;
   }
 
-  /** What no datagram carries goes over TCP or not at all. */
+  /** Sends a message that exceeds a datagram over TCP, or drops it if there is no connection. */
   #sendLarge(peer: Peer, { message, encoded }: Sized): void {
     this.#turn_end ??= setImmediate(() => this.flush());
     if (!this.reaches(peer.index)) return this.#options.onDropped('no-connection');
@@ -385,13 +388,13 @@ class UdpAgentSocket implements AgentSocket {
       peer.tries_large = bytes > FRAME_BYTES;
       peer.packer.resize(bytes);
     }
-    // Not a microtask: those run after every single datagram read, an immediate after all those read in one poll, so
-    // that the answers to a burst are coalesced. It costs no waiting, as the loop doesn't sleep before it.
+    // An immediate runs after all datagrams of one poll phase, so the replies to a burst are coalesced; a
+    // microtask would run after each datagram. It adds no latency, because the loop does not sleep first.
     this.#turn_end ??= setImmediate(() => this.flush());
   }
 
   flush(): void {
-    // What leaves before the turn's end needs no round of the loop of its own.
+    // An early flush makes the scheduled one unnecessary.
     clearImmediate(this.#turn_end);
     this.#turn_end = undefined;
     if (this.#state !== 'bound') return;
@@ -426,8 +429,8 @@ class UdpAgentSocket implements AgentSocket {
   }
 
   /**
-   * Sends messages that travel together. What is larger than a frame goes over TCP, unless the peer takes no ticket, or is on
-   * this machine and nothing speaks against it (spec.md, "Large messages"). Returns whether it was a datagram.
+   * Sends a group of messages. A group larger than a frame uses TCP if a connection is open, unless the peer
+   * is local and large datagrams work (spec.md, "Large messages"). Returns whether UDP was used.
    */
   #carry(peer: Peer, bytes: Buffer, urgent: boolean, isAgain: boolean): boolean {
     if (bytes.length > FRAME_BYTES && !(peer.isNear && peer.tries_large)) {

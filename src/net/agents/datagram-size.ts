@@ -2,75 +2,75 @@ import { MessageType, type Message, type PeerMessage } from '../../core/types/me
 import { COALESCED_BYTES, FRAME_BYTES, WIDE_BYTES } from '../../wire/bytes/datagram.js';
 
 /**
- * How large datagrams to one peer are made (spec.md, "Datagrams"). Each costs both ends a system call and a turn, so that
- * few large ones are cheaper than many small ones; but what is larger than a frame travels in fragments, of which none
- * may be lost. What is left of a datagram that lost one takes the receiver's room for others for half a minute (Linux:
- * `ipfrag_time`, `ipfrag_high_thresh`); when it is full, only datagrams of one frame arrive at all.
+ * Candidate datagram sizes (spec.md, "Datagrams"). Large datagrams need fewer system calls, but one that
+ * exceeds a frame is fragmented and is lost if any fragment is. Incomplete datagrams occupy the receiver's
+ * reassembly buffer for 30 s (Linux: `ipfrag_time`, `ipfrag_high_thresh`); once it is full, only single-frame
+ * datagrams arrive.
  *
- * So proposals go up from size to size as long as large datagrams are answered. If they are not, and proposals have to
- * be said again, they are kept to single frames for a while. A size that fails soon is tried again after twice as long.
- * Answers are no larger than what came lately: they fail and recover with the proposals.
+ * Proposals move to the next size while large datagrams are acknowledged, and fall back to single frames when
+ * retransmission is needed. A size that fails quickly is retried with exponential backoff. Replies never
+ * exceed the size recently received, so they fall back and recover together with the proposals.
  */
 const SIZES = [FRAME_BYTES, COALESCED_BYTES, WIDE_BYTES] as const;
 
 /**
- * How long an answer to a large datagram is waited for before what is said again counts, and how long frames are kept to
- * then. Longer than two ticks of retransmission: many paths are so long, and many disks so slow now and then.
+ * Time to wait for the acknowledgement of a large datagram before a retransmission counts as a failure, and
+ * the duration of the fallback. It exceeds two retransmission ticks to allow for slow paths and disks.
  */
 const LATELY_MS = 400;
 
-/** How long a size serves before the next larger one is tried. */
+/** Time at one size before the next is tried. */
 const FIRST_CALM_MS = 2_000;
 
-/** How long at most one that has failed is left alone. */
+/** Maximum backoff for a size that has failed. */
 const MAX_CALM_MS = 256_000;
 
-/** What fails later than this was not too large for the path: by then as much as ever was left of its datagrams. */
+/** A later failure is not attributed to size: the reassembly buffer has reached its steady state by then. */
 const PROVEN_MS = 60_000;
 
-/** How long a proof that large datagrams arrive lets what is said again travel in one, too. */
+/** For this long after a large datagram was acknowledged, retransmissions may also use large datagrams. */
 const TRUSTED_MS = 10_000;
 
-/** In the place of an entry. */
+/** Marks the absence of an entry. */
 const NONE = -1;
 
-/** The state of this towards one peer. Times are milliseconds of a clock that never goes back. */
+/** Selects the datagram size for one peer. Times are from a monotonic clock. */
 export class DatagramSize {
   #level = 1;
-  /** When the size was entered, or first used if it has been. */
+  /** When the current size was selected or, once used, first used. */
   #since_ms: number;
   #used = false;
-  /** From when on each size may be tried, and how long it was left alone last. */
+  /** Per size: the earliest time of the next attempt, and the last backoff. */
   readonly #from_ms = SIZES.map(() => -Infinity);
   readonly #calm_ms = SIZES.map(() => FIRST_CALM_MS);
-  /** When a datagram came that was larger than all sizes below this one. */
+  /** Per size: when a datagram last arrived that exceeded all smaller sizes. */
   readonly #came_ms = SIZES.map(() => -Infinity);
-  /** The last proposal in the datagram under way. */
+  /** The last entry proposed in the datagram being built. */
   #proposed = NONE;
-  /** The last one in a large datagram, as long as its vote may prove that it arrived, and when that left. */
+  /** The entry whose vote would acknowledge a large datagram, and when that datagram was sent. */
   #tried = NONE;
   #tried_ms = -Infinity;
-  /** When the first large datagram left since one was proven to arrive. */
+  /** When the first large datagram since the last acknowledgement was sent. */
   #unproven_ms: number | undefined;
-  /** When it last was. */
+  /** When a large datagram was last acknowledged. */
   #proven_ms = -Infinity;
 
   constructor(now_ms: number) {
     this.#since_ms = now_ms;
   }
 
-  /** A message was put into the datagram under way. */
+  /** Records a message added to the datagram being built. */
   packed(message: PeerMessage): void {
     if (message.type === MessageType.AcceptRequest) this.#proposed = message.entry;
   }
 
-  /** The datagram under way has left. */
+  /** Records that the datagram was sent. */
   sent(bytes: number, now_ms: number): void {
     const proposed = this.#proposed;
     this.#proposed = NONE;
     if (proposed === NONE || bytes <= FRAME_BYTES) return;
     this.#unproven_ms ??= now_ms;
-    // One vote may be lost, or not be needed, without a meaning: then another one is waited for.
+    // A single vote may be lost or omitted, so track a newer entry after a while.
     if (this.#tried === NONE || now_ms - this.#tried_ms >= LATELY_MS) {
       this.#tried = proposed;
       this.#tried_ms = now_ms;
@@ -80,30 +80,30 @@ export class DatagramSize {
     this.#since_ms = now_ms;
   }
 
-  /** A datagram has come from the peer. */
+  /** Records a datagram from the peer. */
   received(bytes: number, now_ms: number): void {
     for (let level = 1; level < SIZES.length && bytes > (SIZES[level - 1] ?? 0); level++)
       this.#came_ms[level] = now_ms;
   }
 
-  /** A message has come from the peer. */
+  /** Records a message from the peer. */
   hears(message: Message, now_ms: number): void {
-    // A vote for several names the last of them, which is what is watched.
+    // A vote for a range names its last entry, which is the tracked one.
     if (message.type !== MessageType.Accepted || message.entry !== this.#tried) return;
     this.#tried = NONE;
     this.#unproven_ms = undefined;
     this.#proven_ms = now_ms;
   }
 
-  /** Whether a message that is said again may have been lost for its size: a proposal, and no large one arrived lately. */
+  /** Whether a retransmitted message may have been lost because of its datagram's size. */
   isSuspect({ type }: PeerMessage, now_ms: number): boolean {
     return type === MessageType.AcceptRequest && now_ms - this.#proven_ms >= TRUSTED_MS;
   }
 
-  /** A message is about to travel alone: a proposal that does so was said before. */
+  /** Records a message sent alone. For a proposal, this indicates a retransmission. */
   alone(message: PeerMessage, now_ms: number): void {
     if (message.type !== MessageType.AcceptRequest) return;
-    // From now on its vote proves nothing.
+    // Its vote could now acknowledge the retransmission instead.
     if (message.entry === this.#tried) this.#tried = NONE;
     if (this.#unproven_ms !== undefined && now_ms - this.#unproven_ms >= LATELY_MS) this.#fail(now_ms);
   }
@@ -127,7 +127,7 @@ export class DatagramSize {
     this.#used = false;
   }
 
-  /** How many bytes a datagram that begins with this message has at most. */
+  /** Returns the size limit for a datagram that starts with this message. */
   bytes({ type }: PeerMessage, now_ms: number): number {
     const isAnswer = type === MessageType.Accepted || type === MessageType.Promise;
     return SIZES[isAnswer ? this.#cameLately(now_ms) : this.#tryNext(now_ms)] ?? FRAME_BYTES;

@@ -7,32 +7,32 @@ import { encodeMessage } from '../../wire/codec/codec.js';
 import { connectTo, onceConnected, signatureOf, type LocalEndpoint } from '../common/hosts.js';
 import { WIDE_BYTES } from '../../wire/bytes/datagram.js';
 
-/** How long a connection may take until something comes over it; another offer is taken up then. */
+/** Timeout for the first data on a connection. After it, another ticket is accepted. */
 const CONNECT_TIMEOUT_MS = 3_000;
 
-/** How long after something came the peer is shown that it did. */
+/** Delay before received data is acknowledged. */
 const PROOF_DELAY_MS = 100;
 
-/** Silent connections are probed by TCP after this time: those of vanished peers end, and others are kept open on the way. */
+/** TCP keepalive detects vanished peers and keeps middleboxes from dropping idle connections. */
 const KEEP_ALIVE_MS = 30_000;
 
 const NEWLINE = 0x0a;
 
 export interface LargeValueReceiverOptions {
-  /** Stands as sender in what is said, and is the address connected from. */
+  /** The sender in outgoing messages and the local address of the connection. */
   readonly self: LocalEndpoint;
   readonly peer: Address;
-  /** Whole messages have come, as they stand in a datagram. */
+  /** Receives complete messages in datagram format. */
   readonly onMessages: (bytes: Buffer) => void;
 }
 
 /**
- * Fetches a peer's large messages (spec.md, "Large messages"): whenever the peer offers a ticket, a connection is made to
- * its configured address, and the ticket shown there.
+ * Receives a peer's large messages (spec.md, "Large messages"). When the peer offers a ticket, this connects
+ * to the peer's configured address and presents the ticket.
  */
 export class LargeValueReceiver {
   readonly #options: LargeValueReceiverOptions;
-  /** The one over which something came last, and the one that is being tried. */
+  /** The connection that last delivered data, and the pending connection attempt. */
   #proven: Stream | undefined;
   #tried: Stream | undefined;
 
@@ -40,11 +40,11 @@ export class LargeValueReceiver {
     this.#options = options;
   }
 
-  /** The peer has offered a ticket. It does so until it is shown one. */
+  /** Accepts a ticket. The peer repeats the offer until the ticket is presented. */
   take(ticket: string): void {
     if (this.#tried !== undefined || this.#proven?.ticket === ticket) return;
     const stream: Stream = new Stream(this.#options, ticket, {
-      // What the peer has replaced it has closed, too; an offer that was forged leaves all as it was.
+      // Replace the old connection only now, so that a forged offer cannot disrupt it.
       onProven: () => {
         this.#proven?.end();
         this.#proven = stream;
@@ -76,7 +76,7 @@ class Stream {
   readonly #handlers: StreamHandlers;
   readonly #socket: Socket;
   readonly #hello: string;
-  /** The beginning of a line whose end has not come. */
+  /** Chunks of an incomplete line. */
   #begun: Buffer[] = [];
   #begun_bytes = 0;
   #proven = false;
@@ -91,7 +91,7 @@ class Stream {
     this.#socket = connectTo(self, peer, { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS });
     onceConnected(this.#socket, () => this.#socket.write(this.#hello));
     this.#socket.on('data', (chunk: Buffer) => this.#receive(chunk));
-    // The peer offers another ticket when it needs one.
+    // The peer offers a new ticket when it needs a connection.
     this.#socket.on('error', () => undefined);
     this.#socket.once('close', () => {
       clearTimeout(this.#timer);
@@ -135,7 +135,7 @@ class Stream {
     if (this.#begun_bytes > MAX_MESSAGE_BYTES) this.end();
   }
 
-  /** In pieces as large as datagrams are: what is kept of a message keeps all that it came with. */
+  /** Delivers lines in datagram-sized groups, because a retained message keeps its entire group in memory. */
   #handOn(lines: Buffer): void {
     for (let start = 0; start < lines.length;) {
       const end = endOfPiece(lines, start);
@@ -145,7 +145,7 @@ class Stream {
   }
 }
 
-/** Where a piece that begins at `start` ends: behind as many lines as fit, or behind one that is larger. */
+/** Returns the end of the group at `start`: as many lines as fit, or one oversized line. */
 function endOfPiece(lines: Buffer, start: number): number {
   if (lines.length - start <= WIDE_BYTES) return lines.length;
   const last = lines.lastIndexOf(NEWLINE, start + WIDE_BYTES);

@@ -4,45 +4,47 @@ import type { PeerMessage } from '../../core/types/message.js';
 
 const LINE_FEED = Buffer.from('\n');
 
-/** How often a ticket is offered to a peer that has not shown it: one that knows none is bothered with 100 bytes. */
+/** Interval between ticket offers. Each costs a peer without ticket support 100 bytes. */
 const OFFER_INTERVAL_MS = 250;
 
-/** What may wait for a peer that reads slowly; beyond it the newest is dropped, as a datagram would be. */
+/** Output limit for a slow peer. Beyond it, new messages are dropped like datagrams. */
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;
 
 /**
- * What may be under way while something is said again. It is said again in case that it was lost, which nothing is that was
- * written here: when much is under way, it is most likely among it, and a second time would only add to the delay.
+ * Retransmissions are skipped while this much is in flight. TCP loses nothing, so the original is probably
+ * still queued and a copy would only add delay.
  */
 const MAX_UNDER_WAY_BYTES = 256 * 1024;
 
 /**
- * How long what was written may go without a sign that it arrives. A connection that something on the way has forgotten,
- * or that waits for its next attempt after a cut, is of no use; a new one is there within a moment.
+ * Timeout for an acknowledgement of written data. Reconnecting is faster than waiting for a connection that a
+ * middlebox has dropped or that is in TCP backoff after a partition.
  */
 const PROOF_TIMEOUT_MS = 1_500;
 
-/** How long a peer may take to connect until it is said that it doesn't. */
+/** Time without a connection from the peer before a warning is logged. */
 const CONNECT_PATIENCE_MS = 3_000;
 
-/** When nothing more shows that something arrives, everything has: longer than between two such signs. */
+/**
+ * After this long without activity, everything is assumed delivered. It exceeds the acknowledgement interval.
+ */
 const QUIET_MS = 250;
 
-/** What was written and is not answered may be said again after so long, though other things still arrive. */
+/** An unanswered message may be resent after this time even while other data is arriving. */
 const REPEAT_MS = 2_000;
 
-/** Messages of which it is known that they were written here: more than are ever in flight. */
+/** Number of sent messages to remember. It exceeds the number that can be in flight. */
 const MAX_KNOWN = 64;
 
-/** The end of a connection that a peer has made. */
+/** The local end of a connection opened by a peer. */
 export interface StreamEnd {
-  /** `ADDRESS:PORT` of the other side. */
+  /** The remote `ADDRESS:PORT`. */
   readonly remote: string;
-  /** The name of the member that has proved to be there; undefined: where that is known by the address only. */
+  /** The authenticated member name; undefined if the peer is identified only by address. */
   readonly agent?: string | undefined;
-  /** Whether it still takes anything. */
+  /** Whether the connection accepts writes. */
   readonly open: boolean;
-  /** Bytes that the system has not taken yet, and how many more may wait. */
+  /** Bytes not yet accepted by the kernel, and the remaining capacity. */
   readonly buffered_bytes: number;
   readonly room_bytes: number;
   sendBytes(lines: Buffer): boolean;
@@ -50,24 +52,24 @@ export interface StreamEnd {
 }
 
 /**
- * The way of large messages to one peer (spec.md, "Large messages"). The peer is offered a ticket by datagram, which only
- * who receives at its address can have, and makes a connection on which it shows it.
+ * Sends large messages to one peer (spec.md, "Large messages"). The peer receives a ticket by UDP, which
+ * proves that it owns its address, and presents the ticket on a TCP connection that it opens.
  */
 export class LargeValueSender {
   #ticket = drawTicket();
   #offered_ms = -Infinity;
   #end: StreamEnd | undefined;
-  /** When something was first written of which there is no sign yet that it arrived. */
+  /** When the oldest unacknowledged data was written. */
   #unproven_ms: number | undefined;
   #unproven_bytes = 0;
-  /** When something was last written, or shown to have arrived. */
+  /** Time of the last write or acknowledgement. */
   #active_ms = -Infinity;
-  /** Since when a connection has been wanted all the time. */
+  /** Start of the current uninterrupted series of ticket offers. */
   #wanted_ms = -Infinity;
-  /** What was written here that only a connection can carry, by its name, and when. */
+  /** Send times of messages that exceed a datagram, keyed by `nameOf`. */
   readonly #known = new Map<string, number>();
 
-  /** The ticket, if it is time to offer it. */
+  /** Returns the ticket if an offer is due. */
   offer(now_ms: number): string | undefined {
     const pause_ms = now_ms - this.#offered_ms;
     if (pause_ms < OFFER_INTERVAL_MS) return undefined;
@@ -77,8 +79,8 @@ export class LargeValueSender {
   }
 
   /**
-   * The ticket was shown on a connection. The first time it is taken up, and the peer is told so by `hello`; later it shows
-   * that what was written arrives.
+   * Handles a presented ticket. The first presentation adopts the connection and replies with `hello`; later
+   * ones acknowledge written data.
    */
   redeem(end: StreamEnd, ticket: string, hello: Buffer, now_ms: number): boolean {
     this.#active_ms = now_ms;
@@ -94,7 +96,7 @@ export class LargeValueSender {
     return true;
   }
 
-  /** Whether messages can be written: there is a connection, and what was written arrives, as far as is known. */
+  /** Whether a connection is usable. Closes one whose data is no longer acknowledged. */
   isOpen(now_ms: number): boolean {
     if (this.#end === undefined) return false;
     const isStuck = this.#unproven_ms !== undefined && now_ms - this.#unproven_ms >= PROOF_TIMEOUT_MS;
@@ -103,19 +105,19 @@ export class LargeValueSender {
     return false;
   }
 
-  /** Whether a connection has been wanted for long, and the peer makes none. */
+  /** Whether the peer has failed to connect despite continuous offers. */
   isOverdue(now_ms: number): boolean {
     return this.#end === undefined && now_ms - this.#wanted_ms >= CONNECT_PATIENCE_MS;
   }
 
-  /** Whether `sendLarge` has written this message, and it is still on its way as far as one can tell. */
+  /** Whether `sendLarge` has written this message and it is probably still in flight. */
   isUnderWay(message: PeerMessage, now_ms: number): boolean {
     const written_ms = this.#known.get(nameOf(message));
     const isQuiet = this.#unproven_ms === undefined && now_ms - this.#active_ms >= QUIET_MS;
     return written_ms !== undefined && !isQuiet && now_ms - written_ms < REPEAT_MS;
   }
 
-  /** Writes a message that no datagram carries; false if too much waits. */
+  /** Writes a message that exceeds a datagram. Returns false if the output buffer is full. */
   sendLarge(message: PeerMessage, bytes: Buffer, now_ms: number): boolean {
     if (!this.send(bytes, false, now_ms)) return false;
     const name = nameOf(message);
@@ -126,7 +128,10 @@ export class LargeValueSender {
     return true;
   }
 
-  /** Writes what would have been a datagram, unless it was said before and may be under way; false if too much waits. */
+  /**
+   * Writes a datagram's content, except for a retransmission under backlog. Returns false if the output
+   * buffer is full.
+   */
   send(datagram: Buffer, isAgain: boolean, now_ms: number): boolean {
     const end = this.#end;
     const bytes = datagram.length + 1;
@@ -140,7 +145,7 @@ export class LargeValueSender {
     return end.sendBytes(Buffer.concat([datagram, LINE_FEED])) || end.open;
   }
 
-  /** Ends the connection. A ticket is good for one. */
+  /** Closes the connection and generates a new ticket, since each is valid for one connection. */
   close(): void {
     this.#end?.destroy();
     this.#end = undefined;
@@ -152,7 +157,7 @@ export class LargeValueSender {
   }
 }
 
-/** There is one message of a type for an entry and a round. */
+/** Type, entry and round identify a message. */
 function nameOf(message: PeerMessage): string {
   return `${message.type} ${'entry' in message ? message.entry : 0} ${message.round}`;
 }

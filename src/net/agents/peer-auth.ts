@@ -15,22 +15,25 @@ import type { Seal, SealRefusal } from '../../keys/seal.js';
 import { connectFrom } from '../common/hosts.js';
 import { limitedLog, type Log } from '../../common/logging.js';
 
-/** Between two tries to agree on a seal with a peer; and where peers may have no key yet. */
+/** Retry interval for seal negotiation, and the longer one used while peers may still lack a key. */
 const AGAIN_AFTER_MS = 1_000;
 const SELDOM_MS = 10_000;
 
-/** A peer that seals is heard all the time. One that speaks in plain text after so long has no key any more. */
+/**
+ * A peer with a seal sends continuously. Plaintext after this long without a sealed datagram means that it
+ * has no key.
+ */
 const FORGOTTEN_MS = 3_000;
 
-/** How long whoever was called may take to say that it has the seal, too. */
+/** Timeout for the other side to confirm a new seal. */
 const ANSWER_TIMEOUT_MS = 5_000;
 
 export interface PeerAuthOptions {
   readonly self: AgentIndex;
-  /** Where this agent listens, by number. */
+  /** This agent's numeric listen address. */
   readonly here: Address;
   readonly keyring: Keyring;
-  /** Whether peers are heard and spoken to in plain text as long as they have no key. */
+  /** Whether plaintext is exchanged with peers that have no key. */
   readonly plain: boolean;
   readonly now_ms: () => number;
   readonly log: Log;
@@ -38,32 +41,32 @@ export interface PeerAuthOptions {
 
 interface Peer {
   seals: PeerSeals;
-  /** When it last sent what no seal here opens. */
+  /** When the peer last sent a datagram with an unknown seal. */
   knocked_ms: number;
-  /** When a seal last opened anything of it. */
+  /** When the peer last sent a valid sealed datagram. */
   opened_ms: number;
-  /** Which key of the ring it is asked for next. */
+  /** Index of the key to try next. */
   key: number;
   due_ms: number;
-  /** When it is asked again for a newer seal than the one that serves. */
+  /** Earliest time of the next seal renewal. */
   renew_ms: number;
   is_calling: boolean;
-  /** The key of this agent that it doesn't know; undefined: it does, or hasn't been asked. */
+  /** The name of a local key that the peer has rejected as unknown. */
   lacks: string | undefined;
 }
 
-/** A datagram as it goes to the system. */
+/** A datagram ready for the socket, possibly in several buffers. */
 export type Covered = Buffer | readonly Buffer[];
 
 /**
- * How agents of a cluster with a key know each other (spec.md, "Agent authentication"): datagrams between them are sealed, and connections begin
- * with a proof.
+ * Authenticates agents in a cluster with a key (spec.md, "Agent authentication"). Datagrams are sealed, and
+ * connections start with mutual authentication.
  */
 export class PeerAuth {
   readonly #options: PeerAuthOptions;
   readonly #peers = new Map<AgentIndex, Peer>();
   readonly #open = new Set<Socket>();
-  /** Where an agent is to be found, by number. */
+  /** Resolves an agent to its numeric address. */
   #find: (agent: AgentIndex) => Address | undefined = () => undefined;
   #keyring: Keyring;
   #stopped = false;
@@ -77,7 +80,7 @@ export class PeerAuth {
     return this.#keyring;
   }
 
-  /** Another key file is in force. */
+  /** Switches to a reloaded key file. */
   take(keyring: Keyring): void {
     this.#keyring = keyring;
     const names = keyring.keys.map(({ name }) => name);
@@ -88,7 +91,7 @@ export class PeerAuth {
     }
   }
 
-  /** From now on agents are found by this. */
+  /** Sets the function that resolves agent addresses. */
   attach(find: (agent: AgentIndex) => Address | undefined): void {
     this.#find = find;
   }
@@ -110,12 +113,12 @@ export class PeerAuth {
     return peer;
   }
 
-  /** The key by which this peer is known now; undefined: datagrams to it aren't sealed. */
+  /** Returns the name of the key behind the peer's current seal, or undefined if there is no seal. */
   keyOf(index: AgentIndex): string | undefined {
     return this.#peers.get(index)?.seals.key_name;
   }
 
-  /** Why no seal can be had of this peer; undefined: nothing is known against it. */
+  /** Describes a key mismatch with the peer, if one was detected. */
   refusalOf(index: AgentIndex): string | undefined {
     const lacks = this.#peers.get(index)?.lacks;
     if (lacks === undefined) return undefined;
@@ -127,7 +130,9 @@ export class PeerAuth {
     });
   }
 
-  /** A datagram as it may leave; undefined: not at all, as long as there is no seal. */
+  /**
+   * Seals a datagram. Without a seal, starts a negotiation and returns undefined unless plaintext is allowed.
+   */
   cover(to: AgentIndex, datagram: Buffer): Covered | undefined {
     const sealed = this.#peer(to).seals.seal(datagram);
     if (sealed !== undefined) return sealed;
@@ -135,7 +140,7 @@ export class PeerAuth {
     return this.#options.plain ? datagram : undefined;
   }
 
-  /** What this peer has said, or why it doesn't count. */
+  /** Verifies and decrypts a peer's datagram, or returns the reason for rejecting it. */
   open(from: AgentIndex, datagram: Buffer): Buffer | SealRefusal {
     const peer = this.#peer(from);
     const now_ms = this.#options.now_ms();
@@ -145,14 +150,14 @@ export class PeerAuth {
       peer.knocked_ms = now_ms;
       this.#call(from);
     } else if (opened === 'unsealed' && this.#options.plain && now_ms - peer.opened_ms > FORGOTTEN_MS) {
-      // It was started again without the key.
+      // The peer was restarted without the key.
       peer.seals = new PeerSeals();
       return datagram;
     }
     return opened;
   }
 
-  /** What somebody has said who came from where no peer is known to be. */
+  /** Tries every peer's seals on a datagram from an unknown address. */
   openAny(datagram: Buffer): Buffer | SealRefusal {
     const now_ms = this.#options.now_ms();
     for (const { seals } of this.#peers.values()) {
@@ -163,9 +168,9 @@ export class PeerAuth {
   }
 
   /**
-   * To be called now and then: of two agents the first one sees to new seals, and whoever has none, or hears nothing: the other may
-   * have begun anew, and can't say so. While a key is exchanged, the peer is asked for the newest until it has that, too: the old one
-   * isn't needed any more then.
+   * Negotiates seals; call periodically. The agent with the lower index renews a pair's seal. Either agent
+   * negotiates if it has no seal or the other is unresponsive, since a restarted peer has lost its seals.
+   * During key rotation, renewal continues until the peer has the newest key.
    */
   renew(others: readonly AgentIndex[], silent: readonly AgentIndex[]): void {
     const now_ms = this.#options.now_ms();
@@ -182,7 +187,7 @@ export class PeerAuth {
     }
   }
 
-  /** Somebody has called to agree on a seal. */
+  /** Completes a seal negotiation that a peer started. */
   accept({ call, seal, socket }: ProvenAgent): void {
     this.#hold(socket);
     this.#trust(this.#peer(indexOfName(call.from)), seal);
@@ -190,10 +195,10 @@ export class PeerAuth {
     socket.once('data', () => socket.end('{}\n'));
   }
 
-  /** Goes on with a connection to an agent, with a proof on both sides. */
+  /** Starts mutual authentication on an outgoing connection to an agent. */
   readonly prove = (socket: Socket, to: AgentIndex): Socket => {
     const peer = this.#peer(to);
-    // It may have no key yet. As soon as it has, there is a seal.
+    // Without a seal, the peer may not have a key yet.
     if (this.#options.plain && peer.seals.key_name === undefined) return socket;
     const key = this.#keyFor(peer);
     const secure = callSecurely(socket, { ...this.#name(to), key, purpose: 'talk' });
@@ -212,7 +217,7 @@ export class PeerAuth {
     return keys[key % keys.length] ?? keys[0];
   }
 
-  /** `key`: this one or none; absent: whichever the peer knows. */
+  /** Starts a seal negotiation with `key`, or by default with the next key to try. */
   #call(to: AgentIndex, key?: ClusterKey): void {
     const peer = this.#peer(to);
     const place = this.#find(to);
@@ -260,13 +265,13 @@ export class PeerAuth {
     if (this.#stopped) return;
     if (error instanceof HandshakeError && error.code === 'unknown') {
       peer.key++;
-      // The others of the ring are tried at once.
+      // Try the remaining keys without delay.
       if (peer.key % this.#keyring.keys.length !== 0) peer.due_ms = 0;
     }
     if (this.#options.plain) peer.due_ms = this.#options.now_ms() + SELDOM_MS;
     const why = error instanceof Error ? error.message : String(error);
     const name = `member ${to + 1}`;
-    // Whoever is away, or runs without a key for now, is no trouble.
+    // While plaintext is allowed, a peer that is down or has no key is expected.
     if (this.#options.plain) return;
     if (error instanceof HandshakeError && error.code === 'unknown') {
       peer.lacks = this.#keyring.keys[0].name;
@@ -293,15 +298,17 @@ export class PeerAuth {
 
 export interface UnknownKey {
   readonly self: AgentIndex;
-  /** Who doesn't know the key of `self`, and its name. */
+  /** The peer that lacks the key of `self`, and the name of that key. */
   readonly peer: AgentIndex;
   readonly key_name: string;
-  /** Other members that do, and that don't either. */
+  /** Other members that have the key, and those that also lack it. */
   readonly knowing: readonly AgentIndex[];
   readonly lacking: readonly AgentIndex[];
 }
 
-/** Says which of two members has the wrong key file, as far as the others show it: both have this in their logs. */
+/**
+ * Describes a key mismatch. Both members log it, so the other members' keys determine which file is wrong.
+ */
 export function unknownKey({ self, peer, key_name, knowing, lacking }: UnknownKey): string {
   const [here, there] = [`this node (member ${nameOf(self)})`, `member ${nameOf(peer)}`];
   const what = `${there} doesn't know the key ${key_name} of ${here}`;
@@ -314,7 +321,7 @@ export function unknownKey({ self, peer, key_name, knowing, lacking }: UnknownKe
   return `${what}: their key files differ, or they belong to different clusters`;
 }
 
-/** Members are called by their ids. */
+/** A member's name in the handshake is its id. */
 function nameOf(agent: AgentIndex): string {
   return String(agent + 1);
 }

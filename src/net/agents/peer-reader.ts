@@ -6,10 +6,10 @@ import { frameOf } from '../../wire/bytes/frame.js';
 import { RawReader } from '../../wire/bytes/raw-reader.js';
 import { ProbeReader } from '../../wire/bytes/probe-reader.js';
 
-/** Why something that a peer sent is not read. */
+/** The reason for dropping a peer's input. */
 export type UnreadCode = 'datagram-malformed' | 'datagram-forged';
 
-/** Reads what one peer sends, over whatever carrier: its messages are those that name it as their sender. */
+/** Parses one peer's input from UDP or TCP. Every message must name that peer as its sender. */
 export class PeerReader {
   readonly #peer: Address;
   readonly #proposals: RawReader<typeof MessageType.AcceptRequest>;
@@ -25,7 +25,7 @@ export class PeerReader {
     this.#dropped = dropped;
   }
 
-  /** The well-formed messages of a datagram; undefined if it is dropped as a whole. */
+  /** Returns the well-formed messages of a datagram, or undefined if the entire datagram is dropped. */
   read(bytes: Buffer): readonly Message[] | undefined {
     const usual = this.#proposals.readAll(bytes) ?? this.#votes.readAll(bytes);
     if (usual !== undefined) return usual;
@@ -41,7 +41,7 @@ export class PeerReader {
     return undefined;
   }
 
-  /** The well-formed messages of its texts; undefined if one of them names another sender than its source. */
+  /** Decodes each object. Returns undefined if any names a different sender. */
   #decode({ text, bounds }: Split & { readonly ok: true }): Message[] | undefined {
     const messages: Message[] = [];
     for (let i = 0; i < bounds.length; i += 2) {

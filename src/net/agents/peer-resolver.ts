@@ -7,42 +7,42 @@ import { errorCode } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import type { Route } from './peer-table.js';
 
-/** After this time without a word of a member its name is looked up again; then after twice as long, up to the last. */
+/** Bounds of the exponential backoff between lookups of an unresponsive member. */
 const AGAIN_AFTER_MS = 1_000;
 const MAX_AGAIN_AFTER_MS = 30_000;
 
-/** All addresses of a name, as numbers. Rejects if it has none. */
+/** Resolves a host name to all its addresses. Rejects if there are none. */
 export type Lookup = (host: string) => Promise<readonly string[]>;
 
 export interface PeerResolverOptions {
-  /** Where this agent listens, by number: what can't be reached from there is no answer. */
+  /** This agent's numeric listen address. Addresses unreachable from it are ignored. */
   readonly here: Address;
-  /** Somebody was found, or found elsewhere. */
+  /** A member's address was resolved or has changed. */
   readonly onMoved: () => void;
   readonly lookup: Lookup | undefined;
   readonly now_ms: () => number;
   readonly log: Log;
 }
 
-/** A member that goes by a name. */
+/** A member that is addressed by host name. */
 interface Named {
   readonly address: Address;
-  /** Where the name led last; undefined: nowhere yet. */
+  /** The last resolved address. */
   at: string | undefined;
-  /** When it was looked up last; when it may be again, and how long it is left alone after that. */
+  /** Time of the last lookup, earliest time of the next, and the current backoff. */
   looked_ms: number;
   due_ms: number;
   pause_ms: number;
-  /** Something was heard of it a moment ago, so that it is where it was found. */
+  /** The member responded recently, which confirms its address. */
   is_heard: boolean;
   is_looking: boolean;
-  /** Nobody knew it when it was looked up last. */
+  /** The last lookup failed. */
   is_unknown: boolean;
 }
 
 /**
- * Where the other members are to be found. Whoever goes by a name may be elsewhere after a restart, as containers are: while
- * nothing is heard of a member, its name is looked up again and again. If that fails it stays where it was.
+ * Resolves the host names of other members. An address may change on restart, as with containers, so the name
+ * of an unresponsive member is looked up repeatedly. A failed lookup keeps the previous address.
  */
 export class PeerResolver {
   readonly #options: PeerResolverOptions;
@@ -55,7 +55,7 @@ export class PeerResolver {
     this.#lookup = options.lookup ?? systemLookup;
   }
 
-  /** These are the members now. */
+  /** Replaces the member list. */
   follow(routes: readonly Route[]): void {
     const before = this.#named;
     this.#routes = routes;
@@ -69,7 +69,7 @@ export class PeerResolver {
     this.seek([...this.#named.keys()].filter((index) => this.#named.get(index)?.at === undefined));
   }
 
-  /** The members that were found, and where. */
+  /** The routes whose addresses are known. */
   get found(): readonly Route[] {
     return this.#routes.flatMap(({ index, address }) => {
       const named = this.#named.get(index);
@@ -78,7 +78,7 @@ export class PeerResolver {
     });
   }
 
-  /** Nothing is heard of these members, but of all others. */
+  /** Looks up the unresponsive members again and marks all others as responsive. */
   seek(silent: readonly AgentIndex[]): void {
     for (const [index, named] of this.#named) {
       named.is_heard = !silent.includes(index);
@@ -87,11 +87,13 @@ export class PeerResolver {
     }
   }
 
-  /** A sender at this address says that it is this member. If the member's name leads there, it is. */
+  /**
+   * Handles a sender that claims to be this member. The address is adopted only if the name resolves to it.
+   */
   claim(index: AgentIndex, { address }: Address): void {
     const named = this.#named.get(index);
     if (named === undefined || named.at === address) return;
-    // That somebody is there is news, however long nothing was heard.
+    // The claim is new information, so shorten the backoff.
     named.due_ms = Math.min(named.due_ms, named.looked_ms + AGAIN_AFTER_MS);
     void this.#seek(named, address);
   }
@@ -116,16 +118,16 @@ export class PeerResolver {
     if (found.length === 0)
       return this.#notFound(named, 'it has no address that can be reached from where this node listens');
     named.is_unknown = false;
-    // Of several each try takes the next.
+    // Rotate through multiple addresses.
     const next = found[(found.indexOf(named.at ?? '') + 1) % found.length];
     const at = hint !== undefined && found.includes(hint) ? hint : next;
     if (at === named.at) return;
     const before = [...this.#named.values()].filter(
       (other) => other !== named && other.at === at && other.address.port === named.address.port,
     );
-    // An old entry of a name server leads to where somebody else is by now.
+    // A stale DNS record may point to an address that another member now uses.
     if (before.some(({ is_heard }) => is_heard)) return;
-    // Whoever was there has left: addresses are given to others.
+    // The address was reassigned, so its previous user is no longer there.
     for (const other of before) other.at = undefined;
     named.at = at;
     const text = `${formatAddress(named.address)} is at ${at ?? ''}`;
@@ -164,8 +166,8 @@ async function systemLookup(host: string): Promise<readonly string[]> {
 }
 
 /**
- * Where to listen, by number: of several addresses the first one, or the one that is liked best. Rejects with the reason if a name has
- * none where one can listen.
+ * Resolves a listen address, choosing the result that `likes` ranks highest, or else the first. Rejects if
+ * the name has no usable address.
  */
 export async function numericAddress(
   address: Address,

@@ -3,19 +3,19 @@ import type { AgentIndex } from '../../core/types/ids.js';
 import type { Peer } from './peer.js';
 import type { SendQueue } from './send-queue.js';
 
-/** Where an agent is to be found. */
+/** An agent's current address. */
 export interface Route {
   readonly index: AgentIndex;
   readonly address: Address;
 }
 
-/** The agents that this one talks to. They change when the members do. */
+/** The current peers, updated on membership and address changes. */
 export class PeerTable {
   #peers: readonly Peer[] = [];
 
   constructor(
     private readonly queue: SendQueue,
-    /** `count`: how many there are in all. */
+    /** `count` is the total number of peers. */
     private readonly newPeer: (route: Route, count: number) => Peer,
   ) {}
 
@@ -27,12 +27,12 @@ export class PeerTable {
     return this.#peers.find((peer) => peer.index === index);
   }
 
-  /** Whose datagrams come from there. */
+  /** Returns the peer with this source address. */
   at(source: { readonly address: string; readonly port: number }): Peer | undefined {
     return this.#peers.find(({ lane }) => lane.port === source.port && lane.address === source.address);
   }
 
-  /** From now on these are the others. Of two at one address the later member is there: it has taken the other one's place. */
+  /** Replaces the peers. If two share an address, the newer member has replaced the older one and wins. */
   follow(routes: readonly Route[]): void {
     const there = routes.filter(
       ({ index, address }) =>

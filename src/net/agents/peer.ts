@@ -13,12 +13,12 @@ import type { PeerAuth } from './peer-auth.js';
 import { TokenBucket } from '../../common/token-bucket.js';
 
 /**
- * Nacks towards one peer. One tells it all; more are answers to a pipeline that was under way, or to a flood, and must
- * not become one (spec.md, "Limits").
+ * Rate limit for Nacks to one peer. One is sufficient; replies to a pipeline or a flood must not become a
+ * flood themselves (spec.md, "Limits").
  */
 const NACK_RATE = { burst: 50, per_s: 100 };
 
-/** One peer, and what waits to be sent to it at the end of this turn. */
+/** Transport state of one peer, including the output queued in this tick. */
 export interface Peer {
   readonly index: AgentIndex;
   readonly address: Address;
@@ -29,39 +29,39 @@ export interface Peer {
   readonly nacks: TokenBucket;
   readonly hearing: UnreachablePeerThrottle;
   readonly lane: Lane;
-  /** Whether it is on this machine, so that datagrams of any size travel in one frame, as a rule. */
+  /** The peer is on this machine, where datagrams are normally not fragmented. */
   readonly isNear: boolean;
   readonly largeIn: LargeValueReceiver;
   readonly largeOut: LargeValueSender;
-  /** Whether something urgent is among what waits. */
+  /** The queued output includes an urgent message. */
   urgent: boolean;
-  /** Whether something was sent to it in this turn. */
+  /** A message was sent to the peer in this tick. */
   touched: boolean;
-  /** Whether it understands coalesced datagrams, as found when it was sent something first in this turn. */
+  /** The peer accepts coalesced datagrams. Evaluated at the first send of each tick. */
   coalesces: boolean;
-  /** Whether datagrams that are larger than a frame are to be tried, as found then. */
+  /** Datagrams may exceed a frame. Evaluated together with `coalesces`. */
   tries_large: boolean;
 }
 
 export interface PeerOptions {
   readonly self: LocalEndpoint;
-  /** Absent: datagrams travel in plain text. */
+  /** Absent if datagrams are sent in plaintext. */
   readonly trust: Pick<PeerAuth, 'cover'> | undefined;
   readonly index: AgentIndex;
   readonly address: Address;
-  /** What its messages name as their sender. */
+  /** The sender address in the peer's messages. */
   readonly name: Address;
-  /** Its share of the socket's buffer. */
+  /** The peer's share of the socket send buffer. */
   readonly share_bytes: number;
   /** Shared by all peers. */
   readonly joiner: DatagramJoiner;
-  /** Messages of it have come over TCP, in the form of a datagram. */
+  /** Receives messages that arrived over TCP, in datagram format. */
   readonly onLarge: (peer: Peer, bytes: Buffer) => void;
   readonly onUnread: (code: UnreadCode, text: string) => void;
   readonly now_ms: () => number;
 }
 
-/** A peer that nothing was heard of, and nothing sent to. */
+/** Creates the initial state of a peer. */
 export function newPeer(options: PeerOptions): Peer {
   const { self, index, address, trust, now_ms } = options;
   const hearing = new UnreachablePeerThrottle(options.share_bytes, now_ms);

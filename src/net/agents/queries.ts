@@ -9,15 +9,16 @@ import { textOf } from '../../core/types/value.js';
 import type { Credentials } from '../../keys/credentials.js';
 import { tokenOf } from '../common/dial.js';
 
-/** A machine in the same network answers within milliseconds. */
+/** A peer on the same network responds within milliseconds. */
 const ANSWER_TIMEOUT_MS = 2_000;
 
-/** A greeting of 31 members has less than two thousand, the digests of a stretch some eight thousand. */
+/** A greeting of 31 members takes under 2 kB, and a range of digests about 8 kB. */
 const MAX_LINE_BYTES = 16 * 1024;
 
 /**
- * Asks an agent one thing over TCP. Calls back once with the first message that comes, unless it was ended by the function
- * that it gives back; with `undefined` if none comes: nobody is there, or it is of a version that doesn't answer this.
+ * Sends one message to an agent over TCP and calls back once with the first reply, or with undefined if the
+ * agent is unreachable or does not support the query. Returns a function that cancels the query and its
+ * callback, as do the other callback-style queries in this module.
  */
 export function queryAgent(
   self: LocalEndpoint,
@@ -51,13 +52,13 @@ export function queryAgent(
   return end;
 }
 
-/** Asks an agent what its application has answered to an entry. Resolves to undefined if it doesn't say. */
+/** Fetches the response of an agent's application to an entry. Resolves to undefined if it is unavailable. */
 export function queryResponse(self: LocalEndpoint, peer: Address, entry: Entry): Promise<string | undefined> {
   const request = { ...NO_REQUEST, noset: true };
   const question = { type: MessageType.ClientRequest, request, entry, value: '', answer: true };
   return new Promise((resolve) => {
     queryAgent(self, peer, question, (reply) => {
-      // An agent that doesn't know of this answers a query with the value of the entry.
+      // An agent without this extension returns the entry's value instead.
       const isMeant = reply?.type === MessageType.ClientResponse && reply.answer === true;
       resolve(isMeant ? textOf(reply.value) || undefined : undefined);
     });
@@ -65,8 +66,8 @@ export function queryResponse(self: LocalEndpoint, peer: Address, entry: Entry):
 }
 
 /**
- * Asks an agent for digests of its application's answers to `digests` entries from `entry` on (spec.md, "Response digests"). Calls back
- * once, unless it was ended by the function that it gives back; with `undefined` if the agent says none.
+ * Fetches the digests of `digests` responses starting at `entry` (spec.md, "Response digests"). Calls back
+ * with undefined if the agent does not provide them.
  */
 export function queryDigests(
   self: LocalEndpoint,
@@ -77,13 +78,15 @@ export function queryDigests(
   const request = { ...NO_REQUEST, noset: true };
   const question = { type: MessageType.ClientRequest, request, entry, value: '', digests };
   return queryAgent(self, peer, question, (answer) => {
-    // Who doesn't know of digests answers a query with the value of the entry.
+    // An agent without this extension returns the entry's value instead.
     const isMeant = answer?.type === MessageType.ClientResponse && answer.digests !== undefined;
     onAnswer(isMeant ? textOf(answer.value) : undefined);
   });
 }
 
-/** Whether an agent's application has answered that entry, or a later one, in this life or before. Resolves to undefined if it doesn't say. */
+/**
+ * Whether any run of an agent's application has responded to this entry or a later one; undefined if unknown.
+ */
 export async function hasAnswered(
   self: LocalEndpoint,
   peer: Address,
@@ -94,13 +97,13 @@ export async function hasAnswered(
   });
   if (digests === undefined) return undefined;
   if (digests !== '') return true;
-  // An application that has ended since may have answered it.
+  // An earlier run of the application may have responded.
   return (await queryResponse(self, peer, entry)) !== undefined;
 }
 
 /**
- * Asks an agent over TCP who it is (spec.md, "Greetings"), by a greeting. Calls back once with its own, unless it was ended by
- * the function that it gives back; `undefined` if none comes: nobody is there, or it is of a version that doesn't greet.
+ * Exchanges greetings with an agent over TCP (spec.md, "Greetings"). Calls back with undefined if the agent
+ * is unreachable or does not support greetings.
  */
 export function queryGreeting(
   self: LocalEndpoint,
@@ -115,16 +118,16 @@ export function queryGreeting(
   return queryAgent(self, peer, question, answered, { timeout_ms });
 }
 
-/** The word for it in a query (spec.md, "Cluster administration"). */
+/** The `members` value of a membership query (spec.md, "Cluster administration"). */
 const LOG = 'log';
 
-/** What 31 members are takes some kilobytes. */
+/** A list of 31 members takes a few kilobytes. */
 const MAX_MEMBERSHIP_BYTES = 64 * 1024;
 
 /**
- * Asks whoever listens at a member's address which members its cluster has. This agent asks as a client does: another member may
- * be there by now, and as an agent one proves oneself to a certain member only. Calls back once with the answer, as JSON, unless it
- * was ended by the function that it gives back; `undefined` if none comes.
+ * Fetches the membership, as JSON, from the node at a member's address. Authenticates as a client, because
+ * agent authentication targets one specific member and another may have taken over the address. Calls back
+ * with undefined on failure.
  */
 export function queryMembership(
   { address, port }: LocalEndpoint,
@@ -148,15 +151,15 @@ export function queryMembership(
   );
 }
 
-/** The word for it in a query (spec.md, "Cluster administration"). */
+/** The `members` value of a status report query (spec.md, "Cluster administration"). */
 export const REPORT = 'report';
 
-/** A report has a figure for each of some hundred seconds. */
+/** A report contains several hundred per-second samples. */
 const MAX_REPORT_BYTES = 64 * 1024;
 
 /**
- * Asks an agent how it is. Calls back once with what it says, unless it was ended by the function that it gives back;
- * `undefined` if it says nothing: it isn't there, or of a release that can't say.
+ * Fetches an agent's status report. Calls back with undefined if the agent is unreachable or does not support
+ * it.
  */
 export function queryReport(
   self: LocalEndpoint,

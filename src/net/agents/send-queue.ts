@@ -1,26 +1,25 @@
 import type { Covered } from './peer-auth.js';
 
 /**
- * Bytes that may wait in the process because the system takes no more, for all destinations together; each has its equal
- * share. Past it the newest are dropped, as UDP may lose anything: what waits is as old as the trouble, and what is still
- * wanted then is retransmitted.
+ * Limit for datagrams queued while the kernel buffer is full, divided equally among destinations. Beyond it,
+ * new datagrams are dropped; the protocol retransmits those that are still needed.
  */
 const MAX_WAITING_BYTES = 8 * 1024 * 1024;
 
-/** What is urgent may exceed that: it is small and rare, and without Heartbeats a busy leader would be deposed. */
+/** Additional allowance for urgent datagrams. Without Heartbeats, a busy leader would be deposed. */
 const MAX_URGENT_BYTES = 64 * 1024;
 
 type Cover = (datagram: Buffer) => Covered | undefined;
 
-/** Where datagrams go, and those that wait. */
+/** A destination and its queued datagrams. */
 export class Lane {
   readonly address: string;
   readonly port: number;
-  /** Whether what is not urgent is still worth sending. */
+  /** Whether non-urgent datagrams are still worth sending. */
   readonly isOpen: () => boolean;
-  /** Makes of a datagram what may leave; undefined: it may not. */
+  /** Seals a datagram. Returns undefined if it must not be sent. */
   readonly cover: Cover;
-  /** The oldest first. */
+  /** Oldest first. */
   waiting: { readonly bytes: Buffer; readonly urgent: boolean }[] = [];
   waiting_bytes = 0;
 
@@ -36,30 +35,30 @@ export class Lane {
   }
 }
 
-/** What it needs of a socket. */
+/** The part of a UDP socket that the queue uses. */
 export interface Outlet {
-  /** Datagrams that the system has not taken yet. */
+  /** Number of datagrams not yet accepted by the kernel. */
   getSendQueueCount(): number;
   send(bytes: Covered, port: number, address: string, done: (error: Error | null) => void): void;
 }
 
 export interface SendQueueOptions {
   readonly socket: Outlet;
-  /** A datagram was refused by the system. */
+  /** The kernel rejected a datagram. */
   readonly onError: (lane: Lane, error: Error) => void;
 }
 
 /**
- * Sends datagrams to several destinations over one socket. The system keeps what it can't send yet in one buffer for all
- * of them; when that is full, each destination's datagrams wait here by themselves, and they take turns. So much of what
- * is for one never stands before what is for another.
+ * Sends datagrams to several destinations over one socket. When the shared kernel buffer is full, datagrams
+ * are queued per destination and sent round-robin, so that one destination's backlog does not block the
+ * others.
  */
 export class SendQueue {
   readonly #socket: Outlet;
   readonly #onError: SendQueueOptions['onError'];
   readonly #lanes: Lane[] = [];
   #waiting = 0;
-  /** Whose turn is next. */
+  /** Round-robin position. */
   #turn = 0;
 
   constructor({ socket, onError }: SendQueueOptions) {
@@ -67,12 +66,11 @@ export class SendQueue {
     this.#onError = onError;
   }
 
-  /** One more destination. */
   add(lane: Lane): void {
     this.#lanes.push(lane);
   }
 
-  /** Nothing more goes there, what waits neither. */
+  /** Removes a destination and discards its queue. */
   remove(lane: Lane): void {
     const at = this.#lanes.indexOf(lane);
     if (at < 0) return;
@@ -82,7 +80,7 @@ export class SendQueue {
     lane.waiting_bytes = 0;
   }
 
-  /** Sends a datagram, or lets it wait; false if there is no room for it. */
+  /** Sends or queues a datagram. Returns false if the destination's queue is full. */
   send(lane: Lane, bytes: Buffer, urgent: boolean): boolean {
     if (this.#waiting === 0 && this.#isTaking()) {
       this.#hand(lane, bytes);
@@ -96,12 +94,12 @@ export class SendQueue {
     return true;
   }
 
-  /** Whether the system has taken all that it was given. */
+  /** Whether the kernel has accepted all previous datagrams. */
   #isTaking(): boolean {
     return this.#socket.getSendQueueCount() === 0;
   }
 
-  /** Only now it is sealed: of what waits, some never leaves. */
+  /** Seals as late as possible, since some queued datagrams are never sent. */
   #hand(lane: Lane, datagram: Buffer): void {
     const bytes = lane.cover(datagram);
     if (bytes === undefined) return;
@@ -111,7 +109,7 @@ export class SendQueue {
     });
   }
 
-  /** Hands on what waits, from each destination one by one, until the system is full again. */
+  /** Sends queued datagrams round-robin until the kernel buffer is full. */
   #goOn(): void {
     while (this.#waiting > 0 && this.#isTaking()) {
       const lane = this.#lanes[this.#turn++ % this.#lanes.length];

@@ -3,16 +3,16 @@ import { isIP, isIPv6 } from 'node:net';
 import type { Address } from '../../core/types/address.js';
 import type { Log } from '../../common/logging.js';
 
-/** Asked of the system for each direction: a burst of a few dozen full datagrams. It may give less. */
+/** Requested buffer size per direction: a few dozen full datagrams. The kernel may grant less. */
 const SOCKET_BUFFER_BYTES = 4 * 1024 * 1024;
 
 /**
- * What the system keeps, at the cost of the socket's buffer, for each neighbour whose hardware address it looks for (Linux:
- * `unres_qlen_bytes`). A buffer that holds it for all peers at once can't be filled by those that are off.
+ * Bytes that the kernel queues, charged to the socket buffer, for each neighbour whose hardware address is
+ * unresolved (Linux: `unres_qlen_bytes`). With room for this per peer, offline peers cannot fill the buffer.
  */
 const NEIGHBOUR_BYTES = 212_992;
 
-/** One that is to be bound there. Whoever has a name has been looked up before. */
+/** Creates a socket for the address's family. DNS is bypassed, because all addresses are already numeric. */
 export function newUdpSocket({ address }: Address): Socket {
   return createSocket({
     type: isIPv6(address) ? 'udp6' : 'udp4',
@@ -25,14 +25,16 @@ export function enlargeBuffers(socket: Socket): void {
     socket.setRecvBufferSize(SOCKET_BUFFER_BYTES);
     socket.setSendBufferSize(SOCKET_BUFFER_BYTES);
   } catch {
-    // The system's default serves too: what a burst loses is retransmitted.
+    // The default size also works, since lost datagrams are retransmitted.
   }
 }
 
-/** The system counts what it keeps beside each datagram, too, and doubles what it was asked for on that account. */
+/**
+ * Warns if the send buffer is too small. The kernel doubles the requested size to account for its overhead.
+ */
 export function checkSendBuffer(socket: Socket, members: number, log: Log): void {
   const bytes = socket.getSendBufferSize();
-  // What all may hold that can be off while the others go on, and as much for those.
+  // One share for each member of a minority that may be offline, and one for the rest.
   const enough_bytes = Math.ceil(members / 2) * NEIGHBOUR_BYTES;
   if (bytes >= enough_bytes) return;
   log(

@@ -3,27 +3,27 @@ import { MessageType, type Greeting } from '../../core/types/message.js';
 import { decodeMessage } from '../../wire/codec/codec.js';
 import { TokenBucket } from '../../common/token-bucket.js';
 
-/** Datagrams of strangers that are read, and their size: one that should be a member introduces itself once in a second. */
+/** Rate and size limits for datagrams from unknown senders. A legitimate one sends a greeting per second. */
 const STRANGER_RATE = { burst: 10, per_s: 10 };
 const MAX_STRANGER_BYTES = 2_048;
 
-/** Former members that are remembered at a time: as many as a cluster has members. */
+/** Number of recognized senders to remember: the maximum cluster size. */
 const MAX_FORMER = 31;
 
-/** What it names itself, and where its datagram came from. */
+/** The sender's claimed address and its actual source address. */
 export interface UnknownSender {
   readonly name: Address;
   readonly address: Address;
 }
 
-/** A sender that isn't in the list has introduced itself. Returns whether it belongs to this cluster, or did. */
+/** Handles a greeting from an unknown sender. Returns whether it belongs or belonged to this cluster. */
 export type OnUnknownSender = (from: UnknownSender, greeting: Greeting) => boolean;
 
-/** Reads datagrams that come from where no agent of this cluster is known to be. Nothing counts in them but a greeting. */
+/** Reads datagrams from addresses outside the member list. Everything but greetings is ignored. */
 export class UnknownSenders {
   readonly #onStranger: OnUnknownSender;
   readonly #rate: TokenBucket;
-  /** Where members were heard that are to come, or were removed and haven't been told yet. */
+  /** Source addresses of joining members, and of removed ones that have not learnt of their removal. */
   readonly #ours = new Set<string>();
 
   constructor(onStranger: OnUnknownSender, now_ms: () => number) {
@@ -31,7 +31,7 @@ export class UnknownSenders {
     this.#rate = new TokenBucket({ ...STRANGER_RATE, now_ms });
   }
 
-  /** Gives back whether this is somebody of this cluster: nobody has to see to that. */
+  /** Returns whether the sender belongs to this cluster, in which case no warning is needed. */
   take(bytes: Buffer, source: Address): boolean {
     const from = formatAddress(source);
     const isOurs = this.#introduced(bytes, source);
@@ -40,7 +40,7 @@ export class UnknownSenders {
     return this.#ours.has(from);
   }
 
-  /** Undefined: it says nothing of its sender. */
+  /** Returns the handler's result, or undefined if the datagram is not a valid greeting. */
   #introduced(bytes: Buffer, source: Address): boolean | undefined {
     if (bytes.length > MAX_STRANGER_BYTES || !this.#rate.take()) return undefined;
     const decoded = decodeMessage(bytes.toString('utf8'));

@@ -1,49 +1,51 @@
 import { TokenBucket } from '../../common/token-bucket.js';
 
 /**
- * How long a peer may say nothing before it gets little: longer than a follower that lives is silent under any load, and
- * far shorter than the half minute after which the system forgets a neighbour's hardware address.
+ * Time without input before a peer is throttled. A live follower responds sooner under any load, and the
+ * kernel caches a neighbour's hardware address much longer (30 s).
  */
 const SILENT_AFTER_MS = 1_500;
 
 /**
- * What a silent peer is sent beside what is urgent: its share of this part of the socket's buffer at once, and as much again
- * in so many seconds. That is enough for all that is asked of a peer which just had nothing to say.
+ * A throttled peer's allowance for non-urgent traffic, as a fraction of its buffer share, and the refill
+ * time. It is sufficient for a peer that was merely idle.
  */
 const SILENT_PART = 1 / 2;
 const REFILL_S = 8;
 
-/** What the system counts for a datagram beside its bytes (Linux: a `truesize` of 768 at least). */
+/** Kernel overhead per datagram (Linux: a `truesize` of at least 768). */
 const DATAGRAM_OVERHEAD_BYTES = 768;
 
 /**
- * Whether a peer is there, as far as one can hear. To one that isn't, nearly all that is sent is lost; but it doesn't just
- * vanish. What is for a neighbour whose hardware address the system doesn't find waits there, and takes room in the
- * socket's buffer, which all peers share: two machines that are off could so silence one that is on.
+ * Throttles traffic to an unresponsive peer. The kernel queues datagrams for a neighbour whose hardware
+ * address is unresolved and charges them to the shared socket buffer, so two offline machines could otherwise
+ * block traffic to a live one.
  */
 export class UnreachablePeerThrottle {
   readonly #now_ms: () => number;
   readonly #allowance: TokenBucket;
   #heard_ms = -Infinity;
 
-  /** `share_bytes` is this peer's share of the socket's buffer. The clock, in milliseconds, must not go back. */
+  /** `share_bytes` is the peer's share of the socket buffer. The clock must be monotonic. */
   constructor(share_bytes: number, now_ms: () => number) {
     const burst = share_bytes * SILENT_PART;
     this.#now_ms = now_ms;
     this.#allowance = new TokenBucket({ burst, per_s: burst / REFILL_S, now_ms });
   }
 
-  /** The peer said something. */
+  /** Records input from the peer. */
   heard(now_ms: number): void {
     this.#heard_ms = now_ms;
   }
 
-  /** Whether it was not heard lately. */
+  /** Whether the peer has sent nothing recently. */
   get silent(): boolean {
     return this.#now_ms() - this.#heard_ms >= SILENT_AFTER_MS;
   }
 
-  /** Whether it may be sent a message of so many bytes. A large one passes as soon as a small one may. */
+  /**
+   * Whether a message of this size may be sent. A large message is admitted as soon as a small one would be.
+   */
   admits(bytes: number): boolean {
     return !this.silent || this.#allowance.take(bytes + DATAGRAM_OVERHEAD_BYTES);
   }

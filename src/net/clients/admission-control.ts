@@ -1,62 +1,61 @@
 import { unbatched, type Batch } from '../common/batch.js';
 
 /**
- * What one turn of the event loop takes in, in bytes of texts with TEXT_OVERHEAD_BYTES each: some six hundred small
- * requests, or four of the largest. However many connections have sent however much, heartbeats and peers get their
- * turn a few milliseconds later.
+ * Input budget per tick, including the overhead per message: about 600 small requests or four of the largest.
+ * It delays heartbeats and peer traffic by a few milliseconds at most, regardless of client load.
  */
 const TURN_BYTES = 256 * 1024;
 
 /**
- * The same of a turn in which somebody has connected: some five small requests. The platform accepts one connection in a turn, and
- * when a leader dies its clients come to the next one all at once; were turns as long as usual, the last of a thousand would wait
- * for seconds, behind the requests of the first.
+ * Input budget of a tick in which a connection was accepted: about five small requests. Node.js accepts one
+ * connection per tick, and after a failover all clients reconnect together. With full-length ticks, the last
+ * of a thousand would wait for seconds.
  */
 const CROWDED_TURN_BYTES = 2 * 1024;
 
-/** What handling a text costs beside its length, as if it were so much longer. */
+/** Fixed cost of handling a message, expressed in bytes. */
 const TEXT_OVERHEAD_BYTES = 256;
 
-/** Texts that one source hands out before the next source has its turn. */
+/** Messages handled from one source before moving to the next. */
 const SHARE_TEXTS = 16;
 
 /**
- * Requests that a node has taken in and not answered, past which clients are left waiting in their sockets: TCP slows
- * them down, which costs the node nothing, where refusing each request would cost as much as serving it. Enough to keep
- * the log's pipeline (`MAX_ENTRIES_IN_FLIGHT`) and the application busy; a fraction of a second's work.
+ * Number of pending requests at which input is paused. TCP backpressure costs the node nothing, whereas
+ * rejecting a request costs as much as serving it. The limit keeps the log pipeline (`MAX_ENTRIES_IN_FLIGHT`)
+ * and the application busy and represents a fraction of a second of work.
  */
 export const MAX_OPEN_REQUESTS = 2048;
 
-/** Where taking in goes on: far enough below that it goes on with many at once. */
+/** Low-water mark, so that input resumes in large batches. */
 const RESUMED_AT_REQUESTS = 1536;
 
-/** A connection with complete texts that have not been handled. */
+/** A connection with complete, unhandled messages. */
 export interface InputSource {
-  /** How many texts wait. */
+  /** Number of waiting messages. */
   readonly waiting: number;
-  /** Handles the oldest and returns its length. */
+  /** Handles the oldest message and returns its length. */
   handOut(): number;
 }
 
 export interface AdmissionControlOptions<Source> {
-  /** Requests taken in and not answered. */
+  /** Number of admitted requests without a response. */
   readonly openRequests: () => number;
-  /** Whether what is taken in could not be written down soon, however few requests are open. */
+  /** Whether the disk is too far behind to admit more, regardless of `openRequests`. */
   readonly isHeldUp?: () => boolean;
-  /** Whether a source is taken in all the same: what it says lets others go on. */
+  /** Whether a source bypasses backpressure because other requests depend on its input. */
   readonly isExempt: (source: Source) => boolean;
   readonly together?: Batch | undefined;
 }
 
 /**
- * Decides how much of what clients have sent is handled now (spec.md, "Limits"): a bounded share per turn, and nothing
- * while too many requests are open, or the disk is too far behind. What has to wait stays in order, and sources take
- * turns. What comes alone in a turn is handled as it comes.
+ * Limits the client input that is handled per tick (spec.md, "Limits"), and pauses it while too many requests
+ * are pending or the disk is behind. Sources are served round-robin, each in order. The first input of a tick
+ * is handled immediately.
  */
 export class AdmissionControl<Source extends InputSource> {
   readonly #options: AdmissionControlOptions<Source>;
   readonly #together: Batch;
-  /** In the order of their turns. */
+  /** In round-robin order. */
   readonly #queue = new Set<Source>();
   #left_bytes = TURN_BYTES;
   #scheduled = false;
@@ -68,22 +67,23 @@ export class AdmissionControl<Source extends InputSource> {
     this.#together = options.together ?? unbatched;
   }
 
-  /** How many sources wait for their turn. */
+  /** Number of waiting sources. */
   get waiting(): number {
     return this.#queue.size;
   }
 
-  /** Somebody has connected, and others may wait for that. */
+  /** Records an accepted connection. More may be waiting in the backlog. */
   newcomer(): void {
     this.#isCrowded = true;
   }
 
-  /** A source has something to hand out. */
+  /** Signals that a source has messages. */
   offer(source: Source): void {
     const isFirst = !this.#scheduled;
     this.#scheduleTurn();
     if (this.#queue.has(source)) return;
-    // What others send in the same turn is handled at its end, together: a step for each would cost more than it does.
+    // Later input of this tick is handled as one batch at its end, which is cheaper than a core step for
+    // each.
     const mustWait = !(isFirst && this.#queue.size === 0) && !this.#options.isExempt(source);
     if (mustWait) this.#queue.add(source);
     else
@@ -92,12 +92,12 @@ export class AdmissionControl<Source extends InputSource> {
       });
   }
 
-  /** A source has nothing to hand out any more. */
+  /** Removes a source from the queue. */
   leave(source: Source): void {
     this.#queue.delete(source);
   }
 
-  /** Requests were answered, or the disk has caught up: there may be room. */
+  /** Resumes input if possible. Call when requests complete or the disk catches up. */
   wake(): void {
     if (this.#queue.size > 0 && !this.#isFull()) this.#scheduleTurn();
   }
@@ -136,7 +136,7 @@ export class AdmissionControl<Source extends InputSource> {
     if (this.#queue.size > 0 && !this.#isFull()) this.#scheduleTurn();
   }
 
-  /** Lets a source hand out what it may. True: nothing of it waits any more. */
+  /** Handles as many of a source's messages as allowed. Returns true if none remains. */
   #serve(source: Source, share_texts: number): boolean {
     for (let texts = 0; source.waiting > 0; texts++) {
       if (texts >= share_texts || this.#left_bytes <= 0) return false;

@@ -12,18 +12,20 @@ import type { ClientConnection, ClientRefusal, ConnectionContext } from './clien
 import type { ConnectionCounts } from './listener-options.js';
 import { PreAuthBudget, PreAuthShare } from './pre-auth-budget.js';
 
-/** What a listener does for connections that come in. */
+/** The listener operations that authentication needs. */
 export interface ConnectionAcceptor {
   readonly connect: (
     socket: Socket,
     known: Pick<ConnectionContext, 'access' | 'stranger' | 'welcome'>,
   ) => ClientConnection;
-  /** Gives a place to a client that is known now. False: no place is free, and the client was told. */
+  /**
+   * Assigns a slot to an authenticated client. On false, none was free and the client has received an error.
+   */
   readonly seat: (connection: ClientConnection, isPeer: boolean) => boolean;
-  /** Whether peers come from there. */
+  /** Whether a peer runs on this host. */
   readonly isPeerHost: (host: string) => boolean;
   readonly onRefused: (code: ClientRefusal) => void;
-  /** All connections that have a place. */
+  /** Returns all connections that have a slot. */
   readonly seated: () => Iterable<ClientConnection>;
 }
 
@@ -33,17 +35,17 @@ export interface AuthenticationOptions extends ConnectionAcceptor {
   readonly log: Log;
 }
 
-/** So many hosts are named at most. When an operator has mended these, others come up. */
+/** Maximum number of hosts listed in the status. Others appear once these are fixed. */
 const MAX_HOSTS = 16;
 
-/** The reason that is counted for a client that had to go before it showed who it is. */
+/** The code that is counted when an unauthenticated connection is evicted. */
 const PUT_OUT: Readonly<Record<EvictionReason | 'no-agent', ClientRefusal>> = {
   silent: 'idle',
   crowded: 'too-many-connections',
   'no-agent': 'not-allowed',
 };
 
-/** Keeps connections to a node with a key apart until their clients are known, and checks later whether the clients may still speak. */
+/** Tracks connections until they authenticate, and periodically revalidates their credentials. */
 export class Authentication {
   readonly #options: AuthenticationOptions;
   readonly #entrance: AuthListener;
@@ -67,7 +69,7 @@ export class Authentication {
     this.#endLooking = (guard.every ?? everyTenSeconds)(() => this.recheck());
   }
 
-  /** Connections whose clients are not known yet. */
+  /** Connections that have not authenticated yet. */
   get strangers(): ReadonlySet<ClientConnection> {
     return this.#strangers;
   }
@@ -76,7 +78,7 @@ export class Authentication {
     this.#entrance.enter(socket);
   }
 
-  /** A connection is gone. */
+  /** Forgets a closed connection. */
   leave(connection: ClientConnection): void {
     this.#strangers.delete(connection);
   }
@@ -100,12 +102,12 @@ export class Authentication {
     };
   }
 
-  /** Ends the connections of clients that may not speak any more. */
+  /** Closes connections whose credentials are no longer valid. */
   recheck(): void {
     for (const connection of [...this.#options.seated()]) connection.recheck();
   }
 
-  /** Lets no more connections in. The listener closes those that have a place. */
+  /** Stops accepting connections. The listener closes those that have a slot. */
   close(): void {
     this.#endLooking();
     this.#entrance.close();

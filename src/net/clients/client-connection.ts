@@ -31,49 +31,49 @@ import type { Batch } from '../common/batch.js';
 import type { WriteBuffer } from './write-buffer.js';
 import type { OutputBudget } from './output-budget.js';
 
-/** What a client or an application may say. */
+/** The messages that a client or an application may send. */
 export type ClientMessage = ClientRequest | ClientConnectRequest | ClientApp | AppResponse | Done;
 
-/** Why input was refused or a connection ended: the error that the client got, or `slow-reader`, who gets none. */
+/** The error code sent to the client, or `slow-reader` for a connection that is closed without an error. */
 export type ClientRefusal = ErrorCode | 'slow-reader';
 
-/** Limits of one connection; `Infinity` for none. */
+/** Per-connection limits. `Infinity` disables a limit. */
 export interface ConnectionLimits {
-  /** Longest line, in bytes without its newline. */
+  /** Maximum line length, excluding the newline. */
   readonly max_line_bytes: number;
-  /** A connection with nothing outstanding on which nothing went either way for this long is closed. */
+  /** Idle timeout for a connection with no pending requests. */
   readonly idle_ms: number;
-  /** Output that waits for a slow reader; past it the connection is cut. */
+  /** Maximum output buffered for a slow reader before it is disconnected. */
   readonly max_buffered_bytes: number;
 }
 
-/** Who is told what happens on a connection. Nothing is called after `onClosed`. */
+/** Callbacks for connection events. None is called after `onClosed`. */
 export interface ConnectionHandlers {
   onMessage(connection: ClientConnection, message: ClientMessage): void;
-  /** An agent says who it is, and wants to know who is here. */
+  /** An agent sent a greeting and expects one in return. */
   onGreeting?(connection: ClientConnection, greeting: Greeting): void;
-  /** An agent shows a ticket, for large messages. */
+  /** An agent presented a ticket for large messages. */
   onTicket?(connection: ClientConnection, ticket: string): void;
-  /** The other side has closed its sending direction, and all that it sent was handled; it may still read. */
+  /** The remote side half-closed the connection and all its input was handled. It may still be reading. */
   onEnded(connection: ClientConnection): void;
-  /** The connection is gone; called once for each that was admitted. */
+  /** Called once for each admitted connection. */
   onClosed(connection: ClientConnection): void;
-  /** Input was refused, or the connection cut; for counting. `why` is what the other side was told. */
+  /** Counts rejected input or a forced disconnect. `why` is the error text. */
   onRefused(code: ClientRefusal, connection?: ClientConnection, why?: string): void;
-  /** An object without a type came. It says nothing, and is no mistake by itself. */
+  /** An object without a type arrived. It is ignored and is not an error. */
   onEmpty?(connection: ClientConnection): void;
-  /** Whether answers are outstanding or a stream is running, so that silence is no reason to close. */
+  /** Whether a request or stream is active, which suspends the idle timeout. */
   isBusy?(connection: ClientConnection): boolean;
-  /** Absent: everything is handled by itself. */
+  /** Wraps the handling of input that arrived together. Defaults to `unbatched`. */
   readonly together?: Batch;
-  /** Handles what was taken in and is still to be handled together, so that a refusal doesn't overtake its answers. */
+  /** Processes the current batch, so that an error does not overtake earlier responses. */
   readonly settle?: () => void;
 }
 
-/** What a connection needs to know beside its socket. */
+/** The dependencies of a connection. */
 export interface ConnectionContext {
   readonly id: ConnectionId;
-  /** Writes what is sent, with the sender that stands in it. */
+  /** Encodes outgoing messages with the sender's address. */
   readonly writer: MessageWriter;
   readonly limits: ConnectionLimits;
   readonly allowed: ReadonlySet<MessageType>;
@@ -81,61 +81,61 @@ export interface ConnectionContext {
   readonly budget: OutputBudget;
   readonly intake: AdmissionControl<ClientConnection>;
   readonly large_texts: LargeMessageLimiter<ClientConnection>;
-  /** Where the values of requests go that stay in memory. */
+  /** Storage for request values that stay in memory. */
   readonly kept: Slab;
-  /** Where lines are written that are to leave. */
+  /** Shared buffer for outgoing lines. */
   readonly room: WriteBuffer;
   readonly log: Log;
   readonly turn: Tick;
   readonly now_ms: () => number;
   /**
-   * Asked once, with the first complete line (undefined: it was refused), whether the connection may stay; it gets
-   * `too-many-connections` otherwise. Absent: it may.
+   * Decides on the first complete line whether the connection is admitted; `message` is undefined if the line
+   * was invalid. A rejected client receives `too-many-connections`. By default all are admitted.
    */
   readonly admit?: (message: Message | undefined) => boolean;
-  /** What the other side may do; absent where the node has no key. */
+  /** The client's permissions; absent if the node has no key. */
   readonly access?: Access;
-  /** How much is listened to until it is known who that is; absent: it is, or nobody has to say so. */
+  /** Input budget before authentication; absent if the client is authenticated or need not be. */
   readonly stranger?: PreAuthShare;
-  /** Asked once when the client is known: whether there is a place for it. If not, the client has been told. */
+  /** Called once after authentication to claim a slot. On false, the client has already received an error. */
   readonly welcome?: (connection: ClientConnection) => boolean;
 }
 
-/** Below this much waiting output a connection is `writable`: what one turn of a stream may add on top. */
+/** A connection is `writable` while its buffered output is below this. A stream may add one batch on top. */
 const WRITABLE_BELOW_BYTES = 256 * 1024;
 
-/** `onDrain` calls back when no more than this waits: enough to keep the kernel busy while the stream is woken. */
+/** Low-water mark for `onDrain`: enough to keep the kernel busy while the stream resumes. */
 const DRAINED_AT_BYTES = 64 * 1024;
 
-/** Output of one turn is joined into one write; a part this large does not wait for the turn's end. */
+/** Output is normally written once per tick, but immediately when it reaches this size. */
 const WRITE_NOW_BYTES = 64 * 1024;
 
-/** Texts that may wait for the node to take them in before the socket is read no further. */
+/** Number of unprocessed messages at which the socket is paused. */
 const MAX_WAITING_TEXTS = 64;
 
-/** How long a closing connection may take to get its last output out. */
+/** Time for a closing connection to flush its output. */
 const FLUSH_TIMEOUT_MS = 5_000;
 
 /**
- * How long a connection that was closed here waits for the other side to close too. Input that nobody reads would
- * make the system reset the connection, and the reset may overtake the last answer on its way to the client.
+ * Time to wait for the remote side to close. Closing with unread input would send a TCP reset, which can
+ * overtake the last response.
  */
 const LINGER_MS = 1_000;
 
-/** The longest time a timer of the platform can run. */
+/** The maximum delay of a Node.js timer. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
 /**
- * One TCP connection of a client, an application or a catching-up agent (spec.md, "Clients").
+ * A TCP connection from a client, an application or an agent that is catching up (spec.md, "Clients").
  *
- * Output of one turn is joined into one write, which leaves at the turn's end. A half-closed connection is served to
- * the end. Nothing that the other side sends or fails to read throws, or holds more memory than the limits say.
+ * Output is written once per tick. A half-closed connection still receives all its responses. No remote
+ * behaviour can cause an exception or memory use beyond the limits.
  */
 export class ClientConnection implements InputSource, TextSource, TickListener {
   readonly id: ConnectionId;
-  /** `ADDRESS:PORT` of the other side. */
+  /** The remote `ADDRESS:PORT`. */
   readonly remote: string;
-  /** Whether the other side is a program on this machine. */
+  /** Whether the remote process is on this machine. */
   readonly is_local: boolean;
 
   readonly #socket: Socket;
@@ -146,15 +146,15 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
   #stranger: PreAuthShare | undefined;
   #ended = false;
   #fresh = true;
-  /** Whether nothing comes behind them. */
+  /** The socket has ended; buffered messages may remain. */
   #input_over = false;
-  /** Whether it waits for its turn to send a large text. */
+  /** Reading is paused until a slot for a large message is free. */
   #held_up = false;
   #pending: Encoded[] = [];
-  /** At least so many: a byte for each character. They are counted when they are written. */
+  /** A lower bound of one byte per character. `flush` determines the exact size. */
   #pending_bytes = 0;
   #written_bytes = 0;
-  /** Whether it hears of the turn's end. */
+  /** A callback for the end of the tick is registered. */
   #awaits_end = false;
   #drain_listeners: (() => void)[] = [];
   #active_ms: number;
@@ -175,57 +175,60 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     this.#watchIdle(context.limits.idle_ms);
   }
 
-  /** What the other side may do, and how that is known; undefined where the node has no key. */
+  /** The client's permissions; undefined if the node has no key. */
   get access(): Access | undefined {
     return this.#context.access;
   }
 
-  /** The name of the member at the other end, if it has proved to be one. */
+  /** The remote member's name, if it has authenticated as an agent. */
   get agent(): string | undefined {
     return this.#context.access?.agent;
   }
 
-  /** What the other side may do, where the node has a key. */
+  /** The client's role, if the node has a key. */
   get role(): Role | undefined {
     return this.#context.access?.role;
   }
 
-  /** Whether it may be the application, and not only follow the log. */
+  /** Whether the client may register as the application rather than only read the log. */
   get may_be_app(): boolean {
     return this.#context.access === undefined || holds(this.role, 'app');
   }
 
-  /** Whether it is known who is at the other end, or nobody has to say so here. */
+  /** Whether the client is authenticated or need not be. */
   get isKnown(): boolean {
     return this.#stranger === undefined;
   }
 
-  /** Whether messages are still taken and sent. */
+  /** Whether messages are still received and sent. */
   get open(): boolean {
     return this.#state === 'open';
   }
 
-  /** Whether the other side has closed its sending direction and everything it sent has been handled. */
+  /** Whether the remote side has half-closed and all its input was handled. */
   get ended(): boolean {
     return this.#ended;
   }
 
-  /** Bytes of output that the system has not taken yet. */
+  /** Output not yet accepted by the kernel. */
   get buffered_bytes(): number {
     return this.#pending_bytes + this.#written_bytes;
   }
 
-  /** How many more may wait before the connection is cut. */
+  /** Remaining output capacity before the connection is closed as a slow reader. */
   get room_bytes(): number {
     return this.#context.limits.max_buffered_bytes - this.buffered_bytes;
   }
 
-  /** Whether a stream may go on sending; otherwise it waits for `onDrain`. */
+  /** Whether a stream may continue sending; otherwise it must wait for `onDrain`. */
   get writable(): boolean {
     return this.#state === 'open' && this.buffered_bytes < WRITABLE_BELOW_BYTES;
   }
 
-  /** Sends one message at the end of this turn. Returns `writable`; ignored once the connection is closing. */
+  /**
+   * Queues a message until the end of the tick and returns `writable`. Ignored once the connection is
+   * closing.
+   */
   send(message: Message): boolean {
     const encoded = this.#context.writer.write(message);
     const least_bytes = 1 + encoded.length;
@@ -237,7 +240,10 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     return this.writable;
   }
 
-  /** Sends complete lines, each with its newline, at once. They must not be changed any more. Otherwise as `send`. */
+  /**
+   * Like `send`, but writes newline-terminated lines immediately. The caller must not modify the buffer
+   * afterwards.
+   */
   sendBytes(lines: Buffer): boolean {
     this.flush();
     if (!this.#hold(lines.length)) return false;
@@ -246,7 +252,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     return this.writable;
   }
 
-  /** Counts what is to be sent. False if it isn't: the connection is closing, or its reader too slow. */
+  /** Reserves output capacity. Returns false if the connection is closing or is closed as a slow reader. */
   #hold(bytes: number): boolean {
     if (this.#state !== 'open') return false;
     const own_bytes = this.buffered_bytes + bytes;
@@ -259,7 +265,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     return true;
   }
 
-  /** Lets what waits for the turn's end leave now. */
+  /** Writes queued output without waiting for the end of the tick. */
   flush(): void {
     if (this.#state !== 'open' || this.#pending.length === 0) return;
     const { limits, budget, room } = this.#context;
@@ -282,7 +288,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     if (!error && this.#state !== 'closed') this.#taken(bytes);
   }
 
-  /** Answers with an Error message and counts the refusal; the connection lives. */
+  /** Sends an Error and counts the rejection. The connection stays open. */
   refuse(code: ErrorCode, text: string, request: Request = NO_REQUEST): void {
     if (this.#state !== 'open') return;
     this.#context.handlers.settle?.();
@@ -291,13 +297,13 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     this.#context.handlers.onRefused(code, this, text);
   }
 
-  /** Calls back once, when the waiting output has shrunk; never if the connection closes before. */
+  /** Calls back once when the output has drained, unless the connection closes first. */
   onDrain(listener: () => void): void {
     this.#drain_listeners.push(listener);
     if (this.buffered_bytes <= DRAINED_AT_BYTES) setImmediate(() => this.#tellDrained());
   }
 
-  /** Sends what waits, then closes. Nothing is read or sent any more. */
+  /** Flushes queued output and closes. Further input is discarded. */
   close(): void {
     if (this.#state !== 'open') return;
     this.flush();
@@ -310,7 +316,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     this.#socket.resume();
   }
 
-  /** Ends the connection at once, whatever waits. */
+  /** Closes immediately and discards queued output. */
   destroy(): void {
     this.#socket.destroy();
   }
@@ -358,17 +364,17 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     this.close();
   }
 
-  /** Whether nothing that it said has been handled yet. */
+  /** Whether no message has been handled yet. */
   get fresh(): boolean {
     return this.#fresh;
   }
 
-  /** Texts that wait to be taken in. */
+  /** Number of complete messages waiting for admission. */
   get waiting(): number {
     return this.#input.waiting;
   }
 
-  /** Handles the oldest text that waits, and returns its length. */
+  /** Handles the oldest waiting message and returns its length. */
   handOut(): number {
     const taken = this.#input.take();
     if (taken === undefined) return 0;
@@ -381,7 +387,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     return taken.length;
   }
 
-  /** Until it is known who that is, no more is read than can be handled at once, and no long text but where there is room. */
+  /** Before authentication, pauses while messages are waiting and charges partial ones to the budget. */
   #boundStranger(stranger: PreAuthShare): void {
     if (this.waiting > 0) this.#socket.pause();
     else if (!stranger.holds(this.unfinished_bytes)) this.#endStranger();
@@ -413,7 +419,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     else if (this.#mayHear(decoded.message)) this.#route(decoded.message);
   }
 
-  /** Where the node has a key, not everybody may say everything. Nothing is done of what is refused here. */
+  /** Authorizes a message if the node has a key. A denied message has no effect. */
   #mayHear(message: Message): boolean {
     const { access, welcome } = this.#context;
     if (access === undefined) return true;
@@ -433,7 +439,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     this.#stranger = undefined;
   }
 
-  /** The keys have changed, or time has passed: a client that may not speak any more is told why, and its connection ends. */
+  /** Closes the connection with an error if its token has expired or was revoked, or its key was removed. */
   recheck(): void {
     const text = this.#context.access?.whyOver();
     if (text === undefined) return;
@@ -505,7 +511,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     this.flush();
   }
 
-  /** The system has taken `bytes` of the output. */
+  /** The kernel has accepted `bytes` of output. */
   #taken(bytes: number): void {
     this.#written_bytes -= bytes;
     this.#context.budget.release(bytes);
@@ -536,7 +542,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     this.#timer = setTimeout(() => afterPolling(() => this.#checkIdle()), wait_ms);
   }
 
-  /** The time is up, and what had arrived was read: is the connection idle? (spec.md, "Limits") */
+  /** Enforces the idle timeout after pending input has been read (spec.md, "Limits"). */
   #checkIdle(): void {
     if (this.#state !== 'open') return;
     const { limits, handlers, now_ms } = this.#context;

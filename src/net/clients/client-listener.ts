@@ -37,30 +37,32 @@ export type {
   ConnectionCounts,
 } from './listener-options.js';
 
-/** A connection that asks for a reserved place has this long to say what it wants. */
+/** Time for a candidate for a reserved slot to send its first message. */
 const HELLO_TIMEOUT_MS = 1_000;
 
 /**
- * Connections that may be about to ask for a reserved place; one more ends the oldest. A peer asks with its first
- * segment, so it is pushed out only by this many newcomers within one round trip.
+ * Maximum number of candidates for reserved slots; another evicts the oldest. A peer sends its request in the
+ * first segment, so it is evicted only if this many connections arrive within one round trip.
  */
 const MAX_ON_PROBATION = 32;
 
-/** Refused connections that are told why and seen off politely; in a storm the rest are just closed. */
+/**
+ * Rejected connections that receive an error and a graceful close. Any beyond this are closed immediately.
+ */
 const MAX_TURNED_AWAY = 64;
 
-/** Connections that the system keeps for us until they are accepted; it may cut this to its own limit. */
+/** Listen backlog. The kernel may lower it. */
 const BACKLOG = 1024;
 
-/** How long `close` lets connections get their last output out. */
+/** Time that `close` allows for flushing output. */
 const CLOSE_GRACE_MS = 2_000;
 
-/** Silent connections are probed by TCP after this time, so that those of vanished hosts end some day. */
+/** TCP keepalive eventually closes connections from vanished hosts. */
 const KEEP_ALIVE_MS = 30_000;
 
 /**
- * Listens for clients (spec.md, "Clients"). `onClosed` is called for every admitted connection, also for those that
- * never said anything. Rejects with a `ListenError` that says what to do if the port can't be had.
+ * Listens for clients (spec.md, "Clients"). `onClosed` is called for every admitted connection, even one that
+ * sent nothing. Rejects with a `ListenError` if the port cannot be bound.
  */
 export async function openClientListener(options: ListenerOptions): Promise<ClientListener> {
   const listener = new Listener(options);
@@ -68,19 +70,22 @@ export async function openClientListener(options: ListenerOptions): Promise<Clie
   return listener;
 }
 
-/** The same, which has yet to `listen`. */
+/** Creates a listener without calling `listen`. */
 export function newClientListener(options: ListenerOptions): ClientListener {
   return new Listener(options);
 }
 
-/** One counter for all listeners of the process, so that a connection's name is never used twice in an agent's life. */
+/** Shared by all listeners, so that connection ids are unique within the process. */
 let last_connection_id = 0;
 
 export function newConnectionId(): ConnectionId {
   return connectionId(++last_connection_id);
 }
 
-/** `peer`: it carries large messages to an agent, of which there is one connection for each, and takes no place. */
+/**
+ * A `peer` connection carries large messages to an agent. There is one per agent, and it does not count
+ * toward the limit.
+ */
 type Place = 'ordinary' | 'reserved' | 'peer';
 
 class Listener implements ClientListener {
@@ -96,15 +101,15 @@ class Listener implements ClientListener {
   readonly #large_texts: LargeMessageLimiter<ClientConnection>;
   readonly #kept = new Slab();
   readonly #room = new WriteBuffer();
-  /** Admitted connections and the kind of place that each takes. */
+  /** Admitted connections and their slot kinds. */
   readonly #places = new Map<ClientConnection, Place>();
   readonly #taken: Record<Place, number> = { ordinary: 0, reserved: 0, peer: 0 };
-  /** Connections that may still ask for a reserved place, oldest first. */
+  /** Candidates for a reserved slot, oldest first. */
   readonly #probation = new Set<ClientConnection>();
   readonly #turned_away = new Set<ClientConnection>();
-  /** How many there may be of both. */
+  /** Size limits of the two sets above. */
   readonly #passing: { readonly on_probation: number; readonly turned_away: number };
-  /** Where the node has a key. */
+  /** Undefined if the node has no key. */
   readonly #authentication: Authentication | undefined;
   #address: Address;
   #writer: MessageWriter;
@@ -128,7 +133,7 @@ class Listener implements ClientListener {
     this.#intake = new AdmissionControl({
       openRequests: () => options.intake?.openRequests() ?? 0,
       isHeldUp: () => options.intake?.isHeldUp?.() === true,
-      // Who is new is heard once at any time: it may be a peer that lacks entries, or somebody who says Done.
+      // A connection's first message is always handled: it may be a catch-up request or Done.
       isExempt: (connection) =>
         connection.fresh ||
         !connection.isKnown ||
@@ -136,8 +141,8 @@ class Listener implements ClientListener {
         options.intake?.isExempt(connection) === true,
       together: options.together,
     });
-    // Where nothing is held back, whoever connects is an application.
-    // Strangers have a room of their own.
+    // Without admission options, every connection is an application. Unauthenticated connections have their
+    // own budget.
     this.#large_texts = new LargeMessageLimiter(
       (connection) => !connection.isKnown || options.intake?.isExempt(connection) !== false,
     );
@@ -164,7 +169,7 @@ class Listener implements ClientListener {
     };
   }
 
-  /** Agents have places of their own, and take others only if they have more to say. */
+  /** Assigns a slot after authentication. Agents use ordinary slots only when the reserved ones are taken. */
   #seatKnown(connection: ClientConnection, isPeer: boolean): boolean {
     if (isPeer && this.#taken.reserved < this.#reserved.places) this.#seat(connection, 'reserved');
     else if (this.#ordinaryLeft() > 0) this.#seat(connection, 'ordinary');
@@ -199,7 +204,7 @@ class Listener implements ClientListener {
     return this.#ordinaryLeft() <= 0;
   }
 
-  /** Places that anybody may take. */
+  /** Number of free unreserved slots. */
   #ordinaryLeft(): number {
     return this.#limits.max_connections - this.#reserved.places - this.#taken.ordinary;
   }
@@ -257,7 +262,7 @@ class Listener implements ClientListener {
     return [...this.#places.keys(), ...this.#probation, ...this.#turned_away, ...strangers];
   }
 
-  /** Out of descriptors, mostly. The system's queue keeps the connection or drops it; those we have go on. */
+  /** Usually caused by the file descriptor limit. Existing connections are unaffected. */
   #acceptFailed(error: Error): void {
     this.#log(
       'warn',
@@ -268,7 +273,7 @@ class Listener implements ClientListener {
 
   #accept(socket: Socket): void {
     this.#intake.newcomer();
-    // The other side may be gone again before it was accepted; without an address there is nobody to serve.
+    // A socket has no remote address if the client disconnected before it was accepted.
     if (socket.remoteAddress === undefined || this.#closing !== undefined) {
       socket.on('error', () => undefined);
       socket.destroy();
@@ -297,7 +302,7 @@ class Listener implements ClientListener {
     this.#taken[place]++;
   }
 
-  /** False if it had none. */
+  /** Frees a connection's slot. Returns false if it had none. */
   #unseat(connection: ClientConnection): boolean {
     const place = this.#places.get(connection);
     if (place === undefined) return false;
@@ -350,7 +355,7 @@ class Listener implements ClientListener {
     this.#refuse(this.#connect(socket, () => undefined));
   }
 
-  /** Tells a connection that there is no room, and closes it; in a storm, only closes it. */
+  /** Sends `too-many-connections` and closes. Under a flood, closes without the error. */
   #refuse(connection: ClientConnection): void {
     this.#logFull(connection.remote);
     const { max_connections } = this.#limits;

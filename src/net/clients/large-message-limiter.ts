@@ -1,42 +1,42 @@
-/** A text that is longer than this is large: any request with a usual value is shorter by half. */
+/** Threshold for a large message: twice the size of any request with an ordinary value. */
 export const LARGE_MESSAGE_BYTES = 128 * 1024;
 
-/** Connections that may have a large text under way, or not answered yet: some twenty megabytes in all. */
+/** Number of connections that may have a large message incomplete or unanswered: about 20 MB in total. */
 const PLACES = 16;
 
-/** How long a large text may take to come: a slow line brings a megabyte in that time. */
+/** Time to receive a large message. A slow link delivers a megabyte in this time. */
 const TIMEOUT_MS = 30_000;
 
-/** A connection, as those see it who share memory with it. */
+/** The part of a connection that the limiter uses. */
 export interface TextSource {
-  /** So much has come of a text whose end hasn't. */
+  /** Bytes received of an incomplete message. */
   readonly unfinished_bytes: number;
-  /** Whether anything that it said is still to be handled, or answered. */
+  /** Whether any of its messages is unhandled or unanswered. */
   readonly isAwaited: boolean;
-  /** It has a place now, and may send on. */
+  /** Resumes reading after a slot was granted. */
   readOn(): void;
-  /** It has kept others waiting for too long. */
+  /** Closes a connection that did not complete its message in time. */
   endSlowText(timeout_ms: number): void;
 }
 
 /**
- * Bounds the memory that large requests take on all connections together (spec.md, "Limits"). Each connection has one at a time,
- * from when it shows that it is large until it is answered, and only so many have one: the others are left in their sockets,
- * where TCP slows their senders down. Small texts are none of its business.
+ * Bounds the memory of large requests across all connections (spec.md, "Limits"). A connection needs a slot
+ * from the moment its message proves large until the response is sent. Connections without a slot are paused,
+ * which applies TCP backpressure. Small messages are unaffected.
  */
 export class LargeMessageLimiter<Source extends TextSource> {
-  /** Who has a place, and the end of its time; undefined: its text has come. */
+  /** Slot holders and their timeouts. The timeout is undefined once the message is complete. */
   readonly #places = new Map<Source, NodeJS.Timeout | undefined>();
-  /** In the order in which they came. */
+  /** In arrival order. */
   readonly #waiting = new Set<Source>();
   readonly #isExempt: (source: Source) => boolean;
 
-  /** `isExempt`: who is read however large its texts are, since what it says lets others go on. */
+  /** `isExempt` selects sources that are never paused because other requests depend on their input. */
   constructor(isExempt: (source: Source) => boolean) {
     this.#isExempt = isExempt;
   }
 
-  /** Something has come from a source. False: it is to be read no further until it is told. */
+  /** Call after receiving data. On false, the source must pause until `readOn` is called. */
   mayReadOn(source: Source): boolean {
     const timer = this.#places.get(source);
     if (source.unfinished_bytes <= LARGE_MESSAGE_BYTES) {
@@ -52,7 +52,7 @@ export class LargeMessageLimiter<Source extends TextSource> {
     return !this.#waiting.has(source);
   }
 
-  /** Something was answered. */
+  /** Frees the slots of completed requests and reassigns them. */
   wake(): void {
     if (this.#places.size + this.#waiting.size === 0) return;
     for (const [source, timer] of this.#places)
@@ -60,14 +60,14 @@ export class LargeMessageLimiter<Source extends TextSource> {
     for (const source of this.#seat()) source.readOn();
   }
 
-  /** A connection is gone. */
+  /** Forgets a closed connection. */
   leave(source: Source): void {
     clearTimeout(this.#places.get(source));
     this.#waiting.delete(source);
     if (this.#places.delete(source)) this.wake();
   }
 
-  /** Gives free places to those that wait, one to each, and says to whom. */
+  /** Grants free slots to waiting sources, at most one each, and returns those sources. */
   #seat(): Source[] {
     const seated: Source[] = [];
     for (const source of this.#waiting) {

@@ -7,34 +7,34 @@ import type { ClientConnection, ConnectionHandlers, ConnectionLimits } from './c
 
 /** Limits of a listener (spec.md, "Limits"). */
 export interface ListenerLimits extends ConnectionLimits {
-  /** Connections at a time, the places reserved for peers among them. */
+  /** Maximum concurrent connections, including the slots reserved for peers. */
   readonly max_connections: number;
   /**
-   * Beside them: where the node has a key, those that have not shown yet who they are, as many if absent; and elsewhere those
-   * that are turned away, or may be.
+   * Limit for connections without a slot. With a key, these are unauthenticated ones, and the default is
+   * `max_connections`. Without a key, they are rejected ones and candidates for a reserved slot.
    */
   readonly max_strangers?: number;
-  /** Output that waits for slow readers on all connections together. */
+  /** Maximum output buffered for slow readers across all connections. */
   readonly max_total_buffered_bytes: number;
 }
 
 export const DEFAULT_LISTENER_LIMITS: ListenerLimits = {
   /**
-   * Room for a thousand clients and as many again. Node raises its own limit of descriptors to what the system lets it
-   * have; where that is less, connections beyond it are dropped and the node goes on.
+   * Twice the capacity for a thousand clients. Node.js raises its file descriptor limit to the hard limit; if
+   * that is lower, excess connections are dropped and the node keeps running.
    */
   max_connections: 2048,
-  /** The largest value fits under the worst escaping, and as much white space as people put between fields. */
+  /** Fits the largest value with worst-case escaping and reasonable whitespace. */
   max_line_bytes: 1280 * 1024,
-  /** Long enough for a person at a terminal; short enough that forgotten connections don't use up the places. */
+  /** Long enough for interactive use, and short enough to reclaim the slots of abandoned connections. */
   idle_ms: 300_000,
-  /** The answers to all requests that one client may have in flight (128), each of the largest size, fit. */
+  /** Fits maximum-size responses to all 128 requests that one client may have in flight. */
   max_buffered_bytes: 136 * 1024 * 1024,
-  /** What a small machine can spare for readers that lag. */
+  /** Affordable on a small machine. */
   max_total_buffered_bytes: 256 * 1024 * 1024,
 };
 
-/** What clients may say; the rest is refused by name. */
+/** Message types accepted from clients. */
 export const CLIENT_TYPES: ReadonlySet<MessageType> = new Set([
   MessageType.ClientRequest,
   MessageType.ClientConnectRequest,
@@ -43,7 +43,7 @@ export const CLIENT_TYPES: ReadonlySet<MessageType> = new Set([
   MessageType.Done,
 ]);
 
-/** What an application may say on the listener made for it. */
+/** Message types accepted on the application's dedicated listener. */
 export const APP_TYPES: ReadonlySet<MessageType> = new Set([
   MessageType.ClientConnectRequest,
   MessageType.ClientApp,
@@ -51,70 +51,71 @@ export const APP_TYPES: ReadonlySet<MessageType> = new Set([
 ]);
 
 export interface ListenerOptions extends Omit<ConnectionHandlers, 'onTicket'> {
-  /** Where to listen; port '0' takes a free one. */
+  /** Listen address; port '0' selects a free port. */
   readonly address: Address;
-  /** Stands as sender in what is sent; `address` if absent. */
+  /** The sender in outgoing messages. Defaults to `address`. */
   readonly self?: Address;
-  /** What writes to clients, in the name of this address. */
+  /** Creates the encoder for messages with this sender. */
   readonly newWriter?: (self: Address) => MessageWriter;
   readonly limits?: Partial<ListenerLimits>;
-  /** Types that are handed on; `CLIENT_TYPES` if absent. */
+  /** Accepted message types. Defaults to `CLIENT_TYPES`. */
   readonly allowed?: ReadonlySet<MessageType>;
   /**
-   * Places among `max_connections` kept for catching-up peers, and the addresses that peers come from. When only such
-   * places are left, a connection gets one if it comes from a peer's address and its first line, within
-   * HELLO_TIMEOUT_MS, is ClientApp with `request.noset` or shows a ticket: what a peer says, and no client or application
-   * needs to.
-   * On loopback, where all come from one address, the line alone decides.
+   * Slots within `max_connections` reserved for peers that are catching up, and the peers' addresses. When
+   * only these slots remain, a connection gets one if it comes from a peer address and its first line, within
+   * `HELLO_TIMEOUT_MS`, is a ticket or a ClientApp with `request.noset`. Clients and applications need
+   * neither. On loopback all addresses are equal, so only the first line decides.
    */
   readonly reserved?: { readonly places: number; readonly addresses: readonly string[] };
-  /** What decides how much is taken in; absent: all that comes, a bounded share per turn. */
+  /** Inputs for admission control. Without them, only the per-tick budget applies. */
   readonly intake?: {
-    /** Requests taken in and not answered. */
+    /** Number of admitted requests without a response. */
     readonly openRequests: () => number;
-    /** Whether the disk is too far behind to take in more. */
+    /** Whether the disk is too far behind to admit more. */
     readonly isHeldUp?: () => boolean;
-    /** Whether a connection is taken in all the same: what it says lets others go on. */
+    /** Whether a connection bypasses backpressure because other requests depend on its input. */
     readonly isExempt: (connection: ClientConnection) => boolean;
   };
-  /** Absent: whoever connects is served, in plain text. Otherwise whom the cluster's key lets in. */
+  /** Enables authentication. Without it, every client is served in plaintext. */
   readonly guard?: AuthConfig;
-  /** Whether a ticket that was shown is one that was given; the connection is a peer's then, and closed otherwise. */
+  /** Validates a ticket. On true the connection becomes a peer connection; on false it is closed. */
   readonly redeem?: (connection: ClientConnection, ticket: string) => boolean;
   readonly log: Log;
-  /** Milliseconds of a clock that never goes back; for tests. */
+  /** Monotonic clock, replaceable in tests. */
   readonly now_ms?: () => number;
 }
 
-/** Who is connected to a node with a key: whether an old key can go, and plain text. */
+/** Summarizes how clients authenticate, so that an operator can retire an old key or plaintext access. */
 export interface ConnectionCounts {
-  /** Those who have not shown yet who they are. */
+  /** Number of unauthenticated connections. */
   readonly strangers: number;
-  /** How many are known by each key, by its name. */
+  /** Number of connections per key name. */
   readonly keys: Readonly<Record<string, number>>;
-  /** Some hosts, at most, from which plain text comes; and from which no token does. */
+  /**
+   * Hosts with plaintext connections, and hosts with connections without a token. Both lists are truncated.
+   */
   readonly plain: readonly string[];
   readonly anonymous: readonly string[];
 }
 
 /** A TCP listener for clients, applications and catching-up agents. */
 export interface ClientListener {
-  /** Where it listens, with the port that the system chose if '0' was asked for. */
+  /** The bound address, including the actual port if '0' was requested. */
   readonly address: Address;
-  /** Connections that were admitted and are not closed yet. */
+  /** Number of open, admitted connections. */
   readonly connections: number;
-  /** Whether clients are turned away, as all places are taken. */
+  /** Whether new clients are rejected because no slot is free. */
   readonly isFull: boolean;
-  /** Undefined where the node has no key. */
+  /** Undefined if the node has no key. */
   readonly speakers?: ConnectionCounts | undefined;
-  /** Takes the port, once. Rejects with a `ListenError` that says what to do if it can't be had. */
+  /** Binds the port. Call once; rejects with a `ListenError` on failure. */
   listen(): Promise<void>;
-  /** To be called when requests were answered, or the disk has caught up: clients that were left waiting may go on. */
+  /** Resumes paused clients if possible. Call when requests complete or the disk catches up. */
   wake(): void;
-  /** The guard's keys have changed: ends the connections of clients that may not speak any more. */
+  /** Closes connections whose credentials are no longer valid. Call after the keys change. */
   recheck(): void;
-  /** From now on peers come from these addresses, and so many places are kept for them. */
+  /** Updates the peer addresses and the number of slots reserved for them. */
   reserve(addresses: readonly string[], places: number): void;
-  /** Stops accepting, sends what waits, closes every connection; resolves when all are gone. */
+  /** Stops accepting, flushes and closes every connection, and resolves when all are closed. */
   close(grace_ms?: number): Promise<void>;
 }

@@ -1,6 +1,6 @@
 /**
- * Bytes that all connections of one listener together hold for readers that lag behind. Each connection has a bound
- * of its own; this one keeps many moderately slow readers from adding up.
+ * Bounds the output buffered across all connections of a listener. The per-connection limit alone would let
+ * many moderately slow readers exhaust memory.
  */
 export class OutputBudget {
   readonly #max_bytes: number;
@@ -33,8 +33,8 @@ export class OutputBudget {
   }
 
   /**
-   * Whether a connection that would hold `own_bytes` is too much: the budget is spent, and it has more than its equal
-   * share. Those below their share may go on, so that one slow reader's backlog is never another's end.
+   * Whether the budget is exhausted and `own_bytes` exceeds an equal share. Connections within their share
+   * are spared, so that one reader's backlog never disconnects another.
    */
   exceededBy(own_bytes: number, more_bytes: number): boolean {
     return (

@@ -1,20 +1,20 @@
-/** So much a stranger may have said and begun to say, whoever else is there: enough for a token, and some mistakes. */
+/** Input guaranteed to each unauthenticated connection: enough for a token and a few invalid messages. */
 const OWN_BYTES = 4_096;
 
-/** What each text counts beside its length, as it may be answered by an Error. */
+/** Overhead charged per message, since each may cause an Error response. */
 const TEXT_BYTES = 256;
 
-/** A first message may be longer than that. So much all of these take together. */
+/** Shared limit for first messages that exceed `OWN_BYTES`. */
 const SHARED_BYTES = 16 * 1024 * 1024;
 
-/** What is said to whom this wasn't enough. */
+/** Error text for a connection that exceeded its budget. */
 export const TOKEN_TOO_LATE = `no token came in the first ${OWN_BYTES} bytes; connect again, and show it in a short first message`;
 
-/** Bounds what is kept of the texts of those who haven't shown yet who they are. */
+/** Bounds the input buffered for all unauthenticated connections. */
 export class PreAuthBudget {
   #taken_bytes = 0;
 
-  /** Changes how much of the shared room somebody takes. False: there isn't so much left. */
+  /** Reserves bytes, or releases them if negative. Returns false if the budget is insufficient. */
   take(more_bytes: number): boolean {
     if (more_bytes > 0 && this.#taken_bytes + more_bytes > SHARED_BYTES) return false;
     this.#taken_bytes += more_bytes;
@@ -22,7 +22,7 @@ export class PreAuthBudget {
   }
 }
 
-/** What one stranger has of it. */
+/** One connection's use of the budget. */
 export class PreAuthShare {
   readonly #room: PreAuthBudget;
   #heard_bytes = 0;
@@ -32,14 +32,14 @@ export class PreAuthShare {
     this.#room = room;
   }
 
-  /** The stranger has said a text of this length. False: it had said enough before. */
+  /** Charges a complete message. Returns false if the allowance was already exhausted. */
   hears(length: number): boolean {
     const isEnough = this.#heard_bytes > OWN_BYTES;
     this.#heard_bytes += length + TEXT_BYTES;
     return !isEnough;
   }
 
-  /** The stranger has begun a text, and so much of it has come. False: there is no room for more. */
+  /** Records the size of an incomplete message. Returns false if the shared budget is exhausted. */
   holds(bytes: number): boolean {
     const taken_bytes = bytes > OWN_BYTES ? bytes : 0;
     const isThere = this.#room.take(taken_bytes - this.#taken_bytes);
@@ -47,7 +47,7 @@ export class PreAuthShare {
     return isThere;
   }
 
-  /** The client is known now, or gone. */
+  /** Releases the share after authentication or disconnect. */
   end(): void {
     this.holds(0);
   }

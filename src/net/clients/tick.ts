@@ -1,12 +1,12 @@
-/** Who has something to do at the end of a turn. */
+/** Receives a callback at the end of a tick. */
 export interface TickListener {
   turnEnded(): void;
 }
 
 /**
- * A turn of the event loop, shared by all connections of a listener: its time is read once, and what they send leaves at
- * its end, for which the platform is asked once. Either costs about as much as reading a small request does, and there
- * may be a thousand in one turn.
+ * One event loop iteration, shared by all connections of a listener, so that the clock is read once and one
+ * immediate flushes all output. Each of these costs about as much as parsing a small request, and a tick may
+ * handle a thousand requests.
  */
 export class Tick {
   readonly #clock_ms: () => number;
@@ -14,18 +14,18 @@ export class Tick {
   #listeners: TickListener[] = [];
   #under_way = false;
 
-  /** `clock_ms`: milliseconds of a clock that never goes back. */
+  /** The clock must be monotonic. */
   constructor(clock_ms: () => number) {
     this.#clock_ms = clock_ms;
   }
 
-  /** The time, in milliseconds, as it was when somebody first asked in this turn. */
+  /** Returns the time of the first call in this tick. */
   now_ms(): number {
     this.#begin();
     return (this.#now_ms ??= this.#clock_ms());
   }
 
-  /** Tells a listener when the turn ends; once for each time that it asks. */
+  /** Registers one callback for the end of this tick. */
   atEnd(listener: TickListener): void {
     this.#begin();
     this.#listeners.push(listener);
@@ -34,7 +34,7 @@ export class Tick {
   #begin(): void {
     if (this.#under_way) return;
     this.#under_way = true;
-    // Not a microtask: those run after every chunk read, and a turn reads the chunks of many connections.
+    // A microtask would run after each chunk, but a tick reads chunks from many connections.
     setImmediate(() => this.#end());
   }
 

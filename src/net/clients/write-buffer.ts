@@ -1,19 +1,19 @@
 import type { Socket } from 'node:net';
 import { linesOf, type Encoded } from '../../wire/bytes/message-writer.js';
 
-/** A slow reader keeps so much in memory, at most, for all that waits for it. A longer text gets memory of its own. */
+/** Size of the shared buffer, which a slow reader may keep alive. Larger output gets its own allocation. */
 const ROOM_BYTES = 64 * 1024;
 
 /**
- * Memory for lines on their way out. Nearly always the system takes them at once: then the next ones, of whichever
- * connection, are written over them, and nothing is left to be collected.
+ * Reusable memory for outgoing lines. The kernel nearly always accepts a write immediately, so the next write
+ * on any connection can reuse the memory without creating garbage.
  */
 export class WriteBuffer {
   #bytes = Buffer.alloc(0);
-  /** What stands before this is still to be taken. */
+  /** Bytes before this offset belong to pending writes. */
   #used = 0;
 
-  /** The lines of messages, up to the next call. */
+  /** Encodes messages as lines. The result is valid until the next call. */
   lines(pieces: readonly Encoded[]): Buffer {
     return linesOf(pieces, (size) => {
       if (size > ROOM_BYTES) return Buffer.allocUnsafe(size);
@@ -25,7 +25,7 @@ export class WriteBuffer {
     });
   }
 
-  /** Sends what `lines` has given. */
+  /** Writes the result of `lines`, and protects its memory if the write is still pending. */
   send(socket: Socket, lines: Buffer, onTaken: (error: Error | null | undefined) => void): void {
     socket.write(lines, onTaken);
     if (socket.writableLength > 0 && lines.buffer === this.#bytes.buffer) this.#used += lines.length;

@@ -3,44 +3,44 @@ import { holds, roleFor, type Role } from '../../keys/roles.js';
 import { objectionTo, readToken, type Token } from '../../keys/token.js';
 import { timeOf, type AuthConfig } from './auth-config.js';
 
-/** Why a client isn't heard, to tell it; and whether it isn't to be heard any more at all. */
+/** The reason for denying a message. If `is_final`, the connection must be closed. */
 export interface Denial {
   readonly text: string;
   readonly is_final: boolean;
 }
 
-/** An agent that has proved itself, and the key by which it did. */
+/** An authenticated agent and the key that it used. */
 export interface KnownAgent {
   readonly name: string;
   readonly key_name: string;
 }
 
-/** What is known of a client when its connection comes in. */
+/** Properties of a connection that are known when it is accepted. */
 export interface ConnectionOrigin {
   readonly agent?: KnownAgent;
   readonly is_plain?: boolean;
-  /** The client may be an agent that has no key yet, and may say what those say. */
+  /** The client may be an agent without a key, so it may send agent messages. */
   readonly may_be_peer?: boolean;
 }
 
-/** Whether only agents say this. */
+/** Whether only agents may send this message. */
 function isForAgents(message: Message): boolean {
   return (
     message.type === MessageType.Empty && (message.greeting !== undefined || message.ticket !== undefined)
   );
 }
 
-/** What agents say to a port: the above, and that they want the raw log. */
+/** Whether this is an agent message or a request for the raw log. */
 function isForPeers(message: Message): boolean {
   return isForAgents(message) || (message.type === MessageType.ClientApp && message.request.noset);
 }
 
-/** What is said to whom plain text isn't taken from. */
+/** Error text for a remote plaintext connection. Clients detect it by the word "TLS". */
 export const OVER_TLS = 'from other machines this node is spoken to over TLS';
 
 const HOW_TO_SHOW = '{"type":11,"token":"pxt1…"}; "paxosd key client" makes one';
 
-/** What the holders of roles may do, as they are told. */
+/** The permissions of each role, as worded in errors. */
 const MAY: Readonly<Record<Role, string>> = {
   read: 'read',
   write: 'read and write',
@@ -48,19 +48,19 @@ const MAY: Readonly<Record<Role, string>> = {
   operate: 'do everything',
 };
 
-/** What a client may do on one connection to a node with a key. It begins with nothing, or as an agent. */
+/** Authorizes the messages of one connection to a node with a key. Only agents start out authenticated. */
 export class Access {
-  /** The member at the other end, if it has proved to be one. */
+  /** The remote member's name, if it has authenticated as an agent. */
   readonly agent: string | undefined;
   readonly #guard: AuthConfig;
-  /** Whether the client speaks plain text. */
+  /** Whether the connection is unencrypted. */
   readonly is_plain: boolean;
   readonly #agent_key: string | undefined;
   readonly #may_be_peer: boolean;
   #token: Token | undefined;
-  /** The token's text, which may stand in every message. */
+  /** The accepted token's text, which the client may repeat in every message. */
   #shown: string | undefined;
-  /** The keys by which that was checked. */
+  /** The keyring against which the credentials were last validated. */
   #keyring: AuthConfig['keyring'];
   #is_known: boolean;
   #is_peer: boolean;
@@ -76,12 +76,12 @@ export class Access {
     this.#is_known = agent !== undefined;
   }
 
-  /** Whether the client has shown who it is, or has said something for which that isn't needed here. */
+  /** Whether the client has authenticated, or has sent a request that is allowed without a token. */
   get isKnown(): boolean {
     return this.#is_known;
   }
 
-  /** Whether the client is an agent, or speaks like one and may be one. */
+  /** Whether the client is an authenticated agent or is accepted as a plaintext agent. */
   get isPeer(): boolean {
     return this.#is_peer;
   }
@@ -90,16 +90,16 @@ export class Access {
     return this.agent === undefined ? (this.#token?.role ?? this.#guard.anonymous) : 'operate';
   }
 
-  /** The key with which the client's token was made, or by which the agent has proved itself. */
+  /** The key that signed the client's token or authenticated the agent. */
   get key_name(): string | undefined {
     return this.#token?.key_name ?? this.#agent_key;
   }
 
-  /** Takes the token in a message, if there is one, and says why the message may not be heard; undefined: it may. */
+  /** Accepts the message's token, if any, and returns a denial if the message is not allowed. */
   objectionTo(message: Message): Denial | undefined {
     const shown = 'token' in message ? message.token : undefined;
     if (shown !== undefined && shown !== this.#shown) {
-      // What was begun under one name isn't gone on with under another.
+      // A connection cannot change its identity.
       const refusal =
         this.#token === undefined
           ? this.show(shown)
@@ -114,7 +114,7 @@ export class Access {
     return undefined;
   }
 
-  /** The client shows a token. Returns why it doesn't count; then an earlier one still does. */
+  /** Validates and adopts a token. On failure, returns the reason and keeps the previous token. */
   show(text: string): string | undefined {
     const { keyring } = this.#guard;
     const read = readToken(keyring, text, timeOf(this.#guard));
@@ -126,7 +126,7 @@ export class Access {
     return undefined;
   }
 
-  /** Why the client's token or key doesn't count any more; undefined: it does. */
+  /** Returns the reason if the client's token or the agent's key is no longer valid. */
   whyOver(): string | undefined {
     const { keyring } = this.#guard;
     const token = this.#token;
@@ -157,7 +157,7 @@ export class Access {
     return 'this log belongs to a program that is kept: only the nodes write to it; use another cluster for other values';
   }
 
-  /** Why the client may not do what needs this role; undefined: it may. */
+  /** Returns the reason if the client lacks the role. */
   whyNotAs(needed: Role): string | undefined {
     const { role } = this;
     if (holds(role, needed)) return undefined;

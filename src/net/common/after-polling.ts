@@ -1,8 +1,7 @@
 /**
- * Calls back once everything that had arrived at the process's sockets before this call has had a chance to be read.
- * When a process was stopped and goes on, a timer that is due fires before the input that queued meanwhile is read;
- * whoever wants to say "nothing came" asks here first. The first turn may be in its polling phase already or past
- * it; a whole polling phase lies before the second.
+ * Calls back after the event loop has polled for all input that arrived before this call. When a stopped
+ * process resumes, due timers fire before queued input is read, so a timeout must wait for this before it
+ * concludes that nothing arrived. Two immediates are needed to guarantee one complete poll phase.
  */
 export function afterPolling(callback: () => void): void {
   setImmediate(() => setImmediate(callback));

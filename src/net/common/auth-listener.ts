@@ -7,48 +7,48 @@ import { HandshakeLimiter } from './handshake-limiter.js';
 import { plainHost } from './hosts.js';
 import { UnauthenticatedConnections, type EvictionReason } from './unauthenticated-connections.js';
 
-/** How long a TLS handshake may take. */
+/** Timeout for a TLS handshake. */
 const HANDSHAKE_MS = 5_000;
 
-/** How long somebody may take to show a token: people type. */
+/** Timeout for presenting a token. It allows for typing one interactively. */
 const TOKEN_MS = 60_000;
 
-/** A connection that has come in. Its client stays a stranger until `know` is called. */
+/** An accepted connection. It can be evicted until it is marked as authenticated. */
 export interface IncomingConnection {
-  /** Gives what the client says, decrypted if it came over TLS. */
+  /** The client's stream, decrypted if it uses TLS. */
   readonly socket: Socket;
   readonly is_plain: boolean;
-  /** The TCP connection, which carries `socket`, or is the same. */
+  /** The underlying TCP socket; equal to `socket` for plaintext. */
   readonly below: Socket;
-  /** The client has shown who it is: from now on no other stranger pushes it out. */
+  /** Marks the client as authenticated, which protects it from eviction. */
   readonly know: () => void;
-  /** The client has said something that anybody may say, and gets new time. */
+  /** Extends the timeout after a request that needs no authentication. */
   readonly stay: () => void;
 }
 
 export interface AuthListenerOptions {
   readonly guard: AuthConfig;
-  /** How many strangers there may be. */
+  /** Maximum number of unauthenticated connections. */
   readonly max_strangers: number;
-  /** How long a client may stay that has said what anybody may say; as long as for a token, if absent. */
+  /** Timeout after a request that needs no authentication. Defaults to `TOKEN_MS`. */
   readonly stay_ms?: number;
-  /** Has to listen to the socket at once. */
+  /** Must attach its socket listeners synchronously. */
   readonly onConnection: (incoming: IncomingConnection) => void;
-  /** An agent has proved itself, and wants to talk. Absent: none has any business here. */
+  /** Receives an authenticated agent connection. If absent, agents are rejected. */
   readonly onAgent?: (incoming: IncomingConnection, agent: ProvenAgent) => void;
   readonly onPutOut: (why: EvictionReason | 'no-agent') => void;
 }
 
 /**
- * All connections to a node with a key come in here. The first byte says how a client speaks, and the client has a limited time to
- * show who it is. Until then it costs the node little, and takes no known client's place.
+ * Accepts all connections to a node with a key. The first byte selects the protocol, and the client then has
+ * a limited time to authenticate. Until then it uses few resources and no client slot.
  */
 export class AuthListener {
   readonly #options: AuthListenerOptions;
   readonly #strangers: UnauthenticatedConnections;
   readonly #handshakes = new HandshakeLimiter();
   readonly #tls: ClientTls;
-  /** Connections that were not handed on, or only for a seal. */
+  /** Connections still owned by this listener, including those for seal negotiation. */
   readonly #sockets = new Set<Socket>();
 
   constructor(options: AuthListenerOptions) {
@@ -57,7 +57,7 @@ export class AuthListener {
     this.#tls = new ClientTls(options.guard);
   }
 
-  /** How many clients have not shown yet who they are. */
+  /** Number of unauthenticated connections. */
   get strangers(): number {
     return this.#strangers.size;
   }
@@ -71,7 +71,8 @@ export class AuthListener {
       if (caller === 'agent' && this.#options.onAgent === undefined) return void socket.destroy();
       if (caller === 'plain') return this.#handOn(socket, socket);
       this.#strangers.give(socket, HANDSHAKE_MS);
-      // A socket that TLS reads reports no end. Without this, the node would wait for a client that has left.
+      // A TLS wrapper does not report the end of the stream during the handshake, so a disconnect would go
+      // unnoticed.
       socket.once('end', () => socket.destroy());
       this.#handshakes.add(hostOf(socket), () => {
         if (socket.destroyed) return false;
@@ -82,7 +83,7 @@ export class AuthListener {
     });
   }
 
-  /** Ends all connections that were not handed on. */
+  /** Closes all connections still owned by this listener. */
   close(): void {
     for (const socket of this.#sockets) socket.destroy();
   }
@@ -115,14 +116,14 @@ export class AuthListener {
     incoming.know();
     if (agent.call.purpose === PURPOSES.seal) guard.onSeal(agent);
     else if (onAgent !== undefined && agent.call.purpose === PURPOSES.talk) {
-      // It may have said its last word, and waits for the answer.
+      // The agent may half-close and then wait for the response.
       agent.socket.allowHalfOpen = true;
       this.#sockets.delete(socket);
       onAgent(incoming, agent);
     } else socket.destroy();
   }
 
-  /** `below`: the connection itself. */
+  /** `below` is the underlying TCP socket. */
   #incoming(socket: Socket, below: Socket): IncomingConnection {
     const host = hostOf(below);
     let isKnown = false;

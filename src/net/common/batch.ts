@@ -1,8 +1,8 @@
 /**
- * Carries out the handling of all that came at once: of a datagram, or of what one read of a connection brought. Who is
- * to do something after every message may do it once, at the end.
+ * Wraps the handling of all messages from one datagram or socket read, so that follow-up work can run once at
+ * the end instead of after every message.
  */
 export type Batch = (handle: () => void) => void;
 
-/** For those who have nothing to do afterwards. */
+/** A `Batch` without follow-up work. */
 export const unbatched: Batch = (handle) => handle();

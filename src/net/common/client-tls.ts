@@ -9,15 +9,16 @@ type TlsConfig = Pick<AuthConfig, 'keyring' | 'names' | 'given' | 'now_ms'>;
 interface Shown {
   readonly certificate: NodeCertificate;
   readonly context: SecureContext;
-  /** What it was made of. */
+  /** The inputs from which the certificate was generated. */
   readonly key_name: string;
   readonly names: string;
 }
 
 /**
- * The TLS that clients speak to a node. The node makes its certificate itself, and another one whenever it is time, its names
- * have changed, or the keys. The last key signs: while keys are exchanged all clients know that one. One that it was given is for
- * those who ask for a name in it, or for an address in it and no name: whoever has a client file asks for `paxosd`.
+ * The server side of TLS for clients. The node generates its certificate and renews it when it is due or when
+ * its names or keys change. The oldest key signs, because all clients trust it during a rotation. A custom
+ * certificate is served if it covers the SNI name or, without SNI, the local address. Clients with a
+ * credentials file request the name `paxosd` and get the generated certificate.
  */
 export class ClientTls {
   readonly #guard: TlsConfig;
@@ -27,7 +28,7 @@ export class ClientTls {
     this.#guard = guard;
   }
 
-  /** Begins a handshake on a connection of which nothing was read. `onSecure` is told its end, and nobody if it fails. */
+  /** Starts a handshake on an unread socket. `onSecure` is called only on success. */
   begin(socket: Socket, onSecure: (secure: TLSSocket) => void): void {
     const { given } = this.#guard;
     const contextFor = (place: string): SecureContext =>

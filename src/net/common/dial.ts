@@ -3,8 +3,8 @@ import type { Address } from '../../core/types/address.js';
 import type { Credentials } from '../../keys/credentials.js';
 
 /**
- * Connects to a node as a client of it: over TLS if there is something to show, and in plain text if not. `onceConnected` tells
- * when it has proved to be of the cluster.
+ * Connects to a node as a client, over TLS if credentials are given. `onceConnected` fires after the node's
+ * certificate is verified.
  */
 export function dial(
   { address, port }: Address,
@@ -15,18 +15,18 @@ export function dial(
   return credentials?.connect(all) ?? connect(all);
 }
 
-/** Why no connection came about: of a name with several addresses, what each of them has said. */
+/** Describes a connection failure, including each attempt for a name with several addresses. */
 export function reasonOf(error: Error): string {
   if (!(error instanceof AggregateError)) return error.message;
   return error.errors.map((one) => (one instanceof Error ? one.message : String(one))).join(', ');
 }
 
-/** What the first message of a connection says of who sends it. */
+/** Returns the authentication fields for a connection's first message. */
 export function tokenOf(credentials: Credentials | undefined): { readonly token?: string } {
   return credentials === undefined ? {} : { token: credentials.token };
 }
 
-/** A node's refusal, and what it leaves open to those who have shown nothing. */
+/** Appends a hint about `--as` to an authentication error if no credentials were given. */
 export function advise(refusal: string, credentials: Credentials | undefined): string {
   if (credentials !== undefined || !/^not-allowed:.*\b(token|TLS)\b/s.test(refusal)) return refusal;
   return `${refusal}; specify a credentials file: --as FILE`;

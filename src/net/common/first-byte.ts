@@ -1,24 +1,24 @@
 import type { Socket } from 'node:net';
 import { SEALED } from '../../keys/seal.js';
 
-/** What a TLS handshake begins with (RFC 8446, 5.1). */
+/** The first byte of a TLS handshake (RFC 8446, 5.1). */
 const TLS_HANDSHAKE = 0x16;
 
-/** Who has connected: an agent that will prove itself, a client over TLS, or anybody else, whose text is looked at as usual. */
+/** The protocol of a connection: agent authentication, client TLS, or plaintext. */
 export type Caller = 'agent' | 'tls' | 'plain';
 
 /**
- * Looks at the first byte of a connection, and tells who it is. The socket is handed on as if nothing of it had been read,
- * but for the byte that makes an agent, which is taken. Whoever is told has to listen to the socket at once, as it may end.
- * Nothing is told if the connection breaks before, or says nothing: `Strangers` bounds how long that goes on.
+ * Detects a connection's protocol from its first byte. Only an agent's marker byte is consumed. The callback
+ * must attach its socket listeners synchronously. It is not called if the connection fails or stays idle;
+ * `UnauthenticatedConnections` bounds that time.
  */
 export function onFirstByte(socket: Socket, tell: (caller: Caller) => void): void {
   socket.once('readable', () => {
     const came = socket.read() as Buffer | null;
-    // Somebody has only looked whether anybody listens.
+    // A port probe closed the connection without sending anything.
     if (came === null && socket.readableEnded) return void socket.destroy();
     const isAgent = came?.[0] === SEALED;
-    // In one piece, as it came: what is refused is named by how it goes on.
+    // Unshift in one piece, because the error for a foreign protocol depends on the following bytes.
     const left = isAgent ? came.subarray(1) : came;
     if (left !== null && left.length > 0) socket.unshift(left);
     if (isAgent) tell('agent');

@@ -1,26 +1,23 @@
-/**
- * Handshakes that begin in one turn of the event loop. Each takes about two milliseconds, and heartbeats have to leave in
- * time however many come.
- */
+/** Handshakes started per tick. Each takes about 2 ms, and a flood of them must not delay heartbeats. */
 const PER_TURN = 4;
 
-/** Hosts that are remembered as good. */
+/** Number of recently authenticated hosts to remember. */
 const MAX_HOSTS = 1_024;
 
-/** Has handshakes wait for their turn. Those go first that come from hosts of clients that have lately shown who they are. */
+/** Rate-limits handshakes, giving priority to hosts from which a client recently authenticated. */
 export class HandshakeLimiter {
-  /** In the order in which they were last good. */
+  /** Least recently authenticated first. */
   readonly #good = new Set<string>();
   readonly #first: (() => boolean)[] = [];
   readonly #others: (() => boolean)[] = [];
   #is_scheduled = false;
 
-  /** How many wait. */
+  /** Number of queued handshakes. */
   get waiting(): number {
     return this.#first.length + this.#others.length;
   }
 
-  /** A client at this host has shown who it is. */
+  /** Records a successful authentication from this host. */
   trust(host: string): void {
     this.#good.delete(host);
     this.#good.add(host);
@@ -28,7 +25,7 @@ export class HandshakeLimiter {
     if (this.#good.size > MAX_HOSTS && oldest !== undefined) this.#good.delete(oldest);
   }
 
-  /** `begin` is called when its turn has come, and gives back whether there was anything left to begin. */
+  /** Queues a handshake. `begin` returns false if the connection has closed in the meantime. */
   add(host: string, begin: () => boolean): void {
     const queue = this.#good.has(host) ? this.#first : this.#others;
     queue.push(begin);

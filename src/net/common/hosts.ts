@@ -3,52 +3,52 @@ import { TLSSocket } from 'node:tls';
 import { formatAddress, isDotted, type Address } from '../../core/types/address.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 
-/** How a socket for IPv6 shows IPv4 addresses, and wants them. */
+/** Prefix of an IPv4-mapped IPv6 address. */
 const MAPPED = '::ffff:';
 
-/** An address as people write it, whatever kind of socket has shown it. */
+/** Removes the prefix from an IPv4-mapped address. */
 export function plainHost(shown: string): string {
   const rest = shown.startsWith(MAPPED) ? shown.slice(MAPPED.length) : shown;
   return isIP(rest) === 0 ? shown : rest;
 }
 
-/** The same address as a socket at `here` wants it. */
+/** Maps an IPv4 address to IPv6 if the socket at `here` requires it. */
 export function hostFor(here: Address, host: string): string {
   return isIPv6(here.address) && !isIPv6(host) ? MAPPED + host : host;
 }
 
-/** Whether this is no name, which would have to be looked up. */
+/** Whether this is an IP address rather than a host name. */
 export function isNumeric({ address }: Address): boolean {
   return isIP(address) !== 0;
 }
 
-/** Whether whoever listens there listens on all interfaces. */
+/** Whether binding this address listens on all interfaces. */
 export function isWildcard({ address }: Address): boolean {
   return address === '::' || address === '0.0.0.0';
 }
 
-/** Whether it is reached from its own machine only. */
+/** Whether the address is reachable only from the same machine. */
 export function isLoopback({ address }: Address): boolean {
   return address.startsWith('127.') || address === '::1' || address === 'localhost';
 }
 
 /**
- * Whether this counts on one network only, and names none: a machine that has several can neither listen nor connect there. Some
- * systems answer it first when they are asked for the machine's own name.
+ * Whether this is an IPv6 link-local address, which is unusable without a zone id. Some systems return one
+ * first when resolving their own host name.
  */
 export function isLinkLocal(host: string): boolean {
   return /^fe[89ab][\da-f]:/i.test(host);
 }
 
-/** Where a node is, by number, and how it shows to others that it is one, if that is asked. */
+/** A node's numeric address, and its means of authenticating to and locating other agents. */
 export interface LocalEndpoint extends Address {
-  /** Goes on with a connection to an agent, which then begins with a proof on both sides. */
+  /** Starts mutual authentication on an outgoing connection to an agent. */
   readonly prove?: ((socket: Socket, peer: Address) => Socket) | undefined;
-  /** Where another agent was found last, by number: its name may lead elsewhere by now, or to somebody else. */
+  /** Returns an agent's last known numeric address. Its host name may now resolve elsewhere. */
   readonly find?: (agent: AgentIndex) => Address | undefined;
 }
 
-/** A connection to another agent. */
+/** Opens a TCP connection to another agent, authenticated if `here.prove` is set. */
 export function connectTo(
   here: LocalEndpoint,
   peer: Address,
@@ -64,29 +64,29 @@ export function connectTo(
   return here.prove?.(socket, peer) ?? socket;
 }
 
-/** Calls back when something can be said to the agent at the other end. */
+/** Calls back when the connection, including any TLS handshake, is established. */
 export function onceConnected(socket: Socket, call: () => void): void {
   socket.once(socket instanceof TLSSocket ? 'secureConnect' : 'connect', call);
 }
 
-/** How a node at `here` connects to another one: from its own address, by which it is known there. */
+/** Returns options that bind the source address to `here`, by which peers identify this node. */
 export function connectFrom(here: Address): { readonly localAddress?: string } {
   return isNumeric(here) && !isWildcard(here) ? { localAddress: here.address } : {};
 }
 
-/** What can stand as sender in what is said from there; undefined: nothing. */
+/** Returns the address for a message's sender fields, or undefined if it cannot be used there. */
 export function signatureOf(here: Address): Address | undefined {
   return isDotted(here) ? here : undefined;
 }
 
-/** Who is at the other end, as people write it. */
+/** Formats the remote address and port. */
 export function remoteOf({ remoteAddress = '?', remotePort = 0 }: Socket): string {
   return formatAddress({ address: plainHost(remoteAddress), port: String(remotePort) });
 }
 
 /**
- * Who comes over the loopback is on this machine, and so is who has the very address that was connected to: the system
- * lets no packet in that claims to be from itself, and an answer to one would never leave.
+ * Whether the connection comes from loopback or from the address that it was made to. The latter cannot be
+ * spoofed: the kernel drops external packets with a local source address and would route replies locally.
  */
 export function isLocal({ remoteAddress = '', localAddress }: Socket): boolean {
   return plainHost(remoteAddress).startsWith('127.') || remoteAddress === localAddress;

@@ -1,7 +1,7 @@
 import { errorCode } from '../../common/errors.js';
 import { formatAddress, type Address } from '../../core/types/address.js';
 
-/** A socket could not be bound. The message says what, where and what to do; `code` is the system's name for it. */
+/** A socket could not be bound. The message includes the remedy; `code` is the errno name. */
 export class ListenError extends Error {
   readonly code: string;
 
@@ -12,7 +12,7 @@ export class ListenError extends Error {
   }
 }
 
-/** What the person who started the node can do about it. */
+/** Describes the cause and remedy of a bind error. */
 function advice(code: string, address: Address): string {
   switch (code) {
     case 'EADDRINUSE':
@@ -45,7 +45,7 @@ function advice(code: string, address: Address): string {
   }
 }
 
-/** Turns a failed bind into an error a person can act on. */
+/** Wraps a bind error with an actionable message. */
 export function listenError(error: Error, carrier: 'UDP' | 'TCP', address: Address): ListenError {
   const code = errorCode(error);
   return new ListenError(

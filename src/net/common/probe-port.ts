@@ -5,13 +5,14 @@ import type { PortStatus } from '../../driver/ports.js';
 import { connectFrom } from './hosts.js';
 import { errorCode } from '../../common/errors.js';
 
-/** A machine in the same network accepts or refuses at once; one that does neither is down, cut off or overloaded. */
+/**
+ * A host on the same network accepts or refuses immediately, unless it is down, partitioned or overloaded.
+ */
 const ANSWER_TIMEOUT_MS = 1_000;
 
 /**
- * Whether somebody listens at the TCP port of an agent. A connection is made and closed again, with nothing said.
- * Calls back once, unless it was ended by the function that it gives back: `refused` if the machine says that nobody
- * does, `unknown` if nothing can be learnt within a second.
+ * Tests whether an agent's TCP port is open by connecting and disconnecting. Calls back once: `listens`,
+ * `refused`, or `unknown` after a timeout or any other error. Returns a function that cancels the probe.
  */
 export function probePort(
   self: Address,

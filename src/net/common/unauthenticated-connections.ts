@@ -1,15 +1,15 @@
 import type { Socket } from 'node:net';
 import { afterPolling } from './after-polling.js';
 
-/** Why a connection was closed: its client took too long, or others came. */
+/** `silent`: the client timed out. `crowded`: newer connections displaced it. */
 export type EvictionReason = 'silent' | 'crowded';
 
 /**
- * Connections whose clients have not shown yet who they are. They take no known client's place: a limited number of them may stand
- * beside the known ones, and when one more comes, the one that has waited longest is closed.
+ * Tracks connections that have not authenticated. They have their own limit, separate from the client slots;
+ * when it is exceeded, the oldest is closed.
  */
 export class UnauthenticatedConnections {
-  /** In the order in which they came. */
+  /** In arrival order. */
   readonly #timers = new Map<Socket, NodeJS.Timeout>();
   readonly #max: number;
   readonly #onPutOut: (why: EvictionReason) => void;
@@ -23,7 +23,7 @@ export class UnauthenticatedConnections {
     return this.#timers.size;
   }
 
-  /** Gives a connection so long for the next step. A connection that gets time again keeps its place in the order. */
+  /** Sets the timeout for a connection's next step. Resetting it does not change the eviction order. */
   give(socket: Socket, timeout_ms: number): void {
     const earlier = this.#timers.get(socket);
     clearTimeout(earlier);
@@ -39,7 +39,7 @@ export class UnauthenticatedConnections {
     if (this.size > this.#max && oldest !== undefined) this.#putOut(oldest, 'crowded');
   }
 
-  /** The client of this connection is known now. */
+  /** Stops tracking a connection. */
   know(socket: Socket): void {
     clearTimeout(this.#timers.get(socket));
     this.#timers.delete(socket);

@@ -4,14 +4,14 @@ import { MessageType, type AppResponse, type LogResponse } from '../../core/type
 import type { PendingAction } from '../../core/types/pending-action.js';
 import { textOf } from '../../core/types/value.js';
 
-/** A state that an application can begin with. */
+/** An application snapshot to load. */
 export interface LoadFile {
-  /** All entries below it led to that state. */
+  /** The snapshot covers all entries below this. */
   readonly entry: Entry;
   readonly file: string;
-  /** The time of the last of them; absent: nobody had logged the time by then. */
+  /** The logged time at the last covered entry; absent if none had been logged. */
   readonly time_ms?: number | undefined;
-  /** What the application had wished and not heard of yet; absent: nothing. */
+  /** Alarms and calls pending at the snapshot. */
   readonly open?: Iterable<PendingAction> | undefined;
 }
 
@@ -19,27 +19,27 @@ interface Save {
   readonly entry: Entry;
   readonly file: string;
   sent: boolean;
-  /** What is open at `entry`. */
+  /** Alarms and calls pending at `entry`. */
   open: readonly PendingAction[];
   resolve(open: readonly PendingAction[]): void;
   reject(error: Error): void;
 }
 
-/** What is said between a node and its application about the files in which its state is kept (spec.md, "Snapshots"). */
+/** The protocol by which an application saves and loads snapshot files (spec.md, "Snapshots"). */
 export class AppFiles {
   #save: Save | undefined;
   #loading: LoadFile | undefined;
 
-  /** `onBusy` is told when it begins to read or write its state, and when it has done so. */
+  /** `onBusy` is called when a save or load starts and when it completes. */
   constructor(private readonly onBusy: (busy: boolean) => void = () => undefined) {}
 
-  /** Whether it is reading or writing its state, and may answer nothing meanwhile. */
+  /** The operation in progress, during which the application need not respond. */
   get busy(): 'loading' | 'saving' | undefined {
     if (this.#loading !== undefined) return 'loading';
     return this.#save?.sent === true ? 'saving' : undefined;
   }
 
-  /** It is told to begin with this state: the first thing that it gets. */
+  /** Returns the load request, which must be the application's first message. */
   load(from: LoadFile): LogResponse {
     this.#loading = from;
     this.onBusy(true);
@@ -47,8 +47,8 @@ export class AppFiles {
   }
 
   /**
-   * Has it write its state when it has been sent all entries below `entry`. Resolves to what it had wished by then and not heard of;
-   * rejects with the reason if it doesn't write.
+   * Requests a snapshot once all entries below `entry` have been sent. Resolves with the actions pending at
+   * that point; rejects if the snapshot is not written.
    */
   save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
     if (this.#save !== undefined) return Promise.reject(new Error('it is writing its state already'));
@@ -57,13 +57,13 @@ export class AppFiles {
     });
   }
 
-  /** Whether something is to be done before the entry `next` is sent. */
+  /** Whether a save request must precede entry `next`. */
   isDue(next: Entry): boolean {
     const save = this.#save;
     return save !== undefined && !save.sent && next >= save.entry;
   }
 
-  /** What stands in the stream before the entry `next`. `open`: what the application has wished and not heard of there. */
+  /** Returns the save request that precedes entry `next`, if any. `open` lists the actions pending there. */
   due(next: Entry, open: readonly PendingAction[] = []): LogResponse | undefined {
     const save = this.#save;
     if (save === undefined || !this.isDue(next)) return undefined;
@@ -78,7 +78,10 @@ export class AppFiles {
     return undefined;
   }
 
-  /** It says that it has done so; a value says why not. Returns what is wrong with that. */
+  /**
+   * Handles the response to a save or load; a non-empty value is an error. Returns a problem to report, if
+   * any.
+   */
   answered({ save: saved, load: loaded, value }: AppResponse): string | undefined {
     const reason = textOf(value);
     const save = this.#save;
@@ -99,7 +102,7 @@ export class AppFiles {
     return undefined;
   }
 
-  /** It is gone. Returns the state that it was loading. */
+  /** Handles a disconnect. Returns the snapshot that was being loaded, if any. */
   end(): LoadFile | undefined {
     this.#save?.reject(new Error('the application has ended'));
     this.#save = undefined;

@@ -1,7 +1,7 @@
 import type { Entry } from '../../core/types/ids.js';
 import type { ClientRefusal } from '../clients/client-connection.js';
 
-/** Something about the application that people should know. Never a reason for the node to stop. */
+/** An application problem to report to the operator. It never stops the node. */
 export interface AppProblem {
   readonly kind:
     | 'out-of-order'
@@ -18,13 +18,13 @@ export interface AppProblem {
     | 'exited'
     | 'failing';
   readonly text: string;
-  /** The entry that it is about, where there is one. */
+  /** The affected entry, if any. */
   readonly entry?: Entry;
-  /** Why it can't go on, and is made to end; as in "the application …". */
+  /** Set if the application must be terminated. Completes the sentence "the application …". */
   readonly cause?: string;
 }
 
-/** How input of the application that was refused is reported. */
+/** Describes rejected input from the application. */
 export function refusal(code: ClientRefusal, why: string): AppProblem {
   return { kind: 'refused', text: `the application sent what can't be taken (${code}): ${why}` };
 }

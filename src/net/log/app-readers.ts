@@ -13,37 +13,40 @@ import type { PendingActions } from './pending-actions.js';
 import { RegisteredApp, type AppState, type ReaderCallbacks } from './registered-app.js';
 import { NEWEST_SNAPSHOT, refusalOf, SnapshotStream, type OpenSnapshot } from './snapshot-stream.js';
 
-/** A connection on which the log can be streamed; `ClientConnection` is one. */
+/** A connection that can receive a log stream. `ClientConnection` implements it. */
 export interface ReaderConnection extends StreamSink {
   readonly id: ConnectionId;
   readonly remote: string;
-  /** False: who is there may only follow the log. */
+  /** False if the client may only read the log. */
   readonly may_be_app?: boolean;
-  /** Answers with an Error; the connection lives. */
+  /** Sends an Error. The connection stays open. */
   refuse(code: ErrorCode, text: string, request: Request): void;
-  /** Closes after what waits has been sent. */
+  /** Flushes queued output and closes. */
   close(): void;
 }
 
 export interface LogReadersOptions {
   readonly source: AppSource;
-  /** Whether the next ClientApp connection may become the application; asked only while there is none. */
+  /** Whether a ClientApp connection may register as the application. Called only while none is registered. */
   readonly mayRegister: () => boolean;
   readonly callbacks: ReaderCallbacks;
-  /** What holds back one of those that only read. The application goes as fast as it can. */
+  /** Creates the throttle for a log reader. The application is never throttled. */
   readonly newPace?: () => CatchUpThrottle;
   readonly hang_ms?: number;
-  /** Chooses the state that the application begins with if it can load one; undefined: it gets the log from the beginning. */
+  /**
+   * Selects the snapshot for an application that can load one. Without a snapshot, it receives the entire
+   * log.
+   */
   readonly state?: (() => Promise<LoadFile | undefined>) | undefined;
-  /** What an application has to wait for before it begins; undefined: nothing. */
+  /** Returns a promise that a new application must wait for, if any. */
   readonly until?: (() => Promise<void> | undefined) | undefined;
-  /** Whether an application that has a state of its own, up to this entry, has to begin with such a one. */
+  /** Whether an application with its own state up to `first` must load a snapshot anyway. */
   readonly mustLoad?: ((first: Entry) => boolean) | undefined;
-  /** Where the application died last. */
+  /** The range in which the application last crashed. */
   readonly suspects?: Suspects | undefined;
 }
 
-/** What a reader gets: the log, or before it a snapshot. */
+/** A reader receives the log, possibly after a snapshot. */
 type Stream = LogStream | SnapshotStream;
 
 interface Reader {
@@ -52,54 +55,54 @@ interface Reader {
 }
 
 /**
- * All that read the log on one port: at most one registered application, which answers, and any number of log readers
- * and catching-up agents, which don't (spec.md, "Applications"). Each reads at its own pace.
+ * Manages the log streams of one port (spec.md, "Applications"): at most one registered application, which
+ * responds to entries, and any number of log readers and catching-up agents, which do not. Each stream
+ * progresses independently.
  */
 export class LogReaders {
   readonly #options: LogReadersOptions;
   readonly #readers = new Map<ConnectionId, Reader>();
   #app: RegisteredApp | undefined;
-  /** The connection of an application that is about to begin, as when its state is being chosen. */
+  /** The connection that is about to register, for example while its snapshot is being selected. */
   #choosing: ConnectionId | undefined;
 
   constructor(options: LogReadersOptions) {
     this.#options = options;
   }
 
-  /** How many connections read the log, the application included. */
+  /** Number of streams, including the application's. */
   get size(): number {
     return this.#readers.size;
   }
 
-  /** Whether this connection reads the log, and so may be silent for as long as it likes. */
+  /** Whether the connection has a stream, which exempts it from the idle timeout. */
   reads(id: ConnectionId): boolean {
     return this.#readers.has(id);
   }
 
-  /** The registered application's state; undefined while there is none. */
+  /** Undefined while no application is registered. */
   get app(): AppState | undefined {
     return this.#app?.state;
   }
 
-  /** What the application has wished and not heard of yet; undefined: none is there. */
+  /** The application's pending alarms and calls; undefined while none is registered. */
   get wishes(): PendingActions | undefined {
     return this.#app?.wishes;
   }
 
-  /** A ClientApp or AppResponse that has arrived on `connection`. */
   handle(connection: ReaderConnection, message: ClientApp | AppResponse): void {
     if (message.type === MessageType.ClientApp) this.#open(connection, message);
     else this.#answer(connection, message);
   }
 
-  /** Every reader is sent what it lacks. To be called when `committed` has grown. */
+  /** Sends new entries to every reader. Call when `committed` has advanced. */
   wake(): void {
     for (const { stream } of this.#readers.values()) if (stream instanceof LogStream) stream.wake();
   }
 
   /**
-   * Has the application write its state after all entries below `entry`. Resolves to what it had wished by then and not heard of;
-   * rejects if nothing comes of it.
+   * Requests a snapshot covering all entries below `entry`. Resolves with the actions pending at that point;
+   * rejects if the snapshot is not written.
    */
   save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
     if (this.#app === undefined) return Promise.reject(new Error('no application is there'));
@@ -114,8 +117,8 @@ export class LogReaders {
   }
 
   /**
-   * The other side has closed its sending direction. It can't answer any more: an application leaves, and its
-   * connection goes on as a log reader's, since it may still be reading.
+   * Handles a half-close. An application can no longer respond, so it is detached and continues as a log
+   * reader.
    */
   ended(id: ConnectionId): void {
     const reader = this.#readers.get(id);
@@ -126,7 +129,7 @@ export class LogReaders {
     this.#detach();
   }
 
-  /** The connection is gone. */
+  /** Forgets a closed connection. */
   closed(id: ConnectionId): void {
     if (this.#choosing === id) this.#choosing = undefined;
     const reader = this.#readers.get(id);
@@ -136,19 +139,19 @@ export class LogReaders {
     if (this.#app?.id === id) this.#detach();
   }
 
-  /** Something that this connection sent was refused, for the reason `why`. The application's is reported. */
+  /** Reports rejected input if it came from the application. */
   refused(id: ConnectionId, code: ClientRefusal, why: string): void {
     if (this.#app?.id !== id) return;
     this.#app.refused(code, why);
     this.#wakeReader(id);
   }
 
-  /** An object came on this connection that says nothing. */
+  /** Handles an object without a type. */
   empty(id: ConnectionId): void {
     if (this.#app?.id === id) this.#app.empty();
   }
 
-  /** Ends every stream and closes every reader's connection. */
+  /** Stops every stream and closes its connection. */
   stop(): void {
     this.#choosing = undefined;
     for (const { stream, connection } of this.#readers.values()) {
@@ -190,7 +193,7 @@ export class LogReaders {
     this.#open(connection, message);
   }
 
-  /** An application that has no state of its own, or one from before the log, begins with that of a snapshot. */
+  /** Starts an application from a snapshot, because its own state is absent or predates the log. */
   async #choose(
     connection: ReaderConnection,
     message: ClientApp,
@@ -233,13 +236,13 @@ export class LogReaders {
     this.#options.callbacks.onTrouble({ kind: 'state-file', text, cause });
   }
 
-  /** What somebody wants isn't in the log any more: a peer gets a snapshot instead, if it can take one. */
+  /** Handles a request for compacted entries. A peer that supports snapshots receives one instead. */
   #openCompacted(connection: ReaderConnection, message: ClientApp): void {
     if (message.request.noset && message.snapshot !== undefined) this.#sendSnapshot(connection, message);
     else this.#refuse(connection, message);
   }
 
-  /** A peer gets a snapshot, and then the log behind it, unless that is all that it wants. */
+  /** Sends a snapshot to a peer, followed by the log unless only the snapshot was requested. */
   #sendSnapshot(connection: ReaderConnection, message: ClientApp): void {
     const { snapshot: wanted = '', offset = 0 } = message;
     const send = (snapshot: OpenSnapshot): void => {
@@ -271,7 +274,7 @@ export class LogReaders {
     );
   }
 
-  /** What it has wished in an earlier life isn't known here any more. */
+  /** Rejects resuming from an entry, because the alarms and calls of the previous run are unknown here. */
   #refuseState(connection: ReaderConnection, message: ClientApp): void {
     const text =
       'an application that says "later" can\'t name the entry that it begins with: have it save and load its state, or begin with ' +
@@ -288,7 +291,7 @@ export class LogReaders {
     this.#readers.set(connection.id, { connection, stream });
   }
 
-  /** The application is asked what changes nothing, when it has been sent every entry below `index`. */
+  /** Queues read-only requests to be sent after all entries below `index`. */
   read(index: Entry, reads: readonly AppRead[]): void {
     if (this.#app === undefined) return;
     this.#app.reads.put(index, reads);

@@ -6,14 +6,17 @@ import type { Value } from '../../core/types/value.js';
 import type { InternalRead } from '../../driver/watch-poller.js';
 import type { LogTime } from './log-time.js';
 
-/** A read that was sent, and where in the log: entries below `entry` before it, those from `next` on behind it. */
+/**
+ * A read sent to the application. It required all entries below `entry` and was sent just before entry
+ * `next`.
+ */
 export interface SentRead {
   readonly read: AppRead;
   readonly entry: Entry;
   readonly next: Entry;
 }
 
-/** Hands an answer to whoever has asked; undefined: it is too large. The core asks by a ticket. */
+/** Delivers a read's response; undefined means too large. Reads from the core are identified by ticket. */
 export function passOn(
   { read, next }: SentRead,
   answer: Value | undefined,
@@ -24,43 +27,43 @@ export function passOn(
 }
 
 /**
- * The reads in an application's stream: each stands there when all entries that its answer must rest on have been sent
- * (spec.md, "Reads"). They are answered in the order of the stream, as entries are.
+ * Schedules reads in an application's stream (spec.md, "Reads"). Each is sent after all entries that its
+ * response must reflect. Responses arrive in stream order.
  */
 export class AppReads {
-  /** Those that can be sent first stand first. */
+  /** Sorted by `index`. */
   #waiting: { readonly read: AppRead; readonly index: Entry }[] = [];
   #sent: SentRead[] = [];
 
-  /** `time`: the application is told the time. */
+  /** `time` is set if the application receives the time. */
   constructor(private readonly time?: Pick<LogTime, 'read_ms'>) {}
 
-  /** How many answers are awaited. */
+  /** Number of outstanding responses. */
   get unanswered(): number {
     return this.#sent.length;
   }
 
-  /** The read whose answer is due next. */
+  /** The read whose response is expected next. */
   get due(): SentRead | undefined {
     return this.#sent[0];
   }
 
-  /** Reads that are to be sent when every entry below `index` has been. */
+  /** Queues reads to be sent after all entries below `index`. */
   put(index: Entry, reads: readonly AppRead[]): void {
-    // A read that may be answered by an older state waits for none whose entries have yet to come.
+    // Insert in order, so that a read with a lower index does not wait behind one with a higher index.
     const at = this.#waiting.findLastIndex((other) => other.index <= index) + 1;
     this.#waiting.splice(at, 0, ...reads.map((read) => ({ read, index })));
-    // Nobody waits any more for the oldest of so many.
+    // Drop the oldest on overflow; their clients are no longer waiting.
     if (this.#waiting.length > MAX_OPEN_READS) this.#waiting.splice(0, this.#waiting.length - MAX_OPEN_READS);
   }
 
-  /** Whether a read may be sent where every entry below `next` has been: not to an application that doesn't keep up. */
+  /** Whether a read can be sent before entry `next`. False while too many are outstanding. */
   isReady(next: Entry): boolean {
     const [first] = this.#waiting;
     return first !== undefined && first.index <= next && this.#sent.length < MAX_READS_SUBMITTED;
   }
 
-  /** Takes the next one, which must be ready, and returns what the application is sent. */
+  /** Dequeues the next read, which must be ready, and returns its message. */
   take(next: Entry): LogResponse {
     const first = this.#waiting.shift();
     if (first === undefined || first.index > next) throw new Error(`no read is ready at entry ${next}`);
@@ -71,7 +74,7 @@ export class AppReads {
     return this.time === undefined ? response : { ...response, time_ms: this.time.read_ms };
   }
 
-  /** The read that an answer is for. Those before it were not answered, and won't be. */
+  /** Returns the read that a response belongs to. Earlier unanswered reads are discarded. */
   match({ entry, request }: AppResponse): SentRead | undefined {
     const at = this.#sent.findIndex(
       ({ read, entry: sent }) =>
@@ -80,7 +83,7 @@ export class AppReads {
     return at < 0 ? undefined : this.#sent.splice(0, at + 1)[at];
   }
 
-  /** Gives up the answer that is due next, if it is due before that of `entry`: it has come, and could not be read. */
+  /** Discards the next expected read if it precedes `entry`. Used when a response could not be parsed. */
   forfeitBefore(entry: Entry | undefined): SentRead | undefined {
     const { due } = this;
     if (due === undefined || (entry !== undefined && entry < due.next)) return undefined;
@@ -88,7 +91,7 @@ export class AppReads {
   }
 }
 
-/** What to tell of an answer that belongs to no read. */
+/** Describes a response that matches no read. */
 export function whyNoRead({ entry, request }: AppResponse): string {
   return (
     `the application's answer is ignored: no read with entry ${entry} and request id ${request.id}, ` +

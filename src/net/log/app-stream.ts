@@ -12,42 +12,42 @@ import type { OpenSnapshot } from './snapshot-stream.js';
 import { validateActions, PendingActions } from './pending-actions.js';
 
 /**
- * Entries that an application has been sent and has not answered. Enough to hide the way to the application and
- * back; few enough that one which hangs holds no more than 256 values.
+ * Window of entries sent to the application without a response. It hides the round trip and bounds the memory
+ * held by a hung application.
  */
 export const MAX_UNANSWERED_ENTRIES = 256;
 
-/**
- * Past entries whose fate is remembered, only so that a wrong answer can be called by its right name. Four windows.
- */
+/** Number of past outcomes retained, solely to classify unexpected responses. */
 const REMEMBERED_FATES = 4 * MAX_UNANSWERED_ENTRIES;
 
-/** What the stream of an application is made of. The driver gives it. */
+/** The log as an application stream needs it. The driver implements this. */
 export interface AppSource {
-  /** The first entry that can be read: those before it are compacted. */
+  /** The first readable entry; earlier ones are compacted. */
   first(): Entry;
-  /** Every entry below this is chosen, known here and folded into the session table. */
+  /** Every entry below this is chosen, stored locally and applied to the session table. */
   committed(): Entry;
-  /** Whether this entry is executed: false for no-ops and for skipped duplicates (spec.md, "Clients"). */
+  /** False for no-ops and skipped duplicates (spec.md, "Clients"). */
   isExecuted(entry: Entry, decree: Decree): boolean;
-  /** Whether the (id, no) of this entry is still in the session table, so that somebody may ask for its answer. */
+  /**
+   * Whether the entry's (id, no) is still in the session table, so that a client may request its response.
+   */
   isRemembered(entry: Entry, decree: Decree): boolean;
-  /** Whether the log says that nobody executes this entry, as it ends the application; absent: it says so of none. */
+  /** Whether the log marks this entry as skipped because it crashes the application. By default none is. */
   isPassedOver?(entry: Entry): boolean;
   /**
-   * Consecutive entries from `first` on: at least one, and no more than `limit` allows beyond that one. Rejects when
-   * the journal can't be read.
+   * Reads consecutive entries starting at `first`: at least one, and further ones within `limit`. Rejects if
+   * the journal cannot be read.
    */
   read(first: Entry, limit: ReadLimit): Promise<readonly StoredEntry[]>;
-  /** The same entries, each as the LogResponse in which this node passes it on as it was chosen. */
+  /** Like `read`, but returns the entries as encoded LogResponses for a raw stream. */
   readLines(first: Entry, limit: ReadLimit): Promise<LogLines>;
-  /** Absent: nobody is told the time. */
+  /** Absent if the cluster time is unavailable to applications. */
   readonly time?: TimeSource;
-  /** The snapshot of this name, or else the newest, if it is of `entry` at least; undefined if there is none. */
+  /** Opens the named snapshot, or else the newest, if it reaches at least `entry`. */
   openSnapshot?(name: string, entry: Entry): Promise<OpenSnapshot | undefined>;
 }
 
-/** Consecutive entries, each as a LogResponse: one line of JSON, with its newline. */
+/** Consecutive entries as newline-terminated LogResponses. */
 export interface LogLines {
   readonly entries: number;
   readonly bytes: Buffer;
@@ -55,24 +55,27 @@ export interface LogLines {
 
 export interface ReadLimit {
   readonly entries: number;
-  /** Of the values, about. */
+  /** Approximate total size of the values. */
   readonly bytes: number;
 }
 
-/** What an AppResponse is worth. All but `answered` are to be reported and ignored (spec.md, "Applications"). */
+/**
+ * The result of validating an AppResponse. All but `answered` are reported and ignored (spec.md,
+ * "Applications").
+ */
 export type AnswerVerdict =
-  /** It answers the entry whose turn it was. */
+  /** The response is for the expected entry. */
   | { readonly verdict: 'answered' }
   | {
       readonly verdict: 'out-of-order' | 'twice' | 'never-sent' | 'not-awaited';
       readonly text: string;
     }
-  /** It is for the right entry, and can't count as an answer for what it wishes. */
+  /** The response is for the expected entry but requests invalid actions. */
   | { readonly verdict: 'refused'; readonly text: string };
 
 /**
- * Where an application has died: from the first entry that it hadn't answered up to the first that it hadn't been sent. Any of them may be
- * the cause, as answers that it held back have died with it.
+ * The entries that were sent but unanswered when the application crashed. Any of them may be the cause,
+ * because buffered responses were lost in the crash.
  */
 export interface Suspects {
   readonly first: Entry;
@@ -81,10 +84,10 @@ export interface Suspects {
 
 type StreamSource = Pick<AppSource, 'isExecuted' | 'isRemembered' | 'isPassedOver'>;
 
-/** What an entry of the agents' own says of the application. */
+/** The parts of a system or configuration entry that concern the application. */
 interface OfAgents {
   readonly own: SystemEntry | undefined;
-  /** What clients were told about this entry and later ones doesn't hold any more. */
+  /** Responses sent to clients for this entry and later ones are no longer valid. */
   readonly void_from: Entry | undefined;
 }
 
@@ -93,32 +96,31 @@ const NOTHING: OfAgents = { own: undefined, void_from: undefined };
 type Fate = 'answered' | 'ignored' | 'silent' | 'gap';
 
 /**
- * The bookkeeping of one application connection, without input and output: which entry is streamed next, which
- * answers are awaited, and what an answer is worth (spec.md, "Applications"). Its memory is bounded whatever the
- * application does.
+ * Tracks one application connection without doing I/O: the next entry, the outstanding responses, and their
+ * validity (spec.md, "Applications"). Its memory is bounded regardless of the application's behaviour.
  */
 export class AppStream {
-  /** The first entry that has not been offered yet. */
   #next: Entry;
   readonly #first: Entry;
   readonly #window: number;
   readonly #source: StreamSource;
   readonly #suspects: Suspects | undefined;
-  /** In ascending order; the first is the one whose turn it is. At most `#window`. */
+  /** Ascending; the first is expected next. At most `#window` elements. */
   readonly #awaited: { readonly entry: Entry; readonly request: Request }[] = [];
-  /** The latest entries that are no longer awaited, or never were. At most REMEMBERED_FATES. */
+  /** Outcomes of recent entries that await no response. At most `REMEMBERED_FATES` elements. */
   readonly #fates = new EntryMap<Fate>();
-  /** None of them is before this. */
+  /** Lower bound of the entries in `#fates`. */
   #fates_from: number;
   readonly #time: LogTime | undefined;
-  /** What the application has wished and not heard of yet. */
+  /** The application's pending alarms and calls. */
   readonly wishes: PendingActions;
-  /** What was looked at last. */
+  /** Caches the last result of `#read`. */
   #seen: { readonly entry: Entry; readonly says: OfAgents } | undefined;
 
   /**
-   * `first` is the entry from which the application wants the log: `ClientApp.entry`. `time`: it is told the time, and may wish to hear
-   * something later. `open`: what was open when the state was saved that it begins with. `suspects`: where it died last.
+   * `first` is `ClientApp.entry`. With `time`, the application receives the time and may request alarms and
+   * calls. `open` lists the actions pending in the loaded snapshot, and `suspects` the range of the last
+   * crash.
    */
   constructor(
     first: Entry,
@@ -143,39 +145,41 @@ export class AppStream {
     return this.#next;
   }
 
-  /** How many answers are awaited. */
+  /** Number of outstanding responses. */
   get unanswered(): number {
     return this.#awaited.length;
   }
 
-  /** The entry whose answer is due next; undefined when nothing is awaited. */
+  /** The entry whose response is expected next, if any. */
   get firstUnanswered(): Entry | undefined {
     return this.#awaited[0]?.entry;
   }
 
-  /** Whether no entry may be offered until an answer comes. Suspects are offered one by one, so that the right one is blamed. */
+  /** Whether the window is full. Suspects are sent one at a time, so that a crash identifies its cause. */
   get full(): boolean {
     const { first, end } = this.#suspects ?? { first: 0, end: 0 };
     const isSuspect = this.#next >= first && this.#next < end;
     return this.#awaited.length >= (isSuspect ? 1 : this.#window);
   }
 
-  /** Whether the application has to be told the time, and the log doesn't say it yet. */
+  /** Whether the application needs the time and none has been logged yet. */
   get lacks_time(): boolean {
     return this.#time?.is_known === false;
   }
 
-  /** Whether what the application has wished is known of all entries before `next`. */
+  /** Whether the actions requested by all entries before `next` are known. */
   get is_settled(): boolean {
     return this.#time === undefined || this.unanswered === 0;
   }
 
-  /** What is open at `next`, to be saved with the state of the application. */
+  /** The actions pending at `next`, to be stored with a snapshot. */
   get open(): readonly PendingAction[] {
     return mutants.wishes_not_saved ? [] : [...this.wishes.open.values()];
   }
 
-  /** Whether an entry is about a wish, and so has to wait until all before it are answered (spec.md, "Alarms"). */
+  /**
+   * Whether the entry concerns a pending action and must wait for all earlier responses (spec.md, "Alarms").
+   */
   mustWait(stored: StoredEntry): boolean {
     if (this.is_settled || mutants.due_before_answers) return false;
     const { own, void_from } = this.#read(stored);
@@ -193,8 +197,9 @@ export class AppStream {
   }
 
   /**
-   * Takes the entry `next`, which must be chosen, and returns what the application is sent for it: nothing for a
-   * no-op or a skipped duplicate. `noset` is set where nobody can ask for the answer any more, unless the answer may wish something.
+   * Consumes entry `next`, which must be chosen, and returns the message for the application, or undefined
+   * for a no-op or skipped duplicate. Sets `noset` if no client can request the response and it cannot
+   * contain actions.
    */
   offer(stored: StoredEntry): LogResponse | undefined {
     const { entry, decree } = stored;
@@ -217,7 +222,7 @@ export class AppStream {
     return this.#time === undefined ? response : { ...response, time_ms: this.#time.entry_ms };
   }
 
-  /** The time, or what comes of a wish. */
+  /** Consumes a system entry: the time, an alarm or a call result. */
   #offerOwn(entry: Entry, own: SystemEntry): LogResponse | undefined {
     this.#time?.pass(own);
     const heard = this.#time && this.wishes.hear(own, this.#time.entry_ms);
@@ -231,8 +236,8 @@ export class AppStream {
   }
 
   /**
-   * Checks an answer. Only `answered` counts. An answer that comes before its turn is spent: the entry isn't awaited
-   * any more, so that one such answer doesn't hold up all that come after it.
+   * Validates a response. An out-of-order response is ignored and its entry is no longer awaited, so that it
+   * does not block later entries.
    */
   check(response: AppResponse): AnswerVerdict {
     const { entry } = response;
@@ -271,13 +276,13 @@ export class AppStream {
     return { verdict: 'answered' };
   }
 
-  /** Gives up the answer that is due next: it has come, and could not be read. */
+  /** Stops waiting for the next expected response, which arrived but could not be parsed. */
   forfeit(): void {
     const awaited = this.#awaited.shift();
     if (awaited !== undefined) this.#remember(awaited.entry, 'ignored');
   }
 
-  /** Gives up the answers that are due before that of `entry`, if that is awaited at all. */
+  /** Stops waiting for the responses before that of `entry`, provided that `entry` is awaited. */
   forfeitBefore(entry: Entry): void {
     if (!this.#awaited.some((one) => one.entry === entry)) return;
     while (this.firstUnanswered !== entry) this.forfeit();
@@ -314,7 +319,7 @@ export class AppStream {
   }
 }
 
-/** An application may leave the request out, as `entry` says enough; one that sends it must send the right one. */
+/** An application may omit the request, since `entry` identifies it. If present, it must match. */
 function isSameRequest(sent: Request, echoed: Request): boolean {
   return echoed.id === NO_CLIENT || (echoed.id === sent.id && echoed.no === sent.no);
 }

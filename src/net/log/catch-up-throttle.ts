@@ -1,48 +1,46 @@
-/** What was read of the log at once; `bytes`: about. */
+/** The size of one log read; `bytes` is approximate. */
 export interface ReadBatch {
   readonly entries: number;
   readonly bytes: number;
 }
 
 /**
- * The least time that a whole batch for somebody who is far behind takes of a node that has clients waiting. With
- * batches of 256 entries at most 56,000 are sent in a second: clients lose less than if a peer took what it can.
+ * Minimum time per full batch while clients are waiting. With 256 entries per batch, this limits catch-up to
+ * 56,000 entries per second, which reduces its impact on clients.
  */
 export const BATCH_MS = 4.6;
 
 /**
- * Batches follow each other in bursts of more than a thousand entries, until a pause of so many milliseconds is due. One
- * by one, each with a short pause behind it, they cost both nodes more: what they need is no longer in the processor's
- * caches then.
+ * Batches are sent in bursts of over a thousand entries, until a pause of this length has accrued. A short
+ * pause after each batch costs both nodes more because of CPU cache misses.
  */
 export const LEAST_PAUSE_MS = 25;
 
-/** Time that was not used is made up for, but no more of it than this: a late timer's, not that of a pause. */
+/** Limit on carried-over time. It compensates for a late timer but not for an idle period. */
 const MAX_CREDIT_MS = 20;
 
-/** How much faster than the log grows the pace has to be, as a part of it. */
+/** The fraction by which the throttled rate must exceed the log's growth. */
 const LEAST_GAIN = 1 / 8;
 
 export interface CatchUpThrottleOptions {
-  /** Whether clients wait for answers of this node. */
+  /** Whether clients are waiting for responses from this node. */
   readonly isBusy: () => boolean;
-  /** Milliseconds of a clock that never goes back. */
+  /** Monotonic clock. */
   readonly now_ms: () => number;
 }
 
 /**
- * Shares a busy node between its clients and one that is far behind in its log, a peer that catches up or a log reader: it
- * gets batches at a limited rate. It gets what it can take while no client waits, when it lacks less than a batch, and
- * when the log has grown so fast that it would hardly come nearer. That is found out at the end of each stretch: of all
- * that it lacked when the stretch began. A peer usually has only one to read, however fast the log grows, as it hears
- * itself of what is chosen meanwhile.
+ * Limits the rate at which a busy node streams its log to a lagging peer or log reader. The limit is lifted
+ * while no client is waiting, when less than a batch is missing, and when the log grows so fast that the
+ * reader would barely catch up. Growth is evaluated after each range, which comprises all entries missing at
+ * its start. A peer usually needs only one range, since it receives newly chosen entries directly.
  */
 export class CatchUpThrottle {
   readonly #whole: ReadBatch;
   readonly #options: CatchUpThrottleOptions;
-  /** When all that was read would have been read at this pace. */
+  /** The time at which all reads so far would have completed at the throttled rate. */
   #due_ms = -Infinity;
-  /** How many entries the stretch has, how many of them are left, when it began, and how long it should take so far. */
+  /** The current range: its size, remaining entries, start time, and nominal duration so far. */
   #stretch = 0;
   #left = 0;
   #began_ms = 0;
@@ -54,7 +52,9 @@ export class CatchUpThrottle {
     this.#options = options;
   }
 
-  /** How long to wait before the next batch is read after `read`, with so many entries lacking then. */
+  /**
+   * Returns the delay before the next batch, given the last `read` and the number of entries still missing.
+   */
   wait_ms(read: ReadBatch, lacking: number): number {
     const share = Math.max(read.entries / this.#whole.entries, read.bytes / this.#whole.bytes);
     const now_ms = this.#options.now_ms();
@@ -67,12 +67,12 @@ export class CatchUpThrottle {
     const owed_ms = this.#due_ms - now_ms;
     if (owed_ms < LEAST_PAUSE_MS) return 0;
     if (this.#options.isBusy()) return owed_ms;
-    // Where clients wait now and then, the pause is made as soon as one does.
+    // Keep one pause due, so that it starts as soon as a client is waiting.
     this.#due_ms = now_ms + LEAST_PAUSE_MS;
     return 0;
   }
 
-  /** A stretch is over, and as much has been added to the log meanwhile as is lacking now. */
+  /** Starts the next range. `lacking` equals the log's growth during the previous one. */
   #turn(lacking: number, now_ms: number): void {
     const at_pace = (this.#stretch * (now_ms - this.#began_ms)) / this.#worth_ms;
     this.#suffices = this.#stretch === 0 || lacking <= at_pace * (1 - LEAST_GAIN);

@@ -19,32 +19,35 @@ import { errorCode } from '../../common/errors.js';
 import { printable } from '../../common/logging.js';
 import { ANY_SNAPSHOT, NEWEST_SNAPSHOT, SNAPSHOT_FILES } from './snapshot-stream.js';
 
-/** A peer in the same network answers within milliseconds; one that doesn't is down, and another is asked. */
+/** A peer on the same network connects within milliseconds. After a timeout, another peer is tried. */
 const CONNECT_TIMEOUT_MS = 1_000;
 
-/** A peer that has an entry sends it at once; one that is silent for this long has no more, or hangs. */
+/** A peer sends available entries immediately, so an idle one has no more or is hung. */
 const IDLE_TIMEOUT_MS = 2_000;
 
 const NEWLINE = 0x0a;
 
-/** Bytes that are read at once, at most: what some two hundred usual entries take. */
+/** Maximum size of one read: about 200 typical entries. */
 const MOST_READ_BYTES = 64 * 1024;
 
-/** And at least, where that much has come. */
+/** Minimum space offered to a read. */
 const LEAST_READ_BYTES = 16 * 1024;
 
-/** What is read lies one behind the other in pieces of memory of this size, but for the first: most streams are short. */
+/**
+ * Size of the blocks that reads fill consecutively. The first block is smaller, because most streams are
+ * short.
+ */
 const ROOM_BYTES = 256 * 1024;
 
 /**
- * Where a stream is read to. Entries stay where they came, so nothing here is written twice. Left to itself, the
- * platform takes memory for every read, takes some more, clears it, and copies.
+ * Supplies read buffers. Entries keep referencing this memory, so it is never reused. By default Node.js
+ * would allocate twice, zero-fill and copy for each read.
  */
 class ReadRoom {
   #bytes = Buffer.allocUnsafeSlow(MOST_READ_BYTES);
   #used = 0;
 
-  /** Where to read to next. */
+  /** Returns the buffer for the next read. */
   offer(): Buffer {
     if (this.#bytes.length - this.#used < LEAST_READ_BYTES) {
       this.#bytes = Buffer.allocUnsafeSlow(ROOM_BYTES);
@@ -53,7 +56,7 @@ class ReadRoom {
     return this.#bytes.subarray(this.#used, this.#used + MOST_READ_BYTES);
   }
 
-  /** So many bytes were read there. */
+  /** Consumes the bytes of the last read. */
   take(bytes: number): Buffer {
     const chunk = this.#bytes.subarray(this.#used, this.#used + bytes);
     this.#used += bytes;
@@ -62,50 +65,53 @@ class ReadRoom {
 }
 
 export interface FetchOptions extends LogSink {
-  /** Stands as sender in the request, and is the address connected from: a peer keeps places for its peers. Absent: no peer. */
+  /**
+   * The request's sender and source address, which qualifies it for a reserved slot. Absent for a caller that
+   * is not an agent.
+   */
   readonly self?: LocalEndpoint;
   readonly peer: Address;
-  /** What is shown to it by whoever is no agent. */
+  /** Credentials of a caller that is not an agent. */
   readonly credentials?: Credentials | undefined;
-  /** What its log names as the sender; absent: its address. */
+  /** The sender address in the peer's messages. Defaults to `peer`. */
   readonly name?: Address;
-  /** The list of the cluster whose log it is to be: a peer of another one refuses. */
+  /** The expected cluster's member list. A node of another cluster rejects the request. */
   readonly members?: string;
   readonly connect_timeout_ms?: number;
   readonly idle_timeout_ms?: number;
 }
 
 /**
- * Streams the raw log of a peer from `first` on (spec.md, "Learning and catch-up"): every chosen entry, no-ops
- * included. The stream goes on with what is chosen later until it is cancelled or the peer falls silent.
+ * Streams a peer's raw log starting at `first`, including no-ops (spec.md, "Learning and catch-up"). The
+ * stream continues with newly chosen entries until it is cancelled or idle.
  */
 export function fetchLog(options: FetchOptions): LogFetch {
   return new Fetch(options);
 }
 
-/** Of whoever is no agent. */
+/** The endpoint of a caller that is not an agent. */
 const ANYWHERE: LocalEndpoint = { address: '::', port: '' };
 
 class Fetch implements LogFetch {
   readonly #options: FetchOptions;
   readonly #socket: Socket;
-  /** What has arrived and nobody has looked at; there is more than one only while the stream is paused. */
+  /** Unprocessed input. There are several chunks only while the stream is paused. */
   #chunks: Buffer[] = [];
-  /** Where the rest of the first begins. */
+  /** Read offset in the first chunk. */
   #at = 0;
-  /** Reads what is as usual, and that is nearly everything. */
+  /** Fast parser for the usual message layout. */
   readonly #lines: RawReader<typeof MessageType.LogResponse>;
-  /** Reads all else: a line that two chunks share, and what needs a closer look. */
+  /** General parser for all other lines, including those that span chunks. */
   readonly #input: MessageReader;
   #input_over = false;
-  /** The reader knows that it is over. */
+  /** `#input` has been notified of the end of the stream. */
   #ended = false;
   #next: Entry;
   #over = false;
   #connected = false;
   #paused = false;
   #timer: NodeJS.Timeout | undefined;
-  /** Counts signs of life, so that a time-out can tell whether one came while it was being checked. */
+  /** Activity counter, by which the timeout detects input since it was set. */
   #signs = 0;
 
   constructor(options: FetchOptions) {
@@ -117,7 +123,7 @@ class Fetch implements LogFetch {
     const isSecure = self.prove !== undefined || credentials !== undefined;
     const reading = isSecure ? {} : { onread: this.#onRead() };
     this.#socket = credentials === undefined ? connectTo(self, peer, reading) : dial(peer, credentials);
-    // What was encrypted comes in buffers of its own.
+    // TLS delivers data in its own buffers.
     if (isSecure) this.#socket.on('data', (chunk: Buffer) => this.#receiveChunk(chunk));
     this.#listen(self);
     this.#wait(options.connect_timeout_ms ?? CONNECT_TIMEOUT_MS, 'no connection');
@@ -129,7 +135,7 @@ class Fetch implements LogFetch {
       buffer: () => room.offer(),
       callback: (bytes) => {
         this.#receiveChunk(room.take(bytes));
-        // A stream that was paused before it was connected reads once nevertheless.
+        // A socket that was paused before connecting still reads once.
         return !this.#paused;
       },
     };
@@ -162,7 +168,7 @@ class Fetch implements LogFetch {
     this.#socket.on('error', (error) =>
       this.#end(credentials?.explain(error) ?? `the connection failed (${errorCode(error)})`),
     );
-    // After an orderly end the reader may still hold entries; its own end comes when they are handled.
+    // After an orderly close, buffered entries are handled before the stream ends.
     this.#socket.once('close', () => {
       if (!this.#socket.readableEnded) this.#end('the connection was lost');
     });
@@ -196,7 +202,7 @@ class Fetch implements LogFetch {
     this.#handleInput();
   }
 
-  /** Handles what has arrived, until whoever gets it asks for a pause. */
+  /** Handles buffered input until the consumer pauses. */
   #handleInput(): void {
     while (!this.#paused && !this.#over) {
       const taken = this.#input.take();
@@ -205,7 +211,7 @@ class Fetch implements LogFetch {
     }
   }
 
-  /** Reads a line, or gives it to the reader that reads any; false when nothing is left. */
+  /** Parses one line or passes it to the general parser. Returns false when no input remains. */
   #readOn(): boolean {
     const [chunk] = this.#chunks;
     if (chunk === undefined) return this.#readEnd();
@@ -229,7 +235,7 @@ class Fetch implements LogFetch {
     this.#at = end;
   }
 
-  /** What the end of the stream completes may still be an entry. */
+  /** An unterminated last line may still be an entry. */
   #readEnd(): boolean {
     if (!this.#input_over) return false;
     if (this.#ended) this.#end('the peer ended the stream');
@@ -279,7 +285,7 @@ class Fetch implements LogFetch {
     this.#options.onEntry(at, decree);
   }
 
-  /** Ends the stream unless there is a sign of life in every `timeout_ms`. A paused stream is not silent. */
+  /** Ends the stream after `timeout_ms` without activity, unless it is paused. */
   #wait(timeout_ms: number, what: string): void {
     clearTimeout(this.#timer);
     const signs = this.#signs;

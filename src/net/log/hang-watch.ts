@@ -1,19 +1,19 @@
 import type { AppRead } from '../../core/types/effect.js';
 import type { Entry } from '../../core/types/ids.js';
 
-/** What an application owes at the moment. */
+/** The responses that an application currently owes. */
 export interface Outstanding {
-  /** The entry whose answer is due, or which it has yet to read. */
+  /** The entry that the application must respond to or read next. */
   readonly due: Entry | undefined;
   readonly read: AppRead | undefined;
-  /** The entry that the read rests on. */
+  /** The index that `read` depends on. */
   readonly read_entry: Entry | undefined;
 }
 
 /**
- * Looks at an application from time to time. Calls back with the entry that has been due for a whole interval, if there is one, and
- * else with undefined. `owed`: undefined while the application reads or writes its state, as it answers nothing meanwhile, and may
- * take long.
+ * Polls an application every `hang_ms`. Calls back with the entry that was outstanding for the entire
+ * interval, or else with undefined. `owed` returns undefined during a snapshot save or load, which may take
+ * long.
  */
 export function watchForHang(
   hang_ms: number,

@@ -8,43 +8,44 @@ import { AppStream, type AppSource, type LogLines } from './app-stream.js';
 import type { ReadBatch, CatchUpThrottle } from './catch-up-throttle.js';
 
 /**
- * Entries read ahead for the application. A batch costs a few turns of a busy loop, so it is worth some; it is bounded,
- * as every reader may keep it for as long as it likes.
+ * Read-ahead for the application. A batch costs several event loop iterations, so it should be large, but a
+ * reader can retain it indefinitely.
  */
 export const READ_AHEAD_ENTRIES = 512;
 
-/** For all others, who shouldn't keep the loop for long from those that wait for answers. */
+/** Read-ahead for other readers, which must not delay client requests for long. */
 export const SHORT_READ_AHEAD_ENTRIES = 256;
 
-/** Bytes of values read ahead for one reader: two of the largest values. */
+/** Read-ahead limit per reader in value bytes: two of the largest values. */
 export const READ_AHEAD_BYTES = 128 * 1024;
 
-/** Where a stream goes: a client's connection, or a simulator's. */
+/** The destination of a stream: a real or simulated connection. */
 export interface StreamSink {
   send(message: Message): void;
-  /** Sends lines that were encoded, each with its newline. */
+  /** Sends encoded, newline-terminated lines. */
   sendBytes(lines: Buffer): void;
-  /** Whether the buffer towards the reader has room. While it has none, nothing more is sent. */
+  /** Whether the output buffer has capacity. The stream pauses while this is false. */
   readonly writable: boolean;
-  /** Lets what was sent leave now, and not at the turn's end. */
+  /** Writes queued output without waiting for the end of the tick. */
   flush(): void;
-  /** Calls back once, when there is room again; never if the reader is gone before. */
+  /** Calls back once when the buffer has drained, unless the reader disconnects first. */
   onDrain(listener: () => void): void;
 }
 
 /**
- * What a reader of the log gets (spec.md, "Applications" and "Learning and catch-up").
- * `app`: what the application is to execute, and answer. `reader`: the same, with every `noset` true, as no answer
- * is wanted. `raw`: every chosen entry, no-ops and duplicates too, with requests as chosen.
+ * The content of a stream (spec.md, "Applications" and "Learning and catch-up").
+ * - `app`: the entries that the application must execute and respond to.
+ * - `reader`: the same entries with `noset`, since no response is expected.
+ * - `raw`: every chosen entry as stored, including no-ops and duplicates.
  */
 export type StreamMode = 'app' | 'reader' | 'raw';
 
 export interface LogStreamOptions {
   readonly source: AppSource;
   readonly sink: StreamSink;
-  /** The first entry wanted. One that isn't chosen yet is waited for. */
+  /** The first entry to send. The stream waits until it is chosen. */
   readonly first: Entry;
-  /** With an AppStream, its window holds the stream back; it must not be offered entries by anybody else. */
+  /** In `app` mode the AppStream's window applies backpressure. Only this stream may offer entries to it. */
   readonly mode:
     | {
         readonly kind: 'app';
@@ -53,23 +54,23 @@ export interface LogStreamOptions {
         readonly reads?: AppReads;
       }
     | { readonly kind: 'reader' | 'raw' };
-  /** Holds the stream back between batches; absent: the next one is read in another turn of the loop. */
+  /** Delays batches. Without it, the next batch is read in the next tick. */
   readonly pace?: CatchUpThrottle;
-  /** The log can't be read; the stream has stopped. Called at most once. */
+  /** The log could not be read and the stream has stopped. Called at most once. */
   readonly onFailed: (reason: string) => void;
 }
 
 /**
- * Pumps chosen entries from the log to one reader, with back-pressure: at most one batch is read ahead, and nothing
- * is sent while the reader's buffer is full. A reader that doesn't read costs that batch and nothing else.
+ * Streams chosen entries to one reader with backpressure. At most one batch is read ahead, and nothing is
+ * sent while the reader's buffer is full, so a stalled reader costs only that batch.
  */
 export class LogStream {
   readonly #options: LogStreamOptions;
   #next: Entry;
-  /** What has been read and not been sent; consecutive, from `#next` on. */
+  /** The current batch. Its unsent entries are consecutive, starting at `#next`. */
   #batch: readonly StoredEntry[] = [];
   #batchIndex = 0;
-  /** The same for a raw reader, who gets all of it at once. */
+  /** The current batch in `raw` mode, which is sent in one piece. */
   #lines: LogLines | undefined;
   #reading = false;
   #awaitingRoom = false;
@@ -85,22 +86,22 @@ export class LogStream {
     return this.#options.mode.kind;
   }
 
-  /** The first entry that the reader has not been sent, or that was skipped for it. */
+  /** The first entry that has been neither sent nor skipped. */
   get next(): Entry {
     return this.#next;
   }
 
-  /** Whether the reader holds the stream up by not reading. */
+  /** Whether the stream is blocked because the reader is not reading. */
   get stuck(): boolean {
     return !this.#stopped && this.#awaitingRoom;
   }
 
-  /** To be called when `committed` has grown, when the application has answered, and when it is to be asked a read. */
+  /** Call when `committed` advances, the application responds, or a read is queued. */
   wake(): void {
     this.#pump();
   }
 
-  /** Nothing is sent after this. */
+  /** Stops the stream; nothing more is sent. */
   stop(): void {
     this.#stopped = true;
     this.#batch = [];
@@ -112,7 +113,7 @@ export class LogStream {
     this.#sendReads();
   }
 
-  /** Those for which the reader has been sent enough of the log. */
+  /** Sends the reads whose required entries have been sent. */
   #sendReads(): void {
     const { sink, mode } = this.#options;
     if (mode.kind !== 'app' || mode.reads === undefined || mode.stream.lacks_time) return;
@@ -131,7 +132,7 @@ export class LogStream {
       }
       const { mode } = this.#options;
       if (mode.kind === 'app' && mode.files?.isDue(this.#next) === true) {
-        // What it wishes belongs to what is saved.
+        // The snapshot must include the actions requested by all earlier responses.
         if (!mode.stream.is_settled) return;
         const between = mode.files.due(this.#next, mode.stream.open);
         if (between !== undefined) sink.send(between);
@@ -172,7 +173,7 @@ export class LogStream {
     return mode.kind === 'app' && (mode.stream.full || mode.stream.lacks_time);
   }
 
-  /** What the application or a log reader is sent. */
+  /** Returns the message for the application or log reader, if the entry has one. */
   #select(stored: StoredEntry): LogResponse | undefined {
     const { mode, source } = this.#options;
     if (mode.kind === 'app') return mode.stream.offer(stored);
@@ -188,7 +189,7 @@ export class LogStream {
     const known = source.committed() - first;
     if (this.#reading || known <= 0) return;
     this.#reading = true;
-    // The journal also holds what is only accepted, which nobody may see.
+    // Never read past `committed`: the journal also contains entries that are only accepted.
     const most = this.mode === 'app' ? READ_AHEAD_ENTRIES : SHORT_READ_AHEAD_ENTRIES;
     const entries = Math.min(known, most);
     const limit = { entries, bytes: READ_AHEAD_BYTES };
@@ -226,7 +227,7 @@ export class LogStream {
       this.#fail(`the journal gave no entry ${this.#next}`);
       return;
     }
-    // The next batch is read in another turn of the loop, so that a reader far behind leaves turns to everybody else.
+    // Yield to the event loop between batches, so that a lagging reader does not starve other work.
     const next = (): void => {
       this.#reading = false;
       this.#pump();
@@ -235,7 +236,7 @@ export class LogStream {
     if (wait_ms < 1) setImmediate(next);
     else setTimeout(next, wait_ms);
     this.#pump();
-    // Clients wait for it; nothing that could leave with this comes in the same turn.
+    // Clients are waiting, and no further output can join this write in the same tick.
     if (this.mode === 'app') this.#options.sink.flush();
   }
 
@@ -251,7 +252,7 @@ export class LogStream {
   }
 }
 
-/** No-ops and skipped duplicates reach no application (spec.md, "Applications"). */
+/** No-ops and skipped duplicates are never sent to an application (spec.md, "Applications"). */
 function isSkipped({ entry, decree }: StoredEntry, source: AppSource): boolean {
   return isNoOp(decree) || !source.isExecuted(entry, decree);
 }

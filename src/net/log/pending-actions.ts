@@ -14,39 +14,39 @@ import {
 import type { SystemEntry } from '../../core/types/system-entry.js';
 import { fitsLog } from '../../core/types/value.js';
 
-/** What an answer wishes. */
+/** The alarms and calls that a response requests. */
 export type RequestedActions = Pick<AppResponse, 'later' | 'call'>;
 
-/** What the program hears of a wish. */
+/** The event that the application receives when an alarm fires or a call completes. */
 export type Heard = { readonly value: string } & Pick<LogResponse, 'called' | 'outcome' | 'answer'>;
 
-/** Digits of the hash in the name of a wish. */
+/** Number of hash digits in an action's key. */
 const HASH_DIGITS = 16;
 
 interface Deadline {
   readonly at_ms: number;
-  /** Of those at the same time, the one that was wished first comes first. */
+  /** Breaks ties in request order. */
   readonly order: number;
   readonly wish: PendingAction;
 }
 
 /**
- * What is open for a program: its alarms and its calls (spec.md, "Alarms"). This follows from the log, and from the answers
- * of the program, so it is the same on every node and in each life of the program.
+ * An application's pending alarms and calls (spec.md, "Alarms"). They derive only from the log and the
+ * application's responses, so they are identical on every node and in every run.
  */
 export class PendingActions {
-  /** By key, in the order in which they were wished. */
+  /** By key, in request order. */
   readonly #open = new Map<string, PendingAction>();
-  /** The key of each alarm by its value: there is one of each. */
+  /** Maps each alarm's value to its key. There is at most one alarm per value. */
   readonly #alarms = new Map<string, string>();
   readonly #calls = new Map<string, PendingCall>();
-  /** Also has those that were closed or moved meanwhile. */
+  /** May contain stale deadlines of closed or rescheduled actions. */
   #deadlines = newDeadlines();
   #wished = 0;
 
   /**
-   * `open`: what was open when the state was saved with which the program begins. `is_heard`: whether it hears of them. Else they stay open
-   * for another version.
+   * `open` lists the actions pending in the loaded snapshot. If `is_heard` is false, this application does
+   * not receive their events, and they stay pending for another version.
    */
   constructor(
     open: Iterable<PendingAction> = [],
@@ -59,13 +59,13 @@ export class PendingActions {
     return this.#open;
   }
 
-  /** When the first deadline is; undefined: there is none. */
+  /** The earliest deadline, if any. */
   get next_ms(): number | undefined {
     this.#dropClosed();
     return this.#deadlines.first?.at_ms;
   }
 
-  /** When the first alarm rings; undefined: none is open. Calls have deadlines, too. */
+  /** The time of the earliest alarm, ignoring call deadlines. */
   get next_alarm_ms(): number | undefined {
     this.#dropClosed();
     const { first } = this.#deadlines;
@@ -78,22 +78,22 @@ export class PendingActions {
     return next_ms;
   }
 
-  /** How many deadlines are kept: more than are open, and not many more. */
+  /** Number of stored deadlines, including a bounded number of stale ones. */
   get deadlines(): number {
     return this.#deadlines.size;
   }
 
-  /** Those that are calls, by key. */
+  /** Pending calls by key. */
   get calls(): ReadonlyMap<string, PendingCall> {
     return this.#calls;
   }
 
-  /** How many alarms are open, without calls. */
+  /** Number of pending alarms. */
   get alarms(): number {
     return this.#alarms.size;
   }
 
-  /** The first ones whose time has come, in the order of their times; and when the next one's time comes, unless there are more. */
+  /** Returns up to `most` due actions in deadline order, and the next deadline after those. */
   due(now_ms: number, most: number): { readonly due: readonly PendingAction[]; readonly next_ms?: number } {
     const found: Deadline[] = [];
     while (found.length < most && (this.next_ms ?? Infinity) <= now_ms) {
@@ -105,7 +105,7 @@ export class PendingActions {
     return { due: found.map(({ wish }) => wish), ...(next_ms !== undefined && { next_ms }) };
   }
 
-  /** The program has answered this entry. */
+  /** Records the actions requested by the response to `entry`. */
   answered(entry: Entry, wishing: RequestedActions): void {
     for (const { value, at_ms = 0 } of wishing.later ?? []) {
       this.#close(this.#alarms.get(value));
@@ -119,8 +119,9 @@ export class PendingActions {
   }
 
   /**
-   * An entry of the log is about a wish, and the program has answered all entries before. `time_ms`: the greatest time that is logged up to
-   * there. Returns what the program hears; undefined: the entry doesn't count, or says only that a call begins.
+   * Applies a system entry about an action. All earlier entries must have been answered, and `time_ms` is the
+   * latest time logged so far. Returns the event for the application, or undefined if the entry is invalid or
+   * only marks the start of a call.
    */
   hear({ of = '', outcome, answer, begins }: SystemEntry, time_ms: number): Heard | undefined {
     const wish = this.#open.get(of);
@@ -144,8 +145,8 @@ export class PendingActions {
   }
 
   /**
-   * Another version of the program has answered clients from this entry on, and what it had called is unknown. So nobody is called for what
-   * this one wishes there.
+   * Marks calls requested at or after `from` as possibly made, so that they are not made again. Another
+   * version answered those entries, and its calls are unknown.
    */
   doubt(from: Entry): void {
     for (const call of [...this.#calls.values()])
@@ -153,7 +154,7 @@ export class PendingActions {
   }
 
   #begin(wish: PendingAction, begun: number): void {
-    // The round that said so first may have made the call.
+    // Keep the first round that started the call, since it may have made it.
     if (isAlarm(wish) || wish.begun !== undefined) return;
     this.#add({ ...wish, begun });
   }
@@ -172,7 +173,7 @@ export class PendingActions {
     this.#open.delete(wish.key);
     if (isAlarm(wish)) this.#alarms.delete(wish.value);
     else this.#calls.delete(wish.key);
-    // An alarm that is moved again and again leaves one behind each time.
+    // Each reschedule of an alarm leaves a stale deadline.
     if (this.#deadlines.size > 2 * this.#open.size + MAX_CLOSED) this.#tidy();
   }
 
@@ -193,25 +194,25 @@ export class PendingActions {
   }
 }
 
-/** Deadlines of closed wishes that are kept without looking whether they are worth it. */
+/** Number of stale deadlines that is always tolerated. */
 const MAX_CLOSED = 256;
 
 function newDeadlines(): Heap<Deadline> {
   return new Heap((a, b) => a.at_ms < b.at_ms || (a.at_ms === b.at_ms && a.order < b.order));
 }
 
-/** When an alarm is to be heard, or a call is taken for `unknown`; Infinity: never. */
+/** Returns when an alarm fires or a call's outcome becomes `unknown`; Infinity if never. */
 export function deadlineOf(wish: PendingAction): number {
   return isAlarm(wish) ? wish.at_ms : (wish.until_ms ?? Infinity);
 }
 
-/** The order of wishes in an answer doesn't matter to that, nor what else is wished there. */
+/** An action's key is independent of its position and of other actions in the response. */
 function keyOf(entry: Entry, name: string, value: string): string {
   const hash = createHash('sha256').update(`${name}\0${value}`).digest('hex');
   return `${entry}.${hash.slice(0, HASH_DIGITS)}`;
 }
 
-/** The entry whose answer had the wish of this name. */
+/** Returns the entry whose response requested the action. */
 function entryOf(key: string): number {
   return Number.parseInt(key, 10);
 }
@@ -220,7 +221,7 @@ export function countActions({ later = [], call = [] }: RequestedActions): numbe
   return later.length + call.length;
 }
 
-/** Why an answer can't be taken for what it wishes, as in "the answer …"; undefined: it can. */
+/** Returns an error if the requested actions exceed a limit. The text completes "the response …". */
 export function validateActions(wishing: RequestedActions): string | undefined {
   const count = countActions(wishing);
   if (count > MAX_SCHEDULED_ACTIONS)
@@ -230,10 +231,10 @@ export function validateActions(wishing: RequestedActions): string | undefined {
   return isTooLarge ? 'wishes for something whose value is too large' : undefined;
 }
 
-/** The same for answers that wish the same, in whatever order; 0 if they wish nothing. */
+/** Returns an order-independent digest of the requested actions, or 0 if there are none. */
 export function digestOfActions({ later = [], call = [] }: RequestedActions): number {
   if (later.length + call.length === 0) return 0;
-  // Of two wishes about the same alarm or call, the later one counts.
+  // The last request for the same alarm or call wins.
   const last = new Map<string, string>();
   for (const { value, at_ms = 0 } of later) last.set(`\0${value}`, JSON.stringify([value, at_ms]));
   for (const { name, value, until_ms } of call)

@@ -11,75 +11,80 @@ import type { LogStreamOptions } from './log-stream.js';
 import { LogTime } from './log-time.js';
 import { countActions, digestOfActions, type PendingActions } from './pending-actions.js';
 
-/** How long an application may leave everything unanswered before it is reported: a client's own patience. */
+/**
+ * Time without a response before an application is reported as hung. It equals the default request timeout.
+ */
 export const APP_HANG_MS = 5000;
 
 export interface ReaderCallbacks {
   /**
-   * An application is there and will answer for every entry from `first` on; and reads, if it has said so. `later`: it wants to be told
-   * the time.
+   * An application registered and will respond to every entry starting at `first`. `reads` indicates support
+   * for read-only requests, and `later` that it wants the time.
    */
   onAttached(first: Entry, reads: boolean, later: boolean): void;
-  /** It left; `firstUnanswered` is the entry whose answer was due, if any was, and `next` the first that it hadn't been sent. */
+  /**
+   * The application detached. `firstUnanswered` is its oldest outstanding entry, and `next` the first unsent
+   * one.
+   */
   onDetached(firstUnanswered: Entry | undefined, next: Entry): void;
-  /** The answer for an entry that was sent, in order. `wishes`: a digest of what it wishes; 0: nothing. */
+  /** Receives responses in order. The third argument is a digest of the requested actions, or 0. */
   onAnswer(entry: Entry, answer: Value, wishes: number): void;
-  /** The entry was executed, and its answer can't be passed on (spec.md, "Limits"). */
+  /** The entry was executed, but its response cannot be delivered (spec.md, "Limits"). */
   onAnswerTooLarge(entry: Entry): void;
-  /** It reads or writes its state, or is done with that. Not called when it leaves meanwhile. */
+  /** A snapshot save or load started or completed. Not called if the application detaches during one. */
   onBusy?(busy: boolean): void;
-  /** It left, or had to, while it was loading its state. */
+  /** The application detached while loading a snapshot. */
   onLoadFailed?(state: LoadFile): void;
-  /** The answer to a read; undefined if it can't be passed on. */
+  /** Receives the response to a read; undefined if it cannot be delivered. */
   onReadAnswered(ticket: ReadTicket, answer: Value | undefined): void;
   onTrouble(trouble: AppProblem): void;
 }
 
-/** What is known of an application that is there. */
+/** The progress of the registered application. */
 export interface AppState {
   readonly id: ConnectionId;
   readonly next: Entry;
-  /** Every entry below this has been answered, or isn't to be. */
+  /** No response is outstanding for any entry below this. */
   readonly done: Entry;
   readonly unanswered: number;
-  /** Whether it can write its state, and what it does with that now; absent: it can't. */
+  /** Present if the application supports snapshots. */
   readonly saves?: { readonly busy: AppFiles['busy'] };
   readonly hanging?: Entry;
 }
 
 export interface RegisteredAppOptions {
   readonly id: ConnectionId;
-  /** By which it has asked for the log. */
+  /** The message with which the application registered. */
   readonly message: ClientApp;
-  /** With which it begins; undefined: it has one of its own, or none. */
+  /** The snapshot to load, if any. */
   readonly state: LoadFile | undefined;
   readonly source: AppSource;
   readonly callbacks: ReaderCallbacks;
   readonly hang_ms: number | undefined;
-  /** Where it died last. */
+  /** The range in which the application last crashed. */
   readonly suspects: Suspects | undefined;
-  /** Whether it leaves unread what it was sent. */
+  /** Whether the application has stopped reading its input. */
   readonly isStuck: () => boolean;
 }
 
-/** What an answer looks like whose encoder wrote the names as its own language does. */
+/** Hint for a common mistake: a JSON encoder that capitalizes field names. */
 const WITHOUT_TYPE =
   'an object without "type", which says nothing (names are in small letters: type, entry, value)';
 
-/** The application while it is there: what it was sent, and what its answers are worth. */
+/** The registered application: tracks the messages sent to it and validates its responses. */
 export class RegisteredApp {
   readonly #options: RegisteredAppOptions;
-  /** The first entry that it gets. */
+  /** The first entry that it receives. */
   readonly first: Entry;
   readonly files: AppFiles;
   readonly #bookkeeping: AppStream;
   readonly #reads: AppReads;
-  /** Undefined: it isn't told the time. */
+  /** Undefined unless the application receives the time. */
   readonly #time: LogTime | undefined;
   readonly #watch: NodeJS.Timeout;
-  /** The entry at which it was reported hanging, until it moves on. */
+  /** The entry at which it was reported as hung, until it makes progress. */
   #hanging: Entry | undefined;
-  /** What is wrong with the first thing that it has sent in place of the answer that is due. */
+  /** The error in the first invalid message sent in place of the expected response. */
   #fault: string | undefined;
 
   constructor(options: RegisteredAppOptions) {
@@ -105,7 +110,7 @@ export class RegisteredApp {
     return this.#options.id;
   }
 
-  /** How its stream selects what it is sent. */
+  /** The mode for its `LogStream`. */
   get mode(): LogStreamOptions['mode'] {
     return { kind: 'app', stream: this.#bookkeeping, files: this.files, reads: this.#reads };
   }
@@ -121,32 +126,32 @@ export class RegisteredApp {
     return this.#hanging === undefined ? state : { ...state, hanging: this.#hanging };
   }
 
-  /** What it has wished and not heard of yet. */
+  /** Its pending alarms and calls. */
   get wishes(): PendingActions {
     return this.#bookkeeping.wishes;
   }
 
-  /** Whether an answer is awaited. */
+  /** Whether a response is outstanding. */
   get #owes(): boolean {
     return this.#bookkeeping.unanswered + this.#reads.unanswered > 0;
   }
 
-  /** Something that it has sent was refused, for the reason `why`. */
+  /** Handles rejected input from the application. */
   refused(code: ClientRefusal, why: string): void {
     if (this.#owes) this.#fault ??= why;
     this.#options.callbacks.onTrouble(refusal(code, why));
-    // What comes next for an application that hears later may have to wait for that answer.
+    // With alarms or calls, later entries may be blocked until this response is accounted for.
     if (code === 'line-too-long' || this.wishes.is_heard) this.#spendAnswer(code);
   }
 
-  /** An object came that says nothing. An application that owes an answer may take it for one. */
+  /** Handles an object without a type, which the application may have intended as a response. */
   empty(): void {
     if (this.#owes) this.#fault ??= WITHOUT_TYPE;
   }
 
   /**
-   * Answers come in order, so where an application owes one, what was refused was that one: executed, and lost. Without this
-   * the entry would stay due, and with it all that come later.
+   * Treats rejected input as the expected response, since responses arrive in order. The request was executed
+   * and its response is lost. Otherwise the entry would block all later ones.
    */
   #spendAnswer(code: ClientRefusal): void {
     const entry = this.#bookkeeping.firstUnanswered;
@@ -161,7 +166,7 @@ export class RegisteredApp {
     this.#onProgress();
   }
 
-  /** It has answered. False: it can't go on, and has to begin anew. */
+  /** Handles a response. Returns false if the application cannot continue and must restart. */
   answer(message: AppResponse): boolean {
     if (message.save !== undefined || message.load !== undefined) return this.#answerFile(message);
     if (message.read === true) this.#answerRead(message);
@@ -172,7 +177,7 @@ export class RegisteredApp {
   #answerFile(message: AppResponse): boolean {
     const text = this.files.answered(message);
     if (text === undefined) return true;
-    // Without its state it can't go on.
+    // An application cannot continue after a failed load.
     const isLost = this.files.busy === 'loading';
     const cause = isLost ? { cause: `can't load its state: ${textOf(message.value)}` } : {};
     this.#options.callbacks.onTrouble({ kind: 'state-file', text, ...cause });
@@ -182,12 +187,12 @@ export class RegisteredApp {
   #answerEntry(message: AppResponse): void {
     const { callbacks } = this.#options;
     const { entry } = message;
-    // What was refused was the answer for what was due: one for a later entry doesn't come before its turn.
+    // The rejected input stood for the expected response, so a response to a later entry is not out of order.
     if (this.#fault !== undefined) this.#bookkeeping.forfeitBefore(entry);
     const result = this.#bookkeeping.check(message);
     if (result.verdict === 'answered') this.#passEntry(message);
     else if (result.verdict === 'refused') {
-      // It was executed, and there is no answer: on every node alike.
+      // The entry was executed but has no response, identically on every node.
       callbacks.onAnswerTooLarge(entry);
       callbacks.onTrouble({ kind: 'refused', text: `${result.text}: none of that counts`, entry });
     } else {
@@ -206,10 +211,10 @@ export class RegisteredApp {
     else this.#answerTooLarge(entry);
   }
 
-  /** A digest of what an answer wishes. */
+  /** Returns the digest of a response's valid actions. */
   #wishesIn(message: AppResponse): number {
     if (countActions(message) === 0) return 0;
-    // Whoever answered clients before the log had the time could wish nothing: what they were told is the answer alone.
+    // Before the time was logged, responses could not request actions, so only their values are compared.
     if (this.#time?.mayCall(message.entry) === false) return 0;
     if (this.wishes.is_heard) return digestOfActions(message);
     this.#reportVain(message, 'only an application that says "later" in its ClientApp hears something later');
@@ -242,7 +247,7 @@ export class RegisteredApp {
     this.#options.callbacks.onTrouble({ kind: 'answer-too-large', text, entry });
   }
 
-  /** It is gone. */
+  /** Handles the application's disconnect. */
   end(): void {
     clearInterval(this.#watch);
     const { callbacks } = this.#options;
@@ -256,7 +261,7 @@ export class RegisteredApp {
     this.#fault = undefined;
   }
 
-  /** Reports an application that owed the same answer, or left the same bytes unread, for a whole interval. */
+  /** Reports an application that makes no progress in responding or reading for an entire interval. */
   #watchIt(): NodeJS.Timeout {
     const { hang_ms = APP_HANG_MS, isStuck } = this.#options;
     const owed = (): Outstanding | undefined => {
