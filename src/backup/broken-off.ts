@@ -1,14 +1,14 @@
 import { rmSync } from 'node:fs';
 
-/** By which a command is ended. A listener for SIGHUP would undo what `nohup` does. */
+/** SIGHUP is left out, because a listener would defeat `nohup`. */
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const;
 
-/** A file may be made there meanwhile. */
+/** Retries are needed because the command may still be creating files there. */
 const TRIES = 10;
 
 /**
- * Whoever ends the command has nothing left at `path` that takes room, and that the next one would stumble over. Gives back what is to be
- * called when that is over.
+ * Removes `path` if the command is interrupted, so that it neither wastes space nor blocks the next attempt.
+ * Returns a function that cancels this.
  */
 export function removeIfEnded(path: string): () => void {
   const forget = (): void => {

@@ -18,15 +18,18 @@ import { disk, unreadable } from '../journal/storage.js';
 import { Snapshots } from '../snapshots/snapshots.js';
 import { removeIfEnded } from './broken-off.js';
 
-/** How much may wait for the disk before whoever gives entries has to wait, too. */
+/** Unwritten bytes above which the caller must pause. */
 const MAX_WAITING_BYTES = 8 * 1024 * 1024;
 
-/** Entries after which the journal says that all of them are chosen: whoever reads it keeps no more of them in memory. */
+/** Interval between commit records. A reader of the journal holds entries in memory until it reaches one. */
 const NOTE_ENTRIES = 1024;
 
 const silent = (): void => undefined;
 
-/** A data directory that is being filled with what was chosen. It gets its name, or its identity, when all of it is there. */
+/**
+ * Builds a data directory from chosen entries. The directory gets its final name, or its identity file, only
+ * when it is complete.
+ */
 export class NewDirectory {
   #journal: Journal | undefined;
   #failure: Error | undefined;
@@ -37,21 +40,22 @@ export class NewDirectory {
   private constructor(
     readonly directory: string,
     readonly part: string,
-    /** Whose log it says that it was learnt from. */
+    /** The peer that the journal records name as the source of the entries. */
     private readonly source: AgentIndex,
     readonly snapshots: Snapshots,
   ) {
     this.#stay = removeIfEnded(part);
   }
 
-  /** Refuses a directory that holds anything. `source`: who has known the entries; absent: the new member itself. */
+  /** Rejects unless the directory is empty or missing. `source` defaults to the new member itself. */
   static async make(
     directory: string,
     options: InitialiseOptions,
     source?: AgentIndex,
   ): Promise<NewDirectory> {
     const path = resolve(directory);
-    // Where a disk is mounted nothing can take its place, and its user may have no right to anything beside it.
+    // An existing directory may be a mount point, which cannot be replaced and whose parent may not be
+    // writable, so stage inside it.
     const name = `${basename(path)}.part`;
     const isThere = await requireEmpty(path, 'Name an empty directory, or a new one.', [
       ...HARMLESS_NAMES,
@@ -97,7 +101,7 @@ export class NewDirectory {
     for (const go of this.#onRoom.splice(0)) go();
   }
 
-  /** Whether `room` is to be awaited before more is put here. */
+  /** Whether the caller must await `drained` before it appends more. */
   get isFull(): boolean {
     return (this.#journal?.waiting_bytes ?? 0) > MAX_WAITING_BYTES;
   }
@@ -106,13 +110,15 @@ export class NewDirectory {
     if (this.isFull) await new Promise<void>((resolve) => this.#onRoom.push(resolve));
   }
 
-  /** A snapshot that is in its place stands for all entries below `first`. `format`: of a directory with what it says. */
+  /**
+   * Starts the log at `first`, after a snapshot that is already installed. `format` is the directory format
+   * that the snapshot requires.
+   */
   async begin(first: Entry, format: number): Promise<void> {
     await this.#log.compact(first, format);
     this.#next = first;
   }
 
-  /** Takes the next entry. */
   put(decree: Decree): void {
     const entry = this.#next;
     this.#log.append({ verdict: 'learnt', entry, peer: this.source, decree });
@@ -120,7 +126,7 @@ export class NewDirectory {
     if (this.#next % NOTE_ENTRIES === 0) this.#log.append({ verdict: 'committed', committed: this.#next });
   }
 
-  /** All is there. `used`: the round that the new member takes for spent. */
+  /** Commits all entries and closes the journal. `used` is the round that the new member treats as spent. */
   async finish(used?: Round): Promise<void> {
     const log = this.#log;
     log.append({ verdict: 'committed', committed: this.#next });
@@ -129,7 +135,7 @@ export class NewDirectory {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
-  /** Gives it its name; or what is in it, if the directory was there before. */
+  /** Renames the staging directory, or moves its contents if the target already existed. */
   async keep(): Promise<void> {
     const { part, directory } = this;
     this.#stay();
@@ -138,7 +144,7 @@ export class NewDirectory {
       for (const name of await readdir(part))
         if (name !== basename(identity)) await rename(join(part, name), join(directory, name));
       await disk.syncDirectory(directory);
-      // Without it nothing else is believed.
+      // The identity file comes last, because it makes the directory valid.
       await rename(temporary, identity);
       await rmdir(part);
       await disk.syncDirectory(directory);
@@ -148,7 +154,6 @@ export class NewDirectory {
     }
   }
 
-  /** Nothing comes of it. */
   async giveUp(): Promise<void> {
     await this.#journal?.close().catch(silent);
     await rm(this.part, { recursive: true, force: true });
@@ -156,7 +161,7 @@ export class NewDirectory {
   }
 }
 
-/** Returns whether there is such a directory. */
+/** Returns whether the directory exists. */
 async function requireEmpty(
   path: string,
   advice: string,

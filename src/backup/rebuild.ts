@@ -20,23 +20,26 @@ import { copySnapshotFiles, entryOfName } from '../snapshots/files.js';
 import { NewDirectory } from './new-directory.js';
 import type { Survivor } from './survivor.js';
 
-/** What can be had of a cluster from what is left of it. */
+/** The log that can be reconstructed from the remaining data directories. */
 export interface Remains {
-  /** Whose directory knows most. */
+  /** The source with the highest commit index. */
   readonly best: Survivor;
-  /** All entries below it are known chosen. */
+  /** That commit index. */
   readonly known: Entry;
-  /** What was accepted from there on, in the log's order: of each entry what was accepted last. */
+  /** The decrees from `known` on, in log order; see `acceptedFrom`. */
   readonly accepted: readonly Decree[];
-  /** Who may have chosen more than is here; or the latest ones, if nobody may. */
+  /**
+   * The first set of voters that has no majority among the sources and so may have chosen more; otherwise the
+   * latest voters.
+   */
   readonly voters: readonly number[];
-  /** Those of them whose directories are here. */
+  /** Those of `voters` whose directories are among the sources. */
   readonly present: readonly number[];
-  /** Whether nothing that was ever answered can be missing. */
+  /** Whether the log is certain to contain every acknowledged request. */
   readonly is_all: boolean;
 }
 
-/** Looks at all that is left, and changes nothing. Throws if it isn't of one cluster. */
+/** Combines the sources without modifying them. Throws if they belong to different clusters. */
 export function remainsOf(survivors: readonly Survivor[]): Remains {
   const [first, ...others] = survivors;
   if (first === undefined) throw new RangeError('there is nothing to recover from');
@@ -64,7 +67,10 @@ export function remainsOf(survivors: readonly Survivor[]): Remains {
   };
 }
 
-/** The voters that are known, and those of each change that may have been chosen behind them: they may have gone on. */
+/**
+ * Returns the known voters, then the voters after each accepted change, which may have been chosen and taken
+ * effect.
+ */
 function electoratesOf(known: Membership, accepted: readonly Decree[]): (readonly AgentIndex[])[] {
   const electorates = [known.voters];
   let membership = known;
@@ -92,7 +98,10 @@ function newestMembers(survivors: readonly Survivor[]): Membership {
   return all.reduce((a, b) => (a.no >= b.no ? a : b));
 }
 
-/** Of each entry what is known chosen anywhere, or else what was accepted at the highest round; no-ops where nothing was. */
+/**
+ * For each entry, takes the chosen decree if any source knows it, else the one accepted in the highest round,
+ * else a no-op.
+ */
 function acceptedFrom(first: Entry, survivors: readonly Survivor[]): Decree[] {
   const found: Decree[] = [];
   const states = survivors.map(({ state }) => state);
@@ -107,10 +116,10 @@ function acceptedFrom(first: Entry, survivors: readonly Survivor[]): Decree[] {
 }
 
 /**
- * Makes a new cluster of one member out of what is left of another. Its log goes on behind all of that, sessions and their
- * answers included. Its id, its rounds and its generation are above all that were there, and it gets a name of its own, so that
- * nothing of the old cluster, or of another one that is made of the same, is ever taken for its own. With `has_key` it isn't started
- * without a key: a cluster that had one doesn't come back open.
+ * Creates a single-member cluster that continues the log of the sources, including sessions and their
+ * responses. Its member id, rounds and generation exceed all earlier ones and it gets a new name, so it never
+ * accepts messages from the original cluster or from another rebuild. With `has_key` the node refuses to
+ * start without a key, so that a secured cluster is not restored open.
  */
 export async function rebuild(
   survivors: readonly Survivor[],
@@ -149,7 +158,10 @@ export async function rebuild(
   }
 }
 
-/** What the old cluster has begun to call goes on under its old keys. `entry`: where the new cluster's own log begins. */
+/**
+ * Pending calls keep the idempotency keys of the cluster that started them. `entry` is the first entry of the
+ * new cluster.
+ */
 export function predecessorsOf(
   { identity, state }: Pick<Survivor, 'identity' | 'state'>,
   entry: number,
@@ -158,14 +170,20 @@ export function predecessorsOf(
   return [...(identity.before ?? []), ...(cluster === undefined ? [] : [{ cluster, entry }])];
 }
 
-/** Above all rounds that were spent, and elsewhere each time: rounds make session ids. */
+/**
+ * Returns a round above all spent rounds. It is random because session ids derive from rounds, and must
+ * differ between rebuilds.
+ */
 function roundBeyond(survivors: readonly Survivor[]): Round {
   const spent = Math.max(...survivors.map(({ state }) => Math.max(state.seen, state.proposer.used)), 0);
   const room = Math.max(MAX_ROUND_JUMP - spent, RECOVERED_ROUND_JUMP);
   return roundOf(spent + RECOVERED_ROUND_JUMP + randomInt(Math.ceil(room * RECOVERED_ROUND_SHARE)));
 }
 
-/** The members from now on: a new one, alone. Whatever the log says of others came before. */
+/**
+ * Returns a membership with one new voter, which supersedes every membership in the log. No log entry has its
+ * number; see `isNext` in learner.ts.
+ */
 function aloneAt(address: Address, before: Membership, accepted: readonly Decree[]): Membership {
   const changes = accepted.flatMap((decree) => configurationOf(decree) ?? []);
   const id = Math.max(before.next, ...changes.map(({ list }) => list?.next ?? 0));

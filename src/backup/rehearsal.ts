@@ -21,29 +21,29 @@ import { removeIfEnded } from './broken-off.js';
 import { Halfway, type SecondLife } from './second-life.js';
 import type { Survivor } from './survivor.js';
 
-/** A program gets no more than so many entries behind those that the other one has answered. */
+/** The most entries by which one application may run ahead of the other. */
 const MAX_LEAD_ENTRIES = 4096;
 
 export interface RehearsalOptions {
   readonly backup: Survivor;
-  /** The commands of the new program, and of the one before. */
+  /** The commands of the new and the current version. */
   readonly app: string;
   readonly against: string;
-  /** How long one answer may take. */
+  /** The timeout for one response. */
   readonly timeout_ms: number;
   readonly log: Log;
 }
 
 export interface Rehearsal extends Comparisons {
-  /** Both programs have begun with the state to which the entries below this one led; 0: with none. */
+  /** The entry of the snapshot from which both versions started, or 0 without one. */
   readonly from: Entry;
-  /** The new program goes on from a state that it has saved half-way; absent: it can't save any. */
+  /** Absent if the new version does not save snapshots. */
   readonly second_life?: SecondLife & { readonly asked?: string | undefined };
 }
 
 /**
- * Gives the requests in a backup to two programs on this machine, and compares what they answer. Rejects with the reason if one of them
- * doesn't get to the end.
+ * Replays the requests of a backup against two local applications, and compares their responses. Rejects if
+ * either fails to finish.
  */
 export async function rehearse(options: RehearsalOptions): Promise<Rehearsal> {
   const { backup, app, against, log } = options;
@@ -80,8 +80,8 @@ export async function rehearse(options: RehearsalOptions): Promise<Rehearsal> {
 }
 
 /**
- * The oldest state from which on the program before has decided. Undefined: both programs get the log from its beginning, as its node
- * would give it to them.
+ * Returns the oldest snapshot since the current version became active. Undefined means that both versions
+ * replay the log from the start, as they would on a node.
  */
 async function stateIn({ directory, snapshots, state }: Survivor): Promise<LoadFile | undefined> {
   const { first, deciding } = state.learner;
@@ -93,18 +93,18 @@ async function stateIn({ directory, snapshots, state }: Survivor): Promise<LoadF
   return { entry: entryOfName(name), file: absolutePath(appPath(directory, name)), time_ms, open };
 }
 
-/** The last entry from `from` on that applications answer; undefined: there is none. */
+/** Returns the last executed entry at or after `from`, if any. */
 function lastRequest({ state: { learner } }: Survivor, from: Entry): Entry | undefined {
   for (let entry = learner.committed - 1; entry >= from; entry--)
     if (wasExecuted(learner, entryOf(entry))) return entryOf(entry);
   return undefined;
 }
 
-/** What the program before, 0, and the new one, 1, have answered. */
+/** Compares the responses of the current version (0) and the new version (1). */
 class Answers {
-  /** Answers that the other program has yet to give. */
+  /** Responses that the other version has not yet produced. */
   readonly #waiting = new Map<Entry, string>();
-  /** All entries below these are answered. */
+  /** For each version, the first entry without a response. */
   readonly done: [Entry, Entry];
   compared = 0;
   different = 0;
@@ -140,11 +140,10 @@ interface ProcessPart {
   readonly state: LoadFile | undefined;
   readonly take: (entry: Entry, answer: string) => void;
   readonly fail: (error: Error) => void;
-  /** It has asked for the log. */
+  /** Called when the application requests the log. */
   readonly onAttached?: () => void;
 }
 
-/** One process of a program. */
 function newProcess(
   { program, source, state, take, fail, onAttached = () => undefined }: ProcessPart,
   { timeout_ms: hang_ms, log }: RehearsalOptions,
@@ -156,12 +155,12 @@ function newProcess(
   const process = new AppProcess({
     ...{ command, log, timing: { hang_ms }, source },
     chooseState: () => Promise.resolve(state),
-    // One with a database of its own goes by the saved state, too.
+    // An application with its own database must load the snapshot too.
     mustLoad: () => state !== undefined,
     callbacks: {
       ...NOBODY,
       onAttached,
-      // Nobody else ends the wait for a state.
+      // No other timeout covers saving and loading.
       onBusy: (busy) => {
         clearTimeout(timer);
         const hang = (): void =>
@@ -184,7 +183,7 @@ function newProcess(
   return process;
 }
 
-/** Resolves when both programs have answered the last entry, and a fresh process of the new one what it has saved half-way. */
+/** Runs both versions to the last entry, then a new process of the new version from its halfway snapshot. */
 async function run(
   programs: readonly [AppProgram, AppProgram],
   options: RehearsalOptions,
@@ -225,7 +224,7 @@ async function run(
   });
 }
 
-/** What a program is given beside the log so that it saves its state half-way, if it can. */
+/** Returns the hooks that make an application save a snapshot halfway, if it supports snapshots. */
 function savingHalfway(
   { source, fail }: Pick<ProcessPart, 'source' | 'fail'>,
   halfway: Halfway,
@@ -242,7 +241,7 @@ function savingHalfway(
     halfway
       .save((entry, file) => process().save(entry, file))
       .then(onSaved, (error: unknown) => {
-        // How a program has ended is told better elsewhere.
+        // `onTrouble` reports an exit in more detail.
         if (process().status.state === 'connected')
           fail(new Error(`--app: its state was not saved half-way: ${describeError(error)}`));
       });
@@ -250,7 +249,7 @@ function savingHalfway(
   return { source: { ...source, read }, onAttached };
 }
 
-/** Runs processes until one of them says that all is over. */
+/** Runs processes until `resolve` or `fail` is called, then stops them. */
 async function untilOver(
   begin: (resolve: () => void, fail: (error: Error) => void) => readonly AppProcess[],
 ): Promise<void> {
@@ -266,16 +265,16 @@ async function untilOver(
   }
 }
 
-/** `end`: how the program has ended last. */
+/** `end` describes the application's last exit. */
 function whyNot({ kind, text, entry }: AppProblem, end: string): string {
   if (kind !== 'exited') return text;
   return `the program ${end}${entry === undefined ? '' : ` while entry ${entry.toLocaleString('en')} was unanswered`}`;
 }
 
-/** The log of a backup, as a node would give it to its application. */
+/** Presents the log of a backup as a node presents its log to the application. */
 function sourceOf(backup: Survivor, committed: () => Entry, began_ms: number): AppSource {
   const { learner } = backup.state;
-  // A log of before the clock has no time. Both programs are to be told the same.
+  // The log may predate the cluster time. Both versions must still receive the same time.
   const time_ms = learner.time?.now_ms ?? began_ms;
   return {
     time: { logged: learner.time ?? { began_ms, now_ms: began_ms }, time_ms, obstacle: undefined },
@@ -288,10 +287,10 @@ function sourceOf(backup: Survivor, committed: () => Entry, began_ms: number): A
   };
 }
 
-/** The session that an application gets if it wants one. */
+/** The session id for an application that opens a session. */
 const SESSION = clientId(1);
 
-/** No client is here, and nobody reads. */
+/** A rehearsal has no clients and no reads. */
 const NOBODY: Omit<AppProcessCallbacks, 'onAnswer' | 'onAnswerTooLarge' | 'onTrouble'> = {
   onAttached: () => undefined,
   onDetached: () => undefined,
@@ -299,7 +298,7 @@ const NOBODY: Omit<AppProcessCallbacks, 'onAnswer' | 'onAnswerTooLarge' | 'onTro
   onClientEnded: () => undefined,
   onClientClosed: () => undefined,
   onClientMessage: (connection, { type }) => {
-    // An application may say hello as a client does.
+    // An application may open a session like a client.
     if (type === MessageType.ClientConnectRequest)
       connection.send({ type: MessageType.ClientConn, request: { ...NO_REQUEST, id: SESSION } });
     else connection.refuse('not-allowed', 'this is a rehearsal, in which nobody asks', NO_REQUEST);

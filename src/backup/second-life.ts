@@ -5,11 +5,11 @@ import type { StoredEntry } from '../core/types/record.js';
 import type { LoadFile } from '../net/log/app-files.js';
 import { differenceAt, type Difference } from '../server/app/divergence/response-check.js';
 
-/** How a program goes on that has saved its state, and was begun anew with that. */
+/** The result of saving an application's state and loading it into a new process. */
 export interface SecondLife {
-  /** The state is that to which the entries below this one led. */
+  /** The snapshot covers the entries below this one. */
   readonly at: Entry;
-  /** The first entry that it answers otherwise than if it had just gone on; absent: there is none. */
+  /** The first entry to which the new process responds differently, if any. */
   readonly first?: Lost;
 }
 
@@ -19,22 +19,27 @@ export interface Lost {
   readonly answer: string;
 }
 
-/** So many answers are kept at most, until the fresh process has given its own. */
+/** Limits the responses that are held in memory until the new process produces its own. */
 const MAX_COMPARED_ENTRIES = 100_000;
 
-/** Has a program save its state half-way, and compares what a fresh process answers that begins with that. */
+/**
+ * Takes a snapshot halfway through the log, and compares the responses of a process that loads it with those
+ * of the original process.
+ */
 export class Halfway {
-  /** Entries below this lead to that state. */
+  /** The snapshot covers the entries below this one. */
   readonly at: Entry;
-  /** What the program answers that goes on. */
+  /** The responses of the original process. */
   readonly #answers = new Map<Entry, Difference>();
   #time_ms: number | undefined;
   #open: readonly PendingAction[] | undefined;
   #first: Lost | undefined;
-  /** Whether the program has yet to write its state. */
   is_saving = false;
 
-  /** `state`: with which the program has begun. `last`: the last entry that it answers. */
+  /**
+   * `state` is the snapshot from which the application started, and `last` is the last entry that it
+   * executes.
+   */
   constructor(
     private readonly file: string,
     from: Entry,
@@ -45,7 +50,7 @@ export class Halfway {
     this.#time_ms = state?.time_ms;
   }
 
-  /** The program is given these entries next. */
+  /** Tracks the cluster time in the entries that the application receives next. */
   pass(batch: readonly StoredEntry[]): void {
     for (const { entry, decree } of batch) {
       const { time_ms = 0 } = (entry < this.at && systemEntryOf(decree)) || {};
@@ -53,25 +58,25 @@ export class Halfway {
     }
   }
 
-  /** `save`: has the program write its state to a file. */
+  /** `save` makes the application write its snapshot to a file. */
   async save(save: (entry: Entry, file: string) => Promise<readonly PendingAction[]>): Promise<void> {
     this.is_saving = true;
     this.#open = await save(this.at, this.file);
     this.is_saving = false;
   }
 
-  /** With which the fresh process begins; undefined: the program has saved none. */
+  /** The snapshot for the new process, or undefined if none was saved. */
   get state(): LoadFile | undefined {
     const { at: entry, file } = this;
     return this.#open && { entry, file, time_ms: this.#time_ms, open: this.#open };
   }
 
-  /** What the program has answered that went on. */
+  /** Records a response of the original process. */
   keep(entry: Entry, answer: string): void {
     if (entry >= this.at) this.#answers.set(entry, differenceAt(entry, answer));
   }
 
-  /** What the fresh process has answered. */
+  /** Checks a response of the new process. */
   compare(entry: Entry, answer: string): void {
     const before = this.#answers.get(entry);
     const now = differenceAt(entry, answer);
@@ -79,7 +84,7 @@ export class Halfway {
       this.#first ??= { entry, without: before.answer, answer: now.answer };
   }
 
-  /** Undefined: the program saves no state. */
+  /** Undefined if the application does not save snapshots. */
   get found(): SecondLife | undefined {
     return this.#open && { at: this.at, ...(this.#first && { first: this.#first }) };
   }

@@ -14,31 +14,30 @@ import { readRecords } from '../journal/recover.js';
 import { disk } from '../journal/storage.js';
 import { namesOfSnapshots, readVerifiedSnapshot } from '../snapshots/files.js';
 
-/** How much is read at a time. */
 const STRETCH = { entries: 1024, bytes: 1024 * 1024 };
 
-/** What a data directory, or a backup, says of a cluster. Nothing in it is changed. */
+/** A read-only view of a data directory or a backup. */
 export interface Survivor {
   readonly directory: string;
   readonly identity: Identity;
-  /** As its node would begin. */
+  /** The state with which its node would start. */
   readonly state: AgentState;
-  /** Whole snapshots from its first entry on, oldest first. */
+  /** The valid snapshots from its first entry on, oldest first. */
   readonly snapshots: readonly string[];
-  /** Some of what is known chosen, from `first` on. */
+  /** Reads one batch of committed entries. */
   read(first: Entry, limit?: ReadLimit): Promise<readonly StoredEntry[]>;
-  /** All of it. */
+  /** Reads all committed entries from `first` on. */
   entries(first: Entry): AsyncGenerator<readonly StoredEntry[], void>;
   close(): Promise<void>;
 }
 
-/** Reads a directory to its end, and checks all of it. Refuses one whose node runs. */
+/** Reads and verifies a whole directory. Rejects if its node is running. */
 export async function readSurvivor(
   directory: string,
   onProgress?: (done: number, total: number) => void,
 ): Promise<Survivor> {
   const identity = await readIdentity(directory);
-  // A backup has no node, and may lie where nothing can be written.
+  // No node uses a backup, and it may be on a read-only file system.
   const lock = identity.is_backup ? undefined : await lockDirectory(directory);
   try {
     const members = membersOf(identity);

@@ -10,36 +10,35 @@ import { SnapshotTransfer } from '../server/snapshots/snapshot-transfer.js';
 import { NewDirectory } from './new-directory.js';
 import { readSurvivor } from './survivor.js';
 
-/** Whose log is copied. */
+/** The member from which a backup is taken. */
 export interface Source {
-  /** Where it is reached: perhaps by a name. */
+  /** The address to connect to, which may be a host name. */
   readonly node: Address;
-  /** What is shown there. */
   readonly credentials?: FetchOptions['credentials'];
-  /** By which the others know it. */
+  /** Its address in the membership. */
   readonly address: Address;
-  /** Its id. */
+  /** Its member id. */
   readonly member: number;
-  /** The members that the cluster began with, and those of today. */
+  /** The initial members of the cluster. */
   readonly agents: readonly Address[];
   readonly membership: Membership;
-  /** Its name, if it was rebuilt. */
+  /** The cluster's name, if it was rebuilt. */
   readonly cluster: string | undefined;
-  /** The clusters whose log it goes on with. */
+  /** The clusters whose log this one continues. */
   readonly before?: readonly Predecessor[] | undefined;
-  /** All entries below it are chosen. The backup has them, and perhaps more. */
+  /** The commit index. The backup includes at least the entries below it. */
   readonly committed: Entry;
-  /** The highest that is known. */
+  /** The highest known round. */
   readonly round: Round;
-  /** Whether a leader has said how much there is: otherwise more may have been answered. */
+  /** Whether a leader has confirmed `committed`. Otherwise later entries may have been acknowledged. */
   readonly is_all: boolean;
 }
 
 const silent = (): void => undefined;
 
 /**
- * Copies all that is chosen from a running member into a new directory, and reads it back before that gets its name.
- * Resolves to how many entries it stands for. Rejects, with nothing left, if the log doesn't come whole.
+ * Copies the committed log of a running member into a new directory, and verifies the copy before it gets its
+ * final name. Resolves to its commit index. On failure it leaves no files behind.
  */
 export async function takeBackup(
   source: Source,
@@ -60,7 +59,7 @@ export async function takeBackup(
     await copy.close();
     const found = copy.state.learner.committed;
     if (found !== made.next) throw new Error(`of ${made.next} entries only ${found} can be read back`);
-    // Who had to show something has copied a cluster with a key.
+    // Credentials imply that the cluster has a key.
     if (source.credentials !== undefined) await writeKeyMarker(made.part);
     await made.keep();
     return found;
@@ -71,8 +70,8 @@ export async function takeBackup(
 }
 
 /**
- * Gets all that is missing, over as many streams as it takes: a connection may break, and the member give up what would have come
- * next, as a snapshot has taken its place. Rejects with the reason if a stream brings nothing new.
+ * Fetches the log, reconnecting as often as needed: a connection may break, or the member may compact the
+ * next entries. Rejects if a stream makes no progress.
  */
 async function fill(
   made: NewDirectory,
@@ -89,14 +88,14 @@ async function fill(
   }
 }
 
-/** Resolves to why the stream has ended too soon; undefined: it hasn't. */
+/** Resolves to the reason why the stream ended early, or to undefined if the log is complete. */
 function stream(
   made: NewDirectory,
   { node, credentials, agents, member, committed, ...source }: Source,
   transfer: SnapshotTransfer,
   onProgress: (done: number, total: number) => void,
 ): Promise<string | undefined> {
-  /** What is done with the last part of a snapshot. */
+  /** The processing of the latest snapshot chunk. */
   let taking: Promise<unknown> = Promise.resolve();
   return new Promise((resolve, reject) => {
     const fail = (error: unknown): void => {

@@ -1,4 +1,4 @@
-/** Counts by code, for the status page: what was refused or dropped, and how often. */
+/** Counts refusals and drops by code, for the status page. */
 export class Counters<Code extends string> {
   readonly #counts = new Map<Code, number>();
 
@@ -10,7 +10,7 @@ export class Counters<Code extends string> {
     return this.#counts.get(code) ?? 0;
   }
 
-  /** Every code that was ever counted, in alphabetical order. */
+  /** Returns the counts in alphabetical order of their codes. */
   all(): Readonly<Record<string, number>> {
     return Object.fromEntries([...this.#counts].sort(([a], [b]) => (a < b ? -1 : 1)));
   }

@@ -1,24 +1,30 @@
-/** The widest steps are 1, 2, 5 in each decade; these are finer, so that quantiles are of use, and have those among them. */
+/**
+ * Bucket bounds within a decade. They include the usual 1, 2 and 5, and are finer so that quantiles are
+ * useful.
+ */
 const STEPS = [1, 1.25, 1.6, 2, 2.5, 3.2, 4, 5, 6.4, 8] as const;
 
-/** The shortest flush takes some microseconds; who waits for longer than a minute has given up. */
+/**
+ * The range covers 10 microseconds, about the fastest flush, to over a minute, after which clients have timed
+ * out.
+ */
 const FIRST_EXPONENT = -5;
 const DECADES = 7;
 
-/** The upper ends of the buckets, in seconds; what is above the last one counts in a bucket of its own. */
+/** Upper bounds of the buckets, in seconds. Longer durations go into an overflow bucket. */
 export const BOUNDS_S: readonly number[] = Array.from({ length: DECADES }, (_, decade) =>
   STEPS.map((step) => Number(`${step}e${FIRST_EXPONENT + decade}`)),
 ).flat();
 
 const BOUNDS_MS = Float64Array.from(BOUNDS_S, (bound) => bound * 1000);
 
-/** Durations in buckets. To note one costs a few comparisons, and memory is fixed. */
+/** A histogram of durations, with constant memory and a few comparisons per sample. */
 export class Durations {
   readonly counts = new Float64Array(BOUNDS_MS.length + 1);
   count = 0;
   sum_ms = 0;
 
-  /** So many things took so long. */
+  /** Records `times` samples of this duration. */
   note(duration_ms: number, times = 1): void {
     const bucket = bucketOf(duration_ms);
     this.counts[bucket] = (this.counts[bucket] ?? 0) + times;
@@ -26,7 +32,7 @@ export class Durations {
     this.sum_ms += duration_ms * times;
   }
 
-  /** Counts what another one has counted, too. */
+  /** Merges another histogram into this one. */
   add(other: Durations): void {
     for (const [bucket, count] of other.counts.entries())
       this.counts[bucket] = (this.counts[bucket] ?? 0) + count;
@@ -34,7 +40,7 @@ export class Durations {
     this.sum_ms += other.sum_ms;
   }
 
-  /** About the shortest duration that this share (0 to 1) of all doesn't exceed, in milliseconds; null if there were none. */
+  /** Estimates the quantile `share` (0 to 1) in milliseconds. Returns null without samples. */
   quantile_ms(share: number): number | null {
     if (this.count === 0) return null;
     const wanted = share * this.count;
@@ -57,7 +63,7 @@ export class Durations {
   }
 }
 
-/** The first bucket whose end isn't below the duration. */
+/** Returns the first bucket whose upper bound is at least the duration. */
 function bucketOf(duration_ms: number): number {
   let low = 0;
   let high = BOUNDS_MS.length;

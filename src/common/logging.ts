@@ -1,25 +1,30 @@
 import { withoutSecrets } from './secrets.js';
 import { TokenBucket } from './token-bucket.js';
 
-/** How much a line matters: `warn` is something to look at, `error` that the node stops. */
+/** `warn` needs an operator's attention; `error` means that the node stops. */
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
-/** The figures of a line, by name; units stand last in the names. */
+/** The structured fields of a log line. Names end with their unit. */
 export type LogDetails = Readonly<Record<string, string | number | boolean>>;
 
-/** Where a room's lines go. `code` is stable and greppable, `text` is a sentence for people. */
+/** Writes a log line. `code` is stable and searchable; `text` is a human-readable sentence. */
 export type Log = (level: LogLevel, code: string, text: string, details?: LogDetails) => void;
 
-/** Longest piece of foreign text in a line of the log: enough to recognise it, too little to fill a disk with. */
+/** Limits untrusted text in a log line: enough to recognize it, too little to fill a disk. */
 const MAX_QUOTED_LENGTH = 300;
 
-/** Lines of one code that may come at once, and per second after that: a flood must not become a flood of lines. */
+/** The rate limit for each log code, so that a flood of input does not flood the log. */
 const BURST_LINES = 5;
 const LINES_PER_S = 1;
 
-/** Control, format, surrogate and separator characters: what could move a terminal's cursor or fake a line. */
+/**
+ * Control, format, surrogate and separator characters, which could move a terminal's cursor or forge a line.
+ */
 const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Cs}\p{Zl}\p{Zp}]/gu;
 
-/** Foreign text made fit for a terminal and a log line: no secrets, unprintable characters as `\u{…}`, and cut to a length. */
+/**
+ * Sanitizes untrusted text for a terminal or log: redacts secrets, truncates it, and escapes unprintable
+ * characters as `\u{…}`.
+ */
 export function printable(text: string, max_length = MAX_QUOTED_LENGTH): string {
   const shown = withoutSecrets(text);
   const cut = shown.length > max_length ? `${shown.slice(0, max_length)}…` : shown;
@@ -36,9 +41,9 @@ function printableDetails(details: LogDetails): LogDetails {
 }
 
 /**
- * A log for what strangers cause: every string is made printable, and each code has its own limited rate. What was
- * held back is counted, and the next line of that code says how many (`held_back`). Codes are the program's own,
- * so the number of buckets is bounded.
+ * Wraps a log for events that untrusted input can cause. It sanitizes all strings and limits the rate of each
+ * code. The next line with that code reports the number of suppressed lines as `held_back`. Codes are
+ * constants, so the number of buckets is bounded.
  */
 export function limitedLog(log: Log, now_ms: () => number): Log {
   const rates = new Map<string, { bucket: TokenBucket; held_back: number }>();

@@ -1,10 +1,10 @@
-/** How much may happen: `burst` at once, and `per_s` each second on average. */
+/** Allows `burst` events at a time, and `per_s` events per second on average. */
 export interface Rate {
   readonly burst: number;
   readonly per_s: number;
 }
 
-/** Lets things happen at a limited rate. The clock, in milliseconds, is handed in and must not go back. */
+/** A rate limiter. `now_ms` must be monotonic. */
 export class TokenBucket {
   readonly #rate: Rate;
   readonly #now_ms: () => number;
@@ -19,8 +19,8 @@ export class TokenBucket {
   }
 
   /**
-   * Whether one more may happen now; if so, it is counted. Something that counts for `tokens` may happen as soon as one is
-   * there, and what follows waits for longer.
+   * Takes `tokens` if at least one is available, and returns whether it did. The balance may become negative,
+   * which delays later events.
    */
   take(tokens = 1): boolean {
     const now_ms = this.#now_ms();

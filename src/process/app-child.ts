@@ -4,13 +4,16 @@ import type { AppPipes } from './app-pipes.js';
 import { errorCode } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
 
-/** How long an application has between SIGTERM and SIGKILL: enough to close files, short beside a failover. */
+/** The time between SIGTERM and SIGKILL: enough to close files, but short compared with a failover. */
 export const STOP_GRACE_MS = 2000;
 
-/** How long the output of a process that is gone is read on: what it wrote is in the pipe already. */
+/** How long output is still read after the process has exited. Its own output is already in the pipe. */
 const OUTPUT_DRAIN_MS = 1000;
 
-/** If this program ends without stopping what it runs, that ends too. One listener for all: the platform warns of many. */
+/**
+ * Kills the remaining children when this process exits. They share one listener, because Node.js warns about
+ * many.
+ */
 const living = new Set<() => void>();
 const endAll = (): void => {
   for (const end of living) end();
@@ -20,24 +23,27 @@ export interface AppChildOptions {
   readonly file: string;
   readonly args: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** A word of `env` by which those are known that leave the process group: they end, too, if this node is killed. */
+  /**
+   * An entry of `env` that identifies descendants outside the process group, so that `AppGuard` kills them
+   * too.
+   */
   readonly mark?: string;
   readonly grace_ms: number;
-  /** What it prints goes there; they are taken over. */
+  /** The output pipes, of which `AppChild` takes ownership. */
   readonly pipes: AppPipes;
-  /** One more open file that it inherits. */
+  /** An additional descriptor for the child to inherit. */
   readonly inherited?: number;
   readonly log: Log;
   /**
-   * The process and its group are gone, or it could not be started; `reason` says which. `code`: with which it ended by itself.
-   * Called exactly once.
+   * Called exactly once, when the process and its group have exited or could not be started. `code` is the
+   * exit code, unless a signal ended it.
    */
   readonly onGone: (reason: string, code: number | undefined) => void;
 }
 
 /**
- * One run of an application's program, in a process group of its own, so that what it starts dies with it. Standard
- * input is empty; what it prints goes to the log.
+ * One run of an application, in its own process group so that its descendants are killed with it. By default
+ * its standard input is empty and its output is logged.
  */
 export class AppChild {
   readonly #options: AppChildOptions;
@@ -65,12 +71,12 @@ export class AppChild {
     this.#watch(this.#process);
   }
 
-  /** The process id, which is also its group's; undefined if it could not be started. */
+  /** The process id and process group id, or undefined if the start failed. */
   get pid(): number | undefined {
     return this.#process?.pid;
   }
 
-  /** Asks the whole group to end, and makes it end after the grace. */
+  /** Sends SIGTERM to the group, and SIGKILL after the grace period. */
   terminate(): void {
     if (this.#terminating || this.#gone) return;
     this.#terminating = true;
@@ -82,7 +88,6 @@ export class AppChild {
     }, this.#options.grace_ms);
   }
 
-  /** Ends the whole group at once. */
   kill(): void {
     if (this.#gone) return;
     this.#terminating = true;
@@ -91,12 +96,10 @@ export class AppChild {
     if (this.#reason !== undefined) this.#finish();
   }
 
-  /** Stops the whole group where it is. */
   freeze(): void {
     this.#signal('SIGSTOP');
   }
 
-  /** Has it go on. */
   thaw(): void {
     this.#signal('SIGCONT');
   }
@@ -107,7 +110,7 @@ export class AppChild {
       const stdio = inherited === undefined ? pipes.stdio : [...pipes.stdio, inherited];
       return spawn(file, args, { env, detached: true, stdio });
     } catch (error) {
-      // Some failures, such as too long a command, are thrown instead of being told as an event.
+      // `spawn` throws some errors, such as E2BIG, instead of emitting them.
       this.#reason = startFailure(error);
       queueMicrotask(() => this.#finish());
       return undefined;
@@ -117,7 +120,7 @@ export class AppChild {
   #watch(child: ChildProcess): void {
     const { pipes } = this.#options;
     const look = (): void => {
-      // Within the grace, those that it started may end by themselves: the pipes close when the last of them has.
+      // Descendants may exit during the grace period. The pipes close when the last one has exited.
       if (this.#reason !== undefined && (!this.#terminating || this.#killed || pipes.over)) this.#finish();
     };
     pipes.show(child, look);
@@ -141,7 +144,7 @@ export class AppChild {
     this.#guard.dismiss();
     living.delete(this.#onOwnExit);
     if (living.size === 0) process.removeListener('exit', endAll);
-    // A descendant that left the group may hold the pipes open for ever.
+    // A descendant that left the group may keep the pipes open indefinitely.
     setTimeout(() => this.#options.pipes.cut(), OUTPUT_DRAIN_MS).unref();
     this.#options.onGone(this.#reason ?? 'ended', this.#code);
   }
@@ -152,7 +155,7 @@ export class AppChild {
     try {
       process.kill(-pid, signal);
     } catch {
-      // Nobody of the group is left, which is what was wanted.
+      // The group has already exited.
     }
   }
 }

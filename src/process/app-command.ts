@@ -6,37 +6,40 @@ import { printable } from '../common/logging.js';
 import { changedByShell, joinWords, shellSign, splitWords, withShell } from './shell-words.js';
 
 export interface CommandOptions {
-  /** The command, as it would be written in a shell. */
+  /** The command in shell syntax. */
   readonly command: string;
-  /** By which flag it was given, if not by `--app`; `--call pay=` if the command follows at once. */
+  /**
+   * The flag to name in messages, by default `--app`. It ends with `=` if the command follows directly, as in
+   * `--call pay=`.
+   */
   readonly flag?: string;
   /**
-   * Programs that come with paxosd, for `--app kvapp`: name → the words that run it, such as
-   * `[process.execPath, '/…/kvapp.js']`. Used when PATH holds no program of that name, as in a checkout.
+   * Bundled programs such as `kvapp`, by name, with the arguments that run them. They are used if PATH has no
+   * such program, as in a checkout.
    */
   readonly ownCommands: Readonly<Record<string, readonly string[]>>;
-  /** The versions of their rules, by the same names. */
+  /** The application versions of `ownCommands`. */
   readonly ownVersions?: Readonly<Record<string, string>>;
-  /** The folder that holds the launchers of paxosd's programs, if there is one; the last on the child's PATH. */
+  /** The directory with the launchers of the bundled programs, if any. It is appended to the child's PATH. */
   readonly binFolder?: string | undefined;
   /** The environment that the child inherits. */
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
-/** A command ready to be run without a shell, or what is wrong with it and what to do. */
+/** A command that can run without a shell, or an error message with a remedy. */
 export type CheckedCommand =
   | {
       readonly ok: true;
       readonly file: string;
       readonly args: readonly string[];
-      /** What the application may get otherwise than it was meant. */
+      /** A warning that the application may receive an argument differently than intended. */
       readonly note?: string;
     }
   | { readonly ok: false; readonly text: string };
 
 /**
- * Splits an `--app` command as a shell would and finds its program, without running it (spec.md, "Applications").
- * The same check serves for a clear refusal when a node starts and before each start of the application.
+ * Splits a command as a shell would and locates its program, without running it (spec.md, "Applications"). It
+ * runs when the node starts, to fail early, and before each start of the application.
  */
 export async function checkCommand(options: CommandOptions): Promise<CheckedCommand> {
   const { command, flag = '--app' } = options;
@@ -53,7 +56,7 @@ export async function checkCommand(options: CommandOptions): Promise<CheckedComm
   const found = await findProgram(program, options);
   const sign = shellSign(command);
   if (sign !== undefined) {
-    // Programs of ours have a name here only.
+    // A shell would not find a bundled program by its name.
     const isOurs = typeof found !== 'string' && found.length > 1;
     const line = isOurs ? command.replace(program, () => joinWords(found)) : command;
     const text = `no shell runs the command, so ${printable(sign)} would do nothing; have one run it:`;
@@ -66,7 +69,7 @@ export async function checkCommand(options: CommandOptions): Promise<CheckedComm
   return { ok: true, file, args: [...ownArgs, ...args], ...(changed !== undefined && { note }) };
 }
 
-/** Where a program is and what it is to be called with, or what is wrong with it. */
+/** Returns the absolute path of a program with its leading arguments, or an error message. */
 export async function findProgram(
   program: string,
   options: CommandOptions,
@@ -84,16 +87,16 @@ export async function findProgram(
 }
 
 /**
- * Python as it has to be here, unless the environment says otherwise: what is printed is shown at once, and not lost at
- * the end; and texts are hashed alike in each life, so that a set has one order.
+ * Defaults for Python: unbuffered output appears immediately and is not lost at exit, and a fixed hash seed
+ * gives sets the same order in every run.
  */
 const HELPFUL = { PYTHONUNBUFFERED: '1', PYTHONHASHSEED: '0' };
 
 const OWN_SECRETS: ReadonlySet<string> = new Set(['PAXOSD_KEY_FILE', 'PAXOSD_CLIENT']);
 
-/** The node's environment, as programs get it that it runs. */
+/** Returns the part of the node's environment that its children inherit. */
 export function inheritedEnvironment(options: CommandOptions): Record<string, string | undefined> {
-  // The node's own secrets stay with it; and the application speaks plain text with its node.
+  // Children must not get the node's credentials. The application connects to its node in plain text.
   const own = Object.entries(options.env).filter(([name]) => !OWN_SECRETS.has(name));
   return { ...Object.fromEntries(own), PATH: searchPath(options) };
 }
@@ -111,12 +114,12 @@ export function childEnvironment(
   };
 }
 
-/** What the application's arguments end with: the flags of the reference implementation. */
+/** The flags of the reference implementation, which are appended to the application's arguments. */
 export function listenerFlags(listener: Address): readonly string[] {
   return [`-paxos_addr=${listener.address}`, `-paxos_port=${listener.port}`];
 }
 
-/** The words of a command, or what is wrong with it. */
+/** Returns the words of a command, or an error message. */
 export function splitCommand(command: string): readonly string[] | string {
   if (command.includes('\0')) return 'the command holds a NUL character';
   try {
@@ -139,7 +142,7 @@ async function findOnPath(program: string, path: string): Promise<string | undef
   return undefined;
 }
 
-/** Why `file` can't be run, as far as can be told without running it; undefined if nothing speaks against it. */
+/** Returns the reason why `file` cannot be executed, if one is detectable without running it. */
 async function faultOf(file: string): Promise<string | undefined> {
   try {
     const found = await stat(file);

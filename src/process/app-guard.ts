@@ -3,8 +3,9 @@ import { errorCode } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
 
 /**
- * Reads a process group and a mark, and ends both when its input ends: the node is dead and took its end of the pipe with it. Marked processes
- * may start others while they are looked for, so that goes on until none is left.
+ * Reads a process group id and a process tag, and waits for the end of its input, which means that the node
+ * has died. It then kills the group and all tagged processes, repeating the search because they may fork
+ * meanwhile. BusyBox grep does not search past a NUL byte, so it needs the slower variant with `tr`.
  */
 export const GUARD_SCRIPT = `
 if printf 'a\\000b' | grep -qF b; then
@@ -30,14 +31,14 @@ read -r group && read -r mark && {
 }`;
 
 /**
- * Ends the application of a node that can't do so itself any more, as `kill -9` or the system's want of memory ended
- * it. Without this an application that is busy just then lives on beside the next one, on the same files and ports.
- * It is a shell that does nothing but wait, out of reach of what is signalled to the node's own group.
+ * Kills the application if the node dies from SIGKILL or the OOM killer. Otherwise a busy application would
+ * keep running beside its successor, on the same files and ports. The guard is an idle shell outside the
+ * node's process group, so signals to that group do not reach it.
  */
 export class AppGuard {
   readonly #shell: ChildProcess;
 
-  /** To be made before the application is started, so that no moment is left in between. */
+  /** Create the guard before starting the application, so that it is never unguarded. */
   constructor(log: Log) {
     this.#shell = spawn('/bin/sh', ['-c', GUARD_SCRIPT], {
       cwd: '/',
@@ -53,14 +54,14 @@ export class AppGuard {
   }
 
   /**
-   * From now on the process group `group` ends with this process, however that ends; and so does whoever has `mark`, such as `NAME=7f3a`, in its
-   * environment. Empty: there is no mark.
+   * Registers the process group to kill, and an environment entry such as `NAME=7f3a` that tags further
+   * processes. `mark` may be empty.
    */
   watch(group: number, mark: string): void {
     this.#shell.stdin?.write(`${group}\n${mark}\n`);
   }
 
-  /** The group is gone, and its number may soon be another's. */
+  /** Stops the guard after the group has exited, because its id may be reused. */
   dismiss(): void {
     this.#shell.kill('SIGKILL');
   }

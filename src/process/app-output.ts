@@ -2,17 +2,17 @@ import type { Readable } from 'node:stream';
 import { printable, type Log } from '../common/logging.js';
 import { TokenBucket } from '../common/token-bucket.js';
 
-/** Longest line of an application's output that is shown whole: more than people read, little to keep. */
+/** Longer lines of an application's output are truncated. */
 const MAX_OUTPUT_LINE_LENGTH = 1000;
 
-/** Lines of output shown at once, and per second after that. An application that floods must not fill the log. */
+/** The rate limit for output lines, so that an application cannot flood the log. */
 const BURST_OUTPUT_LINES = 200;
 const OUTPUT_LINES_PER_S = 100;
 
 /**
- * Shows what an application writes, line by line, in the log: cut to a length, fit for a terminal, and at a limited
- * rate. All of it is read, so that a chatty application never blocks on its own output; what isn't shown is counted.
- * `call`: the name of the call whose program this is instead.
+ * Logs an application's output line by line: truncated, sanitized and rate-limited. It always reads the
+ * stream, so the application never blocks on its output, and counts suppressed lines. `call` names the call
+ * if the process belongs to one.
  */
 export function showOutput(stream: Readable, name: 'stdout' | 'stderr', log: Log, call?: string): void {
   const bucket = new TokenBucket({
@@ -42,7 +42,7 @@ export function showOutput(stream: Readable, name: 'stdout' | 'stderr', log: Log
   const lines = new LineCutter(MAX_OUTPUT_LINE_LENGTH, onLine);
   stream.setEncoding('utf8');
   stream.on('data', (chunk: string) => lines.push(chunk));
-  // A pipe that breaks has no more to show; the process's own end is reported elsewhere.
+  // A broken pipe only ends the output; the exit of the process is reported elsewhere.
   stream.on('error', () => undefined);
   stream.once('close', () => {
     lines.end();
@@ -50,7 +50,10 @@ export function showOutput(stream: Readable, name: 'stdout' | 'stderr', log: Log
   });
 }
 
-/** Cuts text into lines, keeping at most one character more than `max_length` of each: then it shows as cut. */
+/**
+ * Splits text into lines. It keeps `max_length` + 1 characters of each, so that `printable` marks the
+ * truncation.
+ */
 class LineCutter {
   #line = '';
   readonly #max_length: number;

@@ -16,27 +16,28 @@ const closeFile = promisify(close);
 
 const NAMES = ['stdout', 'stderr'] as const;
 
-/** What becomes of what a process prints, and what it gets to read. */
+/** Redirections of a child's standard streams. */
 export interface PipeUse {
-  /** Takes over what the process writes; absent: the log shows it. */
+  /** Consumes the output. By default it is logged. */
   readonly take?: (stream: Readable, name: 'stdout' | 'stderr') => void;
-  /** The open file that is its standard input, and is taken over; absent: that is empty. */
+  /**
+   * The descriptor for standard input, of which `AppPipes` takes ownership. By default the input is empty.
+   */
   readonly input?: number;
 }
 
-/** The two ends of a pipe, as descriptors. */
 interface Pipe {
   readonly reading: number;
   readonly writing: number;
 }
 
 /**
- * What an application prints, on its way to the log. It writes to real pipes, as in a shell: what the platform makes
- * for a child are sockets, which can't be opened by name, and programs made for containers log to `/dev/stdout`.
+ * The output pipes of a child process. Node.js would create sockets, which cannot be opened by name, but
+ * programs written for containers log to `/dev/stdout`. These are therefore real pipes, as in a shell.
  */
 export class AppPipes {
   readonly #use: Required<Pick<PipeUse, 'take'>> & PipeUse;
-  /** None: the system has none to give, and the platform's sockets have to do. */
+  /** Empty if pipes could not be created; the sockets of Node.js are then used. */
   readonly #pipes: readonly Pipe[];
   #streams: Readable[] = [];
   #open = 0;
@@ -46,7 +47,7 @@ export class AppPipes {
     this.#pipes = pipes;
   }
 
-  /** Never rejects. What it gives is to be used up by `show`, or dropped. */
+  /** Never rejects. The caller must call either `show` or `drop` on the result. */
   static async open(log: Log, use: PipeUse = {}): Promise<AppPipes> {
     try {
       return new AppPipes(log, use, await openPipes());
@@ -57,24 +58,24 @@ export class AppPipes {
     }
   }
 
-  /** What the child is to be started with. */
+  /** The `stdio` option for `spawn`. */
   get stdio(): (IOType | number)[] {
     const [out = 'pipe', err = 'pipe'] = this.#pipes.map(({ writing }) => writing);
     return [this.#use.input ?? 'ignore', out, err];
   }
 
-  /** Whether nobody can write any more, and all that was written has been shown. */
+  /** Whether all writers have closed the pipes and all output has been read. */
   get over(): boolean {
     return this.#open === 0;
   }
 
-  /** Shows what `child` writes, now that it has been started; `onOver` is called when `over`. */
+  /** Starts reading the output of `child`. Calls `onOver` when `over` becomes true. */
   show(child: ChildProcess, onOver: () => void): void {
     const own = this.#pipes.map(
       ({ reading }) => new Socket({ fd: reading, readable: true, writable: false }),
     );
     this.#closeAll([...this.#pipes.map(({ writing }) => writing), this.#use.input]);
-    // Where descriptors are scarce the platform makes none, and reports that as the child's error.
+    // Node.js creates no streams when descriptors run out, and reports that as an error of the child.
     const platforms = [child.stdout, child.stderr].filter((stream) => stream instanceof Readable);
     this.#streams = own.length > 0 ? own : platforms;
     this.#open = this.#streams.length;
@@ -87,12 +88,12 @@ export class AppPipes {
     }
   }
 
-  /** Reads no further: somebody who isn't the application any more may keep the other ends for ever. */
+  /** Stops reading, because a descendant may keep the write ends open indefinitely. */
   cut(): void {
     for (const stream of this.#streams) stream.destroy();
   }
 
-  /** There is no child to write anything. */
+  /** Closes the descriptors when no child was started. */
   drop(): void {
     this.#closeAll([...this.#pipes.flatMap(({ reading, writing }) => [reading, writing]), this.#use.input]);
   }
@@ -103,7 +104,10 @@ export class AppPipes {
   }
 }
 
-/** A pipe for each of NAMES. They have names in the file system for a moment: the platform has no other way to them. */
+/**
+ * Creates a pipe for each of `NAMES`. Node.js has no pipe(2), so they briefly exist as FIFOs in the file
+ * system.
+ */
 async function openPipes(): Promise<Pipe[]> {
   const folder = await mkdtemp(join(tmpdir(), 'paxosd-app-'));
   const opened: number[] = [];
@@ -117,7 +121,7 @@ async function openPipes(): Promise<Pipe[]> {
     await run('mkfifo', ['-m', '600', ...paths]);
     const pipes: Pipe[] = [];
     for (const path of paths) {
-      // In this order neither waits for the other.
+      // In this order neither open blocks.
       const reading = await openEnd(path, constants.O_RDONLY | constants.O_NONBLOCK);
       pipes.push({ reading, writing: await openEnd(path, constants.O_WRONLY) });
     }

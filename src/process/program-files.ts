@@ -3,17 +3,20 @@ import { open, readdir, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, extname, join, relative } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 
-/** A folder with more isn't one program, but a collection: it would take long to read, and change for other reasons. */
+/**
+ * A larger directory is not a single program: it would be slow to read, and would change for unrelated
+ * reasons.
+ */
 const MAX_FILES = 2000;
 const MAX_BYTES = 64n * 1024n * 1024n;
 
-/** For so long files are looked at before others of the node have their turn. */
+/** The longest time for which the scan blocks the event loop. */
 const SLICE_MS = 1;
 
-/** Names that are looked at in search of them. */
+/** The most directory entries that a scan examines. */
 const MAX_NAMES = 20_000;
 
-/** Languages whose programs are run as files: what runs them, and how the files end. */
+/** The interpreters and file extensions of languages whose programs are run from files. */
 const LANGUAGES: readonly { readonly run_by: RegExp; readonly endings: readonly string[] }[] = [
   { run_by: /^(?:python|pypy)[\d.]*$/, endings: ['py', 'pyw', 'pyz'] },
   {
@@ -40,57 +43,62 @@ const ENDINGS: ReadonlySet<string> = new Set(LANGUAGES.flatMap(({ endings }) => 
 
 export const SHELL = /^(?:ba|da|k|z|a|fi)?sh$/;
 
-/** The program of a shell runs others, which may be written in anything. */
+/** A shell script may run programs in any language. */
 const SHELL_ENDINGS = new Set(['sh', 'bash', 'zsh', 'ksh', 'fish']);
 
-/** What is written while an application runs, and what each machine has its own of: none of it says which program runs. */
+/** Files that are written at run time or differ between machines, and so do not identify the program. */
 const NO_PROGRAM = /\.(?:db3?|sqlite3?|wal|log|out|pid|sock|lock|tmp|pyc|pem|key|crt|client)$/i;
 
-/** A folder that holds one of these is a virtual environment, or the data directory of a node. */
+/** These names identify a virtual environment or a node's data directory. */
 const SIGNS_OF_OTHERS = new Set(['pyvenv.cfg', 'conda-meta', 'identity.json']);
 
 const PASSED_OVER = new Set(['node_modules', '__pycache__']);
 
-/** What the first bytes say of a file that is no text, and no program by its name. */
+/** Magic numbers of executables and databases. */
 const HEADS = {
   binary: ['\x7fELF', '\xcf\xfa\xed\xfe', '\xca\xfe\xba\xbe'],
   data: ['SQLite format 3\0'],
 };
 
-/** A file of a program. */
 export interface ProgramFile {
-  /** Seen from the folder of the program. */
+  /** Relative to the program's directory. */
   readonly name: string;
   readonly path: string;
   readonly stats: BigIntStats;
 }
 
-/** What a word of a command names, as far as that may decide what the application answers. */
+/** The files behind a command argument that can affect the application's responses. */
 export interface Named {
-  /** Where it is, without links on the way. */
+  /** The path with symbolic links resolved. */
   readonly path: string;
-  /** How the word counts itself: a folder may have another name on each machine. */
+  /**
+   * The argument as it enters the version digest. Empty for a directory, whose name may differ between
+   * machines.
+   */
   readonly word: string;
   readonly files: readonly ProgramFile[];
-  /** Whether an interpreter runs it; otherwise it may be settings. */
+  /** True if an interpreter runs it; otherwise it may be a configuration file. */
   readonly is_program: boolean;
-  /** Whether there was too much to read all that belongs to it. */
+  /** Whether the scan exceeded a limit, so that `files` is incomplete. */
   readonly is_cut: boolean;
 }
 
-/** What runs programs of other files, such as `python3`. */
+/** Whether `name` is an interpreter such as `python3`. */
 export function isInterpreter(name: string): boolean {
   return LANGUAGES.some(({ run_by }) => run_by.test(name));
 }
 
-/** The file that the first word of a command is to run, if it isn't there; undefined: it is, or that can't be told. */
+/** Returns the script that an interpreter command names, if it is known not to exist. */
 export function missingProgram([interpreter = '', file = '']: readonly string[]): string | undefined {
   const language = LANGUAGES.find(({ run_by }) => run_by.test(basename(interpreter)));
   const is_program = language?.endings.includes(extname(file).slice(1)) === true;
   return is_program && !existsSync(file) ? file : undefined;
 }
 
-/** What is at `path`, for a command that is run in `cwd`; undefined: nothing that tells one program from another. */
+/**
+ * Collects the files at `path` for a command that runs in `cwd`. Returns undefined if they do not identify a
+ * program.
+ */
 export async function namedBy(path: string, cwd: string): Promise<Named | undefined> {
   try {
     const there = await realpath(path);
@@ -98,17 +106,18 @@ export async function namedBy(path: string, cwd: string): Promise<Named | undefi
     if (stats.isDirectory()) return await folderAt(there, await realpath(cwd));
     return stats.isFile() ? await fileAt(path, { name: basename(path), path: there, stats }) : undefined;
   } catch {
-    // What this process can't read may be there for the application's user: such a program needs a name by hand.
+    // The application's user may be able to read files that this process cannot. Such a program needs
+    // `--app-version`.
     return undefined;
   }
 }
 
 async function folderAt(path: string, cwd: string): Promise<Named | undefined> {
-  // An application may write what it likes into the folder in which it runs.
+  // An application may write arbitrary files into its working directory.
   const isAround = !relative(path, cwd).startsWith('..');
   const files = await filesIn(path, (name) => (isAround ? isProgram(name, ENDINGS) : !NO_PROGRAM.test(name)));
   if (files === undefined) return { path, word: '', files: [], is_program: false, is_cut: true };
-  // A folder without programs holds the application's data.
+  // A directory without programs contains the application's data.
   if (!files.some(({ name }) => isProgram(name, ENDINGS))) return undefined;
   return { path, word: '', files, is_program: true, is_cut: false };
 }
@@ -129,7 +138,10 @@ function isProgram(name: string, endings: ReadonlySet<string>): boolean {
   return endings.has(extname(name).slice(1));
 }
 
-/** The endings of the files that belong to a program of this kind, or what else a file is. */
+/**
+ * Returns the extensions of the files that belong to this kind of program, or the kind of file if it is not a
+ * script.
+ */
 async function kindOf({
   name,
   path,
@@ -163,13 +175,16 @@ async function headOf(path: string): Promise<string> {
   }
 }
 
-/** All files in a folder and below whose names are wanted, in one order everywhere; undefined: they are too many. */
+/**
+ * Lists the matching files below a directory in a deterministic order. Returns undefined if they exceed a
+ * limit.
+ */
 async function filesIn(
   folder: string,
   isWanted: (name: string) => boolean,
 ): Promise<readonly ProgramFile[] | undefined> {
   const files: ProgramFile[] = [];
-  // A link may lead back to where it stands.
+  // Symbolic links may form a cycle.
   const linked = new Set([inodeOf(await stat(folder, { bigint: true }))]);
   const folders = [''];
   let names = 0;
@@ -210,8 +225,8 @@ function inodeOf({ dev, ino }: BigIntStats): string {
 }
 
 /**
- * Of a file that its folder has just listed: the system has it at hand, and answers in a twentieth of the time that a promise takes,
- * which counts while the node begins to lead.
+ * A synchronous stat. The directory was just listed, so the inode is cached and this is 20 times faster than
+ * a promise, which matters while the node becomes leader.
  */
 function statNow(path: string): BigIntStats | undefined {
   try {
@@ -221,7 +236,7 @@ function statNow(path: string): BigIntStats | undefined {
   }
 }
 
-/** The same order everywhere, whatever the language of the machine is. */
+/** Independent of the locale. */
 function byName(a: { readonly name: string }, b: { readonly name: string }): number {
   return a.name < b.name ? -1 : 1;
 }

@@ -27,7 +27,7 @@ Exit codes: 0 whole, 1 failed or damaged, 2 wrong usage.`;
 
 const DEFAULT_TIMEOUT_MS = 2_000;
 
-/** Between two looks for a leader while one is being elected. */
+/** The polling interval while a leader is being elected. */
 const LOOK_MS = 250;
 
 interface BackupFlags extends AsFlag {
@@ -37,7 +37,7 @@ interface BackupFlags extends AsFlag {
   readonly timeoutMs: number;
 }
 
-/** `paxosd backup`: copies all that a cluster has chosen. */
+/** Adds `paxosd backup`. */
 export function addBackup(program: Command): void {
   const backup = program
     .command('backup')
@@ -84,7 +84,7 @@ async function checked(directory: string): Promise<string> {
   return `whole: all entries below ${entries}, ${of}${lacking}\n`;
 }
 
-/** Asks a member about its log, and the leader how long that is by now. */
+/** Gets the description of the log from a member, and the current commit index from the leader. */
 async function sourceAt(
   { ask, timeoutMs: timeout_ms, acceptLoss }: BackupFlags,
   credentials: Credentials | undefined,
@@ -111,15 +111,15 @@ async function sourceAt(
 }
 
 interface Logs {
-  /** As the member that was asked knows it. */
+  /** From the member that is backed up. */
   readonly own: LogDescription;
-  /** As the leader does; undefined: none answers. */
+  /** From the leader, or undefined if none responds. */
   readonly newest?: LogDescription;
-  /** Why there is none. */
+  /** The reason why `newest` is undefined. */
   readonly why: string;
 }
 
-/** Asks a member, and whom it takes for the leader, until one leads or the time is over. */
+/** Polls a member and its leader until a leader is confirmed or the timeout expires. */
 async function leadersLog(
   node: Address,
   timeout_ms: number,
@@ -144,7 +144,9 @@ async function leadersLog(
   }
 }
 
-/** Whether a node leads, and hears a majority: one that is cut off may take itself for the leader for a moment. */
+/**
+ * Whether a node is the leader and reaches a majority. A partitioned leader may not have stepped down yet.
+ */
 async function leads(
   node: Address,
   timeout_ms: number,
@@ -156,7 +158,7 @@ async function leads(
   return leader === self && may_fail >= 0;
 }
 
-/** What a copy would have, and how to have it all the same. */
+/** Describes the possible loss in a backup without a leader, and how to accept it. */
 function outlook({ committed }: LogDescription, why: string): string {
   return (
     `only a leader knows all that was answered, and ${why}: a copy of this member may lack answers.\n` +

@@ -38,7 +38,7 @@ The directories stay as they are.
 ${AFTERWARDS}
 Exit codes: 0 made, 1 failed or not done, 2 wrong usage.`;
 
-/** Stands in a command for the key file of a cluster that had one, where nobody has named it. */
+/** The placeholder in the printed command if the cluster needs a key and `--key` was not given. */
 const UNKNOWN_KEY = 'KEY';
 
 interface RebuildFlags {
@@ -50,7 +50,7 @@ interface RebuildFlags {
   readonly insecure?: true;
 }
 
-/** `paxosd restore` and `recover`: make a new cluster of a backup, or of what is left of an old one. */
+/** Adds `paxosd restore` and `paxosd recover`. */
 export function addRebuilding(program: Command): void {
   const restore = program
     .command('restore')
@@ -102,7 +102,7 @@ function withFlags(command: Command, examples: string): Command {
   return addFolderFlags(command).addHelpText('after', examples);
 }
 
-/** Whoever has mistyped a name is helped by no word about votes. */
+/** Reports a mistyped path plainly, where `readIdentity` would warn about lost votes. */
 export function requireDirectory(path: string, what: string, advice: string): void {
   if (existsSync(identityPath(path))) return;
   const why = existsSync(path) ? `${path} is ${what}` : `there is no ${path}`;
@@ -147,7 +147,7 @@ async function make(
   );
 }
 
-/** What may be lost, and how to go on. */
+/** Describes the possible loss, and how to accept it. */
 function outlook({ known, accepted, voters, present }: Remains): string {
   const missing = voters.filter((voter) => !present.includes(voter));
   const end = known + accepted.length;

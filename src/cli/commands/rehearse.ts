@@ -27,7 +27,7 @@ interface RehearseFlags {
   readonly timeoutMs: number;
 }
 
-/** `paxosd rehearse`: what a new version of a program answers otherwise, before anybody meets it. */
+/** Adds `paxosd rehearse`, which compares two application versions before a deployment. */
 export function addRehearse(program: Command): void {
   program
     .command('rehearse')
@@ -53,7 +53,7 @@ export function addRehearse(program: Command): void {
     });
 }
 
-/** What the programs write is shown; all else is in the result. */
+/** Prints only the applications' output; the result covers all other events. */
 const log: Log = (_level, code, text) => {
   if (code === 'app-output') standardError.write(`${text}\n`);
 };
@@ -66,7 +66,7 @@ function textOf(found: Rehearsal, against: string, app: string): string {
   return `${beginning}"${app}" ${describe(found, against, app)}\n${textOfSecondLife(found, app)}`;
 }
 
-/** What a program loses that saves its state and loads it again. */
+/** Describes a failed snapshot round trip. */
 function textOfSecondLife({ second_life }: Rehearsal, app: string): string {
   const { at = 0, first, asked = '' } = second_life ?? {};
   if (first === undefined) return '';

@@ -13,11 +13,14 @@ import { applyRequest, type RequestLookup } from '../collections/sessions.js';
 import type { AgentState } from '../state/state.js';
 import type { LearnerState, Notice } from '../state/learner-state.js';
 
-/** What became of an entry when it was folded. */
+/** The result of applying an entry. */
 export interface Folded {
   readonly entry: Entry;
   readonly decree: Decree;
-  /** `new`: executed here. `executed`: a duplicate of that entry. `forgotten`: skipped. `no-op`: nothing to do. */
+  /**
+   * `new`: executed at this entry. `executed`: a duplicate of an earlier entry. `forgotten`: skipped.
+   * `no-op`: not a request.
+   */
   readonly verdict: RequestLookup | { readonly kind: 'no-op' };
 }
 
@@ -27,17 +30,17 @@ export function isCommitted(agent: Learning, entry: Entry): boolean {
   return entry < agent.learner.committed;
 }
 
-/** Whether an entry is known chosen, in memory or not. */
+/** Whether an entry is known to be chosen, even if it is no longer in memory. */
 export function isKnownChosen(agent: Learning, entry: Entry): boolean {
   return isCommitted(agent, entry) || agent.learner.chosen.has(entry);
 }
 
-/** Whether nobody here can say any more what an entry holds: it was compacted, and is in snapshots only. */
+/** Whether an entry was compacted, so that its decree is no longer available. */
 export function isCompacted(agent: Learning, entry: Entry): boolean {
   return entry < agent.learner.first;
 }
 
-/** Whether an entry has to be loaded from the journal before anything can be said about it. */
+/** Whether an entry's decree must first be loaded from the journal. */
 export function mustBeLoaded(agent: Learning, entry: Entry): boolean {
   return entry < agent.learner.retained && !isCompacted(agent, entry) && agent.loaded?.entry !== entry;
 }
@@ -52,12 +55,15 @@ export function wasExecuted(learner: LearnerState, entry: Entry): boolean {
   return entry < learner.committed && !learner.skipped.has(entry);
 }
 
-/** Whether an entry counts as passed over since it ends the application. */
+/** Whether the log marks an entry as skipped because it crashes the application. */
 export function isPassedOver({ skips }: Pick<LearnerState, 'skips'>, entry: Entry): boolean {
   return skips.some((skip) => skip.entry === entry);
 }
 
-/** Takes a decree as chosen. Two different ones for an entry are the end of all safety: the agent stops. */
+/**
+ * Records a chosen decree. A second, different decree for the same entry is a safety violation and stops the
+ * agent.
+ */
 export function learnChosen(learner: LearnerState, entry: Entry, decree: Decree): void {
   if (entry < learner.retained) return;
   const known = learner.chosen.get(entry);
@@ -68,8 +74,9 @@ export function learnChosen(learner: LearnerState, entry: Entry, decree: Decree)
 }
 
 /**
- * A notice arrived. It counts from the owner of its round only, and not below the promise; what was accepted at that
- * very round below its index is chosen (spec.md, "Learning and catch-up").
+ * Handles a commit notification. It is valid only from the owner of its round, and not below the promised
+ * round. Entries below its index that were accepted in exactly that round are chosen (spec.md, "Learning and
+ * catch-up").
  */
 export function onNotice(agent: Learning, out: Outbox, notice: Notice): void {
   const { promised } = agent.acceptor;
@@ -89,7 +96,7 @@ export function onNotice(agent: Learning, out: Outbox, notice: Notice): void {
   markAccepted(agent, goesOn ? before.committed : learner.committed);
 }
 
-/** Marks what was accepted at the notice's round, from `first` up to its index. */
+/** Applies the commit notification to the accepted entries from `first` up to its index. */
 function markAccepted(agent: Learning, first: Entry): void {
   const { learner, acceptor } = agent;
   if (learner.notice === undefined) return;
@@ -103,7 +110,9 @@ function markAccepted(agent: Learning, first: Entry): void {
   }
 }
 
-/** An acceptance is chosen if the notice of its very round, from its owner, covers its entry. */
+/**
+ * Marks an accepted entry as chosen if the commit notification covers it and has the same round and owner.
+ */
 export function markIfNoticed(agent: Learning, entry: Entry): void {
   const { learner, acceptor } = agent;
   const { notice } = learner;
@@ -115,7 +124,7 @@ export function markIfNoticed(agent: Learning, entry: Entry): void {
   learnChosen(learner, entry, acceptance.decree);
 }
 
-/** Moves the commit index over everything chosen without a hole, folding each entry. */
+/** Advances the commit index over consecutive chosen entries, and applies each. */
 export function advance(learner: LearnerState): Folded[] {
   const folded: Folded[] = [];
   for (;;) {
@@ -140,7 +149,7 @@ function fold(learner: LearnerState, entry: Entry, decree: Decree): Folded['verd
   return verdict;
 }
 
-/** The time never goes back, whatever was logged. */
+/** The cluster time is monotonic, even if a later entry has an earlier time. */
 function foldTime(learner: LearnerState, decree: Decree): void {
   const own = systemEntryOf(decree);
   if (own === undefined) return;
@@ -150,7 +159,7 @@ function foldTime(learner: LearnerState, decree: Decree): void {
   learner.time = { ...time, now_ms: Math.max(time.now_ms, time_ms) };
 }
 
-/** What an entry says of the cluster itself counts if it is the next one of its kind; rivals of it count for nothing. */
+/** Applies a configuration entry. Of several entries with the same number, only the first takes effect. */
 function foldConfiguration(learner: LearnerState, entry: Entry, decree: Decree): void {
   const said = configurationOf(decree);
   const { membership, configured } = learner;
@@ -158,7 +167,7 @@ function foldConfiguration(learner: LearnerState, entry: Entry, decree: Decree):
   const { no, list, app, skip, cluster, format } = said;
   const isRival = no === configured && mutants.last_change_counts;
   if (isRival || isNext(learner, no)) {
-    // An agent that begins with later members knows them from elsewhere, and has yet to read all else.
+    // An added member starts with a later membership, but still needs the other fields of earlier entries.
     if (isRival || no > membership.no) {
       const changed = list === undefined ? { ...membership, no } : changeMembers(membership, list);
       if (changed === undefined) return;
@@ -183,14 +192,17 @@ function isNext({ configured, membership }: LearnerState, no: number): boolean {
   return no > configured && no <= membership.no + 1;
 }
 
-/** The entry `at` says that nobody executes `skip`. That it was said once is enough: applications have gone on since. */
+/**
+ * Records that the entry `at` marks `skip` as skipped. This is permanent, because applications have continued
+ * without it.
+ */
 function passOver(learner: LearnerState, skip: Entry, at: Entry): void {
   if (skip >= at || isPassedOver(learner, skip)) return;
   learner.skips = [...learner.skips, { entry: skip, at }];
   if (skip >= learner.first) learner.skipped.add(skip);
 }
 
-/** Forgets chosen entries that lie far behind the commit index; the journal has them. */
+/** Evicts entries far below the commit index from memory. They remain in the journal. */
 export function evict(agent: Pick<AgentState, 'learner' | 'acceptor'>): void {
   const { learner, acceptor } = agent;
   while (
@@ -211,7 +223,7 @@ function evictFirst({ learner, acceptor }: Pick<AgentState, 'learner' | 'accepto
   learner.retained = entryOf(entry + 1);
 }
 
-/** The journal is to hold nothing below `first` any more: nothing is told of it from now on. */
+/** Records that the journal is being compacted below `first`. The agent no longer serves those entries. */
 export function compact(agent: Pick<AgentState, 'learner' | 'acceptor'>, first: Entry): void {
   const { learner } = agent;
   assertInvariant(first <= learner.committed, 'only what is committed is compacted', { first });
