@@ -69,7 +69,7 @@ import { newProposer } from './state/proposer-state.js';
 import { newElection } from './state/election-state.js';
 import { newCatchup } from './state/catchup-state.js';
 
-/** An agent with an empty log. Recovery folds the journal's records into it with `recover` before `start`. */
+/** Creates an agent with an empty log. Replay the journal into it with `recover` before the `start` event. */
 export function newAgent(config: AgentConfig): AgentState {
   return {
     config,
@@ -92,22 +92,23 @@ export function newAgent(config: AgentConfig): AgentState {
 }
 
 /**
- * Whether an agent knows members that its log doesn't name yet. An added agent has no vote among the members that it
- * begins with. An agent that rebuilds a cluster votes there, alone, and has all of the log before it starts.
+ * Whether the agent starts with a membership that its log does not contain yet. This is true of an added
+ * agent, which is not a voter in its initial membership. An agent that rebuilds a cluster is the only voter
+ * there, and has the complete log before it starts.
  */
 function startsWithLaterMembers({ joined, self }: AgentConfig): boolean {
   return joined !== undefined && joined.no > 0 && !joined.voters.includes(self) && !mutants.members_of_later;
 }
 
-/** Puts a new agent where a compacted journal begins: behind a snapshot. */
+/** Initializes a new agent at the start of a compacted journal, from the snapshot that precedes it. */
 export function restore(agent: AgentState, facts: JournalSummary, snapshot: Snapshot): void {
   restoreLog(agent, facts, snapshot);
   restoreResponses(agent, snapshot.answers);
 }
 
 /**
- * The protocol as a function: takes an event, changes the state, returns what is to be done, in order. Throws an
- * `InvariantError` if the program itself is wrong; then nothing of the step may leave the agent.
+ * The protocol as a function: handles one event, updates the state and returns the effects in execution
+ * order. Throws `InvariantError` on an internal bug; no effect of that step may then be executed.
  */
 export function step(agent: AgentState, event: Event): Effect[] {
   const before = watermarks(agent);
@@ -121,7 +122,8 @@ export function step(agent: AgentState, event: Event): Effect[] {
   }
   if (agent.learner.membership !== membership) {
     out.push({ type: 'members' });
-    // A leader that was alone has told nobody that it leads; other voters hear of it as they are asked for their promises.
+    // A leader that was the only member has sent no heartbeats yet. If the voters changed, `renewLeadership`
+    // sends one.
     if (agent.learner.membership.generation === membership.generation) sendHeartbeat(agent, out);
     if (isForgotten(agent)) out.push({ type: 'removed' });
   }
@@ -207,7 +209,7 @@ function onFetched(agent: AgentState, out: Outbox, event: Event & { type: 'fetch
   if (agent.proposer.candidate !== undefined) agent.proposer.candidate.progress = true;
 }
 
-/* --- messages of other agents ---------------------------------------------------------------------------------- */
+/* --- peer messages -------------------------------------------------------------------------------------- */
 
 function onMessage(agent: AgentState, out: Outbox, event: Event & { type: 'message' }): void {
   const { from, message } = event;
@@ -244,7 +246,8 @@ function dispatch(agent: AgentState, out: Outbox, from: AgentIndex, message: Pee
 
 function receivePrepare(agent: AgentState, out: Outbox, from: AgentIndex, m: Prepare): void {
   const isNew = compareToPromise(agent.acceptor.promised, m.round, from) === 'above';
-  // If all had promised among voters that only a dead leader knew, nobody could stand there, nor among those before.
+  // Catch up before promising. If every agent had promised in a membership that only a dead leader knew, no
+  // agent could be elected in that membership or in an earlier one.
   if (isNew && hasNewerGeneration(agent, m)) {
     catchup.onNewerMembership(agent, out, from);
     return out.ignore(
@@ -273,7 +276,7 @@ function receivePromise(agent: AgentState, out: Outbox, from: AgentIndex, m: Pro
   catchup.onPeerCommitted(agent, out, from, m.committed);
 }
 
-/** Whether the voters have changed more often than is known here. */
+/** Whether the message carries a generation of voters that this agent has not applied yet. */
 function hasNewerGeneration(
   { learner }: AgentState,
   { generation = 0 }: { readonly generation?: number },
@@ -281,7 +284,10 @@ function hasNewerGeneration(
   return generation > learner.membership.generation && !mutants.promised_unread;
 }
 
-/** Whether two agents may stand at one round: the number of voters decides which agent owns a round. */
+/**
+ * Whether two agents may campaign in the same round. Round ownership depends on the number of voters, so this
+ * is possible once the voters have changed.
+ */
 function roundsMayCollide(
   { learner }: AgentState,
   { generation = 0 }: { readonly generation?: number },
@@ -289,7 +295,7 @@ function roundsMayCollide(
   return Math.max(generation, learner.membership.generation) > 0;
 }
 
-/** Only a Nack for an outstanding round counts; one without `promised` means nothing beyond naming a leader. */
+/** Only a Nack for an active round counts. A Nack without `promised` only identifies a leader. */
 function receiveNack(agent: AgentState, out: Outbox, from: AgentIndex, m: Nack): void {
   if (mutants.nack_confirms_probe && isLeadershipCheck(m.entry)) return reads.onCheckResponse(agent, from, m);
   const { candidate, reign } = agent.proposer;
@@ -304,7 +310,7 @@ function receiveNack(agent: AgentState, out: Outbox, from: AgentIndex, m: Nack):
   agent.seen = higher(agent.seen, m.promised);
   const { agents, self } = agent.config;
   const namesOther = m.leaderaddress !== '' && !names(m, nameOf(agents, self));
-  // The sender has promised this very agent's next round.
+  // The sender has promised this agent's own next round.
   if (m.promised === candidate?.round && reign !== undefined) return;
   if (m.promised === reign?.round && m.round > 0 && candidate === undefined && roundsMayCollide(agent, m)) {
     stepDown(agent, out, 'its round is promised to another agent');
@@ -318,7 +324,10 @@ function receiveNack(agent: AgentState, out: Outbox, from: AgentIndex, m: Nack):
   proposer.countAgainst(candidate, from);
 }
 
-/** A Nack tells of a higher promise. If it names no leader, prepare above that promise at once; else wait for that leader. */
+/**
+ * Handles a Nack that reports a higher promise. If it names another leader, waits for that leader; otherwise
+ * starts an election above that promise immediately.
+ */
 function onDeposed(agent: AgentState, out: Outbox, namesOther: boolean): void {
   stepDown(agent, out, 'another agent has promised a higher round');
   if (namesOther) out.setTimer('leader', agent.config.leader_timeout_ms);
@@ -345,7 +354,7 @@ function receiveAcceptRequest(agent: AgentState, out: Outbox, from: AgentIndex, 
 
 function receiveHeartbeat(agent: AgentState, out: Outbox, from: AgentIndex, m: Heartbeat): void {
   const { agents, self } = agent.config;
-  // Its sender may have come while this agent was away.
+  // The sender may have joined while this agent was offline.
   if (hasNewerGeneration(agent, m)) catchup.onNewerMembership(agent, out, from);
   if (!names(m, nameOf(agents, from))) {
     if (m.question !== undefined && names(m, nameOf(agents, self)))
@@ -355,11 +364,13 @@ function receiveHeartbeat(agent: AgentState, out: Outbox, from: AgentIndex, m: H
   const { promised } = agent.acceptor;
   switch (compareToPromise(promised, m.round, from)) {
     case 'below':
-      // A literal peer sends no round; from the owner of the promise its Heartbeat counts all the same.
+      // A peer that implements only the original specification sends no round. Its Heartbeat counts if it
+      // owns the promise.
       if (m.round === 0 && promised.owner === from) return leaderSeen(agent, out, from);
       return sendNack(agent, out, from, m);
     case 'taken':
-      // This agent would never follow a leader at that round: the leader has to go on at a round above.
+      // This agent can never follow the sender in this round, so the Nack makes the sender move to a higher
+      // one.
       if (m.round > 0 && roundsMayCollide(agent, m)) return sendNack(agent, out, from, m);
       return out.ignore('foreign-heartbeat', 'a Heartbeat is at a round promised to another agent', { from });
     case 'above':
@@ -373,40 +384,49 @@ function receiveHeartbeat(agent: AgentState, out: Outbox, from: AgentIndex, m: H
 }
 
 /**
- * Whether the cluster can do without this agent, which was removed. Until the others have a leader among themselves it serves as
- * before: they may need it to elect one.
+ * Whether this removed agent is no longer needed. It keeps serving until the new voters have elected a
+ * leader, because they may need it for that election.
  */
 function isRemovalComplete({ learner, config }: AgentState, { generation = 0 }: Heartbeat): boolean {
   const { membership } = learner;
   return memberAt(membership, config.self)?.role === 'gone' && generation >= membership.generation;
 }
 
-/** Whether this agent was removed long ago, as its own log says. */
+/** Whether the agent's own log shows that it was removed and is no longer listed even as `gone`. */
 export function isForgotten({ learner, config }: Pick<AgentState, 'learner' | 'config'>): boolean {
   return isRemoved(learner.membership, config.self);
 }
 
-/* --- what others of this node say ------------------------------------------------------------------------------- */
+/* --- local events --------------------------------------------------------------------------------------- */
 
-/** Lets others lead on while this agent gets what they have compacted: they know it. */
+/**
+ * The peer has compacted entries that this agent is missing. Steps down so that another agent can lead during
+ * the transfer.
+ */
 function onSnapshotOffered(agent: AgentState, out: Outbox, peer: AgentIndex): void {
   if (agent.catchup.source !== peer) return;
   agent.catchup.installs = true;
   stepDownAndWait(agent, out, 'its peers have compacted the entries that it is missing');
 }
 
-/** A snapshot tells less than the notices of a leader say: an agent that takes one over doesn't lead, and its try ends. */
+/**
+ * An agent that installs a snapshot must not lead or campaign: its commit notifications would vouch for
+ * decrees that the snapshot does not identify.
+ */
 function onInstalled(agent: AgentState, out: Outbox, snapshot: Snapshot): void {
   stepDownAndWait(agent, out, 'it is installing a snapshot');
   agent.catchup.installs = false;
   const { deciding, skips } = agent.learner;
   install(agent, snapshot);
-  // First, as the answers of the snapshot hold.
+  // This may discard cached responses, so it runs before those of the snapshot are restored.
   application.onLogged(agent, out, { deciding, skips });
   restoreResponses(agent, snapshot.answers);
 }
 
-/** The others' applications may do better: all others have had their time to stand before this agent does again. */
+/**
+ * Steps down because another node's application may be healthy, and waits long enough for the others to
+ * campaign first.
+ */
 function onAppFailed(agent: AgentState, out: Outbox, reason: string): void {
   if (election.ownRound(agent) === undefined || election.isAlone(agent)) return;
   stepDown(agent, out, reason);
@@ -414,7 +434,10 @@ function onAppFailed(agent: AgentState, out: Outbox, reason: string): void {
   out.setTimer('leader', leader_timeout_ms + 2 * election_wait_ms);
 }
 
-/** Tells clients that wait for a leader what is in the way. An agent that may not take part also forgets its leader. */
+/**
+ * Fails waiting clients with the reason why the node is not ready. An agent that is barred from taking part
+ * also forgets its leader.
+ */
 function onObstacle(agent: AgentState, out: Outbox, obstacle: NotReadyReason | undefined): void {
   agent.obstacle = obstacle;
   if (obstacle === undefined) {
@@ -430,7 +453,7 @@ function onObstacle(agent: AgentState, out: Outbox, obstacle: NotReadyReason | u
   refuseWaiting(agent, out, obstacle.text);
 }
 
-/* --- timers ---------------------------------------------------------------------------------------------------- */
+/* --- timers --------------------------------------------------------------------------------------------- */
 
 function onTimer(agent: AgentState, out: Outbox, timer: TimerName): void {
   switch (timer) {
@@ -466,9 +489,12 @@ function onTimer(agent: AgentState, out: Outbox, timer: TimerName): void {
   }
 }
 
-/* --- what follows from any event ------------------------------------------------------------------------------- */
+/* --- after every event ---------------------------------------------------------------------------------- */
 
-/** Consequences that no single handler owns: overtaken tries and reigns, the commit index, the next proposals. */
+/**
+ * Work shared by all handlers: ends overtaken campaigns and terms, advances the commit index and proposes
+ * queued values.
+ */
 function afterEvent(agent: AgentState, out: Outbox): void {
   const { proposer: state } = agent;
   if (state.candidate && proposer.isOvertaken(agent, state.candidate.round)) {

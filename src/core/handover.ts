@@ -19,9 +19,9 @@ import { runsActiveVersion } from './state/versions.js';
 import { outranks } from './types/round.js';
 
 /**
- * Handing over (spec.md, "Leadership transfer"): a leader that is to stop finishes what it has proposed, and calls another
- * agent to stand at once. The election itself decides the result: this only says when to stand, and which candidate not
- * to refuse.
+ * Starts a leadership transfer (spec.md, "Leadership transfer"): the leader finishes its proposals and then
+ * asks the successor to start an election immediately. The election decides the result. A transfer only
+ * determines when the successor campaigns, and exempts it from leader stickiness.
  */
 export function begin(agent: AgentState, out: Outbox, successor?: AgentIndex): void {
   const { config, proposer, election, learner } = agent;
@@ -37,29 +37,33 @@ export function begin(agent: AgentState, out: Outbox, successor?: AgentIndex): v
   out.setTimer('hand-over', config.leader_timeout_ms);
 }
 
-/** Whether this agent leads, has answered all that it had taken up, and takes up nothing new until it is told to. */
+/** Whether this leader has responded to all admitted requests and proposes nothing until it is resumed. */
 export function isQuiesced(agent: AgentState): boolean {
   const { handover } = agent.election;
   return isHandingOver(agent) && handover?.to === undefined && handover?.finished === true;
 }
 
 /**
- * Another version of the application takes over between requests: when this agent takes up none, as it waits for that or doesn't run
- * the version that decides. Anything else is logged as long as no successor is called.
+ * Whether a configuration entry may be proposed now. A version cutover must fall between requests, so the
+ * leader must be quiesced or not run the active version. Other configuration entries are allowed unless a
+ * transfer is in progress.
  */
 export function mayConfigure(agent: AgentState, { app, skip }: ConfigurationEntry): boolean {
-  // A client may have been told what came of it.
+  // A client may already have received the response to that entry.
   if (skip !== undefined && hasExecuted(agent, skip) && !mutants.skip_past_executed) return false;
   if (app?.from === undefined) return !isHandingOver(agent);
   return isQuiesced(agent) || !runsActiveVersion(agent) || mutants.version_taken_in_between;
 }
 
-/** Nobody is to lead in this agent's place after all. */
+/** Cancels a transfer that has no successor yet, so that the leader resumes proposing. */
 export function resume(agent: AgentState): void {
   if (isHandingOver(agent) && agent.election.handover?.to === undefined) agent.election.handover = undefined;
 }
 
-/** What follows from any event: nothing is in flight any more, or another agent leads after this one. */
+/**
+ * Runs after every event. Advances the transfer once nothing is in flight, and ends it once the next leader
+ * is known.
+ */
 export function advance(agent: AgentState, out: Outbox): void {
   const { handover } = agent.election;
   if (handover === undefined) return;
@@ -73,12 +77,12 @@ export function advance(agent: AgentState, out: Outbox): void {
   }
 }
 
-/** Whether all that was proposed is chosen. */
+/** Whether all proposals are chosen. */
 function isFinished(reign: LeaderState): boolean {
   return reign.in_flight.size === 0 && isSettled(reign);
 }
 
-/** Whether anybody waits for an answer that this agent can still give. */
+/** Whether any client waits for a response that this agent can still produce. */
 function hasPendingResponses({ clients }: AgentState): boolean {
   const { answers, reads } = clients;
   return answers.waiters.size > 0 || reads.probe !== undefined || reads.asked.size > 0;
@@ -89,7 +93,8 @@ function finish(agent: AgentState, out: Outbox): void {
   if (handover === undefined) return;
   agent.election.handover = { ...handover, finished: true };
   if (handover.to !== undefined) allowSuccessor(agent, out, handover.to);
-  // Nothing else tells the others now how much is chosen, and clients wait until another version has all of that.
+  // Followers have no other way to learn the commit index now, and clients wait until the new version has
+  // executed up to it.
   sendHeartbeat(agent, out);
   if (handover.to === undefined) out.push({ type: 'finished' });
 }
@@ -101,8 +106,9 @@ function end(agent: AgentState, out: Outbox, leader: AgentIndex): void {
 }
 
 /**
- * A leader timeout is over. If an application owes answers for so long, no client waits for it that could be served
- * elsewhere; but a leader whose proposals aren't chosen, or whose successor doesn't come, goes on in its reign.
+ * Handles the transfer timeout. If only application responses are outstanding, the transfer proceeds without
+ * them, so that clients that another node could serve are not delayed. If proposals are not chosen or the
+ * successor did not take over, the leader resumes its term.
  */
 export function onTimer(agent: AgentState, out: Outbox): void {
   const { handover } = agent.election;
@@ -117,12 +123,15 @@ export function onTimer(agent: AgentState, out: Outbox): void {
   end(agent, out, agent.config.self);
 }
 
-/** The leader calls its successor. Every agent that hears it lets the successor stand, and the successor does so at once. */
+/**
+ * Handles a Heartbeat that names a successor. The successor starts an election immediately, and the other
+ * agents allow it to.
+ */
 export function onTransferHeartbeat(agent: AgentState, out: Outbox, from: AgentIndex, m: Heartbeat): void {
   const successor = agentIndex((m.successor ?? 0) - 1);
   const { config, proposer, obstacle } = agent;
   const isMeant = successor === config.self;
-  // Its try is under way: the call was only said again.
+  // A retransmission: the campaign has already started.
   if (isMeant && proposer.candidate !== undefined && outranks(proposer.candidate.round, m.round)) return;
   onLeaderAlive(agent, out, from, m);
   if (!isMeant) return allowSuccessor(agent, out, successor);

@@ -14,9 +14,15 @@ import * as proposer from './safety/proposer.js';
 import type { Outbox } from './state/outbox.js';
 import type { AgentState } from './state/state.js';
 
-/** How tries and reigns begin and end, with all that hangs on them (spec.md, "Elections and leadership" and "Liveness"). */
+/**
+ * Starts and ends campaigns and leadership terms, with their timers and client state (spec.md, "Elections and
+ * leadership" and "Liveness").
+ */
 
-/** A Heartbeat or AcceptRequest at a round not below the promise: its sender leads, and says what is chosen. */
+/**
+ * Handles a Heartbeat or AcceptRequest whose round is not below the promise: follows its sender and processes
+ * its commit notification.
+ */
 export function onLeaderAlive(
   agent: AgentState,
   out: Outbox,
@@ -49,9 +55,9 @@ function announceCampaign(agent: AgentState, out: Outbox, text: string): void {
 }
 
 /**
- * The voters have changed: their leader stands again, above itself and among those of today, and leads on meanwhile.
- * First it says what is chosen, since an agent promises nothing among voters that it hasn't read of (spec.md, "Completing
- * a change").
+ * After a change of voters, the leader campaigns in a higher round among the new voters and keeps leading
+ * meanwhile. It sends its commit index first, because an agent does not promise in a membership that it has
+ * not applied (spec.md, "Completing a change").
  */
 export function renewLeadership(agent: AgentState, out: Outbox): void {
   if (!election.isOutdated(agent) || agent.proposer.candidate !== undefined) return;
@@ -59,13 +65,13 @@ export function renewLeadership(agent: AgentState, out: Outbox): void {
   sendHeartbeat(agent, out);
   proposer.startCampaign(agent, out);
   announceCampaign(agent, out, 'voters changed; starting an election among the new voters');
-  // It may be the only one, and has promised already.
+  // As the only voter, it has already promised the new round.
   if (election.isAlone(agent)) endTermForRenewal(agent, out);
 }
 
 /**
- * The own acceptor has promised the round that follows: this reign is over. What clients wait for goes on in the next one, which
- * begins as soon as that promise is durable.
+ * Ends the term because the local acceptor has promised this agent's next round. Pending client requests
+ * carry over to the next term, which starts once that promise is durable.
  */
 export function endTermForRenewal(agent: AgentState, out: Outbox): void {
   agent.election.renews = agent.proposer.reign?.round;
@@ -146,7 +152,7 @@ export function sendHeartbeat(agent: AgentState, out: Outbox): void {
     ...successor,
     ...(generation > 0 && { generation }),
   });
-  // Clients wait while a successor is called: what is lost is said again soon.
+  // Clients wait during a transfer, so a lost Heartbeat is repeated sooner.
   out.setTimer(
     'heartbeat',
     isCalling ? Math.min(config.heartbeat_ms, config.retransmit_ms) : config.heartbeat_ms,
@@ -161,7 +167,10 @@ export function onCampaignTimer(agent: AgentState, out: Outbox): void {
   election.scheduleCampaignTimeout(agent, out);
 }
 
-/** The leader looks at itself: standing still for two timeouts, it gives way; lacking only old entries, it asks anew. */
+/**
+ * A leader that has stalled steps down. If it is only missing entries from before its term, it campaigns
+ * again immediately.
+ */
 export function onProgressTimer(agent: AgentState, out: Outbox): void {
   const { reign } = agent.proposer;
   if (reign === undefined) return;

@@ -1,44 +1,48 @@
 import type { ClientId } from '../core/types/ids.js';
 import type { After } from './ports.js';
 
-/** A group waits no longer than this for clients that come back. In one data centre an answer and the next request take less. */
+/**
+ * Longest time that a group waits for returning clients. Within one data centre, a response and the next
+ * request take less.
+ */
 export const MAX_GATHER_MS = 2;
 
-/** A group with this many requests doesn't wait: the group costs little beside its requests. */
+/** A group with this many requests does not wait, because its fixed cost is already amortized. */
 const MAX_GATHERED = 64;
 
-/** The weight of the latest group in the estimate of how many clients come back. */
+/** Weight of the latest group in the moving average of returning clients. */
 const WEIGHT = 1 / 4;
 
 /**
- * Whether the next group is worth waiting for. Most clients ask, wait for the answer and ask again. Without a pause they
- * come apart into two parts of which one always waits while the other is served: each gets half the groups, and every
- * group costs each node a write, a flush and two datagrams, however few requests it holds. So the leader watches which
- * clients ask again right after an answer. Where most do, it waits for as many before it begins the next group.
+ * Decides whether delaying the next group is worthwhile. Most clients send their next request as soon as they
+ * get a response. Without a delay they split into two sets, one waiting while the other is served. Each set
+ * gets half of the groups, and every group costs each node a write, a flush and two datagrams, however small
+ * it is. So the leader tracks which clients return right after a response and, if most do, waits for the
+ * expected number before it starts the next group.
  */
 export class Batching {
-  /** The clients whose requests are in the group under way, and in the one that was chosen last. */
+  /** The clients with requests in the group in flight, and in the last chosen group. */
   #in_flight = new Set<ClientId>();
   #answered = new Set<ClientId>();
   #requests = 0;
-  /** How many of the answered clients came back. */
+  /** How many clients of the last chosen group have returned. */
   #returned = 0;
-  /** The part of the answered clients that has come back lately. */
+  /** Moving average of the share of clients that return. */
   #share = 0;
   #chosen_ms = -Infinity;
 
-  /** A request has come, and waits for the next group. */
+  /** A request has arrived and waits for the next group. */
   onArrival(client: ClientId, now_ms: number): void {
     if (this.#answered.size > 0 && now_ms - this.#chosen_ms < MAX_GATHER_MS && this.#answered.delete(client))
       this.#returned++;
   }
 
-  /** The request leaves with the group that is under way from now on. */
+  /** A request is sent with the group that is now in flight. */
   onSent(client: ClientId): void {
     if (++this.#requests <= MAX_GATHERED) this.#in_flight.add(client);
   }
 
-  /** The group that was under way is chosen: its clients are being answered. */
+  /** The group in flight is chosen, and its clients are getting their responses. */
   chosen(now_ms: number): void {
     const expected = this.#returned + this.#answered.size;
     if (expected > 0) this.#share += (this.#returned / expected - this.#share) * WEIGHT;
@@ -52,7 +56,7 @@ export class Batching {
     this.#chosen_ms = now_ms;
   }
 
-  /** How many milliseconds the next group waits for more requests; 0: not at all. */
+  /** How long the next group should wait for more requests; 0 to start it now. */
   wait_ms(now_ms: number): number {
     const wanted = Math.round(this.#share * (this.#returned + this.#answered.size));
     if (this.#returned >= wanted) return 0;
@@ -61,26 +65,26 @@ export class Batching {
 }
 
 /**
- * How long proposals wait at most: for the leader's own disk to take the group that they ride with, and for what has left
- * before them to be chosen. Longer than good disks and a good network take, and short enough that a quorum of others decides
- * without a disk that is slow, and that a far network is kept full. Learnt entries wait as long for the next vote, to be
- * flushed along with it.
+ * Longest time that proposals wait for the leader's disk to start their group and for earlier proposals to be
+ * chosen. It is longer than healthy disks and networks need. It is short enough that the other voters can
+ * form a quorum without a slow leader disk, and that a high-latency network stays busy. Learned entries wait
+ * equally long to be flushed with the next vote.
  */
 export const MAX_BATCH_DELAY_MS = 5;
 
-/** The waits of the next group of records: for what rides with it, and for clients that come back. */
+/** The deadlines of the next group: MAX_BATCH_DELAY_MS, and the shorter wait for returning clients. */
 export class BatchTimers {
   readonly #after: After;
   readonly #begin: () => void;
   readonly #cancels = new Map<'ride' | 'gathering', () => void>();
 
-  /** `begin` is told once, when the first of them is over. */
+  /** `begin` is called once, when the first deadline expires. */
   constructor(after: After, begin: () => void) {
     this.#after = after;
     this.#begin = begin;
   }
 
-  /** The group begins within this time. */
+  /** Starts the group within `wait_ms`. */
   within(wait_ms: number): void {
     const name = wait_ms >= MAX_BATCH_DELAY_MS ? 'ride' : 'gathering';
     if (this.#cancels.has(name)) return;

@@ -1,6 +1,6 @@
 /**
- * A clock in milliseconds that never goes back, and stands while the driver handles messages that came at once, or sends those that
- * leave at once: it is one time for them, and asking the system for the time costs as much as a step of the core.
+ * A monotonic millisecond clock that is frozen while the driver handles or sends a batch of messages. One
+ * timestamp is enough for a batch, and reading the system clock costs as much as a step of the core.
  */
 export class Clock {
   readonly #read_ms: () => number;
@@ -16,7 +16,7 @@ export class Clock {
     return (this.#now_ms ??= this.#read_ms());
   };
 
-  /** Does this, and stands from the first look at it on until that is done. */
+  /** Runs `work` with the clock frozen at its first reading. */
   during(work: () => void): void {
     if (this.#frozen) return work();
     this.#frozen = true;

@@ -29,52 +29,54 @@ import type { ClientPort, LogFetch, Ports, SnapshotReceiver, SnapshotPart } from
 import { Timers } from './timers.js';
 import { traceEffect, traceEvent } from './trace.js';
 
-/** The core gets this many entries of a stream of the log at once: a millisecond's work. */
+/** Fetched entries passed to the core in one step: about a millisecond of work. */
 export const MAX_FETCHED_PER_STEP = 256;
 
-/** Events that are one step of the core at most: so many that what follows a step costs little beside them. */
+/** Events merged into one step: enough to amortize the work that follows each step. */
 export const MAX_EVENTS_PER_STEP = 64;
 
-/** Records that may wait for the disk before a stream of the log is held up: a few groups' worth. */
+/** A catch-up stream is paused when this many records are not flushed: a few groups' worth. */
 export const MAX_UNFLUSHED_RECORDS = 8192;
 
 /**
- * Bytes of records that may wait for a disk that hangs or can't keep up: a good disk writes them in seconds. Beyond this bound
- * the node pauses streams of the log, leaves clients' requests in their sockets, and drops messages of peers that need the
- * disk. UDP may lose any message: peers send it again, or the node fetches the entries once the disk is back. Without a bound a
- * node's memory would fill at the speed of the cluster.
+ * Bytes of records that may wait for a stalled or slow disk; a healthy disk writes them in seconds. Beyond
+ * this the node pauses catch-up streams, stops reading client requests and drops peer messages that need the
+ * disk. Dropping is safe because UDP may lose any message: peers retransmit, or the node catches up once the
+ * disk recovers. Without this limit, memory would fill at the speed of the cluster.
  */
 export const MAX_WAITING_BYTES = 32 * 1024 * 1024;
 
-/** The driver tells these to the node around it. The core knows nothing of them. */
+/** Notifications from the driver to the node. The core does not know about them. */
 export interface DriverCallbacks {
   onReign(): void;
   onAbdicate(reason: string): void;
   onFollow(leader: AgentIndex | undefined): void;
-  /** A leader that takes up nothing new has answered all that it had taken up. */
+  /** A leader that paused new proposals has responded to all admitted requests. */
   onFinished(): void;
-  /** A `hand-over` has ended. `leader` leads now, which may be this agent still. */
+  /** A `hand-over` has ended. `leader` is the current leader, possibly still this agent. */
   onHandedOver(leader: AgentIndex | undefined): void;
   onCommitted(committed: Entry): void;
-  /** Reads are confirmed: the application answers them when it has been given every entry below `index`. */
+  /**
+   * These reads are confirmed. The application serves them once it has received every entry below `index`.
+   */
   onRead(index: Entry, reads: readonly AppRead[]): void;
-  /** The program or the disk is at fault: nothing may leave any more. */
+  /** A bug or a disk failure occurred. Nothing may be sent any more. */
   onFatal(error: Error): void;
-  /** A leader wants to send large values: the node hands in `way` when it can, or can't. */
+  /** The leader needs the large-value transport. The node dispatches `way` with the result. */
   onOpenWay(): void;
-  /** A snapshot of another node has taken the place of the log's beginning. */
+  /** A peer's snapshot has replaced the start of the log. */
   onInstalled(snapshot: Snapshot): void;
-  /** The members have changed, or are found elsewhere. */
+  /** The members or their addresses have changed. */
   onMembers(): void;
-  /** The cluster has removed this node, and the others do without it. */
+  /** This node was removed, and the cluster no longer needs it. */
   onRemoved(): void;
-  /** Events were handled: requests may have been answered. */
+  /** A batch of events was handled, which may have completed requests. */
   onHandled(): void;
-  /** Input was ignored or refused; for counting. */
+  /** Input was ignored or rejected; for metrics. */
   onNote(code: string): void;
 }
 
-/** Counts what clients ask and are told, and how long it takes. */
+/** Observes client requests and replies, for counters and latencies. */
 export interface RequestObserver {
   asked(connection: ConnectionId, message: (Event & { type: 'client' })['message']): void;
   replied(connection: ConnectionId, message: ClientReply): void;
@@ -92,19 +94,19 @@ export interface DriverOptions {
   readonly callbacks: DriverCallbacks;
   readonly transfer: SnapshotReceiver;
   readonly watch?: RequestObserver;
-  /** What is to be logged ahead of what a client has said; undefined: nothing. */
+  /** Returns a system entry to propose ahead of a client message, if any. */
   readonly ahead?: (message: (Event & { type: 'client' })['message']) => Decree | undefined;
-  /** Takes the steps of the core, to note or to check them. */
+  /** Replaces the core's `step`, to record or check the steps. */
   readonly step?: ((event: Event) => Iterable<Effect>) | undefined;
   readonly log: Log;
-  /** For log lines that may come again and again, such as about a peer that is off and is asked for its log. */
+  /** A rate-limited log for lines that may repeat, such as failed catch-up from an unreachable peer. */
   readonly limited_log: Log;
   readonly log_debug: boolean;
 }
 
 /**
- * The only executor of effects (docs/explanation/architecture.md). It handles one event after the other, each to its end. New events that a
- * handler causes wait their turn.
+ * The only executor of effects (docs/explanation/architecture.md). It runs each event to completion before
+ * the next. Events dispatched by a handler are queued.
  */
 export class Driver {
   readonly #options: DriverOptions;
@@ -115,16 +117,16 @@ export class Driver {
   readonly #connections = new Map<ConnectionId, ClientPort>();
   readonly #events: Event[] = [];
   #running = false;
-  /** Whether the driver handles more events before the work that follows them. */
+  /** Whether a batch is open (`together`), which defers the follow-up work. */
   #together = false;
-  /** Events that came at once and were not handled yet. */
+  /** Events of the open batch that are not handled yet. */
   #several: Event[] = [];
   #committed: Entry | undefined;
   #stopped = false;
   #fetch: LogFetch | undefined;
-  /** What the stream waits for. */
+  /** Why the catch-up stream is paused. */
   readonly #fetch_waits = new Set<'disk' | 'snapshot'>();
-  /** Entries that the stream has brought and that were not handled yet. */
+  /** Fetched entries that are not handled yet. */
   #fetched: (Event & { type: 'fetched'; readonly decrees: Decree[] }) | undefined;
   readonly #batch_timers: BatchTimers;
   readonly #probe: LeaderProbe;
@@ -156,7 +158,7 @@ export class Driver {
     });
   }
 
-  /** The leader's process is gone, so its time is over early. */
+  /** The leader's process has exited, so the leader timeout expires early. */
   #onLeaderGone(leader: AgentIndex): void {
     const { state, log } = this.#options;
     const address = addressAt(state.learner.membership, leader);
@@ -170,12 +172,12 @@ export class Driver {
     this.#timers.expire('leader');
   }
 
-  /** Messages that wait for the disk. */
+  /** Number of messages that wait for the disk. */
   get held(): number {
     return this.#gate.waiting;
   }
 
-  /** Hands an event to the core and carries out what it wants. */
+  /** Passes an event to the core and executes its effects. */
   dispatch(event: Event): void {
     if (this.#several.length > 0) this.settle();
     if (this.#stopped) return;
@@ -196,7 +198,7 @@ export class Driver {
     if (!this.#together) this.#followUp();
   }
 
-  /** Handles events that came at once. The work that follows each event is done once, after the last. */
+  /** Runs `handle` as a batch. The follow-up work runs once, after its last event. */
   together(handle: () => void): void {
     if (this.#together) return handle();
     this.#together = true;
@@ -211,14 +213,14 @@ export class Driver {
     this.#followUp();
   }
 
-  /** Handles an event, perhaps together with those behind it: many of its kind come at once. */
+  /** Like `dispatch`, but within a batch the event may share a step with the following ones. */
   dispatchSoon(event: Event): void {
     if (!this.#together) return this.dispatch(event);
     this.#several.push(event);
     if (this.#several.length >= MAX_EVENTS_PER_STEP) this.settle();
   }
 
-  /** Handles what has come so far, though more may come at once. */
+  /** Handles the events collected so far, without ending the batch. */
   settle(): void {
     const events = this.#several;
     const [first] = events;
@@ -241,12 +243,15 @@ export class Driver {
     callbacks.onHandled();
   }
 
-  /** In a method, as the compiler takes a field for unchanged across a call. */
+  /** A method, because the compiler assumes that a field is unchanged across a call. */
   #hasStopped(): boolean {
     return this.#stopped;
   }
 
-  /** The journal asks this before it begins a group. If the answer is no, the driver releases the group later. */
+  /**
+   * Called by the journal before it starts a group. If this returns false, the driver releases the group
+   * later.
+   */
   mayBegin(): boolean {
     if (this.#stopped) return true;
     const wait_ms = this.#gate.wait_ms(this.#options.state);
@@ -254,41 +259,44 @@ export class Driver {
     return wait_ms === 0;
   }
 
-  /** The next group has waited long enough. */
+  /** The delay of the next group has expired. */
   #begin(): void {
     if (this.#options.journal.held) this.#options.journal.release();
     else this.writing();
   }
 
   /**
-   * About how many requests were taken in and not answered. Several that wait for one entry count once, and every event that
-   * waits counts.
+   * Approximate number of admitted requests without a response. Requests that wait for the same entry count
+   * once, and every collected event counts.
    */
   get open_requests(): number {
     const { queue, answers, reads } = this.#options.state.clients;
     return queue.length + answers.waiters.size + openReads(reads) + this.#several.length;
   }
 
-  /** Whether this leader takes up nothing new for now, as another version of the application is to begin with its state. */
+  /**
+   * Whether this leader has paused proposals so that another application version can start from the current
+   * state.
+   */
   get is_resting(): boolean {
     return isQuiesced(this.#options.state);
   }
 
-  /** Handles a message of a peer. The driver drops messages that need the disk while the disk is too far behind. */
+  /** Handles a peer message. Messages that need the disk are dropped while the disk is too far behind. */
   receive(from: AgentIndex, message: PeerMessage): void {
     if (wantsWriting(message) && this.disk_is_behind) return this.#options.callbacks.onNote('disk-behind');
     this.dispatchSoon({ type: 'message', from, message });
   }
 
   /**
-   * Whether more waits for the disk than a bounded memory allows. A leader's disk may fall behind too: the others are a
-   * quorum without it, so that requests are answered as fast as they come.
+   * Whether more than MAX_WAITING_BYTES wait for the disk. This can also happen on a leader: the followers
+   * form a quorum without it, so its disk does not slow requests down.
    */
   get disk_is_behind(): boolean {
     return this.#options.journal.waiting_bytes > MAX_WAITING_BYTES;
   }
 
-  /** A client said something: from now on replies reach it. */
+  /** Handles a client message and registers its connection for replies. */
   dispatchClient(connection: ClientPort, event: Event & { type: 'client' }): void {
     this.#connections.set(connection.id, connection);
     const { message } = event;
@@ -312,20 +320,26 @@ export class Driver {
     }
   }
 
-  /** The journal has made everything up to `position` durable: first the messages that waited for it, then the votes. */
+  /**
+   * The journal is durable up to `position`. Sends the messages that waited for it, then lets the core count
+   * its own votes.
+   */
   durable(position: Position): void {
     if (this.#stopped) return;
     const { ports } = this.#options;
     ports.clock.during(() => {
       this.#gate.open(position);
-      // All messages that waited for this flush are together now, so they needn't wait for the turn's end.
+      // All messages that waited for this flush are queued now, so there is no reason to wait for the end of
+      // the tick.
       ports.flush();
     });
     this.#resumeFetch('disk');
     this.dispatch({ type: 'durable', position });
   }
 
-  /** The journal begins to write a group, or takes too long to begin: the proposals that wait for the group leave. */
+  /**
+   * The journal starts writing a group, or is taking too long to start: sends the proposals of that group.
+   */
   writing(): void {
     if (this.#stopped) return;
     this.#batch_timers.clear();
@@ -336,7 +350,7 @@ export class Driver {
     });
   }
 
-  /** Tells clients whose requests are still open that no answer will come from here. */
+  /** At shutdown, sends `stopping` to the clients that have pending requests. */
   failOpenRequests(): void {
     for (const [id, connection] of this.#connections) {
       const known = this.#options.state.clients.connections.get(id);
@@ -348,7 +362,10 @@ export class Driver {
     }
   }
 
-  /** Tells clients that want to hear it where the members are by now: all those that a client knows may be gone one day. */
+  /**
+   * Sends the current member addresses to subscribed clients, because all the members that a client knows may
+   * eventually be replaced.
+   */
   tellMembers(): void {
     const { state } = this.#options;
     const { bound, connections } = state.clients;
@@ -357,7 +374,7 @@ export class Driver {
         this.#connections.get(name)?.send(connectResponse(state, id));
   }
 
-  /** Nothing is handled or sent any more. */
+  /** Stops handling events and sending messages. */
   stop(): void {
     this.#stopped = true;
     this.#timers.stop();
@@ -437,13 +454,15 @@ export class Driver {
     }
   }
 
-  /** Reads an old entry back and has its event handled again, as if it had arrived a little later. */
+  /**
+   * Reads an old entry from the journal and retries its event, as if the event had arrived slightly later.
+   */
   #load(entry: Entry, retry: Event): void {
     const { journal, state } = this.#options;
     journal.read(entry).then(
       (stored) => this.dispatch({ type: 'loaded', stored, retry }),
       (error: unknown) => {
-        // The entry was compacted meanwhile. Handlers look at that first, and not at what stands here.
+        // The entry was compacted meanwhile. Handlers check for that first and never read this placeholder.
         const nothing = { entry, round: NO_ROUND, decree: NO_OP };
         if (entry < state.learner.first) this.dispatch({ type: 'loaded', stored: nothing, retry });
         else this.#fail(error);
@@ -469,7 +488,9 @@ export class Driver {
     this.#fetch = fetch;
   }
 
-  /** The stream waits until a part of a snapshot is written; after the last one, until the snapshot is in its place. */
+  /**
+   * Pauses the stream until this part is written or, after the last part, until the snapshot is installed.
+   */
   #takePart(fetch: LogFetch, peer: AgentIndex, part: SnapshotPart): void {
     if (!this.#options.state.catchup.installs) this.dispatch({ type: 'snapshot-offered', peer });
     this.#pauseFetch('snapshot');
@@ -488,7 +509,7 @@ export class Driver {
     );
   }
 
-  /** Puts a durable snapshot in the place of what lies before it. */
+  /** Installs a durable snapshot in place of the entries before it. */
   async install(snapshot: Snapshot): Promise<void> {
     const { state, journal, callbacks } = this.#options;
     try {
@@ -508,7 +529,10 @@ export class Driver {
     if (this.#fetch_waits.delete(since) && this.#fetch_waits.size === 0) this.#fetch?.resume();
   }
 
-  /** All entries of one read are one event, so the journal gets one new commit index for all of them. */
+  /**
+   * Collects the entries of one socket read into one event, so that the journal gets one commit record for
+   * all of them.
+   */
   #take(peer: AgentIndex, entry: Entry, decree: Decree): void {
     if (this.#fetched === undefined) {
       this.#fetched = { type: 'fetched', peer, entry, decrees: [] };
@@ -526,7 +550,7 @@ export class Driver {
     this.#holdFetch();
   }
 
-  /** A stream faster than the disk is held up, so that what waits to be flushed stays bounded. */
+  /** Pauses a stream that outruns the disk, to bound the unflushed records. */
   #holdFetch(): void {
     const { journal } = this.#options;
     const records = journal.appended - journal.durable;

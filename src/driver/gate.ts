@@ -5,20 +5,22 @@ import type { AgentState } from '../core/state/state.js';
 import { Batching, MAX_BATCH_DELAY_MS } from './batching.js';
 
 /**
- * This many messages may wait for a disk that hangs. The gate drops the newest beyond that, as UDP may lose any message. A disk
- * that works releases a few thousand at a time.
+ * Messages that may wait for a stalled disk. Further ones are dropped, which is safe because UDP may lose any
+ * message. A healthy disk releases a few thousand at a time.
  */
 const MAX_WAITING_MESSAGES = 65_536;
 
 type Send = Effect & { readonly type: 'send' };
 
 /**
- * The durability barrier: keeps each message back until the journal position that it depends on is on the disk (spec.md,
- * "Durability"). Positions rise from message to message, so a queue is enough; a message that could leave earlier, as
- * the answer to a probe, waits its turn. A proposal depends on nothing, and yet does not run ahead: it rides along with
- * the group of records that holds the leader's own vote for it. What comes in while a group is being flushed then leaves
- * in one datagram, is one group on the followers' disks too, and is answered by one datagram. An idle leader holds
- * nothing back, since there the group begins in the same turn.
+ * The durability barrier: holds each message until the journal position that it depends on is on disk
+ * (spec.md, "Durability"). Positions rise from message to message, so a queue is sufficient. A held message
+ * that could be released earlier, such as the confirmation of a leadership check, waits its turn.
+ *
+ * A proposal depends on no record, but it is still held until the journal starts the group that contains the
+ * leader's own vote for it. Requests that arrive during a flush are then sent in one datagram, form one group
+ * on each follower and are acknowledged in one datagram. An idle leader adds no delay, because its group
+ * starts in the same tick.
  */
 export class Gate {
   readonly #send: (effect: Send) => void;
@@ -28,31 +30,31 @@ export class Gate {
   #waiting: Send[] = [];
   #head = 0;
   #batched: Send[] = [];
-  /** Behind the entry whose proposal came last, and behind the one whose proposal left last. */
+  /** One past the last entry that was batched, and one past the last entry that was sent. */
   #proposed = 0;
   #sent_end = 0;
-  /** Whether proposals have left and are not known chosen yet. */
+  /** Whether proposals were sent that are not committed yet. */
   #in_flight = false;
 
-  /** `now_ms` is a clock that never goes back. */
+  /** `now_ms` must be monotonic. */
   constructor(send: (effect: Send) => void, now_ms: () => number) {
     this.#send = send;
     this.#now_ms = now_ms;
   }
 
-  /** How many messages wait for the disk. */
+  /** Number of messages that wait for the disk. */
   get waiting(): number {
     return this.#waiting.length - this.#head;
   }
 
-  /** How many proposals wait for their group to begin. */
+  /** Number of proposals that wait for their group to start. */
   get batched(): number {
     return this.#batched.length;
   }
 
   /**
-   * Whether proposals wait behind a journal that is at work, whose next group may be long in coming. Behind one with nothing
-   * to do it begins in this turn, unless `wait_ms` says when.
+   * Whether proposals wait for a busy journal, whose next group may be late. An idle journal starts the group
+   * in this tick, unless `wait_ms` delays it.
    */
   isHeldUp({ appended, durable }: { readonly appended: Position; readonly durable: Position }): boolean {
     return this.#batched.length > 0 && appended > durable;
@@ -67,18 +69,19 @@ export class Gate {
 
   #addToBatch(effect: Send, { entry, request }: AcceptRequest): void {
     this.#batched.push(effect);
-    // The same proposal goes to one agent after the other.
+    // The same proposal arrives here once per peer.
     if (entry + 1 === this.#proposed) return;
     this.#proposed = entry + 1;
     this.#batching.onArrival(request.id, this.#now_ms());
   }
 
   /**
-   * How long the next group has to wait at most, in milliseconds; 0: it may begin. A leader begins it when everything
-   * that it proposed is chosen: what comes in meanwhile makes one group, one datagram and one flush on each node. The
-   * busier the cluster, the longer a round takes, and the more the next one carries. It may be worth waiting a moment
-   * longer for clients that were just answered (`Batching`). No other node waits, but for one that catches up: nobody
-   * needs its learnt entries soon, so it flushes them along with its votes if there are any.
+   * The longest time that the next group should wait; 0 to start it now.
+   *
+   * A leader starts a group when all its proposals are chosen, so the requests that arrive meanwhile share
+   * one group, one datagram and one flush on each node. Under higher load a round trip takes longer and the
+   * next group is larger. `Batching` may add a short wait for returning clients. A follower waits only during
+   * catch-up: learned entries are not urgent, so they are flushed with its next votes, if any.
    */
   wait_ms(state: Pick<AgentState, 'proposer' | 'learner' | 'catchup'>): number {
     this.observe(state);
@@ -91,8 +94,7 @@ export class Gate {
   }
 
   /**
-   * The driver calls this after every event: the proposals that have left may be chosen by now, or this node may lead no
-   * longer.
+   * Called after every event, to detect that the sent proposals are chosen or that this node no longer leads.
    */
   observe({ proposer, learner }: Pick<AgentState, 'proposer' | 'learner'>): void {
     if (!this.#in_flight) return;
@@ -101,7 +103,10 @@ export class Gate {
     this.#batching.chosen(this.#now_ms());
   }
 
-  /** The journal begins to write a group, or takes too long to begin: the proposals that wait for it leave together. */
+  /**
+   * Sends the batched proposals. Called when the journal starts writing their group, or takes too long to
+   * start.
+   */
   sendBatch(): void {
     if (this.#batched.length === 0) return;
     const riding = this.#batched;
@@ -117,7 +122,7 @@ export class Gate {
     }
   }
 
-  /** The journal is durable up to `position`: messages that depend on no later record leave. */
+  /** Releases the messages that depend on no record after `position`. */
   open(position: Position): void {
     this.#durable = position;
     for (; this.#head < this.#waiting.length; this.#head++) {

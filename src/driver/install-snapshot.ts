@@ -12,8 +12,9 @@ export interface Installing {
 }
 
 /**
- * Puts a durable snapshot in the place of what lies before it (spec.md, "Installing a snapshot"). The journal begins there
- * before the core goes on there: otherwise it could say that entries are chosen which it never held.
+ * Installs a durable snapshot in place of the entries before it (spec.md, "Installing a snapshot"). The
+ * journal base moves before the core does. Otherwise the journal could record a commit index that covers
+ * entries that it never contained.
  */
 export async function installSnapshot(
   snapshot: Snapshot,

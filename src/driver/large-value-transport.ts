@@ -6,14 +6,17 @@ import { mutants } from '../core/types/mutants.js';
 import { quorumSize } from '../core/types/quorum.js';
 import type { After } from './ports.js';
 
-/** How often the node looks whether the missing connections are there: a peer connects within a few milliseconds. */
+/** Polling interval for missing connections. A peer connects within a few milliseconds. */
 const POLL_INTERVAL_MS = 10;
 
 export interface LargeValueTransportOptions {
   readonly state: Pick<AgentState, 'config' | 'learner' | 'proposer'>;
-  /** Why not every other member can read this format, as far as is known now; undefined: all can. */
+  /** Why some member is not known to support this format; undefined if all do. */
   readonly whyNotAll: (format: number) => string | undefined;
-  /** Whether a peer can be sent messages that no datagram carries. If it can't, it is asked for the connection. */
+  /**
+   * Whether a peer has a connection for messages too large for a datagram. If not, the connection is
+   * requested.
+   */
   readonly reaches: (peer: AgentIndex) => boolean;
   readonly drawConfiguration: () => ConfigurationEntry;
   readonly dispatch: (event: Event) => void;
@@ -21,9 +24,9 @@ export interface LargeValueTransportOptions {
 }
 
 /**
- * Opens the way that large values take, when a leader wants it (spec.md, "Large values"): the log has to say that all
- * members know them, and a majority has to be connected by TCP. It reports as soon as the way is open, or why it won't
- * be.
+ * Opens the large-value transport for a leader (spec.md, "Large values"). The log must record that all
+ * members support large values, and a majority must be connected over TCP. Dispatches `way` once both hold,
+ * or with the reason why they cannot.
  */
 export class LargeValueTransport {
   readonly #options: LargeValueTransportOptions;
@@ -33,12 +36,12 @@ export class LargeValueTransport {
     this.#options = options;
   }
 
-  /** The leader here has a large value to log. */
+  /** Called when the leader has a large value to propose. */
   open(): void {
     if (this.#cancel === undefined) this.#poll();
   }
 
-  /** Stops looking. */
+  /** Stops polling. */
   stop(): void {
     this.#cancel?.();
     this.#cancel = undefined;
@@ -47,7 +50,7 @@ export class LargeValueTransport {
   #poll(): void {
     this.#cancel = undefined;
     const { state, whyNotAll, drawConfiguration, dispatch, after } = this.#options;
-    // A later reign asks for itself.
+    // A later term requests the transport again.
     if (state.proposer.reign === undefined) return;
     const isAgreed = state.learner.configuration !== undefined;
     const refusal = isAgreed || mutants.releases_unasked ? undefined : whyNotAll(FORMAT);
@@ -57,7 +60,10 @@ export class LargeValueTransport {
     if (!isAgreed) dispatch({ type: 'configure', configuration: drawConfiguration() });
   }
 
-  /** The node asks all peers, though a majority would do: the others would have to fetch the values later. */
+  /**
+   * Whether a majority is connected. All voters are asked to connect, so that the rest need not fetch the
+   * values later.
+   */
   #reached(): boolean {
     const { config, learner } = this.#options.state;
     const { voters } = learner.membership;

@@ -1,40 +1,42 @@
 import type { AgentIndex } from '../core/types/ids.js';
 import type { After, PortStatus } from './ports.js';
 
-/** A busy leader is heard all the time. The probe begins after this part of its time-out. */
+/**
+ * A busy leader sends messages constantly. It is probed after this share of the leader timeout without one.
+ */
 const QUIET_SHARE = 1 / 4;
 
-/** The least time between two questions. */
+/** Minimum interval between two probes. */
 const PAUSE_MS = 1_000;
 
 export interface LeaderProbeOptions {
   readonly heartbeat_ms: number;
   readonly leader_timeout_ms: number;
   readonly after: After;
-  /** Milliseconds of a clock that never goes back. */
+  /** A monotonic clock. */
   readonly now_ms: () => number;
-  /** Finds out whether a process listens at an agent's port. Returns a function that ends the question. */
+  /** Checks whether a process listens on an agent's port. Returns a function that cancels the check. */
   readonly ask: (leader: AgentIndex, onAnswer: (answer: PortStatus) => void) => () => void;
-  /** Nobody listens any more where the leader did. */
+  /** Called when the leader's port starts refusing connections. */
   readonly onGone: (leader: AgentIndex) => void;
 }
 
 /**
- * Notices that a leader's process is gone before its time-out is over (spec.md, "Liveness"): its machine refuses
- * connections to the port where it listened. This tells nothing of a machine that is gone or cut off, and a process that
- * hangs still listens: for these there is the time-out. Refusals count only where this agent has connected before while
- * it followed that leader, since something between the two may refuse always.
+ * Detects that the leader's process has exited before the leader timeout expires, because its host refuses
+ * connections to its port (spec.md, "Liveness"). A failed or partitioned host and a hung process are left to
+ * the timeout. A refusal counts only if this agent has connected successfully while following this leader,
+ * since a firewall may refuse every connection.
  */
 export class LeaderProbe {
   readonly #options: LeaderProbeOptions;
-  /** How long a leader is silent before the probe begins: a leader that has work, and one that only sends Heartbeats. */
+  /** Time without a message before a probe: for a busy leader, and for one that only sends Heartbeats. */
   readonly #busy_quiet_ms: number;
   readonly #idle_quiet_ms: number;
   #leader: AgentIndex | undefined;
   /** The last result for the leader's port. */
   #port: PortStatus = 'unknown';
   #heard_ms = -Infinity;
-  /** Whether it was heard twice within a short time. */
+  /** Whether the leader's last two messages were close together. */
   #busy = false;
   #asked_ms = -Infinity;
   #endWait: (() => void) | undefined;
@@ -47,7 +49,7 @@ export class LeaderProbe {
     this.#idle_quiet_ms = Math.max(this.#busy_quiet_ms, (heartbeat_ms + leader_timeout_ms) / 2);
   }
 
-  /** Another agent leads now, as far as this one knows; undefined: nobody does, or this one. */
+  /** Sets the leader to monitor; undefined if there is none or this agent leads. */
   follow(leader: AgentIndex | undefined): void {
     this.stop();
     if (leader === undefined) return;
@@ -55,7 +57,7 @@ export class LeaderProbe {
     this.#ask(leader);
   }
 
-  /** The leader was heard. */
+  /** Called for each message from the leader. */
   heard(): void {
     const now_ms = this.#options.now_ms();
     this.#busy = now_ms - this.#heard_ms < this.#busy_quiet_ms;
@@ -104,7 +106,7 @@ export class LeaderProbe {
       if (answer === 'refused' && this.#port === 'listens') this.#options.onGone(leader);
       else if (this.#port !== 'listens') {
         this.#port = answer;
-        // The first question of a reign needn't delay the next.
+        // The first probe of a term does not delay the next one.
         if (answer === 'listens') this.#asked_ms = -Infinity;
       }
     });

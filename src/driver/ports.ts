@@ -5,58 +5,58 @@ import type { Snapshot } from '../core/types/snapshot.js';
 import type { PeerMessage } from '../core/types/message.js';
 import type { Clock } from './clock.js';
 
-/** Calls a function after so many milliseconds. Returns a function that cancels the call. */
+/** Calls `done` after `ms` milliseconds. Returns a function that cancels the call. */
 export type After = (ms: number, done: () => void) => () => void;
 
-/** The result of a TCP connection to an agent's port: a process listens, none does, or nothing is known. */
+/** The result of a TCP connection attempt to an agent's port. */
 export type PortStatus = 'listens' | 'refused' | 'unknown';
 
-/** A part of a snapshot, which the peer sends where its log doesn't reach back any more. */
+/** A part of a snapshot, which a peer sends if it has compacted the requested entries. */
 export interface SnapshotPart {
   readonly snapshot: string;
-  /** All entries below it led to this. */
+  /** The snapshot covers the entries below this. */
   readonly entry: Entry;
   readonly file: 'node' | 'app';
   readonly offset: number;
-  /** None: the file ends there. */
+  /** Empty at the end of the file. */
   readonly bytes: Buffer;
 }
 
-/** Takes snapshots: the log follows from their entry on. */
+/** Receives a snapshot. The log follows from the snapshot's entry on. */
 export interface SnapshotSink {
-  /** The snapshot that a stream before this one began to bring, and how much of its last file is there. */
+  /** The snapshot that an earlier stream delivered partially, and the received length of its last file. */
   readonly begun?: { readonly snapshot: string; readonly offset: number } | undefined;
-  /** Whether nothing else is wanted: a snapshot of `first` at least. */
+  /** Request only a snapshot, at `first` or later, and no log. */
   readonly only?: boolean;
-  /** Called for each part, in order. The taker pauses the stream until it has written the part. */
+  /** Called for each part, in order. The sink pauses the stream until it has written the part. */
   onPart(part: SnapshotPart): void;
 }
 
-/** Receives snapshots of other nodes. */
+/** Stores snapshots received from peers. */
 export interface SnapshotReceiver {
-  /** What a peer is to send if its log doesn't go back to `first`; undefined: only its log. */
+  /** The snapshot options for a stream from `first` on; undefined to request only the log. */
   ask(peer: AgentIndex, first: Entry): Omit<SnapshotSink, 'onPart'> | undefined;
-  /** Resolves when the part is written: to the snapshot, if that is whole and durable now. */
+  /** Resolves when the part is written; with the snapshot, if that is now complete and durable. */
   take(part: SnapshotPart): Promise<Snapshot | undefined>;
 }
 
-/** Takes the log of a peer. */
+/** Receives the log of a peer. */
 export interface LogSink {
   /** The first entry wanted. */
   readonly first: Entry;
   /** Called for each chosen entry, in order and without gaps from `first`. */
   onEntry(entry: Entry, decree: Decree): void;
-  /** The stream is over, for this reason; called once, unless it was cancelled. */
+  /** Called once when the stream ends, unless it was cancelled. */
   onEnded(reason: string): void;
-  /** Absent: what isn't in the log any more can't be taken. */
+  /** If absent, compacted entries cannot be received. */
   readonly snapshots?: SnapshotSink;
 }
 
-/** A stream of the log that is under way. */
+/** An open catch-up stream. */
 export interface LogFetch {
-  /** Ends the stream; nothing is called back after this. */
+  /** Ends the stream. No callback runs afterwards. */
   cancel(): void;
-  /** No entries until `resume`; the peer is slowed down. */
+  /** Stops delivering entries until `resume`, which applies backpressure to the peer. */
   pause(): void;
   resume(): void;
 }
@@ -65,29 +65,29 @@ export interface LogFetch {
 export interface ClientPort {
   readonly id: ConnectionId;
   send(message: ClientReply): void;
-  /** Tells the client that no answer will come. */
+  /** Sends an error in place of the pending responses. */
   refuse(code: 'stopping', text: string): void;
   close(): void;
 }
 
 /**
- * All that the driver uses of time, chance and the network. A node gives it the platform's (`src/server/node-ports.ts`), and a
- * simulation its own.
+ * The driver's access to time, randomness and the network. A node provides the real ones
+ * (`src/server/node-ports.ts`), and the simulator provides its own.
  */
 export interface Ports {
   readonly clock: Clock;
   readonly after: After;
-  /** Runs `next` when what runs now has ended, before anything else arrives. */
+  /** Runs `next` after the current callback and before any further input. */
   soon(next: () => void): void;
-  /** Draws a number from 0 up to 1. */
+  /** A random number in [0, 1). */
   random(): number;
-  /** Hands a message over; it may wait for others to the same agent until `flush`. */
+  /** Queues a message. It may be held until `flush`, to share a datagram with others to the same agent. */
   send(to: AgentIndex, message: PeerMessage, alone: boolean): void;
   flush(): void;
-  /** Calls back when all that had arrived has been handled. */
+  /** Calls `done` once all input received so far has been handled. */
   drain(done: () => void): void;
-  /** Finds out whether a process listens at an agent's port. Returns a function that ends the question. */
+  /** Checks whether a process listens on an agent's port. Returns a function that cancels the check. */
   askPort(agent: AgentIndex, onAnswer: (answer: PortStatus) => void): () => void;
-  /** Streams the log of a peer, and goes on with what is chosen later. */
+  /** Streams the log of a peer, including entries that are chosen later. */
   fetchLog(peer: AgentIndex, sink: LogSink): LogFetch;
 }

@@ -2,22 +2,22 @@ import type { ReadsState } from '../core/state/reads-state.js';
 import { entry, type Entry } from '../core/types/ids.js';
 import type { Heartbeat } from '../core/types/message.js';
 
-/** A read that allows this age takes any state. */
+/** A read with this `age_ms` accepts any state. */
 const ANY_AGE_MS = Number.MAX_SAFE_INTEGER;
 
-/** When a question was first sent. */
+/** When a read index request was first sent. */
 interface Asked {
   readonly no: number;
   readonly at_ms: number;
 }
 
 /**
- * The age of the log at a node that doesn't lead (spec.md, "Follower reads"). The leader's answer to a question is counted
- * from the moment when the question was sent, so a late answer never makes the log look younger than it is. No other read looks
- * at a clock.
+ * Bounds the staleness of a follower's log (spec.md, "Follower reads"). The age of a read index is measured
+ * from when it was requested, so a late response never makes the log appear fresher than it is. No other kind
+ * of read depends on a clock.
  */
 export class Staleness {
-  /** The last two questions: the answer to the older one counts until the newer one is answered. */
+  /** The last two requests. The response to the older one applies until the newer one has a response. */
   #asked: readonly Asked[] = [];
 
   constructor(
@@ -25,14 +25,14 @@ export class Staleness {
     private readonly now_ms: () => number,
   ) {}
 
-  /** A Heartbeat is about to be sent. */
+  /** Called before a Heartbeat is sent. */
   sending({ question: no }: Heartbeat): void {
     if (no === undefined || no !== this.reads.question?.no || this.#asked.some((one) => one.no === no))
       return;
     this.#asked = [...this.#asked.slice(-1), { no, at_ms: this.now_ms() }];
   }
 
-  /** The log below this entry is no older than that; undefined: this node knows nothing so young. */
+  /** A read index that is at most `age_ms` old; undefined if there is none. */
   within(age_ms: number): Entry | undefined {
     const { told } = this.reads;
     if (age_ms >= ANY_AGE_MS) return told?.index ?? entry(0);

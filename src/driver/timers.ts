@@ -2,8 +2,8 @@ import { TIMER_NAMES, type TimerName } from '../core/types/event.js';
 import type { After, Ports } from './ports.js';
 
 /**
- * These timers fire when a node has been silent. After a pause of this process they are due before it has read the datagrams
- * that queued meanwhile, so it drains the sockets before it believes the timer (spec.md, "Liveness").
+ * These timers fire when a peer has not responded. After this process was paused they expire before the
+ * queued datagrams are read, so the sockets are drained before such a timer fires (spec.md, "Liveness").
  */
 const FAILURE_DETECTION_TIMERS: ReadonlySet<TimerName> = new Set([
   'leader',
@@ -17,22 +17,22 @@ const FAILURE_DETECTION_TIMERS: ReadonlySet<TimerName> = new Set([
 export interface TimersOptions extends Pick<Ports, 'drain' | 'random'> {
   onTimer(timer: TimerName): void;
   readonly after: After;
-  /** Milliseconds of a clock that never goes back. */
+  /** A monotonic clock. */
   readonly now_ms: () => number;
 }
 
 interface Timer {
-  /** When it is due; undefined when it is off. */
+  /** Undefined while the timer is cleared. */
   deadline_ms: number | undefined;
-  /** Cancels the wait under way, which may end before the deadline; then the timer looks again. */
+  /** Cancels the underlying timeout. That may expire before the deadline, and is then rearmed. */
   cancel: (() => void) | undefined;
-  /** When that wait ends. */
+  /** When the underlying timeout expires. */
   wakes_ms: number;
 }
 
 /**
- * The agent's timers. Setting one anew is cheap, as a leader's every message does it: only the deadline moves, and the
- * wait under way is left to find out when it ends.
+ * The agent's timers. Every message from the leader restarts one, so restarting is cheap: it only moves the
+ * deadline, which the underlying timeout checks when it expires.
  */
 export class Timers {
   readonly #options: TimersOptions;
@@ -46,7 +46,7 @@ export class Timers {
     }
   }
 
-  /** Starts a timer, or starts it anew, at a random time within the range. */
+  /** Starts or restarts a timer with a random duration within the range. */
   set(name: TimerName, min_ms: number, max_ms: number): void {
     const timer = this.#timers.get(name);
     if (timer === undefined || this.#stopped) return;
@@ -59,13 +59,13 @@ export class Timers {
     if (timer !== undefined) timer.deadline_ms = undefined;
   }
 
-  /** Has a timer that runs fire now: there is no more to wait for. */
+  /** Fires a running timer immediately. */
   expire(name: TimerName): void {
     const timer = this.#timers.get(name);
     if (timer?.deadline_ms !== undefined) this.#fire(name, timer);
   }
 
-  /** Ends all timers for good. */
+  /** Stops all timers permanently. */
   stop(): void {
     this.#stopped = true;
     for (const timer of this.#timers.values()) {
@@ -90,7 +90,7 @@ export class Timers {
     if (!FAILURE_DETECTION_TIMERS.has(name)) return this.#fire(name, timer);
     const deadline_ms = timer.deadline_ms;
     this.#options.drain(() => {
-      // A drained message may have set the timer anew, or cleared it: then the node was not silent.
+      // A drained message may have restarted or cleared the timer, in which case the peer did respond.
       if (timer.deadline_ms === deadline_ms && !this.#stopped) this.#fire(name, timer);
       else if (timer.deadline_ms !== undefined && timer.cancel === undefined) this.#arm(name, timer);
     });

@@ -5,7 +5,7 @@ import type { Log } from '../journal/log.js';
 
 type Details = Record<string, string | number | boolean>;
 
-/** Logs what an entry goes through, from request to response, at level `debug`. */
+/** Logs each stage of an entry, from request to response, at level `debug`. */
 export function traceEvent(log: Log, event: Event): void {
   switch (event.type) {
     case 'message': {
@@ -63,7 +63,7 @@ function nameOf(message: { readonly type: number }): string {
   return MESSAGE_NAMES[message.type] ?? `type ${message.type}`;
 }
 
-/** The numbers by which people find a line again: the entry, the round, and the client's request. */
+/** The fields that correlate log lines: the entry, the round and the client's request. */
 function fieldsOf(thing: object): Details {
   const fields: Details = {};
   const take = (source: object, names: readonly string[]): void => {

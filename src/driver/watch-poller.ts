@@ -6,72 +6,75 @@ import type { Value } from '../core/types/value.js';
 import type { Ports } from './ports.js';
 
 /**
- * So few questions the application is asked at once, as others have to wait for it meanwhile; and so many if it answers them all
- * within a moment.
+ * Reads per batch. Batches are small because they delay other requests, and grow to the maximum while the
+ * application finishes them within FAST_BATCH_MS.
  */
 const MIN_BATCH_SIZE = 16;
 const MAX_BATCH_SIZE = 64;
 const FAST_BATCH_MS = 3;
 
-/** It rests from them for so many times as long as it took: a quarter of its time is theirs at most. */
+/**
+ * The pause after a batch is this multiple of its duration, so watches use at most a quarter of the
+ * application's time.
+ */
 const PAUSE_FACTOR = 3;
 
-/** It rests for so long at least: nobody sees every entry of a busy log. */
+/** The minimum pause. Watchers do not see every entry of a busy log. */
 const MIN_PAUSE_MS = 10;
 
-/** A read whose answer the core doesn't hear of. */
+/** A read whose response bypasses the core. */
 export interface InternalRead extends AppRead {
-  /** `entry`: the application had handled every entry below it, and no other. */
+  /** The application had executed exactly the entries below `entry`. */
   answered(answer: Value | undefined, entry: Entry): void;
 }
 
 export interface WatchPollerOptions extends Pick<Ports, 'after' | 'clock'> {
   readonly state: AgentState;
-  /** Asks the application, when it has been given every entry below `index`. */
+  /** Submits reads once the application has received every entry below `index`. */
   ask(index: Entry, reads: readonly InternalRead[]): void;
-  /** The answer to a question; undefined: too large to be passed on. */
+  /** Called with the response to a read; undefined if it is too large to send. */
   onAnswer(value: string, answer: Value | undefined, entry: Entry): void;
-  /** The application has not answered it for as long as clients wait. */
+  /** Called when the application has not responded within the request timeout. */
   onTimeout(value: string): void;
 }
 
 /**
- * Asks a node's application the same questions again whenever it has handled more of the log, a few at a time. Whoever has waited
- * longest comes first.
+ * Repeats the watched reads on the local application whenever the log has advanced, in small batches. The
+ * read that has waited longest goes first.
  */
 export class WatchPoller {
   readonly #options: WatchPollerOptions;
-  /** For each question, how much of the log was committed when it was last asked. Those that were asked last stand last. */
+  /** For each watched value, the commit index when it was last submitted. Least recently submitted first. */
   readonly #questions = new Map<string, Entry>();
-  /** Questions to be asked though nothing was committed since. */
+  /** Reads to submit even if nothing new is committed. */
   readonly #wanted = new Set<string>();
-  /** Those that the application has to answer now. */
+  /** Reads that are pending in the application. */
   readonly #open = new Set<string>();
   #batch_size = MIN_BATCH_SIZE;
-  /** Counts rounds: what comes of an earlier one doesn't count. */
+  /** Number of the current batch. Responses to earlier batches are ignored. */
   #round = 0;
   #asked_ms = 0;
   #reads = 0;
-  /** Ends the wait for answers, or the rest after them; undefined: the next round may begin. */
+  /** Cancels the wait for responses or the pause after them. Undefined if the next batch may start. */
   #stopWaiting: (() => void) | undefined;
 
   constructor(options: WatchPollerOptions) {
     this.#options = options;
   }
 
-  /** This question is to be asked, again or for the first time. */
+  /** Schedules a read, for the first time or again. */
   want(value: string): void {
     if (!this.#questions.has(value)) this.#questions.set(value, entryOf(0));
     this.#wanted.add(value);
   }
 
-  /** Nobody wants to know any more. */
+  /** Removes a read that has no watchers left. */
   drop(value: string): void {
     this.#questions.delete(value);
     this.#wanted.delete(value);
   }
 
-  /** The application has gone, and owes no answers any more. */
+  /** The application has detached: its pending reads are scheduled again. */
   restart(): void {
     for (const value of this.#open) if (this.#questions.has(value)) this.#wanted.add(value);
     this.stop();
@@ -84,7 +87,7 @@ export class WatchPoller {
     this.#stopWaiting = undefined;
   }
 
-  /** Begins the next round if it is time for that, and anything may be new. */
+  /** Starts the next batch if the pause is over and any response may have changed. */
   proceed(): void {
     const { state, after, clock } = this.#options;
     if (this.#stopWaiting !== undefined || !servesReads(state)) return;
@@ -122,7 +125,7 @@ export class WatchPoller {
   #readOf(value: string, round: number): InternalRead {
     const no = ++this.#reads;
     return {
-      // The core's own tickets begin with 1.
+      // Negative, because the core's tickets start at 1.
       ticket: readTicket(-no),
       request: { id: NO_CLIENT, no: requestNumber(no), noset: false },
       value,

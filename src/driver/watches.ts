@@ -22,23 +22,26 @@ import type { Driver } from './driver.js';
 import type { ClientPort } from './ports.js';
 import { WatchPoller, type WatchPollerOptions } from './watch-poller.js';
 
-/** How many a node takes: each has a client's connection, and some hundred bytes. */
+/** Watches per node. Each needs a client connection and a few hundred bytes. */
 export const MAX_WATCHES = 4096;
 
-/** A node that can't answer for so long ends its watches, as another one may. Elections are over by then. */
+/**
+ * A node that cannot serve reads for this long ends its watches, so that clients try another node. Elections
+ * take less time.
+ */
 export const WATCH_UNAVAILABLE_TIMEOUT_MS = 5000;
 
-/** A client's connection, as far as a watch needs it. */
+/** The part of a client connection that a watch needs. */
 export interface WatchPort extends ClientPort {
-  /** Whether it takes what it is sent. */
+  /** False while the connection applies backpressure. */
   readonly writable: boolean;
-  /** Calls back once it does so again; never if it closes before. */
+  /** Calls `listener` once the connection is writable again; never if it closes first. */
   onDrain(listener: () => void): void;
 }
 
 export interface WatchesOptions extends Pick<WatchPollerOptions, 'state' | 'after' | 'clock' | 'ask'> {
   readonly driver: Pick<Driver, 'dispatchClient' | 'clientEnded' | 'clientClosed'>;
-  /** A watch was refused, or ended by this node; for counting. */
+  /** A watch was rejected or ended by this node; for metrics. */
   onNote(code: ErrorCode): void;
 }
 
@@ -46,39 +49,40 @@ interface Watcher {
   readonly port: WatchPort;
   readonly request: Request;
   readonly value: string;
-  /** Its answers rest on so much of the log at least; undefined: the leader has yet to say on how much. */
+  /** The read index that its responses must have reached; undefined until the leader has confirmed one. */
   least: Entry | undefined;
-  /** A digest of the answer that it had last: the answer itself may be long. */
+  /** Digest of the last response sent, since the response itself may be long. */
   had: string | undefined;
-  /** Whether it takes no answers at the moment. */
+  /** Whether it is waiting for its connection to drain. */
   is_full: boolean;
 }
 
 interface UnconfirmedWatch {
   readonly watcher: Watcher;
-  /** On how much of the log the last answer rested that its client has seen. */
+  /** The log length on which the last response that the client has seen was based. */
   readonly seen: Entry;
 }
 
 /**
- * Reads that are answered again whenever their answer changes (spec.md, "Watches"). Before the first answer the leader is asked how
- * much of the log it must rest on, as for any read. From then on this node asks its own application, which never knows less than
- * before. So nobody sees an older state than one that he has seen, wherever he goes on.
+ * Watches: reads that get a new response whenever the result changes (spec.md, "Watches"). The first response
+ * needs a read index from the leader, like any read. After that the node polls its own application, whose
+ * state never moves backwards. So a client never sees an older state than it has seen before, on whichever
+ * node it resumes.
  */
 export class Watches {
   readonly #options: WatchesOptions;
   readonly #poller: WatchPoller;
-  /** By connection, and by the number of the request. */
+  /** By connection, then by request number. */
   readonly #connections = new Map<ConnectionId, Map<number, Watcher>>();
-  /** Equal reads of many are one question to the application. */
+  /** By value. Watchers of the same value share one read. */
   readonly #watchers = new Map<string, Set<Watcher>>();
-  /** Connections whose clients send nothing more. */
+  /** Half-closed connections. */
   readonly #ended = new Set<ConnectionId>();
   #size = 0;
-  /** New ones, on whose behalf the leader is asked next; and those on whose behalf it is being asked. */
+  /** New watches that wait for the next confirmation, and those whose confirmation is in flight. */
   #new: UnconfirmedWatch[] = [];
   #confirming: UnconfirmedWatch[] = [];
-  /** Asks on their behalf, as if it were a client. No connection has this name. */
+  /** An internal client that obtains their read index. No real connection has this id. */
   readonly #asker: ClientPort = {
     id: connectionId(0),
     send: (reply) => this.#onConfirmed(reply),
@@ -86,7 +90,7 @@ export class Watches {
     close: () => undefined,
   };
   #questions = 0;
-  /** Runs while this node can't answer. */
+  /** Set while this node cannot serve reads. */
   #cancelTimeout: (() => void) | undefined;
 
   constructor(options: WatchesOptions) {
@@ -102,12 +106,12 @@ export class Watches {
     return this.#size;
   }
 
-  /** Whether somebody watches over this connection, and may be silent for as long as he likes. */
+  /** Whether the connection has a watch, which exempts it from the idle timeout. */
   has(id: ConnectionId): boolean {
     return this.#connections.has(id);
   }
 
-  /** Takes a message, or refuses it, if it wants to watch. False: the core sees to it, as to any other. */
+  /** Admits or rejects a watch request. Returns false if the core should handle the message instead. */
   take(port: WatchPort, message: ClientRequest | ClientConnectRequest): boolean {
     if (message.type !== MessageType.ClientRequest || message.watch !== true) return false;
     const { state } = this.#options;
@@ -116,7 +120,7 @@ export class Watches {
     const earlier = this.#connections.get(port.id)?.get(request.no);
     if (earlier !== undefined) this.#remove(earlier);
     const canAnswer = servesReads(state);
-    // Its client is sent to the leader.
+    // The core redirects the client to the leader.
     if (!canAnswer && state.proposer.reign === undefined) return false;
     const value = textOf(message.value);
     const watcher = { port, request, value, least: undefined, had: undefined, is_full: false };
@@ -134,7 +138,9 @@ export class Watches {
     return true;
   }
 
-  /** Tells those who watch where the members are by now, as they have no session in which they would hear it. */
+  /**
+   * Sends the current member addresses to the watchers, which have no session through which to receive them.
+   */
   tellMembers(): void {
     for (const watchers of this.#connections.values())
       for (const { port } of [...watchers.values()].slice(0, 1)) this.#tellMembers(port);
@@ -145,20 +151,25 @@ export class Watches {
     if (news.members !== undefined) port.send(news);
   }
 
-  /** The connection is gone. */
+  /** Removes the watches of a closed connection. */
   closed(id: ConnectionId): void {
     this.#ended.delete(id);
     for (const watcher of [...(this.#connections.get(id)?.values() ?? [])]) this.#remove(watcher);
   }
 
-  /** Its client sends nothing more. Whether it still watches: then it is served until that ends. */
+  /**
+   * Marks a connection as half-closed. Returns whether it has watches, which are then served until they end.
+   */
   ended(id: ConnectionId): boolean {
     const isServed = this.has(id);
     if (isServed) this.#ended.add(id);
     return isServed;
   }
 
-  /** Events were handled: there may be something new, or this may be no node to watch at any more. */
+  /**
+   * Called after each batch of events. Polls for changes, and ends the watches if this node can no longer
+   * serve them.
+   */
   look(): void {
     if (this.#size === 0) return;
     const { state, after } = this.#options;
@@ -174,14 +185,14 @@ export class Watches {
     this.#poller.proceed();
   }
 
-  /** The node stops. */
+  /** Ends all watches at shutdown. */
   stop(): void {
     this.#endAll('stopping', 'this node is stopping; resume the watch on another node');
     this.#cancelTimeout?.();
     this.#poller.stop();
   }
 
-  /* --- the first answer ------------------------------------------------------------------------------------------ */
+  /* --- confirmation ------------------------------------------------------------------------------------- */
 
   #add(watcher: Watcher, seen: Entry): void {
     const { port, request, value } = watcher;
@@ -198,7 +209,7 @@ export class Watches {
     this.#confirm();
   }
 
-  /** Has the leader asked, by a read as clients send it. All that come meanwhile share the next one. */
+  /** Obtains a read index by sending an ordinary read. Watches that arrive meanwhile share the next one. */
   #confirm(): void {
     if (this.#confirming.length > 0) return;
     this.#confirming = this.#new.filter(({ watcher }) => this.#isOpen(watcher));
@@ -212,7 +223,9 @@ export class Watches {
     this.#options.driver.dispatchClient(this.#asker, { type: 'client', connection: this.#asker.id, message });
   }
 
-  /** What follows from the reply is done in `look`: the driver is still about the event that it comes from. */
+  /**
+   * Further work is left to `look`, because the driver is still handling the event that produced this reply.
+   */
   #onConfirmed(reply: ClientReply): void {
     const confirmed = this.#confirming;
     this.#confirming = [];
@@ -227,7 +240,7 @@ export class Watches {
         }
       }
     } else if (reply.type === MessageType.Error && reply.error.startsWith('answer-too-large')) {
-      // That concerns who wanted to know this.
+      // The error applies only to the watcher whose value was read.
       const [first, ...others] = confirmed;
       if (first !== undefined && this.#isOpen(first.watcher)) this.#pass(first.watcher, reply);
       this.#new.unshift(...others);
@@ -237,7 +250,7 @@ export class Watches {
     }
   }
 
-  /* --- answers --------------------------------------------------------------------------------------------------- */
+  /* --- responses ---------------------------------------------------------------------------------------- */
 
   #publish(value: string, answer: Value | undefined, entry: Entry): void {
     const text = answer && textOf(answer);
@@ -255,7 +268,7 @@ export class Watches {
     }
   }
 
-  /** Whoever doesn't take answers misses some: the application is asked for the newest when there is room again. */
+  /** A slow client misses intermediate responses. Its read is repeated once the connection drains. */
   #awaitDrain(watcher: Watcher): void {
     if (watcher.is_full) return;
     watcher.is_full = true;
@@ -267,14 +280,14 @@ export class Watches {
     });
   }
 
-  /* --- the end --------------------------------------------------------------------------------------------------- */
+  /* --- ending a watch ----------------------------------------------------------------------------------- */
 
   #onTimeout(value: string): void {
     const text = `no response from the application within ${this.#options.state.config.request_timeout_ms} ms; resume the watch on another node`;
     for (const watcher of [...(this.#watchers.get(value) ?? [])]) this.#end(watcher, 'timeout', text);
   }
 
-  /** The application here has gone, and another node's answers. */
+  /** Redirects all watchers to the leader, because the local application does not serve reads. */
   #redirectAll(leader: AgentIndex): void {
     const address = addressAt(this.#options.state.learner.membership, leader);
     if (address === undefined) return;
@@ -313,7 +326,7 @@ export class Watches {
     });
   }
 
-  /** Ends a watch with what was said to another, or to all. */
+  /** Ends a watch with this reply. An error is rewritten to carry the watcher's request. */
   #pass(watcher: Watcher, reply: ClientReply): void {
     const { port, request } = watcher;
     this.#remove(watcher);
@@ -345,7 +358,7 @@ export class Watches {
   }
 }
 
-/** Whatever a client of this cluster has seen, its leader knows. */
+/** The leader knows every entry that a client of this cluster can have seen. */
 function describeForeignEntry(seen: Entry, known: Entry): string {
   return (
     `the client has seen a response based on ${seen} entries, but this log has ${known}: it came from another cluster, or this one ` +
@@ -353,7 +366,7 @@ function describeForeignEntry(seen: Entry, known: Entry): string {
   );
 }
 
-/** What is said where this node leads, and has no application to ask. */
+/** The error for a watch on a leader that has no application to serve reads. */
 function noApplicationError(isComing: boolean): [ErrorCode, string] {
   return isComing
     ? ['app-left', 'the application on this node is starting; retry']

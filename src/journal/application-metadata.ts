@@ -3,19 +3,31 @@ import { applicationMetadataPath } from './segment.js';
 import { readSmallFile, type Storage } from './storage.js';
 
 interface MetadataFields {
-  /** Clients were told nothing by this node about this entry, or about any later one. Only a node that ends in order can say so. */
+  /**
+   * This node sent no client a response to this entry or any later one. Only a clean shutdown can record
+   * this.
+   */
   readonly silent_from?: Entry | undefined;
-  /** An application whose version doesn't decide was given entries: files of its own may hold what that version makes of them. */
+  /**
+   * An inactive application version has received entries, so the application's own files may contain that
+   * version's results.
+   */
   readonly is_foreign?: boolean;
-  /** Entries below this one lay there before any release that notes something: others may have answered clients. */
+  /**
+   * The entries below this predate the first release that wrote this file. Earlier releases may have sent
+   * responses to them.
+   */
   readonly earlier?: Entry;
 }
 
 const MAX_BYTES = 1024;
 
-/** What one life of a node tells the next of its application (spec.md, "Application versions"). */
+/**
+ * The contents of `application.json`: metadata about the application that a node keeps across restarts
+ * (spec.md, "Application versions").
+ */
 export class ApplicationMetadata {
-  /** What is known to be on the disk; undefined while that isn't sure, as after an error. */
+  /** The text known to be on disk; undefined if that is uncertain, for example after an error. */
   private written: string | undefined;
 
   private constructor(
@@ -26,7 +38,7 @@ export class ApplicationMetadata {
     this.written = JSON.stringify(noted);
   }
 
-  /** It says nothing if there is none, or if it can't be read. */
+  /** A missing or unreadable file counts as empty. */
   static async open(storage: Storage, directory: string): Promise<ApplicationMetadata> {
     const text = await readSmallFile(storage, applicationMetadataPath(directory), MAX_BYTES).catch(
       () => undefined,
@@ -42,14 +54,14 @@ export class ApplicationMetadata {
     return this.noted.is_foreign === true;
   }
 
-  /** So many entries lie there. Resolves to how many did at the first start of a release that notes something. */
+  /** Records the current log length as `earlier` unless that is already set. Resolves to `earlier`. */
   async begin(length: Entry): Promise<Entry> {
     const { earlier = length } = this.noted;
     await this.keep({ earlier });
     return earlier;
   }
 
-  /** Notes something else, and what was noted beside it again; it is on the disk when this resolves. */
+  /** Merges `change` into the metadata, which is durable when this resolves. */
   async keep(change: MetadataFields): Promise<void> {
     this.noted = { ...this.noted, ...change };
     const text = JSON.stringify(this.noted);

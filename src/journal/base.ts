@@ -8,9 +8,9 @@ import type { SegmentInfo } from './segment-index.js';
 import { basePath, journalPath } from './segment.js';
 import { readSmallFile, type Storage } from './storage.js';
 
-/** Where a compacted journal begins, and what the removed records said (spec.md, "Compaction"). */
+/** Where a compacted journal starts, with the summary of the removed records (spec.md, "Compaction"). */
 export interface Base extends SegmentInfo {
-  /** The first entry whose chosen decree it can give: it is in segments from `segment` on. */
+  /** The first entry that the journal can provide, from `segment` or a later one. */
   readonly first: Entry;
 }
 
@@ -35,7 +35,7 @@ export async function readBase(storage: Storage, directory: string, members: Mem
   throw new JournalError('corrupt', `${path} is damaged. ${RESTORE_ADVICE}`, path);
 }
 
-/** Replaces the file; what it says counts from then on, also after a crash. */
+/** Replaces the base file atomically and durably. */
 export async function writeBase(
   storage: Storage,
   directory: string,

@@ -1,23 +1,26 @@
 import type { Entry } from '../core/types/ids.js';
 
-/** A stretch of a segment's file: whole lines, from the first byte of one to behind the last of another. */
+/** A byte range of a segment that consists of complete lines. */
 export interface SegmentRange {
   readonly segment: number;
   readonly start: number;
   readonly end: number;
 }
 
-/** Entries whose records are kept track of together. */
+/** Entries that are indexed together. */
 const BLOCK_ENTRIES = 64;
 
-/** The most that is read to find a record that isn't longer itself. */
+/** The most that is read to find a record, unless the record itself is longer. */
 export const MAX_RANGE_BYTES = 64 * 1024;
 
-/** Blocks whose newest rows stand on a page, and rows that do. */
+/** Blocks per page of `#newest`, and rows per page of `#rows`. */
 const PAGE_BLOCKS = 1024;
 const PAGE_ROWS = 1024;
 
-/** What a row consists of: a stretch, 64 bits for the entries whose latest record is in it, and an older row. */
+/**
+ * The fields of a row: a range, a 64-bit mask of the entries whose latest record is in it, and the next older
+ * row.
+ */
 const SEGMENT = 0;
 const START = 1;
 const END = 2;
@@ -25,24 +28,24 @@ const LATEST = 3;
 const OLDER = 5;
 const FIELDS = 6;
 
-/** Stands for no row. */
+/** The null row. */
 const NONE = 0;
 
 /**
- * Entry → where its latest record stands: its latest acceptance, or the one that it was learnt by. A log has any number
- * of entries, so nothing is kept for a single one: the records of 64 neighbours mostly stand together in one stretch of
- * the journal, for which 28 bytes are enough; reading the stretch finds the wanted record. Where records are long, or
- * neighbours were written at different times, a block has several such rows.
+ * Maps an entry to the location of its latest `accepted` or `learnt` record. The log is unbounded, so nothing
+ * is stored per entry. The records of 64 consecutive entries usually share one range of the journal, which
+ * takes 28 bytes to index; reading the range finds the record. A block has several rows if its records are
+ * long or were written at different times.
  */
 export class EntryIndex {
-  /** Of each block the newest row. A far-away entry costs a page. */
+  /** The newest row of each block. An isolated entry costs one page. */
   readonly #newest = new Map<number, Uint32Array>();
   readonly #rows: Uint32Array[] = [];
   #count = NONE + 1;
-  /** The first of the rows that are to be used again; the others follow as older ones. */
+  /** Head of the free list, which is linked through OLDER. */
   #free = NONE;
 
-  /** The record of `bytes` bytes at `start` holds the entry; it stands behind all that were put here before. */
+  /** Indexes the record of `bytes` bytes at `start`. Records must be added in journal order. */
   set(entry: Entry, segment: number, start: number, bytes: number): void {
     const block = Math.floor(entry / BLOCK_ENTRIES);
     const page = this.#newest.get(pageOf(block)) ?? this.#newPage(pageOf(block));
@@ -62,7 +65,9 @@ export class EntryIndex {
     this.#forgetOlder(row, entry);
   }
 
-  /** The stretch that holds the latest record of an entry; of all records of that entry in it, it is the last one. */
+  /**
+   * The range that contains the entry's latest record. That is the last record of the entry within the range.
+   */
   find(entry: Entry): SegmentRange | undefined {
     const block = Math.floor(entry / BLOCK_ENTRIES);
     let row = this.#newest.get(pageOf(block))?.[block % PAGE_BLOCKS] ?? NONE;
@@ -71,7 +76,7 @@ export class EntryIndex {
     return { segment: this.#get(row, SEGMENT), start: this.#get(row, START), end: this.#get(row, END) };
   }
 
-  /** Forgets the entries below this, as far as whole blocks go. */
+  /** Drops the blocks that contain only entries below `entry`. */
   forgetBelow(entry: Entry): void {
     const behind = Math.floor(entry / BLOCK_ENTRIES);
     for (const [no, page] of this.#newest) {
@@ -84,7 +89,7 @@ export class EntryIndex {
     }
   }
 
-  /** Lets a row be used again, and returns the one behind it. */
+  /** Frees a row and returns the next older one. */
   #release(row: number): number {
     const older = this.#get(row, OLDER);
     for (let field = 0; field < FIELDS; field++) this.#put(row, field, 0);
@@ -93,7 +98,7 @@ export class EntryIndex {
     return older;
   }
 
-  /** An entry has one latest record; rows without any are used again. */
+  /** Clears the entry's bit in the older row that had it, and frees that row if it becomes empty. */
   #forgetOlder(newest: number, entry: Entry): void {
     let newer = newest;
     let row = this.#get(newer, OLDER);
@@ -122,7 +127,7 @@ export class EntryIndex {
     if (page !== undefined) page[(row % PAGE_ROWS) * FIELDS + field] = value;
   }
 
-  /** An empty one, in front of an older one. */
+  /** Allocates an empty row that links to `older`. */
   #newRow(older: number): number {
     let row = this.#free;
     if (row !== NONE) this.#free = this.#get(row, OLDER);
@@ -146,7 +151,7 @@ function pageOf(block: number): number {
   return Math.floor(block / PAGE_BLOCKS);
 }
 
-/** Which of a row's two fields of 32 bits is the entry's. */
+/** Which half of the 64-bit mask contains the entry's bit. */
 function fieldOf(entry: Entry): number {
   return LATEST + (Math.floor(entry / 32) & 1);
 }

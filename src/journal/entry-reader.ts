@@ -10,49 +10,48 @@ import { parseRecord } from './record-reader.js';
 import { segmentPath } from './segment.js';
 import { unreadable, type Storage, type StorageFile } from './storage.js';
 
-/** How much of the log one answer may hold. */
+/** Limits for one read of consecutive entries. */
 export interface ReadLimit {
   readonly entries: number;
   /**
-   * Of record lines, or of the values alone that are still on their way; the first entry counts as fitting, however
-   * large it is.
+   * Counts record lines, or only the values of unflushed entries. The first entry is returned regardless of
+   * its size.
    */
   readonly bytes: number;
 }
 
-/** Takes entries as they stand in the journal, if they are on the disk. */
+/** Receives entries, in their journal encoding if they are on disk. */
 export interface EntrySink {
   /**
-   * Takes an entry out of the message in `bytes` from `start` up to `end`, which its record was made of and nobody has
-   * read; only now is it there. False if it wants the entry instead.
+   * Offers the unparsed message of an entry in [`start`, `end`). `bytes` is valid only during the call.
+   * Return false to receive the parsed entry through `take` instead.
    */
   pass(bytes: Buffer, start: number, end: number, entry: Entry): boolean;
   take(stored: StoredEntry): void;
 }
 
-/** Entries in a row, and the stretch of a segment in which their latest records are to be looked for. */
+/** Consecutive entries, and the range of a segment that contains their latest records. */
 interface Run extends SegmentRange {
   readonly first: Entry;
   readonly until: Entry;
 }
 
 /**
- * Gets the line of each entry of a run that is there, in their order, until it returns false; `bytes` is what was read of
- * the run, and only now is it there.
+ * Called with the line of each entry of a run, in order, until it returns false. `bytes` contains the run and
+ * is valid only during the call.
  */
 type TakeLine = (line: EntryLine, bytes: Buffer, run: Run) => boolean;
 
-/** Records of neighbouring entries are fetched by one read of at most this many bytes. */
+/** Records of consecutive entries are fetched in one read of at most this size. */
 const READ_AHEAD_BYTES = 256 * 1024;
 
 /**
- * Files that are open for reading back at a time; further reads wait their turn. Half of the four threads that the
- * platform has for files, so that a flush never waits behind readers, and few enough that any number of clients that
- * ask for old entries can't use up the file descriptors.
+ * Further reads are queued. This is half of the four file system threads of Node.js, so a flush never waits
+ * for readers. It also prevents clients that request old entries from exhausting the file descriptors.
  */
 const MAX_CONCURRENT_READS = 2;
 
-/** What the journal gives back for a record that holds an entry; undefined for one that doesn't. */
+/** The entry contained in a record; undefined if it contains none. */
 export function storedEntry(record: JournalRecord): StoredEntry | undefined {
   switch (record.verdict) {
     case 'accepted':
@@ -66,15 +65,15 @@ export function storedEntry(record: JournalRecord): StoredEntry | undefined {
   }
 }
 
-/** Reads entries back, wherever they are: in memory on their way to the disk, or in any segment. */
+/** Reads entries from any segment, or from memory if they are not flushed yet. */
 export class EntryReader {
   private reading = 0;
-  /** The file that was read last, still open: a reader that goes on in the log needs it again at once. */
+  /** The file that was read last. It stays open, because a sequential reader needs it again immediately. */
   private idle: { readonly path: string; readonly file: StorageFile } | undefined;
   private closed = false;
-  /** Memory that was read into, and is used again: as many as there were reads at once. */
+  /** Reusable read buffers, at most one per concurrent read. */
   private readonly spares: Buffer[] = [];
-  /** Reads that wait for one of MAX_READS_AT_ONCE to end, oldest first. */
+  /** Reads queued because of MAX_CONCURRENT_READS, oldest first. */
   private readonly waiting = new Set<() => void>();
 
   constructor(
@@ -82,18 +81,18 @@ export class EntryReader {
     private readonly directory: string,
     private readonly members: Members,
     private readonly index: EntryIndex,
-    /** Entries whose groups aren't durable yet, and so aren't in the index. */
+    /** Entries whose groups are not durable yet and therefore not in the index. */
     private readonly unflushed: Pick<EntryMap<StoredEntry>, 'get' | 'has'>,
   ) {}
 
-  /** Consecutive entries from `first` on, up to the first that isn't held. */
+  /** Reads consecutive entries from `first` up to the first missing one. */
   async readRange(first: Entry, limit: ReadLimit): Promise<StoredEntry[]> {
     const found: StoredEntry[] = [];
     await this.visit(first, limit, { pass: () => false, take: (stored) => found.push(stored) });
     return found;
   }
 
-  /** The same, for a sink, one after the other. */
+  /** Like `readRange`, but passes the entries to a sink. */
   readInto(first: Entry, limit: ReadLimit, sink: EntrySink): Promise<void> {
     return this.visit(first, limit, sink);
   }
@@ -101,7 +100,7 @@ export class EntryReader {
   private async visit(first: Entry, limit: ReadLimit, sink: EntrySink): Promise<void> {
     let entries = 0;
     let bytes = 0;
-    /** Counts one more entry, if there is room for it. */
+    /** Counts one more entry if it fits within the limit. */
     const admit = (length: number): boolean => {
       if (entries > 0 && bytes + length > limit.bytes) return false;
       entries++;
@@ -126,16 +125,19 @@ export class EntryReader {
     }
   }
 
-  /** Where `first` stands, and as many of the `entries` and `bytes` that are wanted as can be read with it. */
+  /**
+   * Locates `first` and extends the run over the following entries that the same read can cover, within the
+   * limits.
+   */
   private runFrom(first: Entry, entries: number, bytes: number): Run | undefined {
     const found = this.index.find(first);
     if (found === undefined) return undefined;
     const { segment, start } = found;
-    // The first one may stand at the end of its stretch.
+    // The first entry may be at the end of its range.
     const most_bytes = Math.min(bytes + MAX_RANGE_BYTES, READ_AHEAD_BYTES);
     let { end } = found;
     let until = entryOf(first + 1);
-    // While a record is on its way to the disk, the one in the index is older.
+    // If an entry has an unflushed record, the indexed one is outdated.
     while (until < first + entries && !this.unflushed.has(until)) {
       const next = this.index.find(until);
       if (next?.segment !== segment || next.start < start || next.end - start > most_bytes) break;
@@ -145,7 +147,10 @@ export class EntryReader {
     return { segment, start, end, first, until };
   }
 
-  /** In its turn, so that what waits holds neither a file nor a buffer. False if `takeLine` returned so. */
+  /**
+   * Waits for a read slot first, so that a queued read holds neither a file nor a buffer. Returns false if
+   * `takeLine` did.
+   */
   private async readRun(run: Run, takeLine: TakeLine): Promise<boolean> {
     if (this.reading < MAX_CONCURRENT_READS) this.reading++;
     else await new Promise<void>((resolve) => this.waiting.add(resolve));
@@ -159,7 +164,7 @@ export class EntryReader {
   private async readLines(run: Run, takeLine: TakeLine): Promise<boolean> {
     const path = segmentPath(this.directory, run.segment);
     const length = run.end - run.start;
-    // Only a single record may be longer than what is read at once.
+    // Only a single large record can exceed READ_AHEAD_BYTES.
     const room = length > READ_AHEAD_BYTES ? Buffer.allocUnsafe(length) : this.spareBuffer();
     const bytes = room.subarray(0, length);
     const damaged = (at: number): JournalError =>
@@ -204,20 +209,20 @@ export class EntryReader {
     await other?.close();
   }
 
-  /** Closes what is open, once nothing is read any more. */
+  /** Closes the idle file. Reads in progress close their files when they finish. */
   async close(): Promise<void> {
     this.closed = true;
     await this.closeIdle();
   }
 
-  /** Closes the file that was read last: if it was removed meanwhile, its room is free only then. */
+  /** Closes the idle file. The disk space of a removed segment is freed only then. */
   async closeIdle(): Promise<void> {
     const { idle } = this;
     this.idle = undefined;
     await idle?.file.close();
   }
 
-  /** A read has ended: its turn goes to the one that waits longest. */
+  /** Passes the slot of a finished read to the oldest queued one. */
   private releaseSlot(): void {
     const [next] = this.waiting;
     if (next === undefined) {

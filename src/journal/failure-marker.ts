@@ -2,20 +2,20 @@ import { describeError } from '../common/errors.js';
 import { removeIfExists, failureMarkerPath } from './segment.js';
 import { readSmallFile, type Storage } from './storage.js';
 
-/** A write or flush of the journal that failed: what was being written, and the system's words. */
+/** A failed write or flush of the journal: its location and the system error. */
 export interface Failure {
   readonly file: string;
-  /** Where the write began, in bytes. */
+  /** Byte offset at which the write started. */
   readonly offset: number;
   readonly error: string;
 }
 
-/** A mark holds one path and one message of the system. */
+/** A marker contains one path and one error message. */
 const MAX_MARKER_BYTES = 64 * 1024;
 
 /**
- * Tells the next start that after this failure nothing cached of the file can be trusted: the system may say that
- * lost bytes are clean (spec.md, "Durability").
+ * Records for the next start that the file's cached pages cannot be trusted: after a failed flush, the kernel
+ * may report lost pages as clean (spec.md, "Durability").
  */
 export async function writeFailureMarker(
   storage: Storage,
@@ -29,7 +29,7 @@ export async function writeFailureMarker(
   await storage.syncDirectory(directory);
 }
 
-/** The text of the mark that an earlier life left; undefined if there is none. */
+/** The text of the marker left by an earlier incarnation; undefined if there is none. */
 export function readFailureMarker(storage: Storage, directory: string): Promise<string | undefined> {
   return readSmallFile(storage, failureMarkerPath(directory), MAX_MARKER_BYTES);
 }

@@ -5,31 +5,34 @@ import { MAX_MESSAGE_BYTES } from '../core/types/limits.js';
 import { sizeOf, writeTo, type Encoded } from '../wire/bytes/message-writer.js';
 
 /**
- * The text of the journal, as functions of strings and bytes (spec.md, "Durability"). A segment is
+ * Encoding of the journal, without I/O (spec.md, "Durability"). A segment contains
  *
  *     <crc> paxosd-journal 1 segment <number> group <first sequence> of <host:port> journal <id>
  *     <crc> group <sequence> <bytes> <records>
  *     <crc> <verdict> <message>
  *     …
  *
- * and zeros to its end. A checksum is the CRC-32 of the rest of its line, as eight hexadecimal digits.
+ * followed by zeros to its end. A checksum is the CRC-32 of the rest of its line, as eight hexadecimal
+ * digits.
  */
 export const FORMAT_VERSION = 1;
 
-/** The agents of the cluster, and which of them writes this journal: what turns indices into addresses and back. */
+/**
+ * The founding members and the owner of this journal, needed to convert between agent indices and addresses.
+ */
 export interface Members {
   readonly agents: readonly Address[];
   readonly self: AgentIndex;
 }
 
-/** Whose journal a segment belongs to. */
+/** Identifies the journal that a segment belongs to. */
 export interface Stamp {
   readonly node: Address;
-  /** Drawn once, when the journal was initialised. */
+  /** A random id, generated when the journal was initialised. */
   readonly journal: string;
 }
 
-/** Eight digits and a space in front of every line's text, a newline behind it. */
+/** Eight digits and a space before the text of each line, and a newline after it. */
 export const LINE_OVERHEAD_BYTES = 10;
 export const CHECKSUM_BYTES = 9;
 export const NEWLINE = 0x0a;
@@ -39,20 +42,23 @@ const SEQUENCE_DIGITS = 15;
 const BYTES_DIGITS = 8;
 const RECORDS_DIGITS = 6;
 
-/** A group's header is of fixed width, so that a group that lost its tail keeps its records where they are. */
+/** The group header has a fixed width, so that rewriting it for a torn group does not move the records. */
 export const GROUP_HEADER_BYTES =
   LINE_OVERHEAD_BYTES + 'group '.length + SEQUENCE_DIGITS + 1 + BYTES_DIGITS + 1 + RECORDS_DIGITS;
 
-/** The longest segment header, that of a node with the longest name: below a sector, so that it is written whole or not at all. */
+/**
+ * The longest segment header, for the longest host name. It is smaller than a sector, so it is written
+ * atomically.
+ */
 export const MAX_SEGMENT_HEADER_BYTES = 400;
 
-/** What a disk writes as one: it is there as a whole after a crash, or not at all. */
+/** The unit that a disk writes atomically. */
 export const SECTOR_BYTES = 512;
 
-/** Records of one group, in bytes: bounds the memory of recovery and the time that one write takes. */
+/** Record bytes per group. Bounds the memory of recovery and the duration of one write. */
 export const MAX_GROUP_BYTES = 1024 * 1024;
 
-/** One record's line in bytes: the longest message, and its verdict. It may be a group by itself that is larger than others. */
+/** The longest record line. Such a record may exceed MAX_GROUP_BYTES and then forms a group of its own. */
 export const MAX_RECORD_BYTES = LINE_OVERHEAD_BYTES + 'accepted '.length + MAX_MESSAGE_BYTES;
 
 function checksum(text: string): string {
@@ -63,7 +69,7 @@ function digits(n: number, width: number): string {
   return String(n).padStart(width, '0');
 }
 
-/** A whole line, with checksum and newline. */
+/** Builds a complete line, with checksum and newline. */
 export function lineOf(text: string): Buffer {
   return Buffer.from(`${checksum(text)} ${text}\n`);
 }
@@ -71,7 +77,7 @@ export function lineOf(text: string): Buffer {
 const SPACE = 0x20;
 const HEX_DIGITS = Buffer.from('0123456789abcdef');
 
-/** Puts the checksum of the text between `start` + CHECKSUM_BYTES and `end` in front of it, with its space. */
+/** Writes the checksum and its space at `start`, for the text from `start` + CHECKSUM_BYTES to `end`. */
 function writeChecksum(bytes: Buffer, start: number, end: number): void {
   let rest = crc32(bytes.subarray(start + CHECKSUM_BYTES, end));
   for (let i = CHECKSUM_BYTES - 2; i >= 0; i--) {
@@ -91,13 +97,13 @@ function hasChecksum(bytes: Buffer, start: number, end: number): boolean {
   return true;
 }
 
-/** The text of a line, if the bytes are one with a right checksum. */
+/** The text of a line; undefined unless the bytes are one line with a valid checksum. */
 export function textOfLine(bytes: Buffer): string | undefined {
   const end = bytes.length;
   return isLine(bytes, 0, end) ? bytes.toString('utf8', CHECKSUM_BYTES, end - 1) : undefined;
 }
 
-/** Whether the bytes from `start` to `end` are one line with a right checksum. */
+/** Whether [`start`, `end`) is one line with a valid checksum. */
 export function isLine(bytes: Buffer, start: number, end: number): boolean {
   if (end > bytes.length || end - start < LINE_OVERHEAD_BYTES || bytes[end - 1] !== NEWLINE) return false;
   return hasChecksum(bytes, start, end - 1);
@@ -112,11 +118,11 @@ export function segmentHeader(stamp: Stamp, number: number, first: number): Buff
 
 const SEGMENT_HEADER = /^paxosd-journal (\d+) segment (\d+) group (\d+) of (\S+) journal (\S+)$/;
 
-/** How the beginning of a segment differs from the header that was expected. */
+/** How the start of a segment differs from the expected header. */
 export type HeaderDifference =
-  /** It is no whole header at all, so that it may have been torn. */
+  /** The header is invalid and may have been torn. */
   | { readonly kind: 'damaged' }
-  /** It is a header of this journal, and groups before its first one are missing. */
+  /** The header belongs to this journal, but groups before its first one are missing. */
   | { readonly kind: 'groups-missing'; readonly first: number }
   | { readonly kind: 'foreign'; readonly reason: string };
 
@@ -149,7 +155,7 @@ function reasonOfDifference(parts: RegExpExecArray, stamp: Stamp, number: number
 
 export interface GroupHeader {
   readonly sequence: number;
-  /** Of the record lines that follow. */
+  /** Total length of the record lines that follow. */
   readonly bytes: number;
   readonly records: number;
 }
@@ -162,11 +168,11 @@ export function groupHeader(header: GroupHeader): Buffer {
 
 const GROUP_HEADER = /^group (\d{15}) (\d{8}) (\d{6})$/;
 
-/** What every group's header has behind its checksum: a mark to look for. */
+/** The text after the checksum in every group header, used to search for headers. */
 export const GROUP_MARK = ' group ';
 export const GROUP_MARK_AT = CHECKSUM_BYTES - 1;
 
-/** The group header at the beginning of `bytes`, or undefined. */
+/** Parses the group header at the start of `bytes`; undefined if it is invalid. */
 export function parseGroupHeader(bytes: Buffer): GroupHeader | undefined {
   if (bytes.length < GROUP_HEADER_BYTES) return undefined;
   const text = textOfLine(bytes.subarray(0, GROUP_HEADER_BYTES));
@@ -177,16 +183,16 @@ export function parseGroupHeader(bytes: Buffer): GroupHeader | undefined {
   return header.bytes <= most_bytes && header.records > 0 ? header : undefined;
 }
 
-/** A stretch of a group's record bytes. */
+/** A range within the record bytes of a group. */
 export interface GroupRange {
   readonly start: number;
   readonly end: number;
 }
 
-/** A record's line with a right checksum. */
+/** A record line with a valid checksum. */
 export class RecordLine implements GroupRange {
   constructor(
-    /** Of the group, without its header. Nobody changes these any more. */
+    /** The group without its header. Must not be modified. */
     readonly bytes: Buffer,
     readonly start: number,
     readonly end: number,
@@ -200,11 +206,14 @@ export class RecordLine implements GroupRange {
 
 export interface GroupBody {
   readonly lines: readonly RecordLine[];
-  /** The first record that isn't whole, if there is one; it ends at the next newline or with the group. */
+  /** The first invalid record, if any. It ends at the next newline or at the end of the group. */
   readonly bad: GroupRange | undefined;
 }
 
-/** Splits a group's record bytes into lines, up to the first bad one. `bytes` may be cut short by the file's end. */
+/**
+ * Splits the record bytes of a group into lines, up to the first invalid one. `bytes` may be truncated by the
+ * end of the file.
+ */
 export function splitGroup(bytes: Buffer, header: GroupHeader): GroupBody {
   const lines: RecordLine[] = [];
   let start = 0;
@@ -220,14 +229,14 @@ export function splitGroup(bytes: Buffer, header: GroupHeader): GroupBody {
 }
 
 /*
- * What a crash leaves of a write: all of it from some point on is missing, or a whole sector's share of it still is
- * zero. Anything else was damaged after it had been written. No line ever contains a zero byte, and no single flipped
- * bit makes one of a line's last byte.
+ * A crash can tear a write in two ways: everything from some point on is missing, or its entire part of some
+ * sector is still zero. Anything else was damaged after it was written. No line contains a zero byte, and no
+ * single bit flip turns the last byte of a line into one.
  */
 
 /**
- * Whether everything from some point of the bad stretch on is missing: beyond the end of the file, or zero. `end` is
- * how many bytes there should be.
+ * Whether everything from some point in the bad range on is zero or beyond the end of the file. `end` is the
+ * expected length.
  */
 export function isCutShort(bytes: Buffer, bad: GroupRange, end: number): boolean {
   let written = Math.min(bytes.length, end);
@@ -235,7 +244,7 @@ export function isCutShort(bytes: Buffer, bad: GroupRange, end: number): boolean
   return written < bad.end;
 }
 
-/** Whether a whole sector's share of the bad stretch is zero; `at` is the place of `bytes` in the file. */
+/** Whether the bad range's entire part of some sector is zero. `at` is the file offset of `bytes`. */
 export function hasZeroSector(bytes: Buffer, at: number, bad: GroupRange): boolean {
   let from = bad.start;
   while (from < bad.end) {
@@ -249,7 +258,6 @@ export function hasZeroSector(bytes: Buffer, at: number, bad: GroupRange): boole
 
 const ZEROS = Buffer.alloc(64 * 1024);
 
-/** Whether every byte is zero. */
 export function isZero(bytes: Buffer): boolean {
   for (let at = 0; at < bytes.length; at += ZEROS.length) {
     const chunk = bytes.subarray(at, at + ZEROS.length);
@@ -258,30 +266,30 @@ export function isZero(bytes: Buffer): boolean {
   return true;
 }
 
-/** What stands in front of the message of a record that holds a decree. */
+/** The prefixes of the records that contain a decree. */
 export const ACCEPTED_BYTES = Buffer.from('accepted ');
 export const LEARNT_BYTES = Buffer.from('learnt ');
 
-/** How many bytes the line of a record takes. */
+/** The exact length of a record's line. */
 export function lineBytes(record: Encoded): number {
   return LINE_OVERHEAD_BYTES + sizeOf(record);
 }
 
-/** How many it takes at most, if its characters are not looked at: three for each of UTF-16. */
+/** An upper bound on `lineBytes` that needs no scan: three bytes per UTF-16 unit. */
 export function mostBytes(record: Encoded): number {
   return LINE_OVERHEAD_BYTES + 3 * record.length;
 }
 
 const INITIAL_GROUP_BYTES = 16 * 1024;
 
-/** A group under construction: record lines behind room for the header. */
+/** Builds a group: record lines after space reserved for the header. */
 export class GroupBuilder {
   records = 0;
   /** Header included. */
   length = GROUP_HEADER_BYTES;
   private buffer = Buffer.allocUnsafeSlow(INITIAL_GROUP_BYTES);
 
-  /** Adds a record's line; its place is counted from the beginning of the header. */
+  /** Appends a record line and returns its offset from the start of the header. */
   append(record: Encoded): number {
     const start = this.length;
     if (start + mostBytes(record) > this.buffer.length) this.makeRoom(start + lineBytes(record));
@@ -301,7 +309,7 @@ export class GroupBuilder {
     return this.buffer.subarray(0, this.length);
   }
 
-  /** Makes it an empty group again, keeping its memory. */
+  /** Resets the builder and keeps its buffer. */
   clear(): void {
     this.records = 0;
     this.length = GROUP_HEADER_BYTES;

@@ -27,33 +27,42 @@ import { createSegment, identityPath, journalPath, SEGMENT_BYTES } from './segme
 import { disk, readSmallFile, unreadable, type Storage } from './storage.js';
 import { claimDirectory, claimPath, mayBeUnfinished, removeMember, removeUnfinished } from './unfinished.js';
 
-/** The node that a data directory belongs to: written once, before the first vote (spec.md, "Durability"). */
+/** The node that a data directory belongs to. It is written before the first vote (spec.md, "Durability"). */
 export interface Identity {
   readonly self: Address;
-  /** Where it listens, if that isn't where others find it. */
+  /** The listen address, if it differs from `self`. */
   readonly listen?: Address;
-  /** All agents of the cluster, the node itself among them, in the order of their indices. */
+  /** The founding members of the cluster, in index order. Includes this node unless it joined later. */
   readonly agents: readonly Address[];
-  /** Drawn when the directory was initialised; every segment carries it. */
+  /** A random id, generated when the directory was initialised. Every segment carries it. */
   readonly journal: string;
-  /** 2 once anything was compacted, or a large value written: then earlier releases refuse the directory. Absent: 1. */
+  /**
+   * The data directory format; 1 if absent. It is raised before data that earlier releases cannot read is
+   * written, such as a compacted journal or a large value, so that they refuse the directory.
+   */
   readonly format?: number;
-  /** Of a member that was added later: its id, and the members of the cluster then. */
+  /** For a member that was added later: its id and the membership at that time. */
   readonly joined?: Joined;
-  /** The name of a cluster that was rebuilt from another one's log; absent: it wasn't. */
+  /** The name of a cluster that was rebuilt from another cluster's log; absent otherwise. */
   readonly cluster?: string | undefined;
-  /** The clusters whose log it goes on with, the oldest first. */
+  /** The clusters whose log this one continues, oldest first. */
   readonly before?: readonly Predecessor[];
-  /** No member's: a copy of what was chosen, which another cluster can be made of. */
+  /**
+   * The directory is a backup and belongs to no member: a copy of the chosen entries, from which a cluster
+   * can be restored.
+   */
   readonly is_backup?: true;
-  /** Of a backup: whether a leader has said how much there was. Absent: it was made by a release that didn't write it down. */
+  /**
+   * For a backup: whether a leader confirmed the length of the log. Absent if the release that made it did
+   * not record this.
+   */
   readonly is_all?: boolean;
 }
 
-/** A cluster whose log another one goes on with. */
+/** A cluster whose log a rebuilt cluster continues. */
 export interface Predecessor {
   readonly cluster: string;
-  /** The entries below this one are its own. */
+  /** The entries below this belong to that cluster. */
   readonly entry: number;
 }
 
@@ -62,7 +71,9 @@ export interface Joined {
   readonly membership: Membership;
 }
 
-/** What every agent of a cluster must agree on, or they could fold the same log into different states. */
+/**
+ * Constants that all agents of a cluster must share, or they could derive different states from the same log.
+ */
 export const FORMAT_CONSTANTS = {
   ACCEPT_WINDOW_ENTRIES,
   MAX_VALUE_COST,
@@ -71,48 +82,54 @@ export const FORMAT_CONSTANTS = {
 } as const;
 
 /**
- * The version of directories whose journal doesn't begin with entry 0 any more, or holds large values; the segments' own
- * stays the same.
+ * The format of directories whose journal is compacted or contains large values. The segment format is
+ * unchanged.
  */
 export const RAISED_VERSION = 2;
 
-/** One of 31 agents has less than two thousand, as a rule; with the longest names, and dozens of clusters before, half of this. */
+/**
+ * With 31 agents the file is typically under 2 KB. With the longest names and dozens of predecessors it
+ * reaches half of this.
+ */
 const MAX_IDENTITY_BYTES = 64 * 1024;
 
 const JOURNAL_ID_BYTES = 16;
 
-/** What a new file system may hold by itself, and what a node leaves that was started before there was a member. */
+/**
+ * Names allowed in an empty directory: one created with a new file system, and one left by a node that was
+ * started before `init`.
+ */
 export const HARMLESS_NAMES: readonly string[] = ['lost+found', 'lock'];
 
-/** How many names a refusal tells. */
+/** File names listed in the error for a non-empty directory. */
 const MAX_NAMES_LISTED = 5;
 
-/** The node that a data directory is made for. */
+/** Describes the node for which a data directory is created. */
 export interface InitialiseOptions {
-  /** The node's own address, as others use it. */
+  /** The node's address as its peers use it. */
   readonly self: Address;
-  /** Where it listens; absent: there. */
+  /** The listen address. Defaults to `self`. */
   readonly listen?: Address;
-  /** All agents of the cluster, the node itself among them, in any order. */
+  /** All agents of the cluster, including this node, in any order. */
   readonly agents: readonly Address[];
-  /** Of a member that joins a cluster which has begun without it. */
+  /** For a member that joins an existing cluster. */
   readonly joined?: Joined;
-  /** The name of a cluster that was rebuilt. */
+  /** The name of a rebuilt cluster. */
   readonly cluster?: string | undefined;
   readonly before?: readonly Predecessor[];
-  /** It is for a backup, and no node is to start from it. */
+  /** The directory is a backup, and no node may start from it. */
   readonly is_backup?: true;
-  /** Of a backup: whether it will have all that was answered before it was begun. */
+  /** For a backup: whether it will contain every request that was acknowledged before it started. */
   readonly is_all?: boolean;
-  /** Size of the first segment; tests make it small. */
+  /** Size of the first segment. Tests use small values. */
   readonly segment_bytes?: number;
 }
 
 /**
- * Makes `directory` the data directory of a new member: an empty journal, then the identity. Creates the directory if
- * need be, and refuses one that holds anything but what an earlier attempt has left: an old member's votes are never
- * overwritten. Rejects with a JournalError that says what to do, or with a RangeError if these agents can't be a
- * cluster.
+ * Initialises `directory` for a new member: writes an empty journal, then the identity. Creates the directory
+ * if necessary. Refuses one that contains anything but the remains of an interrupted attempt, so an existing
+ * member's votes are never overwritten. Rejects with a JournalError that includes a remedy, or with a
+ * RangeError if the agents are not a valid cluster.
  */
 export async function initialise(directory: string, options: InitialiseOptions): Promise<void> {
   const agents = [...options.agents].sort(compareAddresses);
@@ -128,7 +145,7 @@ export async function initialise(directory: string, options: InitialiseOptions):
   const copy = is_backup && { is_backup, ...(is_all !== undefined && { is_all }) };
   const later = joined && { joined, format: RAISED_VERSION, ...copy };
   const elsewhere = listen && !sameAddress(listen, self) && { listen };
-  // Earlier releases know nothing but IPv4 addresses, and would listen at the node's own.
+  // Earlier releases support only IPv4 addresses, and would listen on the node's own address.
   const isPlain = !elsewhere && [self, ...agents].every(isDotted);
   const identity = {
     self,
@@ -156,7 +173,10 @@ export async function initialise(directory: string, options: InitialiseOptions):
   }
 }
 
-/** The files of a new member in an empty directory. The identity comes last: without it nothing else is believed. */
+/**
+ * Writes the files of a new member into an empty directory. The identity is written last, because the
+ * directory is invalid without it.
+ */
 export async function writeNewJournal(
   storage: Storage,
   directory: string,
@@ -170,9 +190,12 @@ export async function writeNewJournal(
   await storage.syncDirectory(directory);
 }
 
-/** An empty directory that is this process's own until `claim` is closed, and the outermost one that wasn't there before. */
+/**
+ * Creates an empty directory and locks it until `claim` is closed. `outermost` is the first directory that
+ * had to be created.
+ */
 async function makeEmptyDirectory(directory: string): Promise<{ outermost?: string; claim: FileHandle }> {
-  /* Directories on the way that didn't exist are synced too, outermost first. */
+  /* Newly created parent directories must be synced too. */
   const outermost = await mkdir(directory, { recursive: true }).catch((error: unknown) => {
     if (!hasCode(error, 'EEXIST') && !hasCode(error, 'ENOTDIR')) throw unreadable(directory, error);
     throw new JournalError(
@@ -195,7 +218,7 @@ async function makeEmptyDirectory(directory: string): Promise<{ outermost?: stri
   }
 }
 
-/** What a data directory can't be made beside. */
+/** The names that prevent initialising the directory. */
 async function namesIn(directory: string): Promise<string[]> {
   const names = await readdir(directory).catch((error: unknown) => {
     throw unreadable(directory, error);
@@ -235,7 +258,10 @@ function validateMembers(self: Address, agents: readonly Address[]): string | un
   return twice && `The agent ${formatAddress(twice)} is listed twice.`;
 }
 
-/** The identity in `directory`. Refuses one that is missing, damaged, or of a program with other constants. */
+/**
+ * Reads the identity in `directory`. Rejects if it is missing, damaged, or was written with different format
+ * constants.
+ */
 export async function readIdentity(directory: string, storage: Storage = disk): Promise<Identity> {
   const path = identityPath(directory);
   const text = await readSmallFile(storage, path, MAX_IDENTITY_BYTES);
@@ -251,12 +277,12 @@ function withoutIdentity(directory: string, path: string): JournalError {
   return new JournalError('missing', message, path);
 }
 
-/** What segments are marked with. */
+/** The stamp in the segment headers. */
 export function stampOf(identity: Identity): Stamp {
   return { node: identity.self, journal: identity.journal };
 }
 
-/** The cluster as records see it. */
+/** The members as journal records refer to them. */
 export function membersOf({ agents, self, joined }: Identity): Members {
   const index = joined === undefined ? indexOfAddress(agents, self) : indexOf(joined);
   if (index === undefined) throw new RangeError(`${formatAddress(self)} is not among the agents`);
@@ -296,7 +322,7 @@ function checksumOf(body: unknown): string {
   return crc32(JSON.stringify(body)).toString(16).padStart(8, '0');
 }
 
-/** An identity file's text, checked. */
+/** Parses and validates an identity file. */
 function decodeIdentity(text: string, path: string): Identity {
   const file = parseObject(text);
   if (!file) throw damaged(path, 'it is not a JSON object');
@@ -352,7 +378,10 @@ function readPredecessors(input: unknown, path: string): Predecessor[] {
   });
 }
 
-/** Before anything is written that needs a later format, the directory says so: releases that can't read it refuse it. */
+/**
+ * Raises the directory's format. Call this before writing data that needs it, so that releases that cannot
+ * read the data refuse the directory.
+ */
 export async function raiseFormat(storage: Storage, directory: string, format: number): Promise<void> {
   const identity = await readIdentity(directory, storage);
   if ((identity.format ?? FORMAT_VERSION) >= format) return;
@@ -360,7 +389,7 @@ export async function raiseFormat(storage: Storage, directory: string, format: n
   await storage.syncDirectory(directory);
 }
 
-/** Notes that the node listens there from now on, also when it isn't told so again. */
+/** Stores the listen address, so that later starts use it without the option. */
 export async function saveListenAddress(storage: Storage, directory: string, listen: Address): Promise<void> {
   const { listen: before, ...identity } = await readIdentity(directory, storage);
   if (sameAddress(listen, before ?? identity.self)) return;

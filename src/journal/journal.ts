@@ -32,73 +32,85 @@ import { SegmentWriter, type JournalSize, type Placement } from './segment-write
 import { disk, unwritable, type Storage } from './storage.js';
 
 export interface JournalOptions {
-  /** An initialised data directory; the caller holds its lock. */
+  /** An initialised data directory. The caller holds its lock. */
   readonly directory: string;
-  /** The cluster's agents as the caller knows them; the directory must belong to the same cluster. */
+  /** The cluster's agents according to the caller. The directory must belong to the same cluster. */
   readonly agents: readonly Address[];
-  /** Called for each record of earlier lives, in order, before `openJournal` resolves. */
+  /** Called for each recovered record, in order, before `openJournal` resolves. */
   readonly onRecord: (record: JournalRecord) => void;
-  /** A group of records is about to be written: what may leave beside it leaves now. */
+  /** Called before a group is written, so that messages can be sent in parallel with the write. */
   readonly onWriting?: () => void;
   /**
-   * Whether a group may begin; absent: as soon as the one before it is durable. What is appended meanwhile joins the
-   * group that waits, until `release`.
+   * Whether a group may start. By default it starts as soon as the previous one is durable. If this returns
+   * false, the group is held and collects further records until `release`.
    */
   readonly mayBegin?: () => boolean;
-  /** Every record up to `position` is on the disk. Positions never go back. */
+  /** Every record up to `position` is on disk. Positions never decrease. */
   readonly onDurable: (position: Position) => void;
-  /** A write or flush failed. Nothing appended since the last `onDurable` may be relied on: the agent must stop. */
+  /**
+   * A write or flush failed. Nothing appended since the last `onDurable` can be relied on, and the agent must
+   * stop.
+   */
   readonly onFailure: (error: Error) => void;
   readonly log: Log;
-  /** How far recovery is, in bytes. */
+  /** Reports the progress of recovery, in bytes. */
   readonly onProgress?: (done: number, total: number) => void;
-  /** Size of the segments that this life makes. */
+  /** Size of new segments. */
   readonly segment_bytes?: number;
   readonly storage?: Storage;
 }
 
-/** An agent's message log (spec.md, "Durability"). */
+/** An agent's write-ahead log (spec.md, "Durability"). */
 export interface Journal {
-  /** The position of the last record appended in this life; 0 before the first. */
+  /** The position of the last record appended in this incarnation; 0 before the first. */
   readonly appended: Position;
-  /** The position up to which everything is on the disk. */
+  /** The position up to which all records are on disk. */
   readonly durable: Position;
-  /** Of the records that wait to be written, in bytes: large only when the disk can't keep up. */
+  /** Bytes of records queued for writing. Large only if the disk cannot keep up. */
   readonly waiting_bytes: number;
-  /** Whether a group waits that `mayBegin` did not let begin. */
+  /** Whether `mayBegin` is holding a group. */
   readonly held: boolean;
-  /** Begins the group that was held. */
+  /** Starts the held group. */
   release(): void;
-  /** Appends a record, which becomes durable with its group; its position is its count in this life, from 1. */
+  /**
+   * Appends a record, which becomes durable with its group. Returns its position, counted from 1 in each
+   * incarnation.
+   */
   append(record: JournalRecord): Position;
-  /** The latest acceptance or learnt decree of an entry; rejects if the journal holds none, or can't read it. */
+  /**
+   * Reads the latest accepted or learned decree of an entry. Rejects if there is none or it cannot be read.
+   */
   read(entry: Entry): Promise<StoredEntry>;
-  /** Consecutive entries from `first` on, up to the first that isn't held; empty if `first` isn't. */
+  /** Reads consecutive entries from `first` up to the first missing one. Empty if `first` is missing. */
   readRange(first: Entry, limit: ReadLimit): Promise<StoredEntry[]>;
-  /** The same, for a sink, one after the other. */
+  /** Like `readRange`, but passes the entries to a sink. */
   readInto(first: Entry, limit: ReadLimit, sink: EntrySink): Promise<void>;
   size(): JournalSize;
-  /** The first entry whose chosen decree it can give. */
+  /** The first entry that is not compacted. */
   readonly first: Entry;
-  /** Bytes that were written since a record of `entry` was, about; 0 if there is none. */
+  /** Approximate bytes written since the record of `entry`; 0 if there is none. */
   bytesSince(entry: Entry): number;
   /**
-   * Gives up the entries below `first`, which a snapshot has taken the place of. Resolves when that is for good, and the
-   * room is free. The agent must not ask for them any more. `format`: of the directory, from then on.
+   * Removes the entries below `first`, which a snapshot has replaced. The agent must no longer read them.
+   * Resolves when the change is durable and the space is freed. `format` is the directory format required
+   * from then on.
    */
   compact(first: Entry, format?: number): Promise<void>;
-  /** Groups of records that are on the disk, those of earlier lives among them. */
+  /** Number of groups on disk, including those of earlier incarnations. */
   readonly groups: number;
   /**
-   * Adds a group that says what is known already, so that a copy made before this life can be told from the journal
-   * (spec.md, "Greetings"). To be awaited before anything is appended.
+   * Writes a redundant commit record as a group of its own, so that peers can distinguish this journal from a
+   * copy made before this start (spec.md, "Greetings"). Must complete before the first `append`.
    */
   writeStartRecord(committed: Entry): Promise<void>;
-  /** Writes what is pending, and closes. Nothing may be appended any more. */
+  /** Writes the pending records and closes the journal. Nothing may be appended afterwards. */
   close(): Promise<void>;
 }
 
-/** Recovers the journal in `directory` and opens it for appending. Rejects with a JournalError if it refuses to. */
+/**
+ * Recovers the journal in `directory` and opens it for appending. Rejects with a JournalError if it cannot be
+ * used.
+ */
 export async function openJournal(options: JournalOptions): Promise<Journal> {
   const { directory, storage = disk, segment_bytes = SEGMENT_BYTES, log } = options;
   if (segment_bytes < MIN_SEGMENT_BYTES || segment_bytes > MAX_SEGMENT_BYTES)
@@ -141,10 +153,10 @@ function requireSameCluster(directory: string, identity: Identity, agents: reado
   );
 }
 
-/** Groups whose memory is kept, two megabytes each at most: one is written, one is filled, more wait for a slow disk. */
+/** Groups kept for reuse, up to 2 MB each: one being written, one being filled, and more for a slow disk. */
 const MAX_SPARES = 4;
 
-/** What recovery found in a journal, and what is kept up to date as it grows. */
+/** Built by recovery and updated as the journal grows. */
 interface Contents {
   readonly base: Base;
   readonly index: EntryIndex;
@@ -155,20 +167,20 @@ interface Contents {
 /** Records that become durable together. */
 class Group {
   readonly builder = new GroupBuilder();
-  /** What all records before it say. */
+  /** Summary of all records before this group. */
   before: JournalSummary | undefined;
   /** The position of its last record. */
   last = position(0);
-  /** The format of directories that all in it needs. */
+  /** The directory format that its records require. */
   format = FIRST_FORMAT;
-  /** Records that hold an entry; and of each its place in the group and its length, one after the other. */
+  /** The records that contain an entry and, in `places`, alternating offsets within the group and lengths. */
   entries: StoredEntry[] = [];
   places: number[] = [];
 }
 
 /**
- * Group commit: what is appended while a group is being flushed makes up the next one. One group is in flight at a
- * time, so that a torn group is always the last one.
+ * Group commit: records appended during a flush form the next group. Only one group is in flight at a time,
+ * so a torn group is always the last one.
  */
 class GroupCommitJournal implements Journal {
   appended = position(0);
@@ -178,23 +190,23 @@ class GroupCommitJournal implements Journal {
   private readonly unflushed = new EntryMap<StoredEntry>();
   private readonly records: RecordWriter;
   private readonly max_group_bytes: number;
-  /** Waiting to be written, oldest first; records are added to the last one. */
+  /** Groups waiting to be written, oldest first. Records are added to the last one. */
   private queue: Group[] = [];
-  /** Written ones, whose memory is used again. */
+  /** Written groups, kept to reuse their buffers. */
   private readonly spares: Group[] = [];
-  /** Whether `run` is at work, and will see what is appended. */
+  /** Whether `run` is active and will pick up new records. */
   private busy = false;
   private running: Promise<void> | undefined;
   private scheduled: NodeJS.Immediate | undefined;
-  /** Whether the first group of the queue was not let begin. */
+  /** Whether `mayBegin` is holding the first group of the queue. */
   held = false;
   private failed = false;
   private closing: Promise<void> | undefined;
-  /** One after the other. */
+  /** Serializes compactions. */
   private compaction: Promise<void> = Promise.resolve();
-  /** The directory's: releases that don't know it refuse the directory. */
+  /** The directory's current format. */
   private format: number;
-  /** One after the other: each reads the identity and replaces it. */
+  /** Serializes format changes, each of which reads and replaces the identity file. */
   private raising: Promise<void> = Promise.resolve();
 
   constructor(
@@ -234,7 +246,7 @@ class GroupCommitJournal implements Journal {
       group.places.push(offset, group.builder.length - offset);
       this.unflushed.set(stored.entry, stored);
     }
-    /* All that one turn of the event loop appends shares a group. */
+    /* All records appended in one iteration of the event loop share a group. */
     if (!this.busy && !this.held) this.scheduled ??= setImmediate(() => this.start());
     return this.appended;
   }
@@ -260,7 +272,10 @@ class GroupCommitJournal implements Journal {
     if (!this.isCompacted(first)) await this.reader.readInto(first, limit, sink);
   }
 
-  /** Records may be left of what was given up: of entries that were only accepted, if a snapshot took their place. */
+  /**
+   * Records below `first` may remain on disk. If a snapshot replaced them, they may be acceptances that were
+   * never chosen.
+   */
   private isCompacted(entry: Entry): boolean {
     return entry < this.first;
   }
@@ -284,7 +299,7 @@ class GroupCommitJournal implements Journal {
     const { storage, directory, log } = this.options;
     const { base, index, ledger } = this.contents;
     if (first <= this.first) return;
-    // Where nothing was written yet, as by a new member, it begins where it did.
+    // If nothing was written yet, as on a new member, the first segment stays the same.
     const begun = ledger.neededFrom(first) ?? base;
     await this.raise(format);
     const before = mutants.base_of_now ? this.contents.facts : begun.before;
@@ -332,11 +347,11 @@ class GroupCommitJournal implements Journal {
     await this.writer.close();
   }
 
-  /** The group that a record is put into. Throws if it is too long for any. */
+  /** The group to which a record is added. Throws if the record exceeds MAX_RECORD_BYTES. */
   private groupFor(record: Encoded): Group {
     const last = this.queue[this.queue.length - 1];
     const room = last ? this.max_group_bytes + GROUP_HEADER_BYTES - last.builder.length : 0;
-    // Nearly always there is room for so many that they needn't be counted.
+    // The upper bound almost always fits, which avoids computing the exact length.
     if (last && mostBytes(record) <= room) return last;
     const bytes = lineBytes(record);
     if (bytes > MAX_RECORD_BYTES) {
@@ -370,8 +385,8 @@ class GroupCommitJournal implements Journal {
   }
 
   /**
-   * Writes groups until none is left, or the next one has to wait. Others wait for what leaves beside a group, and for
-   * what it made durable: that goes first each time.
+   * Writes groups until the queue is empty or the next one is held. `onWriting` and `onDurable` run as early
+   * as possible, because other nodes wait for the messages that they release.
    */
   private async run(): Promise<void> {
     for (let group = this.queue.shift(); group; group = this.queue.shift()) {
@@ -400,7 +415,10 @@ class GroupCommitJournal implements Journal {
     this.busy = false;
   }
 
-  /** What earlier releases would misread is about to be written for the first time, by a group or a compaction. */
+  /**
+   * Raises the directory format before a group or a compaction first writes data that earlier releases would
+   * misread.
+   */
   private raise(format: number): Promise<void> {
     const raised = this.raising.then(async () => {
       if (this.format >= format) return;
@@ -411,7 +429,7 @@ class GroupCommitJournal implements Journal {
     return raised;
   }
 
-  /** From now on the group's entries are read from the disk. */
+  /** Indexes a durable group, so that its entries are read from disk from now on. */
   private place(group: Group, { segment, offset, group: sequence }: Placement): void {
     const { entries, places } = group;
     const { index, ledger, facts } = this.contents;
@@ -428,7 +446,10 @@ class GroupCommitJournal implements Journal {
     this.options.onFailure(await this.mark(error));
   }
 
-  /** Never tried again: after a failed flush the system may take lost bytes for clean (spec.md, "Durability"). */
+  /**
+   * Fails the journal permanently. The write is never retried, because after a failed flush the kernel may
+   * treat lost pages as clean (spec.md, "Durability").
+   */
   private async mark(error: unknown): Promise<Error> {
     this.failed = true;
     const { storage, directory, log } = this.options;

@@ -3,19 +3,20 @@ import { standsAt } from '../wire/bytes/cursor.js';
 import { isLine, NEWLINE } from './format.js';
 import { decreeStart } from './record-reader.js';
 
-/** A record's line, by its places in the bytes that were read. */
+/** The offsets of a record line in the bytes that were read. */
 export interface EntryLine {
   readonly entry: Entry;
   readonly start: number;
-  /** Where its message begins. */
+  /** Start of its message. */
   readonly message: number;
-  /** Behind its newline. */
+  /** The offset after its newline. */
   readonly end: number;
 }
 
 /**
- * The latest lines of the entries from `first` on, up to one that has none, or to `until`. `bytes` are whole lines of a
- * segment, groups' headers among them; at one that isn't whole it throws what `damaged` makes of its place.
+ * Finds the latest line of each entry from `first` on, up to `until` or the first entry without one. `bytes`
+ * consists of complete lines of a segment, including group headers. Throws `damaged(offset)` at an invalid
+ * line.
  */
 export function latestLines(
   bytes: Buffer,
@@ -25,11 +26,14 @@ export function latestLines(
 ): EntryLine[] {
   const latest: (EntryLine | undefined)[] = [];
   let end: number;
-  /** Where the last message named its entry, about: the next one does so nearby, nearly always. */
+  /**
+   * Approximate offset of the entry number in the previous message. It is almost always similar in the next
+   * one.
+   */
   let near = 0;
   for (let start = 0; start < bytes.length; start = end) {
     end = bytes.indexOf(NEWLINE, start) + 1;
-    // Whose line it was can't be known: it may be the latest of any.
+    // A damaged line cannot be skipped, because it may be the latest record of any entry.
     if (end === 0 || !isLine(bytes, start, end)) throw damaged(start);
     const message = decreeStart(bytes, start);
     if (message === undefined) continue;
@@ -50,12 +54,13 @@ const ENTRY = Buffer.from('"entry":');
 const QUOTE = 0x22;
 const ZERO = 0x30;
 
-/** How much earlier an entry may stand than in the line before. */
+/** How much earlier the entry number may appear than in the previous line. */
 const SLACK_BYTES = 4;
 
 /**
- * Where a message that holds a decree names its entry, if it isn't zero: from `start` on. It does so in its request and
- * behind it, and its value can't look like that, as a value's quotes are escaped.
+ * Finds the entry number in a message, searching from `start`; undefined if it is omitted because it is zero.
+ * The number appears in the request and again after it. The value cannot produce a false match, because its
+ * quotes are escaped.
  */
 function placeOfEntry(bytes: Buffer, start: number, end: number): number | undefined {
   for (let at = start; at < end; at++) {
@@ -64,7 +69,7 @@ function placeOfEntry(bytes: Buffer, start: number, end: number): number | undef
   return undefined;
 }
 
-/** Of up to 16 digits: any entry there can be. */
+/** Parses an entry number, which has at most 16 digits. */
 function numberAt(bytes: Buffer, start: number): Entry {
   let n = 0;
   for (let at = start; ; at++) {

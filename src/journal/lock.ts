@@ -6,15 +6,15 @@ import { tryLock } from './native-lock.js';
 import { lockPath } from './segment.js';
 import { requireRegularFile, unreadable } from './storage.js';
 
-/** The right to use a data directory. The kernel takes it back when the process ends, however it ends. */
+/** An exclusive lock on a data directory. The kernel releases it when the process exits for any reason. */
 export interface Lock {
   release(): Promise<void>;
 }
 
-/** A pid has at most seven digits on the systems we run on; what else stands in the file is nobody's business. */
+/** A pid has at most seven digits on supported systems. The rest of the file is ignored. */
 const MAX_PID_BYTES = 16;
 
-/** Takes `directory` for this process; refuses if another one has it. */
+/** Locks `directory` for this process. Rejects if another process holds the lock. */
 export async function lockDirectory(directory: string): Promise<Lock> {
   const path = lockPath(directory);
   await requireRegularFile(path);

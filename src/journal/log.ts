@@ -1,4 +1,4 @@
-/** Where the journal tells what an operator should know. Codes are stable, texts are for people. */
+/** The journal's logger. Codes are stable; texts may change. */
 export type Log = (
   level: 'debug' | 'info' | 'warn' | 'error',
   code: string,

@@ -5,22 +5,22 @@ import { JournalError } from './journal-error.js';
 import { memberMetadataPath } from './segment.js';
 import { disk, readSmallFile, type Storage } from './storage.js';
 
-/** What a node remembers of another member, over restarts (spec.md, "Greetings"). */
+/** What a node persists about another member (spec.md, "Greetings"). */
 export interface MemberMetadata {
-  /** The name of the member's journal. */
+  /** The id of the member's journal. */
   readonly journal: string;
-  /** The member's last known life; empty if it was only told of by others. */
+  /** The member's last known incarnation; empty if it is known only through other members. */
   readonly life: string;
-  /** How many groups its journal had. */
+  /** The number of groups that its journal had. */
   readonly reached: number;
 }
 
 export type MemberMetadataMap = ReadonlyMap<AgentIndex, MemberMetadata>;
 
-/** 31 notes have less than five thousand. */
+/** The file is under 5 KB for 31 members. */
 const MAX_BYTES = 64 * 1024;
 
-/** The notes in a data directory, by the members' names; none if nothing was ever noted. Refuses a damaged file. */
+/** Reads `members.json`. A missing file counts as empty; a damaged one is rejected. */
 export async function readMemberMetadata(
   directory: string,
   agents: readonly Address[],
@@ -38,7 +38,7 @@ export async function readMemberMetadata(
   return notes;
 }
 
-/** Replaces the notes; they are durable when this resolves. */
+/** Replaces the file, which is durable when this resolves. */
 export async function writeMemberMetadata(
   directory: string,
   agents: readonly Address[],
@@ -62,7 +62,7 @@ function parse(text: string, path: string): Readonly<Record<string, MemberMetada
     const file = JSON.parse(text) as { checksum?: unknown; members?: Record<string, MemberMetadata> } | null;
     if (file?.members !== undefined && file.checksum === checksumOf(file.members)) return file.members;
   } catch {
-    // Refused below, like any other text that this program doesn't write.
+    // Rejected below, like any other invalid content.
   }
   const what =
     `${path} is damaged: it is used to detect members whose disks were replaced. ` +

@@ -2,18 +2,18 @@ import { createRequire } from 'node:module';
 import { JournalError } from './journal-error.js';
 import { describeError, hasCode } from '../common/errors.js';
 
-/** Bytes of a file that are locked together. They needn't exist: the file may be shorter. */
+/** A byte range to lock. It may extend beyond the end of the file. */
 export interface ByteRange {
   readonly offset: number;
   readonly length: number;
 }
 
-/** All bytes that a file has or ever will have. */
+/** The entire file, including future growth. */
 const WHOLE_FILE: ByteRange = { offset: 0, length: 0 };
 
-/** The part of fs-native-extensions that is used here; it has no types of its own. */
+/** The subset of fs-native-extensions that is used here. The package has no type declarations. */
 interface NativeExtensions {
-  /** Takes the kernel's lock on a part of an open file; false if somebody else has it. */
+  /** Locks a range of an open file. Returns false if a conflicting lock exists. */
   readonly tryLock: (
     fd: number,
     offset: number,
@@ -23,7 +23,7 @@ interface NativeExtensions {
   readonly unlock: (fd: number, offset: number, length: number) => void;
 }
 
-/** The functions of its native part; they throw EAGAIN if another process has the lock. */
+/** The functions of its native module. They throw EAGAIN if another process holds the lock. */
 interface NativePart {
   readonly tryLock: (fd: number, offset: number, length: number, is_exclusive: boolean) => void;
   readonly unlock: (fd: number, offset: number, length: number) => void;
@@ -34,14 +34,17 @@ const require = createRequire(import.meta.url);
 let loaded: NativeExtensions | undefined;
 
 /**
- * Takes the kernel's exclusive lock on an open file; false if somebody else has it. Loaded when a directory is locked
- * and no sooner, as most commands never do. Throws a JournalError where there is no such lock.
+ * Takes an exclusive lock on an open file. Returns false if a conflicting lock exists. The native module is
+ * loaded on first use, since most commands never lock. Throws a JournalError if locking is unsupported.
  */
 export function tryLock(fd: number): boolean {
   return tryLockRange(fd, WHOLE_FILE, 'exclusive');
 }
 
-/** The same for work that is also done where no node runs, and no file can be locked: there it is true. */
+/**
+ * Like `tryLock`, but returns true where locking is unsupported. For operations that also run on platforms
+ * where nodes do not.
+ */
 export function tryClaim(fd: number): boolean {
   try {
     return tryLock(fd);
@@ -52,9 +55,9 @@ export function tryClaim(fd: number): boolean {
 }
 
 /**
- * Takes a lock on a part of an open file, or turns the one that this open file has there into the other kind, at once and without
- * letting anybody in between. False if others are in the way; what was held stays held. These locks (F_OFD_SETLK) belong to the open file,
- * not to the process, so they outlive the closing of other descriptors of the same file.
+ * Locks a range of an open file, or atomically converts the lock that this open file already holds there.
+ * Returns false on a conflict and keeps the existing lock. These locks (F_OFD_SETLK) belong to the open file
+ * description, not the process, so closing another descriptor of the same file does not release them.
  */
 export function tryLockRange(
   fd: number,
@@ -89,8 +92,8 @@ function load(): NativeExtensions {
 }
 
 /**
- * Alpine has another C library, and the package has no part for that. Its part for all other Linuxes needs nothing that
- * Alpine's library lacks, so it is loaded by its path.
+ * The package has no build for the C library of Alpine. Its generic Linux build needs nothing that this
+ * library lacks, so it is loaded by path.
  */
 function loadForOtherLibc(): NativeExtensions | undefined {
   let part: NativePart;

@@ -16,22 +16,22 @@ import { parseRecord } from './record-reader.js';
 import { scanJournal, type ScannedGroup, type ScanResult } from './scan.js';
 import { disk, type Storage } from './storage.js';
 
-/** The findings of `printJournal`. */
+/** The result of `printJournal`. */
 export interface Verification {
-  /** Whether a node would start from it. */
+  /** Whether a node would start from this journal. */
   readonly ok: boolean;
   readonly segments: number;
   readonly groups: number;
   readonly records: number;
-  /** Distinct entries of which an acceptance is held, or the decree learnt. */
+  /** Number of distinct entries with an `accepted` or `learnt` record. */
   readonly entries: number;
-  /** The promise that stands; undefined before the first. */
+  /** The current promise; undefined before the first. */
   readonly promised: { readonly round: Round; readonly owner: Address } | undefined;
-  /** Every entry below it is known chosen. */
+  /** The commit index. */
   readonly committed: number;
-  /** What a crash tore off the end, never acknowledged; or what a node that is writing just now hasn't finished. */
+  /** An incomplete, unacknowledged write at the end: torn by a crash, or in progress on a running node. */
   readonly torn: Fault | undefined;
-  /** Damage for which a node refuses to start. */
+  /** Damage that prevents a node from starting. */
   readonly damage: Fault | undefined;
 }
 
@@ -43,9 +43,9 @@ export interface Fault {
 }
 
 /**
- * Yields the journal of `directory` as lines for people: one per group and per record, with its offset in the file,
- * then a summary. Changes nothing, and takes no lock, so that it works while the node runs. Rejects if there is no
- * readable identity; damage further on ends the listing and is reported.
+ * Yields the journal of `directory` as readable text: one line per group and per record with its file offset,
+ * then a summary. It modifies nothing and takes no lock, so it works while the node runs. Rejects if the
+ * identity cannot be read. Later damage ends the listing and is reported.
  */
 export async function* printJournal(
   directory: string,
@@ -72,7 +72,7 @@ export async function* printJournal(
         damage = { file: error.file, offset: error.offset, text: error.message };
         continue;
       }
-      // The node runs, and has given up meanwhile what would have come next.
+      // The running node has compacted the next segment meanwhile.
       base = now;
       yield describeBase(base);
       groups = scanJournal(storage, directory, stampOf(identity), base);
@@ -91,7 +91,7 @@ function faultOf({ file, offset, reason }: { file: string; offset: number; reaso
   return { file, offset, text: reason };
 }
 
-/** Counts while it describes. */
+/** Formats groups and accumulates the totals. */
 class Tally {
   private segment = 0;
   private segments = 0;
@@ -170,7 +170,7 @@ class Tally {
     }
   }
 
-  /** As messages and records name it. */
+  /** The agent's identifier in messages and records. */
   private address(agent: AgentIndex): Address {
     return nameOf(this.members.agents, agent);
   }
@@ -205,7 +205,7 @@ function place(offset: number): string {
   return String(offset).padStart(OFFSET_DIGITS);
 }
 
-/** Characters of a value that a description shows; the message behind it has all of them. */
+/** Characters of a value shown in a description. The message after it contains the full value. */
 const VALUE_PREVIEW_LENGTH = 40;
 
 function describeDecree(decree: Decree): string {
@@ -245,7 +245,10 @@ function describeVersion({ version, from, void_from }: VersionChange): string {
   return `version ${version} of the application is active${start}${end}`;
 }
 
-/** What a terminal might act upon: control characters beyond those that JSON escapes, and marks of direction. */
+/**
+ * Characters that a terminal may interpret: control characters, including those that JSON does not escape,
+ * and bidirectional marks.
+ */
 // oxlint-disable-next-line no-control-regex
 const CONTROL_CHARACTERS = /[\u0000-\u001f\u007f-\u009f\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;
 

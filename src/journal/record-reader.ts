@@ -10,13 +10,13 @@ import { RawReader } from '../wire/bytes/raw-reader.js';
 import { Slab } from '../wire/bytes/slab.js';
 import { ACCEPTED_BYTES, CHECKSUM_BYTES, LEARNT_BYTES, type Members, type RecordLine } from './format.js';
 
-/** Reads the texts that `encodeRecord` has made (spec.md, "Durability"). */
+/** The result of parsing the output of `encodeRecord` (spec.md, "Durability"). */
 
 export type Parsed =
   | { readonly ok: true; readonly record: JournalRecord }
   | { readonly ok: false; readonly reason: string };
 
-/** An agent whose messages stand in the journal, and what reads them. */
+/** An agent whose messages appear in the journal, with the fast readers for them. */
 interface Sender {
   readonly agent: AgentIndex;
   readonly proposals: RawReader<typeof MessageType.AcceptRequest>;
@@ -24,16 +24,16 @@ interface Sender {
 }
 
 /**
- * Reads the records of a journal one after the other. One that holds a decree becomes neither a text nor a message, if it
- * is to the byte what this program writes: its value stays in a copy of its line.
+ * Reads journal records in order. A record with a decree takes a fast path if it is byte for byte in the form
+ * that this release writes: it is not decoded, and its value stays raw in a copy of its line.
  */
 export class RecordReader {
   readonly #members: Members;
-  /** Those that the cluster began with; others when they are met. */
+  /** The founding members, followed by others as they are encountered. */
   readonly #senders: Sender[];
   readonly #accepted = new Slab();
   readonly #learnt = new Slab();
-  /** Whose message the last record with a decree is: the next one's is mostly from the same agent. */
+  /** The sender of the last record with a decree. The next one usually has the same sender. */
   #sender = 0;
 
   constructor(members: Members) {
@@ -67,7 +67,7 @@ export class RecordReader {
   #readAccepted({ bytes, start, end }: RecordLine): JournalRecord | undefined {
     const at = behind(ACCEPTED_BYTES, bytes, start);
     const message = at && this.#bySender(({ proposals }) => proposals.read(bytes, at, end - 1));
-    // A vote has no commit index; the codec reads any other text there.
+    // An `accepted` record has no commit index. Any other form is left to the general decoder.
     if (!message || message.committed !== 0) return undefined;
     const { entry, round, request, value } = message;
     return { verdict: 'accepted', entry, round, owner: this.#last, decree: decreeOf(request, value) };
@@ -85,7 +85,7 @@ export class RecordReader {
     return this.#senders[this.#sender]?.agent ?? this.#members.self;
   }
 
-  /** What the first agent's reader makes of it that takes it; the last one's is asked first. */
+  /** Tries the reader of each sender, starting with the last successful one. */
   #bySender<T>(read: (sender: Sender) => T | undefined): T | undefined {
     const count = this.#senders.length;
     for (let tried = 0; tried < count; tried++) {
@@ -100,7 +100,7 @@ export class RecordReader {
   }
 }
 
-/** Where the message begins of the line at `start`, if its verdict is this. */
+/** The start of the message in the line at `start`, if the line has this verdict. */
 function behind(verdict: Buffer, bytes: Buffer, start: number): number | undefined {
   const at = start + CHECKSUM_BYTES;
   return standsAt(bytes, at, verdict) ? at + verdict.length : undefined;
@@ -108,7 +108,7 @@ function behind(verdict: Buffer, bytes: Buffer, start: number): number | undefin
 
 const COMMITTED = /^\{"committed":(\d{1,16})\}$/;
 
-/** The record of a text that `encodeRecord` made. */
+/** The inverse of `encodeRecord`. */
 export function parseRecord(text: string, members: Members): Parsed {
   const space = text.indexOf(' ');
   const verdict = text.slice(0, space);
@@ -158,7 +158,7 @@ function refused(reason: string): Parsed {
   return { ok: false, reason };
 }
 
-/** Where the message begins of the record whose line is at `start`, if it holds a decree. */
+/** The start of the message in the line at `start`, if that record contains a decree. */
 export function decreeStart(bytes: Buffer, start: number): number | undefined {
   return behind(ACCEPTED_BYTES, bytes, start) ?? behind(LEARNT_BYTES, bytes, start);
 }

@@ -10,23 +10,22 @@ import { ACCEPTED_BYTES, LEARNT_BYTES, type Members } from './format.js';
 
 type WithDecree = Extract<JournalRecord, { readonly decree: Decree }>;
 
-/** Writes the records of a journal. */
+/** Encodes journal records. */
 export class RecordWriter {
-  /** By agent: for the messages of those who propose, and of those who passed on what is chosen. */
+  /** One writer per agent, for the AcceptRequests and LogResponses that it sent. */
   readonly #writers: (MessageWriter | undefined)[] = [];
-  /** What the last message was that was copied: as a rule, the next one is the same. */
+  /** The origin of the last copied message. The next one usually has the same. */
   #copied: { readonly frame: MessageOrigin; readonly sender: AgentIndex } | undefined;
 
   constructor(private readonly members: Members) {}
 
-  /** What is written down of a record. */
   write(record: JournalRecord): Encoded {
     if (!('decree' in record)) return encodeRecord(record, this.members);
     const raw = this.#copy(record) ?? this.#writerFor(record).writeRaw(messageOf(record));
     return raw ?? encodeRecord(record, this.members);
   }
 
-  /** The message that says so, if the value came in it. */
+  /** Reuses the bytes of the message that the value arrived in, if that message matches the record. */
   #copy(record: WithDecree): EncodedCopy | undefined {
     const { value } = record.decree;
     if (typeof value === 'string' || value.frame === undefined || value.entry !== record.entry)
@@ -62,12 +61,15 @@ function verdictOn(type: MessageType): string {
   return type === MessageType.LogResponse ? 'learnt ' : 'accepted ';
 }
 
-/** Whose message a record with a decree stands for. */
+/** The sender of the message that a record stores. */
 function senderOf(record: WithDecree): AgentIndex {
   return record.verdict === 'accepted' ? record.owner : record.peer;
 }
 
-/** That message. A vote doesn't depend on the notice that came with it, which has a record of its own. */
+/**
+ * The message that a record stores. It omits the commit index, on which a vote does not depend and which has
+ * its own record.
+ */
 function messageOf(record: WithDecree): Message {
   const { entry, decree } = record;
   const { value } = decree;
@@ -78,7 +80,7 @@ function messageOf(record: WithDecree): Message {
 
 const NO_NOTICE = entryOf(0);
 
-/** The text of a record: its verdict, and the message that it was passed on. */
+/** The text of a record: its verdict and its source message. */
 export function encodeRecord(record: JournalRecord, members: Members): string {
   return `${record.verdict} ${encodeSource(record, members)}`;
 }

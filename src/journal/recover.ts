@@ -29,7 +29,7 @@ export interface ReadOptions {
   readonly index: EntryIndex;
   readonly base: Base;
   readonly ledger: SegmentIndex;
-  /** What the records say, from those before `base` on. */
+  /** Summary of the records, initially of those before `base`. */
   readonly facts: JournalSummaryBuilder;
   readonly onRecord: (record: JournalRecord) => void;
   readonly onProgress?: ((done: number, total: number) => void) | undefined;
@@ -40,26 +40,26 @@ export interface RecoverOptions extends ReadOptions {
   readonly log: Log;
 }
 
-/** Where the journal goes on. */
+/** Where writing resumes. */
 export interface Recovered {
-  /** The first segment, and the one that is written to. */
+  /** The first segment, and the current one. */
   readonly first: number;
   readonly segment: number;
-  /** Where the next group goes. */
+  /** Offset of the next group. */
   readonly end: number;
-  /** Of the segment, in bytes. */
+  /** Size of the current segment in bytes. */
   readonly size: number;
   readonly next_sequence: number;
-  /** Of a segment prepared by an earlier life that can be used next. */
+  /** Size of a usable next segment that an earlier incarnation preallocated. */
   readonly prepared_bytes: number | undefined;
-  /** All files. */
+  /** Total size of all segments. */
   readonly bytes: number;
 }
 
 /**
- * Hands every record to `onRecord`, in order; nothing is decided again (spec.md, "Durability"). What it has handed
- * out is durable when it resolves, and a second recovery would hand out the same. A crash at any point of it leaves
- * the journal as it was, or as it is afterwards.
+ * Passes every record to `onRecord`, in order (spec.md, "Durability"). When this resolves, those records are
+ * durable, and a second recovery would produce the same ones. A crash at any point leaves the journal in its
+ * state from before or after recovery.
  */
 export async function recoverJournal(options: RecoverOptions): Promise<Recovered> {
   const { storage, directory, log } = options;
@@ -89,7 +89,7 @@ export async function recoverJournal(options: RecoverOptions): Promise<Recovered
     await writeLastGroupAgain(options, result);
   }
   const prepared_bytes = await keepPrepared(options, result, mark !== undefined);
-  /* Makes durable what an earlier life renamed or removed, before anything depends on it. */
+  /* Makes the renames and removals of an earlier incarnation durable before anything depends on them. */
   await storage.syncDirectory(journalPath(directory));
   if (mark !== undefined) await removeFailureMarker(storage, directory);
   const others = result.bytes - result.size - (result.prepared?.size ?? 0);
@@ -104,11 +104,11 @@ export async function recoverJournal(options: RecoverOptions): Promise<Recovered
 
 interface Scanned {
   readonly result: ScanResult;
-  /** The whole records of a torn last group. */
+  /** The valid records of a torn last group. */
   readonly torn_lines: readonly string[];
 }
 
-/** Hands every record to `onRecord`, in order, and changes nothing. */
+/** Passes every record to `onRecord`, in order, without modifying the journal. */
 export async function readRecords(options: ReadOptions): Promise<Scanned> {
   const { storage, directory, identity } = options;
   const reader = new RecordReader(membersOf(identity));
@@ -142,7 +142,10 @@ function replayGroup(
     try {
       onRecord(record);
     } catch (error) {
-      /* Every record is whole, so no crash did this: the file was put together from several, or forged. */
+      /*
+       * All checksums are valid, so a crash did not cause this. The file was assembled from several journals
+       * or forged.
+       */
       const what = `"${record.verdict}" contradicts earlier records (${describeError(error)})`;
       throw corruption(group.file, body + start, what);
     }
@@ -150,8 +153,8 @@ function replayGroup(
 }
 
 /**
- * Puts a new file in the place of the last segment: its whole groups, what is whole of a torn one under a header of
- * its own, and zeros. Every record stays where it is.
+ * Replaces the last segment with a new file: its complete groups, the valid records of a torn group under a
+ * new header, then zeros. Every record keeps its offset.
  */
 async function copySegment(
   { storage, directory }: RecoverOptions,
@@ -172,7 +175,7 @@ function rebuildGroup(lines: readonly string[], sequence: number): Buffer {
   return group.finish(sequence);
 }
 
-/** Bytes that a copy holds in memory at a time. */
+/** Buffer size for the copy. */
 const COPY_BYTES = 256 * 1024;
 
 async function* readUpTo(storage: Storage, file: string, end: number, tail: Buffer | undefined): Contents {
@@ -186,9 +189,9 @@ async function* readUpTo(storage: Storage, file: string, end: number, tail: Buff
 }
 
 /**
- * The last group may never have reached the disk: the process died before its flush, or the flush failed and no mark
- * could be left, after which the system may take lost bytes for clean. So the same bytes are written again in their
- * place, and flushed, before anybody relies on them.
+ * Rewrites and flushes the last group before anything relies on it. It may never have reached the disk: the
+ * process may have died before the flush, or the flush may have failed without a marker being written, after
+ * which the kernel may treat lost pages as clean.
  */
 async function writeLastGroupAgain(
   { storage, directory }: RecoverOptions,
@@ -196,12 +199,12 @@ async function writeLastGroupAgain(
 ): Promise<void> {
   const file = await storage.open(segmentPath(directory, result.segment), 'write');
   try {
-    /* The segment's own header may have been written with it. */
+    /* The segment header may have been part of the same write. */
     const start =
       result.last_group && result.last_group.start > MAX_SEGMENT_HEADER_BYTES ? result.last_group.start : 0;
     const bytes = Buffer.alloc(result.end - start);
     const count = await file.read(bytes, start);
-    // Zeros in the place of what didn't come would be taken for the end of the journal.
+    // After a short read, the remaining zeros would be written and mistaken for the end of the journal.
     if (count < bytes.length) throw new Error(`only ${count} of ${bytes.length} bytes could be read again`);
     await writeFully(file, bytes, start);
     await file.datasync();
@@ -210,7 +213,10 @@ async function writeLastGroupAgain(
   }
 }
 
-/** Size of a segment that an earlier life prepared, if it can be used; otherwise it goes, and is made anew later. */
+/**
+ * The size of a preallocated segment, if it is usable. Otherwise the file is removed and preallocated again
+ * later.
+ */
 async function keepPrepared(
   { storage, directory, segment_bytes }: RecoverOptions,
   { prepared }: ScanResult,

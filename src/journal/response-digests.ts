@@ -5,28 +5,32 @@ import type { Log } from './log.js';
 import { answersPath } from './segment.js';
 import { writeFully, type Storage, type StorageFile } from './storage.js';
 
-/** As much as a disk writes at a time, so that a power cut leaves a block as it was, or as it should be, or damaged. */
+/** One disk block, so that a power failure leaves each block old, new or detectably damaged. */
 const BLOCK_BYTES = 4096;
 
-/** What a block begins with: its kind, and which one it is. It ends with the checksum of all before that. */
+/**
+ * A block starts with this magic number and its block number, and ends with a checksum of everything before
+ * it.
+ */
 const MAGIC = 0x50584131;
 const HEAD_BYTES = 8;
 const SUM_AT = BLOCK_BYTES - 4;
 
-/** Digests in a block. */
+/** Digests per block. */
 const IN_BLOCK = (SUM_AT - HEAD_BYTES) / 4;
 
-/** The file has 4 MiB at most, and a million answers: then the newest take the place of the oldest. */
+/** The file is a ring of at most 4 MiB, about a million responses. The newest blocks overwrite the oldest. */
 const MAX_BLOCKS = 1024;
 
 /**
- * A digest of the answer to each entry, kept over restarts: the application has to answer alike when it gets the log
- * again. Nobody waits for this file. Answers that a crash has taken from it, or that are damaged, are unknown.
+ * A persistent digest of the response to each entry, used to verify that the application returns the same
+ * responses when the log is replayed. No request waits for this file. Digests that are lost in a crash or
+ * damaged are treated as unknown.
  */
 export class ResponseDigests {
   readonly #blocks = new Map<number, Buffer>();
   readonly #changed = new Set<number>();
-  /** Once anything is to be written. */
+  /** Opened when there is something to write. */
   #file: StorageFile | undefined;
   #opening: Promise<StorageFile> | undefined;
   #isThere = false;
@@ -42,7 +46,7 @@ export class ResponseDigests {
     private readonly log: Log,
   ) {}
 
-  /** Reads the record in a data directory; it is empty if there is none. */
+  /** Reads the digests in a data directory. A missing file counts as empty. */
   static async open(storage: Storage, directory: string, log: Log): Promise<ResponseDigests> {
     const record = new ResponseDigests(storage, directory, log);
     try {
@@ -69,19 +73,19 @@ export class ResponseDigests {
     }
   }
 
-  /** Nothing is known of this entry, or of any behind it. */
+  /** No digest is known from this entry on. */
   get end(): Entry {
     return this.#end as Entry;
   }
 
-  /** The digest of what was answered to an entry; 0 if it isn't known, or there was no answer. */
+  /** The digest of the response to an entry; 0 if it is unknown or there was no response. */
   get(entry: Entry): number {
     const no = Math.floor(entry / IN_BLOCK);
     const block = this.#blocks.get(no % MAX_BLOCKS);
     return block?.readUInt32BE(4) === no ? block.readUInt32BE(HEAD_BYTES + 4 * (entry % IN_BLOCK)) : 0;
   }
 
-  /** Notes the answer to an entry. An older note gives way. */
+  /** Stores the digest for an entry, replacing any earlier one. */
   set(entry: Entry, digest: number): void {
     if (digest === 0 || this.get(entry) === digest) return;
     const no = Math.floor(entry / IN_BLOCK);
@@ -101,7 +105,7 @@ export class ResponseDigests {
     this.onChange();
   }
 
-  /** Forgets what was answered to this entry, and to all behind it. */
+  /** Discards the digests from `entry` on. */
   cut(entry: Entry): void {
     for (const [slot, block] of this.#blocks) {
       const first = block.readUInt32BE(4) * IN_BLOCK;
@@ -113,7 +117,7 @@ export class ResponseDigests {
     this.onChange();
   }
 
-  /** Opens the file, so that `writeNow` finds it. */
+  /** Opens the file in advance, which `writeNow` requires. */
   async prepare(): Promise<void> {
     try {
       await this.#open();
@@ -122,7 +126,7 @@ export class ResponseDigests {
     }
   }
 
-  /** Hands all changes to the system. A failure is reported, once, and does no harm: the next call tries again. */
+  /** Writes all changes without flushing. A failure is logged once and is harmless; the next call retries. */
   write(): Promise<void> {
     this.#writing ??= this.#write()
       .then(
@@ -133,7 +137,10 @@ export class ResponseDigests {
     return this.#writing;
   }
 
-  /** The same within the caller's turn, so that the blocks outlive this process. What can't be written now is left for later. */
+  /**
+   * Like `write`, but synchronous, so that the blocks survive the exit of this process. Blocks that cannot be
+   * written now are left for later.
+   */
   writeNow(): void {
     const file = this.#file;
     if (file === undefined || this.#writing !== undefined) return;
@@ -166,7 +173,7 @@ export class ResponseDigests {
     for (const slot of [...this.#changed]) {
       const block = this.#blocks.get(slot);
       if (block === undefined) continue;
-      // An answer that is noted meanwhile changes the block again.
+      // Write a copy, because `set` may modify the block during the write.
       const copy = Buffer.from(block);
       copy.writeUInt32BE(sumOf(copy), SUM_AT);
       this.#changed.delete(slot);
@@ -177,7 +184,7 @@ export class ResponseDigests {
     }
   }
 
-  /** Writes what is left, and has it on the disk. */
+  /** Writes the remaining changes, flushes and closes the file. */
   async close(): Promise<void> {
     await this.#opening?.catch(() => undefined);
     await this.#writing;

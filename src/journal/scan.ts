@@ -23,25 +23,25 @@ import { emptied, listSegments, segmentPath } from './segment.js';
 import type { Storage } from './storage.js';
 
 /**
- * Reads a journal group by group in bounded memory, and tells what a crash tore from what was damaged
- * (spec.md, "Durability"). It changes nothing: recovery and the printing of a journal both stand on it.
+ * A group read by `scanJournal`. The scan uses bounded memory, distinguishes torn writes from damage, and
+ * modifies nothing (spec.md, "Durability"). Recovery and `printJournal` both use it.
  */
 
 export interface ScannedGroup {
   readonly segment: number;
   readonly file: string;
-  /** Of the group's header, in the file. */
+  /** File offset of the group header. */
   readonly offset: number;
   readonly sequence: number;
-  /** Its whole records, placed from the end of the header; at least one. */
+  /** Its valid records, at least one, with offsets from the end of the header. */
   readonly lines: readonly RecordLine[];
-  /** Where the next group begins: behind the last whole record. */
+  /** The offset after the last valid record, where the next group starts. */
   readonly end: number;
-  /** The crash that ended the journal tore this group behind its last whole record. */
+  /** Whether a crash tore this group after its last valid record. */
   readonly torn: boolean;
 }
 
-/** What a crash tore: it was never acknowledged. */
+/** A write that a crash tore. It was never acknowledged. */
 export interface Torn {
   readonly file: string;
   readonly offset: number;
@@ -49,25 +49,25 @@ export interface Torn {
 }
 
 export interface ScanResult {
-  /** The last segment that holds groups, or the first one. */
+  /** The last segment that contains groups, or the first segment if none does. */
   readonly segment: number;
-  /** Where the next group goes in it. */
+  /** Offset of the next group in that segment. */
   readonly end: number;
-  /** In bytes. */
+  /** Size of that segment in bytes. */
   readonly size: number;
   readonly next_sequence: number;
   readonly torn: Torn | undefined;
-  /** The last group, as a stretch of its file; undefined if the last segment has none. */
+  /** The file range of the last group; undefined if the last segment has none. */
   readonly last_group: GroupRange | undefined;
-  /** A segment that was prepared and not begun, or torn while it was begun. */
+  /** A segment that is preallocated and unused, or whose first write was torn. */
   readonly prepared: { readonly number: number; readonly usable: boolean; readonly size: number } | undefined;
-  /** The sum of all files. */
+  /** Total size of all segments. */
   readonly bytes: number;
 }
 
-/** A place that should hold something whole and doesn't. */
+/** A range that should contain a valid header or record but does not. */
 interface BadRange extends GroupRange {
-  /** Where its group ends; undefined if the header that says so is bad. */
+  /** The end of its group; undefined if the group header itself is invalid. */
   readonly group_end: number | undefined;
   readonly reason: string;
 }
@@ -81,12 +81,12 @@ interface Position {
   last_group: GroupRange | undefined;
 }
 
-/** Bytes that go through memory at a time while looking for what follows a bad place. */
+/** Buffer size for searching the data after a bad range. */
 const SEARCH_BYTES = 64 * 1024;
 
 /**
- * Yields every group in order; throws a JournalError at the first damaged place. `onProgress` is told the bytes of
- * the segments that were read, and of all of them.
+ * Yields every group in order, and throws a JournalError at the first damage. `onProgress` receives the bytes
+ * read so far and the total.
  */
 export async function* scanJournal(
   storage: Storage,
@@ -170,7 +170,7 @@ class Scan {
     }
   }
 
-  /** Where the groups of a segment begin; undefined for a segment that was prepared and not begun. */
+  /** Returns the offset of the first group; undefined for a preallocated segment that is unused. */
   private async readHeader(reader: SegmentReader, number: number): Promise<number | undefined> {
     if (reader.size === 0) throw emptied(reader.path);
     const sequence = this.at.next_sequence;
@@ -183,7 +183,10 @@ class Scan {
       const blank = isZero(bytes) && (await reader.firstNonZero(0)) === undefined;
       if (!blank && (await reader.changed(0, MAX_SEGMENT_HEADER_BYTES))) continue;
       const reason = blank ? 'the segment is blank' : 'the header of the segment is damaged';
-      /* The first one was durable before the identity was, any other before the one behind it got its name. */
+      /*
+       * Only the last header can be torn. The first was durable before the identity file, and every other
+       * before the next segment got its name.
+       */
       if (number === this.first || number < this.last) throw corruption(reader.path, 0, reason);
       if (!blank) {
         const bad = { start: 0, end: expected.length, group_end: undefined, reason };
@@ -204,7 +207,7 @@ class Scan {
     return new JournalError('foreign', message, file, 0);
   }
 
-  /** The next group; undefined where the segment's groups end. */
+  /** The next group; undefined at the end of the segment's data. */
   private async readGroup(reader: SegmentReader, number: number): Promise<ScannedGroup | undefined> {
     const offset = this.at.end;
     const sequence = this.at.next_sequence;
@@ -240,7 +243,7 @@ class Scan {
     }
   }
 
-  /** What a crash left of the last group: its first `lines`, perhaps none. */
+  /** The remains of a torn last group: its leading `lines`, possibly none. */
   private tornGroup(
     segment: number,
     file: string,
@@ -256,7 +259,7 @@ class Scan {
     return { segment, file, offset, sequence, lines, end, torn: true };
   }
 
-  /** Returns if a crash tore the bad place, and notes so; throws if it is damage. */
+  /** Records the bad range as a torn write, or throws if it is damage. */
   private async requireTorn(
     reader: SegmentReader,
     number: number,
@@ -281,13 +284,17 @@ class Scan {
     const range = { start: 0, end: bad.end - bad.start };
     if (hasZeroSector(bytes, bad.start, range)) return true;
     if (!isCutShort(bytes, range, length)) return false;
-    /* Where a group without a header ends isn't known: its tail is missing if nothing at all stands behind. */
+    /*
+     * Without a header the end of the group is unknown, so its tail counts as missing only if nothing
+     * follows.
+     */
     return bad.group_end !== undefined || (await reader.firstNonZero(bad.end)) === undefined;
   }
 
   /**
-   * Where something stands that was written later than the bad place; undefined if there is no such thing. Groups
-   * are written one after the other is durable, so that a bad place before a later group was durable once.
+   * The offset of data that was written after the bad range; undefined if there is none. A group is written
+   * only once the previous one is durable, so a bad range before a later group was once durable and cannot be
+   * a torn write.
    */
   private async findLaterWrite(
     reader: SegmentReader,

@@ -2,31 +2,37 @@ import { JournalSummaryBuilder } from '../core/types/journal-summary.js';
 import type { Entry } from '../core/types/ids.js';
 import type { JournalSummary } from '../core/types/record.js';
 
-/** A segment that groups were put into. */
+/** A segment that contains groups. */
 export interface SegmentInfo {
   readonly segment: number;
   /** Its first group. */
   readonly group: number;
-  /** What all records before that group say. */
+  /** Summary of all records before that group. */
   readonly before: JournalSummary;
 }
 
 interface Segment extends SegmentInfo {
-  /** The highest entry of which it has a record. */
+  /** The highest entry for which it has a record. */
   highest: number;
 }
 
-/** What each segment begins with, and how far up in the log it reaches: which of them are needed for its later part. */
+/**
+ * Tracks the first group and the highest entry of each segment, to determine which segments compaction must
+ * keep.
+ */
 export class SegmentIndex {
   readonly #segments: Segment[] = [];
 
-  /** A group was put into a segment. `before`: what all records before it say; copied if need be. */
+  /**
+   * Records that a group was written to a segment. `before` summarizes the earlier records and is copied if
+   * it is needed.
+   */
   note(segment: number, group: number, before: JournalSummary): void {
     if (this.#segments.at(-1)?.segment === segment) return;
     this.#segments.push({ segment, group, before: new JournalSummaryBuilder(before), highest: -1 });
   }
 
-  /** A record of this entry stands in the segment that was noted last. */
+  /** Records that the latest segment contains a record of this entry. */
   hold(entry: Entry): void {
     const last = this.#segments.at(-1);
     if (last !== undefined && entry > last.highest) last.highest = entry;

@@ -29,7 +29,7 @@ export class SegmentReader {
     return this.file.size;
   }
 
-  /** The bytes from `offset` on, `length` of them or as many as the file has. */
+  /** Returns `length` bytes from `offset`, or fewer at the end of the file. */
   async view(offset: number, length: number): Promise<Buffer> {
     const end = Math.min(offset + length, this.size);
     if (end <= offset) return Buffer.alloc(0);
@@ -42,8 +42,8 @@ export class SegmentReader {
   }
 
   /**
-   * Whether the file no longer holds what `view` showed of this stretch: the node that owns the journal is writing
-   * while it is being read. What is viewed next is read afresh.
+   * Whether this range has changed since `view` returned it, which means that a running node is writing the
+   * journal. Also refreshes the window.
    */
   async changed(offset: number, length: number): Promise<boolean> {
     const before = Buffer.from(await this.view(offset, length));
@@ -54,7 +54,8 @@ export class SegmentReader {
 
   /** The offset of the first byte from `offset` on that isn't zero; undefined if there is none. */
   async firstNonZero(offset: number): Promise<number | undefined> {
-    // Each start reads some 30 MiB of zeros. With new memory for each read, a process would keep a third of that for good.
+    // Each start reads about 30 MiB of zeros. With a new buffer for each read, the process would permanently
+    // retain a third of that.
     const room = Buffer.allocUnsafe(WINDOW_BYTES);
     for (let at = offset; at < this.size; at += WINDOW_BYTES) {
       const bytes = await this.read(at, room.subarray(0, this.size - at));

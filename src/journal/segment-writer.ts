@@ -5,7 +5,7 @@ import { describeError } from '../common/errors.js';
 import { createSegment, segmentPath, type FillPace } from './segment.js';
 import { writeFullySync, type Storage, type StorageFile } from './storage.js';
 
-/** Where a group was put. */
+/** Where a group was written. */
 export interface Placement {
   readonly segment: number;
   readonly offset: number;
@@ -14,31 +14,34 @@ export interface Placement {
 }
 
 /**
- * How much of a segment is written, at least, until a preparation that failed is tried again: a part of it, so that
- * room that was made is found in time, and a full disk isn't filled with zeros at every group.
+ * A failed preallocation is retried after this share of the current segment is written. Freed space is then
+ * found in time, and a full disk is not filled with zeros again for every group.
  */
 const PREPARED_AGAIN_AFTER = 1 / 16;
 
 /**
- * How long its preparation rests between two parts: a segment is ready within half a second, of which the disk belongs
- * to the groups that are written meanwhile nearly all the time.
+ * Pause between two chunks of a preallocation. A segment is ready within half a second, and the disk is free
+ * for group commits for almost all of that time.
  */
 const PREPARATION_REST_MS = 5;
 
-/** How much faster the next segment is prepared, at least, than this one is filled: nobody is to wait for it. */
+/**
+ * The next segment is preallocated at least this much faster than the current one fills, so that no write
+ * waits for it.
+ */
 const PREPARATION_LEAD = 2;
 
-/** The next segment, open, or why it couldn't be prepared. */
+/** The open next segment, or the reason why preallocation failed. */
 type Preparation =
   | { readonly ok: true; readonly file: StorageFile }
   | { readonly ok: false; readonly error: unknown };
 
 export interface JournalSize {
-  /** Files, the one that is prepared for the next change among them. */
+  /** Number of segment files, including the preallocated one. */
   readonly segments: number;
-  /** Those that groups have been written to. */
+  /** Number of segments that contain groups. */
   readonly begun: number;
-  /** What all files take. */
+  /** Total size of all segments. */
   readonly bytes: number;
 }
 
@@ -51,10 +54,10 @@ export interface SegmentWriterOptions {
 }
 
 /**
- * Writes groups one behind the other, each durable before the next is begun, and changes to the next segment when
- * one is full. The next segment is always prepared ahead: zero-filled, durable, and under its name
- * (spec.md, "Durability"). So beginning it takes one write and one flush, like any other group, and its presence
- * proves that the one before it has been written to.
+ * Writes groups sequentially, each durable before the next starts, and switches segments when one is full.
+ * The next segment is always preallocated: zero-filled, durable and under its final name (spec.md,
+ * "Durability"). Starting it therefore takes one write and one flush like any other group, and its existence
+ * proves that the previous segment has been written to.
  */
 export class SegmentWriter {
   private file: StorageFile;
@@ -63,15 +66,15 @@ export class SegmentWriter {
   private size: number;
   private sequence: number;
   private preparation: Promise<Preparation>;
-  /** Whether a group waits for the next segment. */
+  /** Whether a group is waiting for the next segment. */
   private hurried = false;
-  /** Where groups went when the last preparation failed; undefined if it didn't, or is under way. */
+  /** The write offset at which the last preallocation failed; undefined if it succeeded or is in progress. */
   private unprepared_at: number | undefined;
-  /** The last segment of which it was said that it can't be prepared. */
+  /** The last segment whose preallocation failure was logged as an error. */
   private last_logged_failure = 0;
-  /** The first segment that is there. */
+  /** The first existing segment. */
   private first: number;
-  /** The last one that is there. */
+  /** The last existing segment. */
   private last: number;
   private total_bytes: number;
 
@@ -97,30 +100,32 @@ export class SegmentWriter {
     return new SegmentWriter(options, recovered, await options.storage.open(path, 'write'));
   }
 
-  /** Where the next write goes, for the mark that a failed one leaves. */
+  /** The location of the next write, for the failure marker. */
   get place(): { readonly file: string; readonly offset: number } {
     return { file: segmentPath(this.options.directory, this.segment), offset: this.end };
   }
 
-  /** Those that are durable, from the first segment on. */
+  /** Number of durable groups since the journal was created. */
   get groups(): number {
     return this.sequence - 1;
   }
 
-  /** All files, how many of them have been begun, and their bytes. */
   get used(): JournalSize {
     const begun = this.segment - this.first + 1;
     return { segments: this.last - this.first + 1, begun, bytes: this.total_bytes };
   }
 
-  /** What was written behind a place, about: segments are taken for full, and for as long as new ones are. */
+  /**
+   * Approximate bytes written after a location. Assumes that the segments are full and of the configured
+   * size.
+   */
   bytesSince(segment: number, offset: number): number {
     return (this.segment - segment) * this.options.segment_bytes + this.end - offset;
   }
 
   /**
-   * Writes the group that `finish` completes for its sequence number and makes it durable. Rejects when that fails;
-   * nothing may be written any more then.
+   * Writes and flushes the group that `finish` builds for the next sequence number. If this rejects, nothing
+   * more may be written.
    */
   async write(length: number, finish: (sequence: number) => Buffer): Promise<Placement> {
     const group = finish(this.sequence);
@@ -139,7 +144,7 @@ export class SegmentWriter {
     return { segment: this.segment, offset, group: this.groups };
   }
 
-  /** Begins the next segment: its header and its first group are one write. */
+  /** Starts the next segment. Its header and first group are one write. */
   private async writeInNext(group: Buffer): Promise<Placement> {
     const { stamp, log } = this.options;
     this.hurried = true;
@@ -160,7 +165,7 @@ export class SegmentWriter {
     };
     await Promise.all([write(), full.close()]);
     this.end = header.length + group.length;
-    // A record that is larger than a whole segment makes it longer.
+    // A record larger than a segment extends the file.
     this.total_bytes += Math.max(0, this.end - this.size);
     this.sequence++;
     log('debug', 'journal-segment', 'Started a new journal segment.', { segment });
@@ -170,8 +175,8 @@ export class SegmentWriter {
   }
 
   /**
-   * Makes the segment behind the present one. A failure is told at once, and tried again as this one fills; it counts
-   * when it is still there in the moment in which that segment is needed.
+   * Preallocates the next segment. A failure is logged immediately and retried as the current segment fills.
+   * It is fatal only if it persists when the segment is needed.
    */
   private async prepare(): Promise<Preparation> {
     const { storage, directory, segment_bytes, log } = this.options;
@@ -192,7 +197,7 @@ export class SegmentWriter {
       this.unprepared_at = this.end;
       const text =
         'Cannot preallocate the next journal segment; the node will stop when the current one is full. Free disk space.';
-      // It is tried again and again while this segment fills: one line says so.
+      // Preallocation is retried repeatedly, so log only the first failure as an error.
       const level = this.last_logged_failure < number ? 'error' : 'debug';
       this.last_logged_failure = number;
       log(level, 'journal-preparation', text, { segment: number, error: describeError(error) });
@@ -200,7 +205,7 @@ export class SegmentWriter {
     }
   }
 
-  /** How the next segment is filled: ahead of this one, and otherwise at leisure. */
+  /** Paces the preallocation: slowly, but always ahead of the current segment. */
   private pace(): FillPace | undefined {
     const { storage, segment_bytes } = this.options;
     if (storage.rest === undefined) return undefined;
@@ -215,7 +220,7 @@ export class SegmentWriter {
     };
   }
 
-  /** Removes the segments before one, the oldest first, so that an interruption leaves no gap. */
+  /** Removes the segments before `segment`, oldest first, so that an interruption leaves no gap. */
   async removeBefore(segment: number): Promise<void> {
     const { storage, directory } = this.options;
     while (this.first < segment) {
@@ -229,11 +234,11 @@ export class SegmentWriter {
     }
   }
 
-  /** Nothing is written after this. */
+  /** Nothing may be written afterwards. */
   async close(): Promise<void> {
     this.hurried = true;
     const preparation = await this.preparation;
-    // A segment that couldn't be begun is the present one already.
+    // If the first write to the next segment failed, its file is already the current one.
     if (preparation.ok && preparation.file !== this.file) await preparation.file.close();
     await this.file.close();
   }

@@ -3,29 +3,32 @@ import { corruption, JournalError, RESTORE_ADVICE } from './journal-error.js';
 import { hasCode } from '../common/errors.js';
 import { unreadable, writeFully, type Storage, type StorageFile } from './storage.js';
 
-/** Where things are in a data directory, and how a segment's file comes to be (spec.md, "Durability"). */
+/** The paths in a data directory, and the creation of segment files (spec.md, "Durability"). */
 
-/** Large enough that changing it is rare, small enough that preparing it doesn't hold up the disk for long. */
+/**
+ * Large enough that switching segments is rare, and small enough that preallocation does not occupy the disk
+ * for long.
+ */
 export const SEGMENT_BYTES = 16 * 1024 * 1024;
 
-/** What tests may go down to: the longest segment header and some groups fit. */
+/** The minimum, for tests. The longest segment header and a few groups fit. */
 export const MIN_SEGMENT_BYTES = 1024;
 
-/** Places in a segment are kept as numbers of 32 bits. */
+/** Offsets in a segment are stored as 32-bit numbers. */
 export const MAX_SEGMENT_BYTES = 2 ** 30;
 
 export const identityPath = (directory: string): string => join(directory, 'identity.json');
-/** What this node remembers of the others. */
+/** See `MemberMetadata`. */
 export const memberMetadataPath = (directory: string): string => join(directory, 'members.json');
-/** What clients were answered, as digests. */
+/** See `ResponseDigests`. */
 export const answersPath = (directory: string): string => join(directory, 'answers');
-/** What one life of a node tells the next of its application. */
+/** See `ApplicationMetadata`. */
 export const applicationMetadataPath = (directory: string): string => join(directory, 'application.json');
 export const lockPath = (directory: string): string => join(directory, 'lock');
-/** Tells the next start that a write or flush failed here, so that nothing cached may be trusted. */
+/** Exists after a failed write or flush, so that the next start does not trust the page cache. */
 export const failureMarkerPath = (directory: string): string => join(directory, 'failed');
 export const journalPath = (directory: string): string => join(directory, 'journal');
-/** Where the journal begins, if it was compacted. */
+/** See `Base`. Exists only if the journal was compacted. */
 export const basePath = (directory: string): string => join(journalPath(directory), 'base');
 
 export function segmentPath(directory: string, number: number): string {
@@ -37,13 +40,13 @@ const UNFINISHED_NAME = /^\d{10}\.log\.new$/;
 const unfinished = (path: string): string => `${path}.new`;
 
 export interface Listing {
-  /** The last segment; they are numbered without a gap. */
+  /** The last segment. Segments are numbered consecutively. */
   readonly last: number;
-  /** Files that a crash left while they were being made, or removed. */
+  /** Files whose creation or removal was interrupted by a crash. */
   readonly leftovers: readonly string[];
 }
 
-/** Finds the segments of an initialised directory, which begin with `first`; refuses one from which any is missing. */
+/** Lists the segments of an initialised directory, starting at `first`. Rejects if any is missing. */
 export async function listSegments(storage: Storage, directory: string, first: number): Promise<Listing> {
   const path = journalPath(directory);
   const names = await storage.list(path).catch((error: unknown) => {
@@ -69,29 +72,32 @@ export async function listSegments(storage: Storage, directory: string, first: n
   return { last: first + numbers.length - 1, leftovers: [...unfinished, ...compacted] };
 }
 
-/** How many zeros one write carries while a segment is being filled. */
+/** Size of one write while a segment is zero-filled. */
 const FILL_BYTES = 1024 * 1024;
 
-/** How many they are at least where others wait for the disk meanwhile: a group is flushed as fast behind them. */
+/**
+ * The minimum size of one write while the disk is shared with group commits. A flush that follows such a
+ * write is no slower.
+ */
 const GENTLE_FILL_BYTES = 256 * 1024;
 
-/** How a segment is filled while others need the disk: in parts, each of which is flushed by itself. */
+/** Paces zero-filling while the disk is in use. Each chunk is flushed separately. */
 export interface FillPace {
-  /** Up to where it should be filled by now. */
+  /** The offset that filling should have reached by now. */
   due(): number;
-  /** Awaited between two parts when it is. */
+  /** Awaited between two chunks if filling is on schedule. */
   rest(): Promise<void> | undefined;
 }
 
 const NO_BYTES = Buffer.alloc(0);
 
-/** Bytes at the beginning of a new segment, in the order in which they stand there. */
+/** The initial bytes of a new segment, in order. */
 export type Contents = Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
 
 /**
- * Makes the segment at `path`: `contents`, then zeros up to `bytes`. It gets its name, taking the place of any file
- * of that name, when all of it is durable; the name is durable when this resolves. So a crash leaves the whole new
- * file, or the old one, and a segment under its own name never is a part of one.
+ * Creates a segment with `contents` followed by zeros up to `bytes`. The file is renamed into place,
+ * replacing any existing one, only once it is durable, and the name is durable when this resolves. A crash
+ * therefore leaves the complete new file or the old one, never a partial segment under its final name.
  */
 export async function createSegment(
   storage: Storage,
@@ -108,7 +114,7 @@ export async function createSegment(
   try {
     await fill(file, bytes, contents, pace);
   } catch (error) {
-    // On a full disk, what was begun would keep the little room from everybody else.
+    // On a full disk, the partial file would occupy the remaining space.
     await removeIfExists(storage, temporary).catch(() => undefined);
     throw error;
   }
@@ -116,7 +122,7 @@ export async function createSegment(
   await storage.syncDirectory(journalPath(directory));
 }
 
-/** Writes and flushes `contents` and zeros behind them up to `bytes`, and closes the file. */
+/** Writes `contents` and zeros up to `bytes`, then flushes and closes the file. */
 async function fill(
   file: StorageFile,
   bytes: number,
@@ -154,7 +160,7 @@ export async function removeIfExists(storage: Storage, path: string): Promise<vo
   });
 }
 
-/** A segment under its own name that has no bytes: it was written whole before it got that name. */
+/** The error for an empty segment, which is damage because a segment is complete before it gets its name. */
 export function emptied(path: string): JournalError {
   return corruption(path, 0, 'the file is empty, which a crash cannot cause');
 }

@@ -19,52 +19,55 @@ import { JournalError } from './journal-error.js';
 import { describeError, hasCode } from '../common/errors.js';
 
 /**
- * The file operations that the journal needs, so that tests can fail each of them and keep apart what is durable.
- * Everything rejects with the system's error.
+ * The file operations of the journal. Tests replace them to inject failures and to track what is durable. All
+ * methods reject with the system error.
  */
 export interface Storage {
-  /** Opens a regular file; refuses anything else in its place. `create`: makes it anew, and it must not exist. */
+  /** Opens a regular file and rejects any other file type. With `create`, the file must not exist. */
   open(path: string, mode: OpenMode): Promise<StorageFile>;
-  /** Names of what is in a directory. */
+  /** The names in a directory. */
   list(directory: string): Promise<string[]>;
   makeDirectory(path: string): Promise<void>;
   rename(from: string, to: string): Promise<void>;
   remove(path: string): Promise<void>;
-  /** Replaces a small file as a whole; its bytes are durable then, its name once the directory is synced. */
+  /**
+   * Replaces a small file atomically. Its contents are then durable; its name is once the directory is
+   * synced.
+   */
   replace(path: string, text: string): Promise<void>;
   /** Makes the names in a directory durable. */
   syncDirectory(path: string): Promise<void>;
-  /** Lets others have the disk for a while; absent: nothing is ever held back for them. */
+  /** Pauses to yield the disk to other writes. If absent, writes are never paced. */
   rest?(ms: number): Promise<void>;
 }
 
 export type OpenMode = 'read' | 'write' | 'create';
 
 export interface StorageFile {
-  /** In bytes, when it was opened. */
+  /** Size in bytes when the file was opened. */
   readonly size: number;
-  /** Fills as much of `buffer` as there is from `offset` on; returns how many bytes. */
+  /** Reads from `offset` until `buffer` is full or the file ends. Returns the number of bytes read. */
   read(buffer: Uint8Array, offset: number): Promise<number>;
-  /** Writes at `offset`; returns how many bytes were taken. */
+  /** Writes at `offset` and returns the number of bytes written. */
   write(buffer: Uint8Array, offset: number): Promise<number>;
   /**
-   * Writes at `offset` within the caller's turn; returns how many bytes were taken, or throws. For a group of records:
-   * the system's memory takes it in less time than handing it to another thread and back would cost.
+   * Like `write`, but synchronous. Used for groups, because copying to the page cache is faster than a round
+   * trip to the thread pool.
    */
   writeNow(buffer: Uint8Array, offset: number): number;
-  /** Makes the bytes durable, and what is needed to read them back. */
+  /** Makes the data durable, with the metadata needed to read it. */
   datasync(): Promise<void>;
   /** Makes bytes and all metadata durable. */
   sync(): Promise<void>;
   close(): Promise<void>;
 }
 
-/** Errors for a moment's lack of descriptors or memory, which others give back. They say nothing about the file. */
+/** Errors caused by a temporary lack of descriptors or memory. They imply nothing about the file. */
 const TRANSIENT_ERRORS: readonly string[] = ['EMFILE', 'ENFILE', 'ENOMEM', 'EINTR', 'EAGAIN'];
 const MAX_ATTEMPTS = 20;
 const RETRY_DELAY_MS = 50;
 
-/** Does something again for as long as the system lacks what it needs, but not for ever. */
+/** Retries `act` after a transient error, up to MAX_ATTEMPTS attempts. */
 export async function withRetry<T>(
   act: () => Promise<T>,
   rest: (ms: number) => Promise<unknown> = setTimeout,
@@ -94,7 +97,7 @@ const system = {
   close: promisify(close),
 };
 
-/** A symbolic link is refused, and a FIFO doesn't make the open wait for its other end. */
+/** Rejects symbolic links, and does not block on a FIFO. */
 const SAFELY = constants.O_NOFOLLOW | constants.O_NONBLOCK;
 
 const OPEN_FLAGS: Record<OpenMode, number> = {
@@ -103,13 +106,13 @@ const OPEN_FLAGS: Record<OpenMode, number> = {
   create: constants.O_RDWR | constants.O_CREAT | constants.O_EXCL | SAFELY,
 };
 
-/** The mode of new files: only the node's own user and group may read what clients wrote. */
+/** Only the node's user and group may read client data. */
 const FILE_MODE = 0o640;
 const FOLDER_MODE = 0o750;
-/** The rights of all others. */
+/** The permission bits for other users. */
 const OTHERS = 0o007;
 
-/** Refuses anything at `path` but a regular file. Nothing there is fine. */
+/** Rejects if `path` exists and is not a regular file. */
 export async function requireRegularFile(path: string): Promise<void> {
   const stats = await lstat(path).catch((error: unknown) => {
     if (hasCode(error, 'ENOENT')) return undefined;
@@ -130,8 +133,8 @@ export async function requireRegularFile(path: string): Promise<void> {
 }
 
 /**
- * Replaces a file as a whole; its bytes are durable then. The package would take a part of them for all, where the disk has no room for
- * more, and replace the file with that: so they are written here.
+ * Replaces a file atomically and makes its contents durable. The contents are written here because
+ * write-file-atomic ignores a short write on a full disk and would install a truncated file.
  */
 export async function replaceFile(path: string, text: string, mode: number): Promise<void> {
   const tmpfileCreated = (temporary: string): void => writeFileSync(temporary, text);
@@ -178,13 +181,14 @@ class DiskFile implements StorageFile {
   }
 }
 
-/** The real disk. */
+/** The real file system. */
 export const disk: Storage = {
   async open(path, mode) {
     if (mode !== 'create') await requireRegularFile(path);
     const fd = await system.open(path, OPEN_FLAGS[mode], FILE_MODE);
     const { size, mode: rights } = await system.fstat(fd);
-    // An application writes its state with the rights that files usually have. One of another user stays as that user has it.
+    // An application saves its state with default permissions, so restrict them. A file owned by another user
+    // stays as it is.
     if (mode === 'write' && (rights & OTHERS) !== 0)
       await system.fchmod(fd, FILE_MODE).catch(() => undefined);
     return new DiskFile(fd, size);
@@ -210,12 +214,14 @@ export const disk: Storage = {
   rest: (ms) => setTimeout(ms),
 };
 
-/** Writes all of `bytes`, or throws: a short write is never made up for, as what it left can't be known. */
+/**
+ * Writes all of `bytes` or throws. A short write is never resumed, because its effect on the file is unknown.
+ */
 export async function writeFully(file: StorageFile, bytes: Uint8Array, offset: number): Promise<void> {
   requireFullWrite(await file.write(bytes, offset), bytes);
 }
 
-/** As `writeWhole`, within the caller's turn. */
+/** The synchronous form of `writeFully`. */
 export function writeFullySync(file: StorageFile, bytes: Uint8Array, offset: number): void {
   requireFullWrite(file.writeNow(bytes, offset), bytes);
 }
@@ -225,7 +231,7 @@ function requireFullWrite(written: number, bytes: Uint8Array): void {
   throw new Error(`short write: ${written} of ${bytes.length} bytes were written (is the disk full?)`);
 }
 
-/** Reads a small file as text; undefined if there is none. Refuses one larger than `max_bytes`. */
+/** Reads a small file as text; undefined if it does not exist. Rejects one larger than `max_bytes`. */
 export async function readSmallFile(
   storage: Storage,
   path: string,
@@ -251,13 +257,13 @@ export async function readSmallFile(
   }
 }
 
-/** The system doesn't let us: its words, and where. */
+/** Wraps a system error from reading `path`. */
 export function unreadable(path: string, error: unknown): JournalError {
   const what = `${path} can't be read: ${describeError(error)}. Check the disk, the path and the permissions.`;
   return new JournalError('unreadable', what, path);
 }
 
-/** The same of what is to be written. */
+/** Wraps a system error from writing `path`. */
 export function unwritable(path: string, error: unknown): JournalError {
   const advice =
     'Free disk space if the disk is full; otherwise check the disk, the path and the permissions.';

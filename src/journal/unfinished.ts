@@ -6,16 +6,25 @@ import { tryClaim } from './native-lock.js';
 import { identityPath, journalPath } from './segment.js';
 import { unreadable, unwritable } from './storage.js';
 
-/** What a new member's directory holds before its identity is there, with what that is written to first. */
+/**
+ * Names that exist during initialisation, before the identity file: the journal and the identity's temporary
+ * files.
+ */
 const EARLY_NAME = /^(journal|identity\.json\.\d+)$/;
 
-/** Segments that a member which never ran has: the first one, or what was to become it. */
+/** The only segment of a member that has never run, or its temporary file. */
 const FIRST_SEGMENT = /^0{9}1\.log(\.new)?$/;
 
-/** Who makes a member has this file locked. Left over, it counts as one that the identity was written to first. */
+/**
+ * Locked by the process that initialises the directory. If left behind, it counts as a temporary identity
+ * file.
+ */
 export const claimPath = (directory: string): string => `${identityPath(directory)}.0`;
 
-/** Has this process alone make a member there: another one would take the files for left over, and remove them. */
+/**
+ * Locks the directory for initialisation. Otherwise a second process would mistake the new files for
+ * leftovers and remove them.
+ */
 export async function claimDirectory(directory: string): Promise<FileHandle> {
   const path = claimPath(directory);
   const file = await open(path, 'a', 0o640).catch((error: unknown) => {
@@ -32,14 +41,17 @@ export async function claimDirectory(directory: string): Promise<FileHandle> {
   }
 }
 
-/** Removes the files of a member that is being made, for when that fails, and the directories from `outermost` on. */
+/**
+ * Cleans up after a failed initialisation: removes the member's files, and the directories from `outermost`
+ * down.
+ */
 export async function removeMember(directory: string, outermost?: string): Promise<void> {
   await rm(identityPath(directory), { force: true });
   await rm(journalPath(directory), { force: true, recursive: true });
   await rm(claimPath(directory), { force: true });
   if (outermost === undefined) return;
-  // A program that looks whether the directory is there is to find none. A directory that isn't empty belongs to others,
-  // too, and stays.
+  // A program that checks for the directory should not find it. A non-empty directory is shared with others
+  // and stays.
   const last = resolve(outermost);
   for (let path = resolve(directory); path.startsWith(last); path = dirname(path))
     if (!(await isRemoved(path))) return;
@@ -53,8 +65,8 @@ function isRemoved(path: string): Promise<boolean> {
 }
 
 /**
- * Removes what was left where the making of a member was broken off, and returns whether `names` were just that. It
- * has no identity yet, and no record: nobody has ever had a vote from it.
+ * Removes the remains of an interrupted initialisation, and returns whether `names` were only that. Such a
+ * directory has no identity and no record, so it has never voted.
  */
 export async function removeUnfinished(directory: string, names: readonly string[]): Promise<boolean> {
   if (!mayBeUnfinished(names)) return false;
@@ -63,7 +75,7 @@ export async function removeUnfinished(directory: string, names: readonly string
   return true;
 }
 
-/** Whether a directory with these names may be one in which the making of a member was broken off. */
+/** Whether these names could be the remains of an interrupted initialisation. */
 export function mayBeUnfinished(names: readonly string[]): boolean {
   return names.every((name) => EARLY_NAME.test(name));
 }
@@ -77,7 +89,7 @@ async function isBlank(journal: string): Promise<boolean> {
   return true;
 }
 
-/** Records follow a segment's header at once; zeros do where there is none. */
+/** The segment header is followed immediately by records, or by zeros if there are none. */
 async function hasRecords(path: string): Promise<boolean> {
   const file = await open(path);
   try {

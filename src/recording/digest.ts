@@ -10,8 +10,9 @@ import {
 import type { JournalRecord } from '../core/types/record.js';
 
 /**
- * An effect in 32 bits: what it is, in the upper 8, and a checksum of its figures. A node notes so much of everything it does,
- * and a replay holds its own against it. Of values only their lengths count, so that the same comes of a recording without them.
+ * An effect in 32 bits: its kind in the upper 8, and a checksum of its fields in the rest. A node records the
+ * digest of every effect, and a replay compares its own effects with them. Only the lengths of values count,
+ * so a redacted recording yields the same digests.
  */
 export type Digest = number;
 
@@ -41,7 +42,7 @@ const FIRST_SENT = VERDICTS.length;
 const FIRST_REPLIED = FIRST_SENT + MESSAGE_NAMES.length;
 const FIRST_OTHER = FIRST_REPLIED + MESSAGE_NAMES.length;
 
-/** What effects are, by their codes. */
+/** The kinds of effects, indexed by code. */
 const KINDS: readonly string[] = [
   ...VERDICTS.map((verdict) => `persist ${verdict}`),
   ...MESSAGE_NAMES.map((name) => `send ${name}`),
@@ -49,14 +50,14 @@ const KINDS: readonly string[] = [
   ...OTHERS,
 ];
 
-/** What an effect was, of which only the digest is left. */
+/** The kind of effect that a digest was computed from. */
 export function kindOf(digest: Digest): string {
   return KINDS[digest >>> 24] ?? 'unknown effect';
 }
 
 /**
- * The digest of an effect. A node makes tens of thousands a second, nearly all of them of the three kinds that come first: of those
- * each figure is multiplied by a number of its own, which takes the processor no time.
+ * Computes the digest of an effect. A node computes tens of thousands per second, almost all for acceptances,
+ * AcceptRequests and responses. These three use `sumOf`, which is very cheap.
  */
 export function digestOf(effect: Effect): Digest {
   switch (effect.type) {
@@ -94,7 +95,7 @@ function sumOf(a: number, b: number, c: number): number {
   return (Math.imul(a, 0x2c1b3c6d) + Math.imul(b, 0x297a2d39) + Math.imul(c, 0x1b56c4e9)) | 0;
 }
 
-/** Takes a figure into a checksum: the multiplier is odd and has bits all over, as of any such sum. */
+/** Mixes a number into a checksum. The multiplier is odd and has well-distributed bits. */
 function mix(sum: number, figure: number): number {
   const mixed = Math.imul(sum ^ figure, 0x2c1b3c6d);
   return mixed ^ (mixed >>> 15);
@@ -105,7 +106,7 @@ function mixText(sum: number, text: string): number {
   return mix(sum, text.length);
 }
 
-/** −1 for what is missing. */
+/** Missing numbers count as −1. */
 function mixAll(sum: number, ...figures: readonly (number | undefined)[]): number {
   for (const figure of figures) sum = mix(sum, figure ?? -1);
   return sum;

@@ -8,8 +8,8 @@ import type { ClientId, Entry } from '../core/types/ids.js';
 import { rawValue, type Value } from '../core/types/value.js';
 
 /**
- * What there may be hundreds of thousands of in a state. A node that is asked for a recording packs them by turns, with its own
- * work in between, and so they stand in lines of their own.
+ * The collections of a state that may have hundreds of thousands of items. They are written in parts, on
+ * separate lines, so that a node can keep working while it writes a recording.
  */
 export interface Large {
   readonly answers: { readonly entry: Entry; readonly value: Value | undefined };
@@ -20,10 +20,10 @@ export interface Large {
 
 export type LargeName = keyof Large;
 
-/** So many are packed at once, and fewer stand with the rest. */
+/** Items per part. A collection with no more than this stays inline. */
 const MAX_PART_ITEMS = 500;
 
-/** A state without what is large in it; and that, in parts. */
+/** Splits a state into the parts of its large collections and the rest. */
 export function splitState(state: AgentState): { rest: AgentState; parts: Iterable<[LargeName, unknown[]]> } {
   const { acceptor, learner, clients } = state;
   const { given } = clients.answers;
@@ -68,14 +68,14 @@ function* inParts<Name extends LargeName>(
   if (part.length > 0) yield [name, part];
 }
 
-/** The answers to entries below `end`, each as it is kept. */
+/** The responses to the entries below `end`, each in its cached representation. */
 export function* answersIn(given: ResponseCache, end: Entry): Generator<Large['answers'], void> {
   for (const [entry, value] of given.below(end)) {
     yield { entry, value: value !== undefined && given.isRaw(entry) ? rawValue(value) : value };
   }
 }
 
-/** Puts a part back where it belongs. */
+/** Inserts a part into its collection. */
 export function restorePart({ acceptor, learner, clients }: AgentState, name: string, part: unknown): void {
   const things = part as never[];
   switch (name) {

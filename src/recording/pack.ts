@@ -8,38 +8,39 @@ import { decreeOfSystemEntry, systemEntryOf } from '../core/types/system-entry.j
 import { textOf, type Value } from '../core/types/value.js';
 
 /**
- * Anything that JSON holds, for what the core holds: null stands for what is undefined, and an object whose only name begins
- * with `$` for what isn't plain (`Tagged`). A new field of a state or an event is packed without a word about it here.
+ * The JSON form of the core's data. null represents undefined, and an object whose only key starts with `$`
+ * represents a non-plain value (`Tagged`). New fields of states and events are packed without any change
+ * here.
  */
 export type Packed = null | boolean | number | string | readonly Packed[] | PackedObject;
 export interface PackedObject {
   readonly [name: string]: Packed;
 }
 
-/** What stands for things that aren't plain. */
+/** The encodings of non-plain values. */
 export interface Tagged {
   readonly $map?: readonly (readonly [Packed, Packed])[];
   readonly $set?: readonly Packed[];
-  /** An EntryMap, behind a number that older releases read. */
+  /** An EntryMap, preceded by a number that older releases read. */
   readonly $entries?: readonly [number, ...(readonly [number, Packed])[]];
-  /** The same, in recordings of older releases. */
+  /** An EntryMap in recordings of older releases. */
   readonly $pages?: readonly (readonly [number, Packed])[];
   readonly $bits?: readonly number[];
-  /** AnswerCache. */
+  /** A ResponseCache. */
   readonly $answers?: readonly (readonly [number, Packed])[];
   /** A raw value. */
   readonly $late?: string;
-  /** An object that was there before, by its number: what was shared is shared again. */
+  /** A reference to an earlier object by its number, which preserves shared identity. */
   readonly $ref?: number;
 }
 
-/** What older releases want to know of an EntryMap: a power of two. */
+/** The capacity that older releases expect for an EntryMap: a power of two. */
 const MAX_SLOTS = 16_384;
 
-/** What may be put in the place of a value; the same for the same. */
+/** Maps a value to its replacement. Equal values get equal replacements. */
 export type Redact = (value: string) => string;
 
-/** Fields of messages that are never recorded: a token is a secret, and the core doesn't look at it. */
+/** Message fields that are never recorded. A token is a secret, and the core does not read it. */
 const SECRETS: ReadonlySet<string> = new Set(['token']);
 
 /** Packs a state or an event. */
@@ -48,12 +49,12 @@ export function pack(thing: unknown, redact?: Redact): Packed {
 }
 
 class Packer {
-  /** Objects by the order in which they were come to. */
+  /** Objects, numbered in order of first visit. */
   readonly #known = new Map<object, number>();
 
   constructor(private readonly redact: Redact = (value) => value) {}
 
-  /** `name`: under which it stands. */
+  /** `name` is the property name under which `thing` is stored. */
   pack(thing: unknown, name: string): Packed {
     if (typeof thing === 'string') return name === 'value' ? this.redact(thing) : thing;
     if (typeof thing !== 'object' || thing === null) return (thing as Packed | undefined) ?? null;
@@ -61,7 +62,7 @@ class Packer {
     if (name === 'message') return this.#message(thing as Message);
     if (name === 'request') return requestIn(thing as Request);
     if (Symbol.iterator in thing) return this.#many(thing as Iterable<unknown>, name);
-    // Who answers a read or an entry says a value, and no decree.
+    // Responses to reads and entries are bare values, not decrees.
     if (name === 'value') return { $late: this.redact(textOf(thing as Value)) };
     const known = this.#known.get(thing);
     if (known !== undefined) return { $ref: known };
@@ -84,7 +85,10 @@ class Packer {
     return { ...requestIn(decree), value, ...lateIn(decree) };
   }
 
-  /** What the log says about the cluster itself is no user's value, and without it nobody could go on. */
+  /**
+   * Configuration and system entries are not user data and are needed for replay, so only a call's response
+   * in them is redacted.
+   */
   #valueOf(request: Request, value: Value): string {
     const text = textOf(value);
     const decree = decreeOf(request, text);
@@ -102,7 +106,7 @@ class Packer {
     for (const name of Object.keys(MESSAGES[MESSAGE_NAMES[message.type] ?? 'Empty'])) {
       const held: unknown = Reflect.get(message, name);
       if (held === undefined || SECRETS.has(name)) continue;
-      // What a client asks for with a number alone looks like a configuration, and isn't one.
+      // A client request with a number and no id looks like a configuration entry but is not one.
       const isLogged = message.type === MessageType.AcceptRequest || message.type === MessageType.Accepted;
       if (name !== 'value') packed[name] = this.pack(held, name);
       else if (isLogged) packed[name] = this.#valueOf(message.request, message.value);
@@ -119,7 +123,7 @@ class Packer {
     if (thing instanceof EntryMap) return { $entries: [MAX_SLOTS, ...pairs(thing)] };
     if (thing instanceof EntrySet) return { $bits: [...thing] };
     if (thing instanceof ResponseCache) return { $answers: this.#given(thing) };
-    // Of a snapshot, which is read once: sessions, or answers with their entries.
+    // The iterables of a snapshot, which are read once: sessions, or responses with their entries.
     const isAnswers = name === 'answers';
     return Array.from(thing, (one) =>
       isAnswers ? (one as unknown[]).map((part) => this.pack(part, 'value')) : this.pack(one, ''),
@@ -138,7 +142,7 @@ function requestIn({ id, no, noset }: Request): PackedObject {
   return { id, no, noset };
 }
 
-/** What is said beside the text of a value that is raw: the core counts its length in another way. */
+/** Marks a raw value, because the core measures its length differently. */
 function lateIn(thing: object): { readonly late?: true } {
   return 'value' in thing && typeof thing.value === 'object' ? { late: true } : {};
 }

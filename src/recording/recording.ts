@@ -3,55 +3,55 @@ import type { Event } from '../core/types/event.js';
 import type { Digest } from './digest.js';
 
 /**
- * What went into the cores of some nodes: where each began, and every event since, in order. With `step` all that they did can
- * be had again from it (`replay.ts`).
+ * The inputs of the cores of some nodes: each initial state and every event since, in order. `replay.ts`
+ * reproduces all their effects from it.
  */
 export interface Recording extends Origin {
   readonly nodes: readonly RecordedNode[];
   readonly steps: readonly RecordedStep[];
 }
 
-/** Where a recording comes from. */
+/** Metadata of a recording. */
 export interface Origin {
-  /** Of the program that recorded: another one may do other things with the same events. */
+  /** The release that made it. Another release may produce different effects for the same events. */
   readonly release: string;
-  /** When it was written, in the form of ISO 8601. */
+  /** When it was written, in ISO 8601. */
   readonly made: string;
-  /** Why it was, for people. */
+  /** The human-readable reason for the recording. */
   readonly why: string;
-  /** Whether something else stands in the place of users' values. */
+  /** Whether user values are redacted. */
   readonly is_veiled: boolean;
 }
 
 export interface RecordedNode {
-  /** Where it listens, as people write it. */
+  /** Its address, as `HOST:PORT`. */
   readonly address: string;
-  /** Makes its first state, a new one each time: steps change it. */
+  /** Creates a fresh copy of its initial state, because steps mutate the state. */
   readonly begin: () => AgentState;
 }
 
-/** One call of `step`; or a state that came about in another way, as after a restart. */
+/** One call of `step`, or a replacement of the state, for example after a restart. */
 export type RecordedStep = RecordedEvent | RecordedState;
 
 interface Moment {
-  /** Whose it is: a place in `nodes`. */
+  /** Index in `nodes`. */
   readonly node: number;
-  /** Since any moment before the first step, the same for all nodes of a recording. */
+  /** Time since an arbitrary origin before the first step, shared by all nodes of the recording. */
   readonly at_ms: number;
 }
 
 export interface RecordedEvent extends Moment {
   readonly event: Event;
-  /** What came of it. */
+  /** The digests of the resulting effects. */
   readonly effects: readonly Digest[];
-  /** What `step` threw in the place of effects. */
+  /** The error message, if `step` threw. */
   readonly failure?: string;
 }
 
 export interface RecordedState extends Moment {
-  /** Makes the state from which the node goes on. */
+  /** Creates the state from which the node continues. */
   readonly begin: () => AgentState;
-  /** How it came about, for people. */
+  /** The human-readable cause of the replacement. */
   readonly cause: string;
 }
 

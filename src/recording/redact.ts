@@ -1,11 +1,11 @@
 import type { Redact } from './pack.js';
 
-/** What is in it, and what takes the place of that. */
+/** A character class and its replacement characters. */
 type Class = readonly [RegExp, readonly string[]];
 
 /**
- * Characters by what they weigh: as JSON, in UTF-8, and in what a value costs (`valueCost`). The core goes by nothing else of most
- * values, and so another of the same class does as well.
+ * Characters grouped by their size in JSON, in UTF-8 and under `valueCost`. For most values the core depends
+ * only on these sizes, so any character of the same class can be substituted.
  */
 const classes = (): readonly Class[] => [
   [/[^\P{ASCII}\p{Cc}"\\/<>&]/u, between(0x20, 0x7e).filter((letter) => !/["\\/<>&]/.test(letter))],
@@ -14,7 +14,7 @@ const classes = (): readonly Class[] => [
   [/[<>&\x7f]/, ['<', '>', '&']],
   [/[\b\f\n\r\t\x80-\u07ff]/, between(0xc0, 0x7ff)],
   [/[\u{10000}-\u{10ffff}]/u, between(0x1f600, 0x1f64f)],
-  // What JSON writes as \u and four digits: it can't be anything else.
+  // Characters that JSON always writes as \u and four digits.
   [/\p{Cc}|\p{Cs}/u, between(1, 7)],
   [/./su, between(0x4e00, 0x9fff)],
 ];
@@ -23,12 +23,12 @@ function between(first: number, last: number): string[] {
   return Array.from({ length: last - first + 1 }, (_, i) => String.fromCodePoint(first + i));
 }
 
-/** The letters come before all else that is as light, so that short numbers look like words. */
+/** Letters sort first within their class, so that small numbers look like words. */
 const LIGHT = /[a-z]/;
 
 /**
- * Makes a redact: in the place of each value stands one that is as long and as heavy, and says only which number it has among
- * those. The same gets the same, so that nodes go on telling one from the other.
+ * Creates a `Redact` that replaces each value with one of the same length and cost, which encodes only a
+ * sequence number. Equal values get equal replacements, so comparisons between values keep their results.
  */
 export function newRedaction(): Redact {
   const all = classes().map(([members, letters]): Class => [members, wordsFirst(letters)]);
@@ -56,7 +56,7 @@ function wordsFirst(letters: readonly string[]): string[] {
   return [...letters.filter(isLight), ...letters.filter((letter) => !isLight(letter))];
 }
 
-/** The number `count`, in as many digits as there are characters, each out of its own class. */
+/** Encodes `count` with one digit per character, each taken from that character's class. */
 function numbered(places: readonly (readonly string[])[], count: number): string {
   let rest = count;
   const digits = places.map((letters) => {

@@ -6,30 +6,30 @@ import { coversText, digestOf, kindOf, type Digest } from './digest.js';
 import { isEvent, type RecordedStep, type Recording } from './recording.js';
 import { WITHHELD } from './text.js';
 
-/** A step that was taken again. */
+/** The result of replaying one step. */
 export interface Replayed {
-  /** Its place in the recording. */
+  /** Its index in the recording. */
   readonly index: number;
   readonly step: RecordedStep;
-  /** What came of it now. */
+  /** The effects produced by the replay. */
   readonly effects: readonly Effect[];
-  /** What was thrown in the place of effects. */
+  /** The error, if `step` threw. */
   readonly failure?: Error;
-  /** Where that isn't what was recorded. */
+  /** Set if the result differs from the recording. */
   readonly difference?: Difference;
 }
 
 export interface Difference {
-  /** Which effect is the first to differ. */
+  /** Index of the first effect that differs. */
   readonly place: number;
-  /** Undefined: there were no more. */
+  /** Undefined if the recorded effects ended before it. */
   readonly recorded: Digest | undefined;
   readonly replayed: Effect | undefined;
 }
 
 /**
- * Runs a recording through the core again, step by step. Between two steps `states` are those of its nodes: they may be looked at
- * and copied, and not changed.
+ * Replays a recording through the core, step by step. Between steps, `states` contains the state of each
+ * node; callers may read and copy it but must not modify it.
  */
 export class Replay {
   readonly states: AgentState[];
@@ -41,12 +41,12 @@ export class Replay {
     this.#is_reworded = EARLIER_WORDING.test(recording.release);
   }
 
-  /** Steps that were taken. */
+  /** Number of steps replayed so far. */
   get taken(): number {
     return this.#next;
   }
 
-  /** Takes the next step; undefined: there is none. */
+  /** Replays the next step; undefined at the end. */
   next(): Replayed | undefined {
     const step = this.recording.steps[this.#next];
     const state = step && this.states[step.node];
@@ -70,7 +70,7 @@ function attempt(state: AgentState, event: Event): Pick<Replayed, 'effects' | 'f
   }
 }
 
-/** What fails again as it did is no difference. */
+/** A step that fails as it did in the recording is not a difference. */
 function compare(
   recorded: readonly Digest[],
   replayed: readonly Effect[],
@@ -90,7 +90,8 @@ function compare(
 }
 
 /**
- * Releases whose log messages and errors had other texts. A digest mixes the text with the other fields, so in their recordings an effect with a text is compared by its kind only.
+ * Releases in which log messages and errors had different texts. A digest mixes the text with the other
+ * fields, so in their recordings an effect with a text is compared only by kind.
  */
 const EARLIER_WORDING = /^0\.[1-3]\./;
 

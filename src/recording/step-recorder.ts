@@ -7,17 +7,23 @@ import { addressAt } from '../core/types/membership.js';
 import { digestOf } from './digest.js';
 import type { RecordingWriter } from './text.js';
 
-/** Records what is done with `step`, for those who run several nodes at once and have time for it. */
+/**
+ * Records the calls of `step` synchronously, for callers that run several nodes in one process and can afford
+ * the overhead.
+ */
 export class StepRecorder {
-  /** The nodes by their addresses, each with the state that it had last: another one is that of a new life. */
+  /**
+   * The nodes by address, each with its last state object. A different object means that the node restarted.
+   */
   readonly #nodes = new Map<string, { readonly node: number; state: AgentState }>();
 
   constructor(private readonly writer: RecordingWriter) {}
 
-  /** Takes a step, and writes down what it was. */
+  /** Runs one step and records it. */
   step(state: AgentState, event: Event, at_ms: number): Effect[] {
     const node = this.#nodeOf(state, at_ms);
-    // What an event holds may be gone when it is handled, as the answers that a snapshot speaks of.
+    // Pack the event first, because its contents, such as the responses of a snapshot, may be gone after the
+    // step.
     const noted = this.writer.prepare(event);
     try {
       const effects = stepOf(state, event);
@@ -43,7 +49,7 @@ export class StepRecorder {
   }
 }
 
-/** Where a node was when the cluster began, or when it joined. */
+/** The address that a node had when the cluster was founded or when it joined. */
 export function addressOf({ config, learner }: AgentState): string {
   const { self, agents, joined = learner.membership } = config;
   const address = agents[self] ?? addressAt(joined, self);

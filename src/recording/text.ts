@@ -8,12 +8,12 @@ import { unpack } from './unpack.js';
 import { newAgent } from '../core/agent.js';
 
 /**
- * A recording as a text: lines of JSON. First its head with the number of this format; then its steps, each node before
- * its own; and how many lines these were, so that one that was cut off is told from a whole one.
+ * The file format of a recording is JSON lines: a header with this format number; the nodes and steps, each
+ * node before its steps; and a line count, which reveals truncation.
  */
 export const RECORDING_FORMAT = 1;
 
-/** A text that is no recording, or none that this release can read; the message says where, and what to do. */
+/** The text is not a recording that this release can read. The message gives the location and a remedy. */
 export class RecordingError extends Error {
   override readonly name = 'RecordingError';
 }
@@ -22,7 +22,7 @@ interface Head extends Origin {
   readonly recording: number;
 }
 
-/** What any line after the head may say. */
+/** The possible fields of a line after the header. */
 interface Line {
   readonly node?: number;
   readonly address?: string;
@@ -32,18 +32,18 @@ interface Line {
   readonly failure?: string;
   readonly state?: Packed;
   readonly cause?: string;
-  /** Of the node's latest state: a part that was too large for its line (`large.ts`). */
+  /** The line is a part of this collection in the node's latest state (`large-collections.ts`). */
   readonly more?: LargeName;
   readonly part?: Packed;
   readonly lines?: number;
 }
 
-/** Writes a recording line by line. What is handed in may change as soon as it is written. */
+/** Writes a recording line by line. Arguments may be modified once they have been written. */
 export class RecordingWriter {
   #lines = 0;
   #nodes = 0;
 
-  /** `redact`: what to put in the place of users' values. */
+  /** `redact` replaces user values. */
   constructor(
     private readonly write: (line: string) => void,
     private readonly redact?: Redact,
@@ -61,19 +61,19 @@ export class RecordingWriter {
     this.write(`${JSON.stringify(head)}\n`);
   }
 
-  /** Returns the node's place, by which its steps name it. */
+  /** Adds a node and returns the index that its steps refer to. */
   node(address: string, state: AgentState): number {
     const node = this.#nodes;
     finish(this.nodeByParts(address, state));
     return node;
   }
 
-  /** The same with pauses, in which the state must stay as it is. */
+  /** Like `node`, but yields between parts. The state must not change until it is done. */
   nodeByParts(address: string, state: AgentState): Generator<void, void> {
     return this.#state({ node: this.#nodes++, address }, state);
   }
 
-  /** An event as it is to be written, for who can't do so before it is handled. */
+  /** Packs an event before it is handled, for a later call of `step`. */
   prepare(event: Event): Packed {
     return pack(event, this.redact);
   }
@@ -83,7 +83,7 @@ export class RecordingWriter {
     this.#line({ node, at: at_ms, event, effects, ...(shown !== undefined && { failure: shown }) });
   }
 
-  /** The node goes on from a state that no step has led to. */
+  /** Records that the node continues from a state that no step produced. */
   state(node: number, at_ms: number, state: AgentState, cause: string): void {
     finish(this.stateByParts(node, at_ms, state, cause));
   }
@@ -111,19 +111,22 @@ export class RecordingWriter {
   }
 }
 
-/** Makes all parts without a pause. */
+/** Runs the generator to completion. */
 function finish(parts: Iterator<void>): void {
   while (parts.next().done !== true);
 }
 
-/** In the place of what the platform says about an error: it may quote a value. */
+/**
+ * Replaces a runtime error message, which may quote a user value. Stored in recordings and matched by
+ * `replay.ts`.
+ */
 export const WITHHELD = 'an error of the program';
 
 function withoutValues(failure: string): string {
   return failure.startsWith('invariant broken') ? failure : WITHHELD;
 }
 
-/** All of a recording as a text. */
+/** Serializes a complete recording. */
 export function writeRecording(recording: Recording, redact?: Redact): string {
   const lines: string[] = [];
   const writer = new RecordingWriter((line) => lines.push(line), redact);
@@ -138,14 +141,14 @@ export function writeRecording(recording: Recording, redact?: Redact): string {
   return lines.join('');
 }
 
-/** Reads a whole recording. Throws a RecordingError. */
+/** Parses a complete recording. Throws a RecordingError. */
 export function readRecording(text: string): Recording {
   const lines = text.split('\n');
   if (lines.at(-1) === '') lines.pop();
   const origin = readHead(lines[0] ?? '');
   const nodes: RecordedNode[] = [];
   const steps: RecordedStep[] = [];
-  /** By node, the parts of its latest state. */
+  /** The parts of each node's latest state. */
   const parts: Part[][] = [];
   for (let no = 1; no < lines.length - 1; no++) {
     const line = parse(lines[no] ?? '', no);
@@ -183,7 +186,7 @@ function parseHead(line: string): Partial<Head> {
     const head = JSON.parse(line) as Partial<Head> | null;
     if (typeof head?.recording === 'number') return head;
   } catch {
-    // It is something else altogether.
+    // Rejected below.
   }
   throw new RecordingError('not a recording; create one with "paxosd record"');
 }
@@ -193,7 +196,7 @@ function parse(line: string, no: number): Line {
     const parsed = JSON.parse(line) as unknown;
     if (typeof parsed === 'object' && parsed !== null && !Array.isArray(parsed)) return parsed;
   } catch {
-    // As for any other that isn't an object.
+    // Rejected below, like any other line that is not an object.
   }
   throw damaged(no, 'it is not a JSON object');
 }
@@ -222,7 +225,7 @@ function isTyped(event: Packed | undefined): event is { readonly type: string } 
   return typeof event === 'object' && event !== null && 'type' in event && typeof event.type === 'string';
 }
 
-/** The parts of a state without which nothing can be shown of it. */
+/** The properties that every state must have to be displayed. */
 const PARTS = [
   'config',
   'acceptor',
@@ -234,7 +237,7 @@ const PARTS = [
   'journal',
 ] as const;
 
-/** `parts`: those that follow in lines of their own. */
+/** `parts` are the large collections that follow on separate lines. */
 function stateIn({ state }: Line, no: number, parts: readonly Part[]): () => AgentState {
   const isWhole = typeof state === 'object' && state !== null && PARTS.every((part) => part in state);
   if (!isWhole) throw damaged(no, 'it has no state');
@@ -246,7 +249,7 @@ function stateIn({ state }: Line, no: number, parts: readonly Part[]): () => Age
   };
 }
 
-/** An earlier release didn't know all that a state has today: what it left out is as in a new agent. */
+/** Fills in the properties that an earlier release did not have, with the values of a new agent. */
 function addMissing(held: object, fresh: object): void {
   const known = held as Record<string, unknown>;
   for (const [name, value] of Object.entries(fresh)) {

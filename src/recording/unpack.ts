@@ -5,13 +5,13 @@ import { entry as entryOf, type Entry } from '../core/types/ids.js';
 import { rawValue, textOf, type Value } from '../core/types/value.js';
 import type { Packed, PackedObject, Tagged } from './pack.js';
 
-/** Makes anew what `pack` has packed. */
+/** The inverse of `pack`. */
 export function unpack(packed: Packed): unknown {
   return new Unpacker().unpack(packed, '');
 }
 
 class Unpacker {
-  /** In the order in which they were come to, as the packer has counted them. */
+  /** Objects in order of first visit, numbered as in the packer. */
   readonly #known: unknown[] = [];
 
   unpack(packed: Packed, name: string): unknown {
@@ -67,7 +67,7 @@ function answerIn([entry, held]: readonly [number, Packed]): [Entry, Value | und
   return [entryOf(entry), unpack(held) as Value | undefined];
 }
 
-/** The same decree or message, with its value raw. */
+/** Copies a decree or message, converting its value to a raw one. */
 export function withRawValue<Thing extends { readonly value: Value }>(thing: Thing): Thing {
   return { ...thing, value: rawValue(textOf(thing.value)) };
 }

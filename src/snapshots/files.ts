@@ -10,22 +10,25 @@ import { unreadable, unwritable, writeFully, type Storage, type StorageFile } fr
 import { linesOf, PART_BYTES, SnapshotReader, type AppFile, type Contents } from './text.js';
 
 /**
- * The folder for snapshots in a data directory. Each has the application's file, and the node's part, which makes it a
- * snapshot.
+ * The snapshot directory. A snapshot consists of an application file and a node file, whose presence marks it
+ * as complete.
  */
 export const snapshotsPath = (directory: string): string => join(directory, 'snapshots');
 export const appPath = (directory: string, name: string): string =>
   join(snapshotsPath(directory), `${name}.app`);
 export const nodePath = (directory: string, name: string): string =>
   join(snapshotsPath(directory), `${name}.node`);
-/** The node's part while it is being written. */
+/** The node file while it is being written. */
 export const unfinishedPath = (directory: string, name: string): string => `${nodePath(directory, name)}.new`;
 
-/** Digits of an entry in a name, so that names are in the order of the log. */
+/** The entry is zero-padded, so that names sort in log order. */
 const ENTRY_DIGITS = 15;
 const NAME = /^(\d{15,16}-[0-9a-f]{8})\.(app|node|node\.new)$/;
 
-/** `drawn`: eight hexadecimal digits. Two snapshots of one entry may differ in what is kept beside the state. */
+/**
+ * `drawn` is eight random hexadecimal digits. Two snapshots at one entry may differ in the data stored with
+ * the state.
+ */
 export function nameOf(entry: Entry, drawn: string): string {
   return `${String(entry).padStart(ENTRY_DIGITS, '0')}-${drawn}`;
 }
@@ -34,16 +37,16 @@ export function entryOfName(name: string): Entry {
   return entryOf(Number.parseInt(name, 10));
 }
 
-/** The snapshot that a file belongs to, and what it is of it; undefined for any other file. */
+/** Splits a file name into snapshot name and extension; undefined for unrelated files. */
 export function partOf(file: string): { readonly name: string; readonly part: string } | undefined {
   const [, name, part] = NAME.exec(file) ?? [];
   return name === undefined || part === undefined ? undefined : { name, part };
 }
 
-/** Bytes that are written, or read, at a time. Between them others have their turn. */
+/** Bytes per read or write. Other work can run between two chunks. */
 const CHUNK_BYTES = 64 * 1024;
 
-/** Writes the node's part under its unfinished name, durably. */
+/** Writes and flushes the node file under its temporary name. */
 export async function writeNodePart(storage: Storage, path: string, contents: Contents): Promise<void> {
   await removeIfExists(storage, path);
   const file = await storage.open(path, 'create');
@@ -72,8 +75,8 @@ export async function writeNodePart(storage: Storage, path: string, contents: Co
 const MISSING = 'it is missing';
 
 /**
- * Opens a file for reading; undefined if there is none. Any other refusal of the system says nothing about the file: it
- * is thrown as a JournalError, here and when the file is read, and never counts as damage.
+ * Opens a file for reading; undefined if it does not exist. Any other system error implies nothing about the
+ * contents: here and during reads it is thrown as a JournalError and never counts as damage.
  */
 async function openToRead(storage: Storage, path: string): Promise<StorageFile | undefined> {
   return storage.open(path, 'read').catch((error: unknown) => {
@@ -86,7 +89,10 @@ function refusal(path: string, error: unknown): JournalError {
   return error instanceof JournalError ? error : unreadable(path, error);
 }
 
-/** Reads the node's part; a string says what is wrong with it. Rejects with a JournalError if the system refuses it. */
+/**
+ * Reads a node file, or returns a string that describes the damage. Rejects with a JournalError on a system
+ * error.
+ */
 export async function readNodePart(storage: Storage, path: string): Promise<Contents | string> {
   const file = await openToRead(storage, path);
   if (file === undefined) return MISSING;
@@ -119,8 +125,8 @@ async function readAt(file: StorageFile, path: string, offset: number, length: n
 }
 
 /**
- * Looks at the application's file, and makes it durable: the application needn't have done so. `describe` writes down meanwhile what
- * the file holds, so that the disk works once for both.
+ * Checksums the application file and flushes it, since the application need not have. `describe` writes the
+ * checksums concurrently, so that the disk can combine the two flushes.
  */
 export async function sealAppFile(
   storage: Storage,
@@ -141,15 +147,15 @@ export async function sealAppFile(
   }
 }
 
-/** Resolves when all are done. Rejects with the reason of the first that failed, but not before the others have ended. */
+/** Like `Promise.all`, but rejects only after every promise has settled. */
 export async function allOf(works: readonly Promise<unknown>[]): Promise<void> {
   await Promise.allSettled(works);
   await Promise.all(works);
 }
 
 /**
- * What is wrong with the application's file; undefined if it is as it was written. Rejects with a JournalError if the system
- * refuses it.
+ * Describes the damage in an application file; undefined if it is intact. Rejects with a JournalError on a
+ * system error.
  */
 export async function faultOfAppFile(
   storage: Storage,
@@ -172,8 +178,8 @@ export async function faultOfAppFile(
 }
 
 /**
- * How much of a partly received application's file is there and right: all from its beginning to the first part that is
- * missing or torn. Only the last `unflushed_bytes` are looked at, as those before were flushed.
+ * Length of the valid prefix of a partially received application file, up to the first missing or torn part.
+ * Only the last `unflushed_bytes` are verified, because the rest was flushed.
  */
 export async function validPrefixBytes(
   storage: Storage,
@@ -197,7 +203,7 @@ export async function validPrefixBytes(
   }
 }
 
-/** Names of the files in the folder for snapshots; none if it isn't there. */
+/** The file names in the snapshot directory; empty if it does not exist. */
 export async function listSnapshotFiles(storage: Storage, directory: string): Promise<string[]> {
   const path = snapshotsPath(directory);
   return storage.list(path).catch((error: unknown) => {
@@ -206,12 +212,14 @@ export async function listSnapshotFiles(storage: Storage, directory: string): Pr
   });
 }
 
-/** The entries of the snapshots in a data directory, oldest first. Changes nothing, and doesn't look whether they are whole. */
+/**
+ * The entries of the snapshots in a data directory, oldest first. Modifies nothing and does not verify them.
+ */
 export async function entriesOfSnapshots(storage: Storage, directory: string): Promise<Entry[]> {
   return (await namesOfSnapshots(storage, directory)).map(entryOfName);
 }
 
-/** The names of the snapshots of `first` or a later entry. */
+/** The names of the snapshots at `first` or later. */
 export async function namesOfSnapshots(
   storage: Storage,
   directory: string,
@@ -224,7 +232,9 @@ export async function namesOfSnapshots(
   return names.sort((a, b) => entryOfName(a) - entryOfName(b));
 }
 
-/** What a snapshot holds; undefined if any of it is damaged. Rejects with a JournalError if the system refuses it. */
+/**
+ * Reads and verifies a snapshot; undefined if it is damaged. Rejects with a JournalError on a system error.
+ */
 export async function readVerifiedSnapshot(
   storage: Storage,
   directory: string,
@@ -236,7 +246,7 @@ export async function readVerifiedSnapshot(
   return fault === undefined ? contents : undefined;
 }
 
-/** Copies a snapshot to another data directory, whose folder for them is there; it is durable when this resolves. */
+/** Copies a snapshot durably to another data directory, whose snapshot directory must exist. */
 export async function copySnapshotFiles(
   storage: Storage,
   from: string,

@@ -14,23 +14,23 @@ import {
 } from './files.js';
 
 /**
- * The received part of the application's file is flushed each time it has grown by this much. After a crash all but this
- * many last bytes are known to be on the disk, so only these are looked at.
+ * The application file is flushed each time this much has been received. After a crash only this many
+ * trailing bytes can be torn, so only they are verified.
  */
 export const UNFLUSHED_BYTES = 64 * 1024 * 1024;
 
-/** How far a snapshot has come: everything before this place is there. */
+/** Transfer progress: everything before this position has been received. */
 interface ReceivePosition {
   readonly file: 'node' | 'app';
   readonly offset: number;
 }
 
-/** The files of a snapshot that comes from another node, as far as they are there. */
+/** The files of a snapshot that is being received from a peer. */
 export class IncomingSnapshot {
-  /** Of the part that is being received. */
+  /** The file being received. */
   #file: StorageFile | undefined;
   #at: ReceivePosition = { file: 'node', offset: 0 };
-  /** How much of the application's file is known to be on the disk. */
+  /** Bytes of the application file known to be on disk. */
   #flushed = 0;
   #total_bytes: number | undefined;
 
@@ -49,19 +49,19 @@ export class IncomingSnapshot {
     return appPath(this.directory, this.name);
   }
 
-  /** How much of the application's file is there; 0 as long as the node's part isn't whole. */
+  /** Received bytes of the application file; 0 until the node file is complete. */
   get app_bytes(): number {
     return this.#at.file === 'app' ? this.#at.offset : 0;
   }
 
-  /** How long the application's file will be; undefined as long as the node's part, which says so, isn't whole. */
+  /** Final size of the application file; undefined until the node file, which records it, is complete. */
   get total_bytes(): number | undefined {
     return this.#total_bytes;
   }
 
   /**
-   * Finds what an earlier life of the node has received, and trusts in none of it that a crash may have torn. False if there is
-   * nothing to go on with.
+   * Resumes from the data that an earlier incarnation received, excluding anything that a crash may have
+   * torn. Returns false if there is nothing to resume.
    */
   async find(): Promise<boolean> {
     const contents = await readNodePart(this.storage, unfinishedPath(this.directory, this.name));
@@ -74,8 +74,8 @@ export class IncomingSnapshot {
   }
 
   /**
-   * Takes the next part; an empty one ends its file. Resolves to whether that was all. Passes over parts that are there
-   * already. Rejects a part that lies further on, as something between is missing.
+   * Writes the next part; an empty part ends its file. Resolves to whether the snapshot is complete. Skips
+   * data that was already received, and rejects a part that would leave a gap.
    */
   async take(file: 'node' | 'app', offset: number, bytes: Buffer): Promise<boolean> {
     const { file: due, offset: end } = this.#at;
@@ -93,7 +93,7 @@ export class IncomingSnapshot {
     return bytes.length === 0 && this.#end();
   }
 
-  /** Of the file that is due. */
+  /** Path of the file that is expected next. */
   get #path(): string {
     return this.#at.file === 'app' ? this.app_file : unfinishedPath(this.directory, this.name);
   }
@@ -104,7 +104,7 @@ export class IncomingSnapshot {
     const end = offset + bytes.length;
     if (file === 'app' && end - this.#flushed > this.unflushed_bytes) {
       await this.#flush(this.#file);
-      // The flushed bytes are of no use if a crash takes the names of these files away.
+      // The flushed bytes are useless if a crash loses the directory entries.
       await this.storage.syncDirectory(snapshotsPath(this.directory));
       this.#flushed = offset;
     }
@@ -114,7 +114,10 @@ export class IncomingSnapshot {
     this.#at = { file, offset: end };
   }
 
-  /** The node's part is flushed with the application's file: without it that is of no use, and the disk works once for both. */
+  /**
+   * Flushes the node file together with the application file. Neither is useful alone, and the disk can
+   * combine the two flushes.
+   */
   async #flush(app: StorageFile): Promise<void> {
     const node = await this.storage.open(unfinishedPath(this.directory, this.name), 'write');
     try {
@@ -124,7 +127,10 @@ export class IncomingSnapshot {
     }
   }
 
-  /** A file is whole. If the system refuses to open or read it now, it is there all the same, and can be taken up again. */
+  /**
+   * Completes the current file. If opening or reading it fails now, the data remains and the transfer can be
+   * resumed.
+   */
   async #end(): Promise<boolean> {
     this.#file ??= await this.#open();
     if (this.#at.file === 'app') await this.#flush(this.#file);

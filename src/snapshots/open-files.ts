@@ -3,7 +3,10 @@ import type { Storage, StorageFile } from '../journal/storage.js';
 import { appPath, nodePath } from './files.js';
 import { PART_BYTES } from './text.js';
 
-/** A snapshot that is being sent. Its files can be read until they are closed, also when they were removed meanwhile. */
+/**
+ * The open files of a snapshot that is being sent. They stay readable until closed, even if they are removed
+ * meanwhile.
+ */
 export class OpenFiles {
   #closed: Promise<unknown> | undefined;
 
@@ -27,7 +30,7 @@ export class OpenFiles {
     }
   }
 
-  /** The next part of a file from `offset` on; empty behind its end. */
+  /** Reads the part of a file at `offset`; empty at the end of the file. */
   async read(file: 'node' | 'app', offset: number): Promise<Buffer> {
     const bytes = Buffer.allocUnsafe(Math.max(0, Math.min(PART_BYTES, this.files[file].size - offset)));
     if (bytes.length === 0) return bytes;

@@ -23,22 +23,24 @@ import { IncomingSnapshot } from './incoming-snapshot.js';
 import { OpenFiles } from './open-files.js';
 import type { Contents } from './text.js';
 
-/** How many snapshots are kept: a damaged newest one costs a longer replay, and not the node. */
+/**
+ * Snapshots to keep. If the newest is damaged, the node replays from the previous one instead of being lost.
+ */
 export const KEPT_SNAPSHOTS = 2;
 
-/** A snapshot that is whole, and in its place. */
+/** A complete snapshot under its final name. */
 export interface StoredSnapshot {
   readonly name: string;
   readonly entry: Entry;
-  /** The application's file. */
+  /** Path of the application file. */
   readonly app_file: string;
   readonly app_bytes: number;
 }
 
-/** A snapshot with whose state an application can begin, and what it has answered and wished already. */
+/** A snapshot from which an application can start, with its cached responses and pending actions. */
 export interface Loadable extends StoredSnapshot, Pick<Snapshot, 'answers' | 'open' | 'time_ms'> {}
 
-/** A snapshot that is being made: the application writes its state to `app_file`. */
+/** A snapshot being created. The application writes its state to `app_file`. */
 export interface Draft {
   readonly name: string;
   readonly entry: Entry;
@@ -49,33 +51,33 @@ export interface SnapshotsOptions {
   readonly storage: Storage;
   /** A node's data directory. */
   readonly directory: string;
-  /** Draws eight hexadecimal digits. */
+  /** Generates eight random hexadecimal digits. */
   readonly draw: () => string;
   readonly log: Log;
 }
 
 /**
- * The snapshots of a node (spec.md, "Snapshots"). A snapshot is there as soon as the node's part has its name, which it
- * gets when all of the snapshot is durable: a crash leaves a whole snapshot, or none.
+ * The snapshots of a node (spec.md, "Snapshots"). A snapshot exists once its node file has its final name,
+ * which it gets only when both files are durable. A crash therefore leaves a complete snapshot or none.
  */
 export class Snapshots {
   /** Oldest first. */
   #whole: StoredSnapshot[] = [];
-  /** Names of snapshots that the system refused when the node began, with its reason: nothing is known of their contents. */
+  /** Snapshots that could not be read at startup because of a system error. Their contents are unknown. */
   readonly #refused = new Map<string, JournalError>();
   /** Names of snapshots that are being received. */
   readonly #incoming = new Set<string>();
-  /** Names of snapshots of which an earlier life has left the node's part, but not under its own name; oldest first. */
+  /** Snapshots whose node file an earlier incarnation left under its temporary name, oldest first. */
   #left: string[] = [];
-  /** Whether the folder for snapshots is known to be on the disk. */
+  /** Whether the snapshot directory is known to be durable. */
   #has_folder = false;
 
   private constructor(private readonly options: SnapshotsOptions) {}
 
   /**
-   * Finds the snapshots, sets damaged ones aside, and removes unfinished ones that a crash left, but for those that
-   * `resume` looks at. A snapshot that the system refuses stays as it is, and the node does without it until its next
-   * start.
+   * Finds the snapshots, quarantines damaged ones and removes incomplete ones, except those that `resume`
+   * examines. A snapshot that cannot be read because of a system error is left in place and not used until
+   * the next start.
    */
   static async open(options: SnapshotsOptions): Promise<Snapshots> {
     const snapshots = new Snapshots(options);
@@ -109,7 +111,7 @@ export class Snapshots {
     }
   }
 
-  /** Notes that the system refuses a snapshot. Throws anything else. */
+  /** Records a snapshot as unreadable. Rethrows anything but a JournalError. */
   #leave(name: string, error: unknown): undefined {
     if (!(error instanceof JournalError)) throw error;
     this.#refused.set(name, error);
@@ -121,7 +123,7 @@ export class Snapshots {
     this.options.log('warn', 'snapshot-unreadable', text, { file, reason });
   }
 
-  /** Why the system refused a snapshot of `first` or a later entry; undefined if it refused none. */
+  /** The error of an unreadable snapshot at `first` or later; undefined if there is none. */
   refusalFrom(first: Entry): JournalError | undefined {
     return [...this.#refused].find(([name]) => entryOfName(name) >= first)?.[1];
   }
@@ -144,7 +146,7 @@ export class Snapshots {
     return readNodePart(storage, nodePath(directory, name));
   }
 
-  /** Sets a snapshot aside: its files stay under other names, for people to look at. */
+  /** Renames the files of a damaged snapshot to `*.bad`, for inspection by an operator. */
   async #quarantine(name: string, reason: string): Promise<void> {
     const { storage, directory, log } = this.options;
     const file = nodePath(directory, name);
@@ -157,7 +159,7 @@ export class Snapshots {
     }
   }
 
-  /** What all entries below a snapshot's led to. Rejects with a JournalError if it can't be read. */
+  /** Reads a snapshot's node file. Rejects with a JournalError if it is damaged or unreadable. */
   async read(whole: StoredSnapshot): Promise<Snapshot> {
     const contents = await this.#read(whole.name);
     if (typeof contents !== 'string') return contents.snapshot;
@@ -167,8 +169,8 @@ export class Snapshots {
   }
 
   /**
-   * The newest wanted snapshot that is as it was written; damaged ones are set aside. Rejects with a JournalError if all
-   * that is left are snapshots that the system refuses: these may be had later.
+   * The newest intact snapshot that satisfies `isWanted`. Damaged ones are quarantined. Rejects with a
+   * JournalError if only unreadable snapshots remain, since they may become readable later.
    */
   async newestLoadable(
     isWanted: (whole: StoredSnapshot) => boolean = () => true,
@@ -202,7 +204,10 @@ export class Snapshots {
     return undefined;
   }
 
-  /** Begins a snapshot of all entries below `entry`: the application is to write its state to the file that this names. */
+  /**
+   * Starts a snapshot of the entries below `entry`. The application must write its state to the returned
+   * `app_file`.
+   */
   begin(entry: Entry): Draft {
     const { directory, draw } = this.options;
     const name = nameOf(entry, draw());
@@ -210,8 +215,8 @@ export class Snapshots {
   }
 
   /**
-   * Begins to receive a snapshot from another node. Rejects if the snapshot is there, or comes already: giving up the
-   * second copy would take the files of the first, which the journal may rely on.
+   * Starts receiving a snapshot from a peer. Rejects if it already exists or is being received: discarding
+   * the second copy would remove the files of the first, on which the journal may depend.
    */
   async receive(name: string): Promise<IncomingSnapshot> {
     const { storage, directory } = this.options;
@@ -231,8 +236,8 @@ export class Snapshots {
   }
 
   /**
-   * Finds the newest snapshot, of a later entry than `after`, that was being received when the node died. Removes all
-   * else that a crash left unfinished.
+   * Finds the newest snapshot later than `after` whose transfer was interrupted by the node's exit. Removes
+   * all other incomplete snapshots.
    */
   async resume(after: Entry): Promise<IncomingSnapshot | undefined> {
     const { storage, directory } = this.options;
@@ -249,8 +254,8 @@ export class Snapshots {
   }
 
   /**
-   * Puts a received snapshot in its place. It is durable when this resolves, to its contents. Rejects if the snapshot
-   * came damaged, and with a JournalError if the system refuses to read it: then it is still there.
+   * Verifies a received snapshot and durably gives it its final name. Rejects if it is damaged. On a system
+   * error it rejects with a JournalError and keeps the files.
    */
   async adopt({
     name,
@@ -265,7 +270,7 @@ export class Snapshots {
     throw new Error(`the snapshot ${name} was damaged when received: ${fault ?? ''}`);
   }
 
-  /** The folder for snapshots; before the first one there is none. */
+  /** Creates the snapshot directory, which does not exist before the first snapshot. */
   async makeFolder(): Promise<void> {
     const { storage, directory } = this.options;
     await storage.makeDirectory(snapshotsPath(directory)).then(
@@ -278,7 +283,7 @@ export class Snapshots {
     this.#has_folder = true;
   }
 
-  /** The node's part gets its name: from now on this is a snapshot. */
+  /** Renames the node file into place, which commits the snapshot. */
   async #put(name: string, app_bytes: number): Promise<StoredSnapshot> {
     const { storage, directory } = this.options;
     await storage.rename(unfinishedPath(directory, name), nodePath(directory, name));
@@ -287,7 +292,7 @@ export class Snapshots {
     return this.#add(name, app_bytes);
   }
 
-  /** The application has written its state: with the node's part it is a snapshot, and durable when this resolves. */
+  /** Completes a snapshot after the application has written its state. It is durable when this resolves. */
   async finish({ name, app_file }: Draft, snapshot: Snapshot): Promise<StoredSnapshot> {
     const { storage, directory } = this.options;
     const { app_bytes } = await sealAppFile(storage, app_file, (file) =>
@@ -296,20 +301,25 @@ export class Snapshots {
     return this.#put(name, app_bytes);
   }
 
-  /** Gives up a snapshot that was being made. */
+  /** Removes an incomplete snapshot. */
   async discard({ name }: Pick<Draft, 'name'>): Promise<void> {
     await this.#remove(name);
     this.#incoming.delete(name);
   }
 
-  /** Opens a snapshot to be sent to another node: the named one, or else the newest, if it is of `entry` at least. */
+  /**
+   * Opens a snapshot for sending to a peer: the named one, or else the newest, provided that it is at `entry`
+   * or later.
+   */
   async open(name: string, entry: Entry): Promise<OpenFiles | undefined> {
     const whole = this.#whole.find((one) => one.name === name) ?? this.newest;
     if (whole === undefined || whole.entry < entry) return undefined;
     return OpenFiles.open(this.options.storage, this.options.directory, whole);
   }
 
-  /** Removes all but the newest ones and those in use, and what lies before the log: `first` is its first entry. */
+  /**
+   * Keeps only the newest snapshots and those in use, and none before `first`, the first entry of the log.
+   */
   async prune(first: Entry, isInUse: (entry: Entry) => boolean = () => false): Promise<void> {
     const newest = this.#whole.slice(-KEPT_SNAPSHOTS);
     const kept = this.#whole.filter(
@@ -318,14 +328,14 @@ export class Snapshots {
     const gone = this.#whole.filter((whole) => !kept.includes(whole));
     this.#whole = kept;
     for (const { name } of gone) await this.#remove(name);
-    // A snapshot that can't be read may be of use as long as there aren't enough others.
+    // An unreadable snapshot may still be useful until there are enough newer ones.
     const oldest = newest.length < KEPT_SNAPSHOTS ? undefined : newest[0];
     for (const name of this.#refused.keys())
       if (oldest !== undefined && entryOfName(name) < oldest.entry && this.#refused.delete(name))
         await this.#remove(name);
   }
 
-  /** The node's part goes first: without it the rest is nothing. */
+  /** Removes the node file first, because the snapshot no longer exists without it. */
   async #remove(name: string): Promise<void> {
     const { storage, directory } = this.options;
     for (const path of [nodePath, unfinishedPath, appPath])

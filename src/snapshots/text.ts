@@ -6,25 +6,25 @@ import type { CachedResponse, SavedSession, Snapshot } from '../core/types/snaps
 import { lineOf, textOfLine } from '../journal/format.js';
 
 /**
- * The node's part of a snapshot, as text: lines like the journal's (spec.md, "Snapshots").
+ * The node file of a snapshot consists of checksummed lines like the journal's (spec.md, "Snapshots"):
  *
  *     <crc> paxosd-snapshot {"version":1,"entry":…,"cluster":…,"format":…,"no":…,"generation":…,"next":…,"members":[…],
  *                            "floor":…,"app_bytes":…,"app":{"version":…,"at":…,"from":…},"skips":[{"entry":…,"at":…}],"time_ms":…}
- *     <crc> session {"id":…,"floor":…,"numbers":[…]}     one for each, the one whose last entry is oldest first
- *     <crc> answer {"entry":…,"value":…}                 without `value`: too large to be passed on; `wishes`: a digest of what it wishes
- *     <crc> open {"key":…,"value":…,"at_ms":…}           what the application has wished and not heard of; of a call, with its name
- *     <crc> parts [<crc>,…]                              of each PART_BYTES of the application's file
- *     <crc> end {"lines":…}                              how many stand before it
+ *     <crc> session {"id":…,"floor":…,"numbers":[…]}     one per session, least recently used first
+ *     <crc> answer {"entry":…,"value":…}                 no `value` if too large to send; `wishes`: digest of its actions
+ *     <crc> open {"key":…,"value":…,"at_ms":…}           a pending alarm, or a pending call with its `name`
+ *     <crc> parts [<crc>,…]                              one checksum per PART_BYTES of the application file
+ *     <crc> end {"lines":…}                              the number of preceding lines
  */
 const VERSION = 1;
 
-/** The application's file is checked, and sent, in parts of this size. */
+/** The application file is checksummed and sent in parts of this size. */
 export const PART_BYTES = 96 * 1024;
 
-/** Checksums on one line. */
+/** Checksums per line. */
 const PARTS_PER_LINE = 1024;
 
-/** What the application's file has to be. */
+/** The expected size and checksums of the application file. */
 export interface AppFile {
   readonly app_bytes: number;
   /** The checksum of each of its parts. */
@@ -35,7 +35,7 @@ export interface Contents extends AppFile {
   readonly snapshot: Snapshot;
 }
 
-/** Lazily, as there may be a million numbers: each line is made when it is written. */
+/** Generates the lines lazily, because the sessions may contain a million numbers. */
 export function* linesOf({ snapshot, app_bytes, parts }: Contents): Generator<Buffer, void> {
   const { entry, configuration, deciding, skips, time_ms, membership } = snapshot;
   const { floor, sessions, answers, open = [] } = snapshot;
@@ -77,7 +77,7 @@ interface Head {
   readonly time_ms?: number;
 }
 
-/** Takes the lines of a snapshot one by one, and says at the end whether they were one. */
+/** Parses a node file line by line. `contents` is available once the last line has been read. */
 export class SnapshotReader {
   #head: Head | undefined;
   #lines = 0;
@@ -87,7 +87,7 @@ export class SnapshotReader {
   readonly #open: PendingAction[] = [];
   readonly #parts: number[] = [];
 
-  /** Returns why a line can't be taken; undefined if it was. */
+  /** Returns why the line is invalid; undefined if it is valid. */
   take(bytes: Buffer): string | undefined {
     const text = textOfLine(bytes);
     if (text === undefined) return `line ${this.#lines + 1} is damaged`;
@@ -142,7 +142,7 @@ export class SnapshotReader {
     }
   }
 
-  /** Undefined if its end hasn't come. */
+  /** Undefined until the `end` line has been read. */
   get contents(): Contents | undefined {
     if (this.#head === undefined || !this.#ended) return undefined;
     const { entry, cluster, format, floor, app_bytes, app, skips, time_ms } = this.#head;

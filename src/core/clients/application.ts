@@ -22,11 +22,11 @@ import {
 } from './responses.js';
 import * as reads from './reads.js';
 
-/** The application comes and goes, and another version of it takes over (spec.md, "Applications"). */
+/** Handles attaching and detaching of the application, and version changes (spec.md, "Applications"). */
 
 type Attached = Event & { readonly type: 'app-attached' };
 
-/** All that the application, or the node for it, can say. */
+/** Events from the application, or from the node on its behalf. */
 type AppEvent = Event & {
   readonly type:
     | ('app-attached' | 'app-version' | 'app-busy' | 'app-detached' | 'app-response')
@@ -39,7 +39,7 @@ export function handle(agent: AgentState, out: Outbox, event: AppEvent): void {
       return onAttached(agent, out, event);
     case 'app-version':
       agent.clients.answers.version = event.version;
-      // One may be here that was taken for another.
+      // An attached application may have been assumed to run the active version.
       if (!runsActiveVersion(agent)) detachApplication(agent, out);
       return;
     case 'app-busy':
@@ -58,7 +58,10 @@ export function handle(agent: AgentState, out: Outbox, event: AppEvent): void {
   }
 }
 
-/** An application is there. Its answers count if it is of the version that decides, and has begun with a state of that version. */
+/**
+ * Attaches an application only if it runs the active version and started from a state that is valid for that
+ * version.
+ */
 function onAttached(agent: AgentState, out: Outbox, event: Attached): void {
   const { deciding, skips } = agent.learner;
   if (deciding !== undefined && !mayServe(deciding, event))
@@ -74,8 +77,8 @@ function mayServe(deciding: ActiveVersion, { first, version, state = first }: At
 }
 
 /**
- * Whether what an application here has answered can be what clients were told. It isn't as long as the log may name another version, in an
- * entry that this node has yet to read.
+ * Whether this node knows the active version. Until it has applied the entries that it is missing, one of
+ * them may activate another version, so local responses may differ from those that clients received.
  */
 export function hasReadVersion(agent: AgentState): boolean {
   const { learner, proposer } = agent;
@@ -83,7 +86,7 @@ export function hasReadVersion(agent: AgentState): boolean {
   return proposer.reign === undefined ? !isBehind(agent) : knowsVersion(agent);
 }
 
-/** Perhaps the log says more of the application than `before`. */
+/** Reacts to version changes and skips that were applied since `before`. */
 export function onLogged(
   agent: AgentState,
   out: Outbox,
@@ -94,17 +97,18 @@ export function onLogged(
   onSkips(agent, out, before.skips);
 }
 
-/** The log names another version than before. The application that is here answers nobody from now on, if it isn't of that one. */
+/** The log activated another version. Detaches the local application unless it runs that version. */
 function onVersionNamed(agent: AgentState, out: Outbox, { from, void_from }: ActiveVersion): void {
   const { answers } = agent.clients;
   if (void_from !== undefined) answers.given.cut(void_from);
   if (runsActiveVersion(agent)) return;
-  // Others ask what clients were told: from there on that isn't what an application here has answered.
+  // Peers use this cache to learn which responses clients received. From `from` on, the local responses are
+  // not those.
   answers.given.cut(from ?? entryOf(0));
   detachApplication(agent, out);
 }
 
-/** The application that may be here answers nobody any more. */
+/** Stops using the local application, if any, for responses and reads. */
 function detachApplication(agent: AgentState, out: Outbox): void {
   const { answers } = agent.clients;
   if (answers.app === 'attached') onAppDetached(agent, out, true);
@@ -112,7 +116,10 @@ function detachApplication(agent: AgentState, out: Outbox): void {
   reads.dropReads(agent, out);
 }
 
-/** Perhaps the log says of further entries than `before` that they are passed over. An application that has executed one begins anew. */
+/**
+ * Handles the skips added since `before`. An application that has executed a skipped entry is detached and
+ * must restart.
+ */
 function onSkips(agent: AgentState, out: Outbox, before: readonly Skip[]): void {
   const { answers } = agent.clients;
   for (const { entry } of agent.learner.skips.slice(before.length)) {

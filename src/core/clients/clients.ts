@@ -43,7 +43,7 @@ import { runsActiveVersion } from '../state/versions.js';
 import type { Connection, Queued } from '../state/clients-state.js';
 import type { LeaderState } from '../state/proposer-state.js';
 
-/** Clients: sessions, redirects, and the way of a request into the log (spec.md, "Clients"). */
+/** Client handling: sessions, redirects and the path of a request into the log (spec.md, "Clients"). */
 
 type ClientContext = AgentState;
 
@@ -52,7 +52,7 @@ export function onClient(
   out: Outbox,
   { connection: name, message, fresh }: Event & { type: 'client' },
 ): void {
-  // A message that comes back with an entry from the journal has been counted, and its client may have left.
+  // A message that is retried after a journal load was already counted, and its client may have disconnected.
   const comesBack = agent.loaded !== undefined;
   if (comesBack && !agent.clients.connections.has(name)) return;
   const connection = connectionOf(agent, name);
@@ -67,9 +67,9 @@ export function onClient(
 }
 
 /**
- * A read needs no session, and no leader: an agent with an application that answers reads finds out by itself what the
- * answer must rest on. On a connection with a session, and where it would have to be logged, it goes the way of other
- * requests.
+ * Whether this is a read without a session. Such a read needs no leader on this node: any agent whose
+ * application serves reads obtains the read index itself. A read on a connection with a session, or one that
+ * must go through the log, takes the path of other requests.
  */
 function isSessionlessRead(
   { session, redirected }: Connection,
@@ -125,7 +125,7 @@ function handle(
   redirectRequest(agent, out, connection, message);
 }
 
-/* --- connecting ------------------------------------------------------------------------------------------------ */
+/* --- connecting ----------------------------------------------------------------------------------------- */
 
 function redirectRequest(
   agent: ClientContext,
@@ -170,7 +170,7 @@ function connect(
   closeIfDone(out, connection);
 }
 
-/** What a client is told of its session, and of where the members are; without a session, of the latter. */
+/** Builds the ClientConn message: the session, if there is one, and the current member addresses. */
 export function connectResponse(
   agent: Pick<AgentState, 'learner' | 'clients' | 'config'>,
   id: ClientId,
@@ -183,8 +183,9 @@ export function connectResponse(
 }
 
 /**
- * Whether a client wants to go on with a session whose used numbers the leader can't tell yet: entries from before the
- * reign are missing. Nobody would be answered without them. What the reign began with is in `proposed`.
+ * Whether the client resumes a session whose used request numbers the leader cannot determine yet, because it
+ * is missing entries from before its term. No request could get a response without those entries anyway.
+ * Inherited proposals are covered by `proposed`.
  */
 function lacksNumbers(agent: ClientContext, message: ClientConnectRequest | ClientRequest): boolean {
   const { reign } = agent.proposer;
@@ -194,7 +195,10 @@ function lacksNumbers(agent: ClientContext, message: ClientConnectRequest | Clie
   return resumes && roundOfClientId(id) !== reign.round;
 }
 
-/** Round × 2^16 + k: unique for ever without a write, as the round is spent durably and a reign is never resumed. */
+/**
+ * Issues round × 2^16 + k. The id is unique without a disk write, because the round is durably marked as used
+ * and a term is never resumed.
+ */
 function issueId(reign: LeaderState): ClientId {
   reign.issued++;
   assertInvariant(reign.issued < CLIENT_IDS_PER_ROUND, 'a leader gives out ids of its own round');
@@ -202,7 +206,7 @@ function issueId(reign: LeaderState): ClientId {
   return (round * CLIENT_IDS_PER_ROUND + reign.issued) as ClientId;
 }
 
-/** Whether the leader has to prepare a new round before it can connect anybody else. */
+/** Whether the leader needs a new round before it can issue another session id. */
 export function hasExhaustedIds(reign: LeaderState): boolean {
   return reign.issued >= CLIENT_IDS_PER_ROUND - 1;
 }
@@ -224,7 +228,7 @@ function whyNotResumed(
   return undefined;
 }
 
-/** The newest connection speaks for a session; the one before it is told so and closed. */
+/** Binds a session to its newest connection. The previous connection gets an error and is closed. */
 function takeOver(agent: ClientContext, out: Outbox, id: ClientId, by: Connection): void {
   const { bound } = agent.clients;
   const earlier = bound.get(id);
@@ -237,7 +241,7 @@ function takeOver(agent: ClientContext, out: Outbox, id: ClientId, by: Connectio
   onClientClosed(agent, earlier);
 }
 
-/* --- requests -------------------------------------------------------------------------------------------------- */
+/* --- requests ------------------------------------------------------------------------------------------- */
 
 function onRequest(
   agent: ClientContext,
@@ -264,8 +268,8 @@ function onRequest(
 }
 
 /**
- * Sees to a request whose number was executed, or is under way: it gets the answer of the first one, if it is the same.
- * False for any other.
+ * Handles a request whose number was already executed or is in flight: if the value is the same, it gets the
+ * original response. Returns false for a new request.
  */
 function handleDuplicate(agent: ClientContext, out: Outbox, connection: Connection, decree: Decree): boolean {
   const { id, no } = decree;
@@ -293,15 +297,18 @@ function refuseTooManyRequests(
 }
 
 /**
- * Whether a request that is refused now may all the same have been executed, or be yet: its twin is in the table or
- * under way. Then no refusal is definite.
+ * Whether an earlier copy of this request may have been executed or is still in flight. If so, no error for
+ * it is definite.
  */
 function mayHaveHappened(agent: ClientContext, { id, no }: Request): boolean {
   if (lookUpRequest(agent.learner.sessions, id, no).kind !== 'new') return true;
   return agent.clients.proposed.get(id)?.has(no) === true;
 }
 
-/** Ends a request that found no place, with the first of two codes if that end is definite. */
+/**
+ * Fails a request that was never proposed. Uses the `definite` code unless an earlier copy may have taken
+ * effect.
+ */
 function failQueued(
   agent: ClientContext,
   out: Outbox,
@@ -336,7 +343,7 @@ function proposeRequest(
   awaitEntry(agent, out, connection, decree, entry);
 }
 
-/** Remembers where a request was proposed, so that asking again proposes nothing twice. */
+/** Records the entry at which a request was proposed, so that a retry is not proposed again. */
 export function recordProposed(agent: ClientContext, decree: Decree, entry: Entry): void {
   if (decree.id === NO_CLIENT) return;
   const { proposed } = agent.clients;
@@ -345,7 +352,7 @@ export function recordProposed(agent: ClientContext, decree: Decree, entry: Entr
   if (!numbers.has(decree.no)) numbers.set(decree.no, entry);
 }
 
-/** A folded entry needs no such memory: the table has it. */
+/** Drops the record of a proposal once it is applied; the session table covers it from then on. */
 export function forgetProposed(agent: ClientContext, decree: Decree): void {
   const { proposed, bound } = agent.clients;
   const numbers = proposed.get(decree.id);
@@ -354,7 +361,10 @@ export function forgetProposed(agent: ClientContext, decree: Decree): void {
   if (numbers.size === 0 && !bound.has(decree.id)) proposed.delete(decree.id);
 }
 
-/** Moves waiting requests into flight as far as there is room. Each is looked at afresh: its twin may have come in. */
+/**
+ * Proposes queued requests while there is capacity. Each is checked again, because a duplicate may have been
+ * proposed meanwhile.
+ */
 export function drainQueue(agent: ClientContext, out: Outbox): void {
   drainSystemEntries(agent, out);
   const { reign } = agent.proposer;
@@ -370,16 +380,16 @@ export function drainQueue(agent: ClientContext, out: Outbox): void {
   if (taken > 0) queue.splice(0, taken);
 }
 
-/* --- waiting for a leader, growing old, leaving ---------------------------------------------------------------- */
+/* --- waiting for a leader, timeouts, end of a term ------------------------------------------------------ */
 
-/** A leader is known now, or this agent leads: what waited goes on, in its order. */
+/** Handles the waiting messages of each connection, in order, once a leader is known. */
 export function releaseWaiting(agent: ClientContext, out: Outbox): void {
   const { patient } = agent.clients;
   if (patient.size === 0 || knownLeader(agent) === undefined) return;
   for (const connection of [...patient]) {
     for (let next = connection.waiting[0]; next !== undefined; next = connection.waiting[0]) {
       const { reign } = agent.proposer;
-      if (reign !== undefined && hasExhaustedIds(reign)) return; // the next reign goes on from here
+      if (reign !== undefined && hasExhaustedIds(reign)) return; // the next term continues from here
       if (lacksNumbers(agent, next.message) || awaitsTransport(agent, out, connection, next.message)) break;
       connection.waiting.shift();
       handle(agent, out, connection, next.message);
@@ -388,7 +398,7 @@ export function releaseWaiting(agent: ClientContext, out: Outbox): void {
   }
 }
 
-/** It is known whether large values can be carried now: those that wait for it go on. */
+/** The large-value transport is ready or was refused: resumes the requests that wait for it. */
 export function onTransportStatus(agent: ClientContext, out: Outbox, refusal: string | undefined): void {
   const { way } = agent.clients;
   way.asked = false;
@@ -397,7 +407,7 @@ export function onTransportStatus(agent: ClientContext, out: Outbox, refusal: st
   way.said = undefined;
 }
 
-/** Ends all that waits for a leader: there will be none for now. */
+/** Fails every message that waits for a leader, when none can be expected. */
 export function refuseWaiting(agent: ClientContext, out: Outbox, text: string): void {
   const { patient } = agent.clients;
   for (const connection of [...patient]) {
@@ -407,7 +417,10 @@ export function refuseWaiting(agent: ClientContext, out: Outbox, text: string): 
   }
 }
 
-/** Grows what waits for a leader or for a place old; neither was proposed, so their end is definite. */
+/**
+ * Ages the requests that wait for a leader or in the queue, and fails those that timed out. They were never
+ * proposed, so the failure is definite unless an earlier copy was. Returns whether any were waiting.
+ */
 export function expireUnproposed(agent: ClientContext, out: Outbox): boolean {
   const { patient, queue } = agent.clients;
   const any = queue.length > 0 || patient.size > 0;
@@ -429,7 +442,7 @@ export function expireUnproposed(agent: ClientContext, out: Outbox): boolean {
   return any;
 }
 
-/** What the requests in the queue have waited for in vain. */
+/** The error codes and text for a request that timed out in the queue. */
 function whyQueued({ learner, clients, config }: ClientContext): [[ErrorCode, ErrorCode], string] {
   const { deciding } = learner;
   if (runsActiveVersion({ learner, clients }) || deciding === undefined)
@@ -441,7 +454,7 @@ function whyQueued({ learner, clients, config }: ClientContext): [[ErrorCode, Er
   return [['no-leader', 'timeout'], text];
 }
 
-/** What clients that wait in their connections have waited for in vain. */
+/** The error code and text for a message that timed out while waiting on its connection. */
 function whyUnproposed({ proposer: { reign }, learner }: ClientContext): [ErrorCode, string] {
   if (reign === undefined) return ['no-leader', 'no leader was elected'];
   if (learner.committed < reign.gap) return ['no-leader', 'the leader did not catch up with the log'];
@@ -449,8 +462,8 @@ function whyUnproposed({ proposer: { reign }, learner }: ClientContext): [ErrorC
 }
 
 /**
- * The lead was handed over: what was not proposed goes on waiting, for the next leader to show itself, and is sent there.
- * That is definite for each of them (spec.md, "Leadership transfer").
+ * After a leadership transfer, keeps the requests that were not proposed until the new leader is known, and
+ * then redirects them. The redirect is definite for each of them (spec.md, "Leadership transfer").
  */
 export function keepUnproposed(agent: ClientContext, out: Outbox): void {
   const { queue, reads, answers, said } = agent.clients;
@@ -461,7 +474,8 @@ export function keepUnproposed(agent: ClientContext, out: Outbox): void {
       asked.push({ ...waiter, decree: waiter.asked });
     answers.waiters.clear();
   }
-  // Each goes before what waits on its connection already, so that they stay in their order.
+  // Prepend in reverse, so that they stay in order and ahead of the messages already waiting on the
+  // connection.
   for (const { connection, decree, ticks } of asked.reverse())
     keep(agent, connection, requestOf(decree), ticks);
   for (const { connection, request, ticks } of reads.waiting.splice(0).reverse())
@@ -471,7 +485,7 @@ export function keepUnproposed(agent: ClientContext, out: Outbox): void {
 
 type Kept = Pick<Queued, 'connection' | 'decree' | 'ticks'>;
 
-/** Its value is of no use any more: all that comes of it here is a redirect, also on a connection without a session. */
+/** Parks a request for a redirect, even on a connection without a session. Its value is no longer needed. */
 function keep({ clients }: ClientContext, name: ConnectionId, request: Request, ticks: number): void {
   const connection = clients.connections.get(name);
   if (connection === undefined) return;
@@ -481,7 +495,10 @@ function keep({ clients }: ClientContext, name: ConnectionId, request: Request, 
   clients.patient.add(connection);
 }
 
-/** The reign is over: what was queued was never proposed, what was proposed may still be chosen. */
+/**
+ * Clears the client state at the end of a term. Queued requests were never proposed; proposed ones may still
+ * be chosen.
+ */
 export function dropRequests(agent: ClientContext, out: Outbox): void {
   const { clients, config, learner } = agent;
   const here = addressAt(learner.membership, config.self);

@@ -10,7 +10,7 @@ import type { Outbox } from '../state/outbox.js';
 import type { AgentState } from '../state/state.js';
 import type { Connection } from '../state/clients-state.js';
 
-/** `requests` ticks in one request time-out. */
+/** Ticks of the `requests` timer per request timeout. */
 export const TICKS_PER_TIMEOUT = 10;
 
 type Connected = Pick<AgentState, 'clients' | 'config' | 'obstacle'>;
@@ -32,7 +32,7 @@ export function connectionOf(agent: Connected, name: ConnectionId): Connection {
   return fresh;
 }
 
-/** One answer less to wait for; a half-closed connection ends with the last. */
+/** Counts one request as completed. A half-closed connection is closed after its last response. */
 export function settle(agent: Connected, out: Outbox, name: ConnectionId): void {
   const connection = agent.clients.connections.get(name);
   if (connection === undefined) return;
@@ -40,7 +40,7 @@ export function settle(agent: Connected, out: Outbox, name: ConnectionId): void 
   closeIfDone(out, connection);
 }
 
-/** Ends a request with an Error. */
+/** Completes a request with an Error. */
 export function fail(
   agent: Connected,
   out: Outbox,
@@ -56,15 +56,15 @@ export function fail(
 }
 
 /**
- * A request whose value was not read keeps all in memory that it came with; so a request that waits for long is read. A large one came with
- * little else, and each of these waits for a moment.
+ * Decodes the value of a request that may wait for long, because a raw value keeps its entire input buffer
+ * alive. Large values stay raw: their buffer holds little else, and each of them has a short wait.
  */
 function withoutChunk(message: ClientConnectRequest | ClientRequest): ClientConnectRequest | ClientRequest {
   if (message.type !== MessageType.ClientRequest || !fitsDatagram(message.value)) return message;
   return { ...message, value: textOf(message.value) };
 }
 
-/** Keeps a message until there is a leader that can see to it, unless it is known that there will be none. */
+/** Parks a message until a leader can handle it. Fails it immediately if the node is not ready. */
 export function wait(
   agent: Connected,
   out: Outbox,
@@ -82,7 +82,7 @@ export function wait(
   startTicking(agent, out);
 }
 
-/** Ends what waited, request or not, with an Error. */
+/** Fails a waiting request or connect request with an Error. */
 export function refuse(
   agent: Connected,
   out: Outbox,
@@ -95,7 +95,7 @@ export function refuse(
   fail(agent, out, connection.name, message.request, code, text);
 }
 
-/** Sends a client to the leader, if one is known. */
+/** Redirects a client to the leader, if one is known. */
 export function redirect(agent: AgentState, out: Outbox, connection: Connection): void {
   const leader = knownLeader(agent);
   const address = leader === undefined ? undefined : addressAt(agent.learner.membership, leader);

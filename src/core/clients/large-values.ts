@@ -9,13 +9,16 @@ import type { Connection } from '../state/clients-state.js';
 import { MessageType, type ClientConnectRequest, type ClientRequest } from '../types/message.js';
 
 /**
- * The way that large values take (spec.md, "Large values"). All members have to know it, the log has to say so, and a
- * majority has to be reached by TCP: if a large value were proposed before, nothing behind it could be answered until
- * then. So requests with large values wait, and all others go on.
+ * Admission of large values (spec.md, "Large values"). Before one is proposed, all members must support them,
+ * the log must record that, and a majority must be reachable over TCP. Otherwise it would block the responses
+ * to all later entries. So only requests with large values wait for the transport.
  */
 type ClientContext = Pick<AgentState, 'clients' | 'learner' | 'proposer'>;
 
-/** Whether a request can't be proposed yet because its value is large. The way is asked for then, once in a reign. */
+/**
+ * Whether the request must wait for the large-value transport. If so, asks the driver to open it, unless that
+ * is already in progress.
+ */
 export function awaitsTransport(
   agent: ClientContext,
   out: Outbox,
@@ -24,9 +27,9 @@ export function awaitsTransport(
 ): boolean {
   const { way } = agent.clients;
   if (agent.proposer.reign === undefined || way.said !== undefined || !isLargeRequest(message)) return false;
-  // A read goes to no other agent.
+  // A read is not sent to other agents.
   if (message.read === true && servesReads(agent)) return false;
-  // Nor does one that was executed: it is answered, perhaps as soon as its entry is read back.
+  // Neither is a duplicate: it gets the original response, possibly after its entry is loaded.
   if (lookUpRequest(agent.learner.sessions, session, message.request.no).kind !== 'new') return false;
   if (!way.asked) out.push({ type: 'open-way' });
   way.asked = true;
@@ -38,7 +41,7 @@ function isLargeRequest(message: ClientConnectRequest | ClientRequest): message 
   return !message.request.noset && !fitsDatagram(message.value);
 }
 
-/** Why a value isn't taken; undefined: it is. */
+/** The reason for rejecting a value as too large; undefined if it is admitted. */
 export function whyTooLarge(
   { clients }: ClientContext,
   message: ClientRequest,

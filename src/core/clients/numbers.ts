@@ -4,8 +4,8 @@ import { greatestNumber } from '../collections/sessions.js';
 import type { AgentState } from '../state/state.js';
 
 /**
- * The first number that a session has never used, as far as its leader can tell: above every one that was executed, is
- * forgotten, is under way, or waits for a place in the log (spec.md, "Sessions"). The last one there is has none above.
+ * The first unused request number of a session, as far as the leader knows: above every number that is
+ * executed, forgotten, in flight or queued (spec.md, "Sessions"). Capped at the largest safe integer.
  */
 export function unusedNumber(agent: Pick<AgentState, 'learner' | 'clients'>, id: ClientId): RequestNumber {
   if (mutants.numbers_begin_anew) return requestNumber(1);

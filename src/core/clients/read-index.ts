@@ -10,16 +10,19 @@ import type { AgentState } from '../state/state.js';
 import { redirect } from './connections.js';
 
 /**
- * Reads at an agent that doesn't lead (spec.md, "Follower reads"): it asks its leader how much of the log their answers
- * must know of, and its own application gives them when it has got that far. All reads that come while a question is out
- * share the next one, as they share probes at a leader.
+ * Follower reads (spec.md, "Follower reads"). A follower requests a read index from its leader (the wire
+ * field `question`), and its own application serves the reads once it has reached that index. Reads that
+ * arrive while a request is in flight share the next one, as they share leadership checks on a leader.
  */
 type ReadIndexContext = AgentState;
 
-/** A question is sent so often at most; then the leader is one that doesn't know questions, or can't be heard. */
+/**
+ * After this many attempts the leader is assumed to be unreachable or not to support read index requests, and
+ * the reads are redirected.
+ */
 const MAX_READ_INDEX_ATTEMPTS = 5;
 
-/** Asks on behalf of the reads that wait, if nothing is asked already and a leader is known. */
+/** Requests a read index for the waiting reads, if a leader is known and no request is in flight. */
 export function requestReadIndex(agent: ReadIndexContext, out: Outbox): void {
   const { reads } = agent.clients;
   if (reads.question !== undefined || reads.waiting.length === 0 || reads.asked.size >= MAX_READS_SUBMITTED)
@@ -32,8 +35,8 @@ export function requestReadIndex(agent: ReadIndexContext, out: Outbox): void {
 }
 
 /**
- * The question or its answer may have been lost. The same number goes out again: an answer to it was given after the
- * reads had come.
+ * Retransmits the request. Reusing its number is safe, because any response to it was produced after the
+ * reads arrived.
  */
 export function onReadIndexTimer(agent: ReadIndexContext, out: Outbox): void {
   const { reads } = agent.clients;
@@ -56,11 +59,15 @@ function sendReadIndexRequest(agent: ReadIndexContext, out: Outbox, question: Re
   out.setTimer('probe', retransmit_ms);
   if (leader === undefined) return;
   question.sent++;
-  // It names the leader, not its sender, and no round: an agent that doesn't know questions takes it for a stray Heartbeat.
+  // The Heartbeat names the leader instead of its sender and carries no round, so an agent without follower
+  // reads ignores it.
   out.send(leader, { ...heartbeatOf(nameOf(agents, leader), round(0)), question: question.no });
 }
 
-/** This agent leads now, and finds out by itself what it has asked another. */
+/**
+ * This agent is now the leader: moves the reads of its pending request back, to be confirmed by a leadership
+ * check.
+ */
 export function cancelReadIndexRequest({ clients }: ReadIndexContext): void {
   const { reads } = clients;
   if (reads.question === undefined) return;
@@ -68,7 +75,7 @@ export function cancelReadIndexRequest({ clients }: ReadIndexContext): void {
   reads.question = undefined;
 }
 
-/** Another agent asks. It is answered with the next probe, as reads are that come here. */
+/** Handles a follower's request. Like local reads, it is confirmed by the next leadership check. */
 export function onReadIndexRequest(agent: ReadIndexContext, out: Outbox, from: AgentIndex, no: number): void {
   const { reign } = agent.proposer;
   if (reign === undefined)
@@ -79,7 +86,10 @@ export function onReadIndexRequest(agent: ReadIndexContext, out: Outbox, from: A
   agent.clients.reads.asking.set(from, no);
 }
 
-/** This agent still leads, and knew chosen all that anybody had been answered when these questions had come. */
+/**
+ * Responds after a successful leadership check. The commit index now covers every response that any client
+ * had received when these requests arrived.
+ */
 export function sendReadIndexResponses(
   agent: ReadIndexContext,
   out: Outbox,

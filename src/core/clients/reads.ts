@@ -31,29 +31,32 @@ import {
 } from './read-index.js';
 
 /**
- * Reads off the log (spec.md, "Reads"). A leader can't know by itself that it still leads, nor by any clock. So it asks
- * which agents still hold to the promise of its round, and have promised none above. If a majority says so after the
- * reads had come, no other leader has answered anything that these reads would miss.
+ * Linearizable reads that write no log entry (spec.md, "Reads"). Neither local state nor a clock can prove
+ * that a leader still leads, so it runs a leadership check (`probe` in the state): it asks the voters whether
+ * its round is still their highest promise. If a majority confirms after the reads arrived, no other leader
+ * has completed a request that these reads would miss.
  */
 type ReadContext = AgentState;
 
-/** While the application owes more answers than that, reads wait for others to share their probe: it costs as much for one. */
+/**
+ * While this many reads are pending in the application, new reads wait so that more of them share one check.
+ */
 const MAX_PENDING_READS_AT_CHECK = 32;
 
-/** One probe of so many goes to all agents at once. */
+/** One check in this many is sent to all voters immediately. */
 const FULL_CHECK_INTERVAL = 64;
 
-/** An agent that was quick the last time, and doesn't answer within that, is not waited for alone. */
+/** How long a check waits for the previous fast quorum before it is also sent to the other voters. */
 const FAST_QUORUM_TIMEOUT_MS = 10;
 
-/** Whether there is an application here that answers reads. Without one they are logged like any other request. */
+/** Whether a local application serves reads. Without one, reads go through the log like other requests. */
 export function servesReads({ clients }: Pick<AgentState, 'clients'>): boolean {
   return clients.answers.app === 'attached' && clients.reads.known;
 }
 
 /**
- * Takes a read in. It shares the next probe with all that come until that leaves, or needs none: if it may be answered by the
- * state before entry `fresh`.
+ * Admits a read. It shares the next leadership check with all reads that arrive before that check is sent.
+ * With `fresh`, the state before that entry is recent enough and no check is needed.
  */
 export function admitRead(
   agent: ReadContext,
@@ -65,7 +68,8 @@ export function admitRead(
 ): void {
   const { reads } = agent.clients;
   if (request.id !== NO_CLIENT && isForgotten(agent.learner.sessions, request.id)) {
-    // It would be answered all the same; but a client that only reads learns of it now, and not with its first write.
+    // The read could be served, but this way a client that only reads notices the expiry before its first
+    // write.
     const text = `session ${request.id} has expired; connect without an id to start a new one`;
     return fail(agent, out, connection, request, 'session-expired', text);
   }
@@ -80,14 +84,14 @@ export function admitRead(
   startTicking(agent, out);
 }
 
-/** Reads that were taken in and are not answered. */
+/** Number of admitted reads that have no response yet. */
 export function openReads({ waiting, probe, question, asked }: ReadsState): number {
   return waiting.length + (probe?.reads.size ?? 0) + (question?.reads.length ?? 0) + asked.size;
 }
 
-/* --- probes ---------------------------------------------------------------------------------------------------- */
+/* --- leadership checks ---------------------------------------------------------------------------------- */
 
-/** Brings reads on their way as far as they can get: to the application if their probe is back, else to a probe. */
+/** Passes confirmed reads to the application and starts the next check for the waiting ones. */
 export function advanceReads(agent: ReadContext, out: Outbox): void {
   const { proposer, clients } = agent;
   const { reads } = clients;
@@ -102,7 +106,10 @@ export function advanceReads(agent: ReadContext, out: Outbox): void {
   }
 }
 
-/** A majority stands behind this reign, and all that it began with is known chosen. */
+/**
+ * Whether a majority has confirmed this term and the commit index has reached the read index, which includes
+ * the inherited entries.
+ */
 function isConfirmed(
   { learner }: ReadContext,
   { electorate }: LeaderState,
@@ -125,7 +132,7 @@ function startCheck(agent: ReadContext, out: Outbox, reign: LeaderState): void {
     isAhead,
     asking: reads.asking,
     few: fastQuorum(agent, reign),
-    // The own acceptor's: a reign ends as soon as that has promised more.
+    // The local acceptor's vote is implied: the term ends as soon as it promises a higher round.
     votes: withVoteOf(NO_VOTES, reign.electorate, config.self),
   };
   reads.asking = new Map();
@@ -134,8 +141,8 @@ function startCheck(agent: ReadContext, out: Outbox, reign: LeaderState): void {
 }
 
 /**
- * The end of what has been answered to anybody by now: this leader answers only what it knows committed; earlier ones may
- * have answered what it inherited from them.
+ * The read index: an upper bound on the entries for which any client has received a response. This leader
+ * responds only to committed entries; earlier leaders may have responded to the entries that it inherited.
  */
 function indexOf({ learner }: ReadContext, { gap, inherited }: LeaderState): Entry {
   if (mutants.inherited_not_awaited) return learner.committed;
@@ -143,8 +150,9 @@ function indexOf({ learner }: ReadContext, { gap, inherited }: LeaderState): Ent
 }
 
 /**
- * A quorum needs some agents only, and each message costs both sides as much as some reads do. So a probe goes at first
- * to the agents that were quick to confirm the last one, and now and then to all, since others may have become quicker.
+ * The voters that a check is sent to first; undefined for all. A quorum is enough, and each message costs
+ * both sides as much as several reads. So a check goes to the voters that confirmed the previous one first,
+ * and periodically to all, since others may have become faster.
  */
 function fastQuorum({ clients }: ReadContext, { round }: LeaderState): Voters | undefined {
   const { quick, probes } = clients.reads;
@@ -170,8 +178,8 @@ function sendCheck(
 }
 
 /**
- * Asks other agents as well, or again if the probe was lost. The number stays the same: any answer to it was given after
- * the probe was first sent.
+ * Sends the check to the remaining voters, or retransmits it. Reusing its number is safe, because any
+ * response to it was produced after it was first sent.
  */
 export function onCheckTimer(agent: ReadContext, out: Outbox): void {
   const { reign } = agent.proposer;
@@ -184,8 +192,8 @@ export function onCheckTimer(agent: ReadContext, out: Outbox): void {
 }
 
 /**
- * An agent holds to its promise of this round. It counts once, and for the probe that it names; answers to earlier
- * probes come late as a rule.
+ * Counts a voter's confirmation, once, and only for the check that it names. Late responses to earlier checks
+ * are normal.
  */
 export function onCheckResponse(
   agent: ReadContext,
@@ -200,11 +208,14 @@ export function onCheckResponse(
     : withVoteOf(probe.votes, reign.electorate, from);
 }
 
-/** The reign is over, and another one of this agent follows: what its probe was for is asked at that round. */
+/**
+ * The leader is renewing its term: requeues the reads of the pending check, to be confirmed in the new round.
+ */
 export function restartCheck({ clients }: Pick<ReadContext, 'clients'>): void {
   const { reads } = clients;
   if (reads.probe === undefined) return;
-  // What the application has answered, or will, may be too old for another reign: by its ticket nobody knows it any more.
+  // A response that the application has produced or will produce may be stale in the new term. A new ticket
+  // discards it.
   const reissue = (read: Read): Read =>
     mutants.said_in_earlier_reign ? read : { ...read, ticket: readTicket(++reads.tickets), said: undefined };
   reads.waiting.unshift(...[...reads.probe.reads.values()].map(reissue));
@@ -212,7 +223,7 @@ export function restartCheck({ clients }: Pick<ReadContext, 'clients'>): void {
   reads.probe = undefined;
 }
 
-/* --- the application ------------------------------------------------------------------------------------------- */
+/* --- the application ------------------------------------------------------------------------------------ */
 
 function completeCheck(agent: ReadContext, out: Outbox, probe: LeadershipCheck): void {
   const { reign } = agent.proposer;
@@ -223,7 +234,7 @@ function completeCheck(agent: ReadContext, out: Outbox, probe: LeadershipCheck):
   confirm(agent, out, probe.index, [...probe.reads.values()], probe.isAhead);
 }
 
-/** The leader has said how much of the log the answers to some reads must know of. */
+/** Handles the leader's response to a read index request. */
 export function onReadIndexResponse(
   agent: ReadContext,
   out: Outbox,
@@ -238,7 +249,7 @@ export function onReadIndexResponse(
   confirm(agent, out, committed, question.reads);
 }
 
-/** These reads may be answered by an application that has been given every entry below `index`. */
+/** Marks reads as confirmed: an application that has received every entry below `index` may serve them. */
 function confirm(
   agent: ReadContext,
   out: Outbox,
@@ -277,7 +288,7 @@ export function onReadAnswered(
   } else if (early !== undefined && mutants.unconfirmed_read_answered)
     respondToRead(agent, out, early, answer);
   else if (early !== undefined) early.said = { answer };
-  // Else it has grown old, or the reign was over.
+  // Otherwise the read has timed out, or the term has ended.
 }
 
 function respondToRead(
@@ -296,7 +307,7 @@ function respondToRead(
   settle(agent, out, connection);
 }
 
-/** Asks this application what the one before it was asked and didn't answer. */
+/** Resubmits to a newly attached application the reads that its predecessor left pending. */
 export function onReaderAttached(agent: ReadContext, out: Outbox, known: boolean): void {
   const { reads } = agent.clients;
   reads.known = known;
@@ -313,7 +324,7 @@ export function onReaderAttached(agent: ReadContext, out: Outbox, known: boolean
     );
 }
 
-/** No other application is coming. */
+/** Fails all reads when the application has detached and is not expected back. */
 export function onReaderGone(agent: ReadContext, out: Outbox): void {
   failReads(
     agent,
@@ -323,9 +334,12 @@ export function onReaderGone(agent: ReadContext, out: Outbox): void {
   );
 }
 
-/* --- their end ------------------------------------------------------------------------------------------------- */
+/* --- failures and timeouts ------------------------------------------------------------------------------ */
 
-/** The reign is over: others may have answered more than this agent knows. */
+/**
+ * Fails all reads at the end of a term, because another leader may have completed requests that this agent
+ * does not know.
+ */
 export function dropReads(agent: ReadContext, out: Outbox): void {
   out.clearTimer('probe');
   failReads(
@@ -347,7 +361,7 @@ function failReads(agent: ReadContext, out: Outbox, code: ErrorCode, text: strin
   for (const { connection, request } of open) fail(agent, out, connection, request, code, text);
 }
 
-/** Grows reads old. */
+/** Ages the pending reads and fails those that timed out. Returns whether there were any. */
 export function expireReads(agent: ReadContext, out: Outbox): boolean {
   const { reads, answers } = agent.clients;
   const any = openReads(reads) > 0;

@@ -5,7 +5,10 @@ import { expireUnproposed } from './clients.js';
 import { startTicking } from './connections.js';
 import { expireReads } from './reads.js';
 
-/** A part of the request time-out is over: all that clients wait for grows older, and ends when its time is up. */
+/**
+ * Handles one tick of the `requests` timer: ages all pending client requests and fails those that have timed
+ * out.
+ */
 export function expireRequests(agent: AgentState, out: Outbox): void {
   agent.clients.ticking = false;
   const unproposed = expireUnproposed(agent, out);

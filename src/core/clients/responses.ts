@@ -37,7 +37,7 @@ function respond(
   settle(agent, out, name);
 }
 
-/** Waits for an entry to be chosen, folded and answered. */
+/** Registers a client to receive the response for `entry` once that entry is chosen, applied and executed. */
 export function awaitEntry(
   agent: ResponseContext,
   out: Outbox,
@@ -53,7 +53,10 @@ export function awaitEntry(
   startTicking(agent, out);
 }
 
-/** A query: one chosen entry's value, from the log, by any node, leader or not. Nothing accepted-only is ever told. */
+/**
+ * Responds to a query with the value of one chosen entry. Any node can serve it. A value that is only
+ * accepted is never returned.
+ */
 export function answerQuery(
   agent: ResponseContext,
   out: Outbox,
@@ -83,14 +86,14 @@ export function answerQuery(
   if (decree !== undefined) respond(agent, out, connection.name, request, entry, decree.value);
 }
 
-/** Reads an entry back from the journal; the message that needs it is handled again then. */
+/** Loads an entry from the journal and then handles `message` again. */
 function load(out: Outbox, entry: Entry, connection: ConnectionId, message: ClientRequest): void {
   out.push({ type: 'load', entry, retry: { type: 'client', connection, message } });
 }
 
 /**
- * A request whose number was executed at `entry`. A client that asks for the same as then gets the first answer;
- * anything else has had no effect, and never will (spec.md, "Exactly-once execution").
+ * Handles a request whose number was already executed at `entry`. The same value gets the original response.
+ * A different value is rejected and never takes effect (spec.md, "Exactly-once execution").
  */
 export function respondToDuplicate(
   agent: ResponseContext,
@@ -99,7 +102,7 @@ export function respondToDuplicate(
   asked: Decree,
   entry: Entry,
 ): void {
-  // Whatever was asked, nothing came of it.
+  // A skipped entry had no effect, whichever value the request carries.
   if (isPassedOver(agent.learner, entry)) return failSkipped(agent, out, connection, requestOf(asked), entry);
   if (isCompacted(agent, entry)) return respondFromCache(agent, out, connection, requestOf(asked), entry);
   if (mustBeLoaded(agent, entry)) {
@@ -128,7 +131,10 @@ function failSkipped(
   fail(agent, out, connection, request, 'skipped', text, entry);
 }
 
-/** The log says that an entry is passed over: whoever waits for its answer gets none, and no answer holds that rests on it. */
+/**
+ * Handles a newly skipped entry: fails the clients that wait for it, and discards the cached responses from
+ * that entry on.
+ */
 export function onSkipped(agent: ResponseContext, out: Outbox, entry: Entry): void {
   const { answers } = agent.clients;
   answers.given.cut(entry);
@@ -137,12 +143,15 @@ export function onSkipped(agent: ResponseContext, out: Outbox, entry: Entry): vo
   for (const { connection, asked } of waiters) failSkipped(agent, out, connection, requestOf(asked), entry);
 }
 
-/** Whether the application here has got past an entry, or did so before. */
+/** Whether the local application has executed `entry`, in this run or an earlier one. */
 export function hasExecuted({ clients: { answers } }: Pick<AgentState, 'clients'>, entry: Entry): boolean {
   return answers.given.has(entry) || (answers.app === 'attached' && answers.answered > entry);
 }
 
-/** The value that was asked for then isn't known any more; its answer may be. */
+/**
+ * Responds to a duplicate of a compacted entry. The original value is gone, but its response may still be
+ * cached.
+ */
 function respondFromCache(
   agent: ResponseContext,
   out: Outbox,
@@ -167,8 +176,8 @@ function failEvicted(
 }
 
 /**
- * The answers that a snapshot has to requests below it, for clients that ask again. They are the same as those given
- * here.
+ * Adds the responses of a snapshot to the cache, for clients that retry. They equal the responses produced
+ * locally.
  */
 export function restoreResponses(agent: ResponseContext, answers: Snapshot['answers']): void {
   const { given } = agent.clients.answers;
@@ -193,7 +202,7 @@ function refuseReused(
   fail(agent, out, connection, requestOf(asked), 'number-reused', text, entry);
 }
 
-/** The answer to the request that was executed at `entry`, for the client that asked for it. */
+/** Sends the response for the request executed at `entry`, or waits for it. */
 function respondFromEntry(
   agent: ResponseContext,
   out: Outbox,
@@ -224,7 +233,7 @@ function sendResponse(
   fail(agent, out, connection, request, 'answer-too-large', text, entry);
 }
 
-/** A deliberate mistake: a client that waits for a chosen entry is answered though an earlier one is missing. */
+/** Mutant: responds to a chosen entry although an earlier entry is missing. */
 export function respondTooEarly(agent: ResponseContext, out: Outbox): void {
   for (const [entry, waiters] of [...agent.clients.answers.waiters]) {
     const decree = chosenDecree(agent, entry);
@@ -235,13 +244,13 @@ export function respondTooEarly(agent: ResponseContext, out: Outbox): void {
   }
 }
 
-/** An entry is folded: clients that wait for it get the value, or go on waiting for the application. */
+/** Handles an applied entry. Its waiters get a response now, or keep waiting for the application. */
 export function onApplied(agent: ResponseContext, out: Outbox, folded: Folded): void {
   const { entry, decree, verdict } = folded;
   const { answers } = agent.clients;
   const all = answers.waiters.get(entry);
   if (all === undefined) return;
-  // The client whose request was proposed there nearly always waits for the very decree that is chosen.
+  // Fast path: the waiters almost always hold the same decree object that was chosen.
   const waiters = all.every(({ asked }) => asked === decree)
     ? all
     : all.filter((waiter) => matchesWaiter(agent, out, folded, waiter));
@@ -270,8 +279,8 @@ export function onApplied(agent: ResponseContext, out: Outbox, folded: Folded): 
 }
 
 /**
- * Whether an entry holds what a client waits for. If it doesn't, the client is told so, and what may have become of its
- * request.
+ * Whether the entry contains the waiter's request. If not, fails the request with an error that tells the
+ * client whether it may have been executed.
  */
 function matchesWaiter(
   agent: ResponseContext,
@@ -290,7 +299,7 @@ function matchesWaiter(
   return false;
 }
 
-/** The application answered an entry. Answers are kept for clients that ask again, up to a bound. */
+/** Caches the application's response to an entry, for clients that retry, and sends it to the waiters. */
 export function onAppResponse(
   agent: ResponseContext,
   out: Outbox,
@@ -299,7 +308,7 @@ export function onAppResponse(
   const { answers } = agent.clients;
   if (answers.app !== 'attached') return;
   answers.answered = entryOf(Math.max(answers.answered, entry + 1));
-  if (answers.given.has(entry)) return; // the first one stands, and everybody who waited has it
+  if (answers.given.has(entry)) return; // the first response is final, and all waiters have it
   answers.given.keep(entry, value, wishes);
   const waiters = answers.waiters.get(entry) ?? [];
   answers.waiters.delete(entry);
@@ -307,7 +316,10 @@ export function onAppResponse(
     sendResponse(agent, out, connection, requestOf(asked), entry, value);
 }
 
-/** An application will answer from `first` on. Clients that wait for an entry before that are told that nobody answers it. */
+/**
+ * An application attached and responds from `first` on. Waiters for earlier committed entries get a cached
+ * response or an error.
+ */
 export function onAppAttached(agent: ResponseContext, out: Outbox, first: Entry): void {
   const { answers } = agent.clients;
   answers.app = 'attached';
@@ -320,15 +332,16 @@ export function onAppAttached(agent: ResponseContext, out: Outbox, first: Entry)
 }
 
 /**
- * The application left. If none is coming back, nobody can say what the waiting clients would have been answered; but
- * what it has answered stays the answer, since a request's value would be a second one.
+ * The application detached. Unless it is `expected` back, the waiters for committed entries fail because
+ * their responses are unknown. Cached responses stay valid: echoing the request's value instead would give
+ * one request two different responses.
  */
 export function onAppDetached(agent: ResponseContext, out: Outbox, expected: boolean): void {
   const { answers } = agent.clients;
   answers.app = expected ? 'expected' : 'none';
   answers.busy = false;
   if (expected) {
-    // The next life answers anew; what was answered follows from the log, and stays.
+    // The next run executes the log again. The cached responses follow from the log and stay valid.
     answers.answered = entryOf(0);
     return;
   }
@@ -341,7 +354,9 @@ export function onAppDetached(agent: ResponseContext, out: Outbox, expected: boo
   }
 }
 
-/** The reign is over: what was proposed may still be chosen, here or by another leader. */
+/**
+ * Fails all waiters at the end of a term. Their proposals may still be chosen, under this leader or another.
+ */
 export function dropWaiters(agent: ResponseContext, out: Outbox): void {
   const { answers } = agent.clients;
   const all = [...answers.waiters.values()].flat();
@@ -351,7 +366,10 @@ export function dropWaiters(agent: ResponseContext, out: Outbox): void {
     fail(agent, out, connection, requestOf(asked), 'leadership-lost', text);
 }
 
-/** Grows waiting requests old. What was proposed may still happen, so their end is unknown. */
+/**
+ * Ages the waiters and fails those that timed out. The outcome is unknown, because their proposals may still
+ * be chosen. Returns whether there were any waiters.
+ */
 export function expireWaiters(agent: ResponseContext, out: Outbox): boolean {
   const { waiters } = agent.clients.answers;
   const any = waiters.size > 0;

@@ -9,8 +9,9 @@ import { mutants } from '../types/mutants.js';
 import { systemEntryOf } from '../types/system-entry.js';
 
 /**
- * The successor shall find nothing half done, and this leader redirects no client whose request was proposed. Nor does
- * it log a request that another version of the application would have to answer.
+ * Whether the leader must not propose client requests. During a leadership transfer, the successor should
+ * inherit no unfinished proposals, and a client whose request was proposed must not be redirected. The leader
+ * also pauses unless it knows that its own application runs the active version.
  */
 export function isProposingPaused(agent: AgentState): boolean {
   return !runsActiveVersion(agent) || !knowsVersion(agent) || isLeaving(agent);
@@ -21,14 +22,14 @@ function isLeaving(agent: AgentState): boolean {
 }
 
 /**
- * The node wants to have this logged on behalf of its application (spec.md, "Time"). It waits for a place ahead of the requests that come
- * after it; of a node that follows a leader, or where too many wait, it is dropped.
+ * Queues a system entry that the node logs on behalf of its application (spec.md, "Time"). It is proposed
+ * ahead of later client requests. It is dropped on a follower, or if too many are queued.
  */
 export function proposeSystemEntry(agent: AgentState, out: Outbox, decree: Decree): void {
   const { said } = agent.clients;
   const leader = knownLeader(agent);
   if (leader !== undefined && leader !== agent.config.self) return;
-  // Of the time only the latest is worth a place.
+  // Of consecutive time entries, only the latest is needed.
   const last = said.at(-1);
   if (last !== undefined && isTime(last) && isTime(decree)) said.pop();
   if (said.length < MAX_ENTRIES_IN_FLIGHT) said.push(decree);
@@ -40,7 +41,7 @@ function isTime(decree: Decree): boolean {
   return own !== undefined && own.of === undefined;
 }
 
-/** Moves what the node has said into flight, as far as there is room. */
+/** Proposes queued system entries while there is capacity. */
 export function drainSystemEntries(agent: AgentState, out: Outbox): void {
   const { said } = agent.clients;
   const { reign } = agent.proposer;
@@ -48,7 +49,8 @@ export function drainSystemEntries(agent: AgentState, out: Outbox): void {
   const isHeld = isProposingPaused(agent);
   while (hasCapacity(reign)) {
     const [decree] = said;
-    // Nobody has to answer the time. A version that is to take over may wait for the first one, and is given nothing of the log before.
+    // The first time entry is proposed even while paused, since it needs no response. A version that is about
+    // to become active may wait for that entry and receives no part of the log until then.
     const isFirst = agent.learner.time === undefined;
     if (decree === undefined || (isHeld && !(isFirst && isTime(decree)))) return;
     said.shift();

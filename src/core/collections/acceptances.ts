@@ -4,13 +4,13 @@ import type { AgentIndex, Entry, Round } from '../types/ids.js';
 import { MAX_HELD_ENTRIES, MAX_HELD_LENGTH } from '../types/limits.js';
 
 export interface Acceptance {
-  /** At most `promised.round`: nothing is accepted below a promise, and accepting raises it. */
+  /** At most `promised.round`: nothing is accepted below the promise, and accepting raises it. */
   readonly round: Round;
   readonly owner: AgentIndex;
   readonly decree: Decree;
 }
 
-/** What an acceptor keeps in memory of what it has accepted. */
+/** The acceptances that an acceptor holds in memory. */
 export interface Acceptances {
   /** From the learner's `retained` on; sparse. */
   readonly accepted: EntryMap<Acceptance>;
@@ -23,13 +23,13 @@ export function keep(held: Acceptances, entry: Entry, acceptance: Acceptance): v
   held.accepted.set(entry, acceptance);
 }
 
-/** Forgets an acceptance, which the journal has. */
+/** Evicts an acceptance from memory. It remains in the journal. */
 export function forget(held: Acceptances, entry: Entry): void {
   held.held_length -= lengthAt(held, entry);
   held.accepted.delete(entry);
 }
 
-/** Whether there are more than memory is to hold, as on an agent that has been catching up for long. */
+/** Whether the memory limit is reached, which can happen during a long catch-up. */
 export function isFull({ accepted, held_length }: Acceptances): boolean {
   return accepted.size >= MAX_HELD_ENTRIES || held_length >= MAX_HELD_LENGTH;
 }

@@ -1,34 +1,33 @@
 import type { Entry } from '../types/ids.js';
 
-/** Entries of a page. */
 const PAGE_ENTRIES = 256;
 
-/** Where a page begins that isn't in the table: no entry is on it. */
+/** `first` of a page that is not in the table. No entry matches it. */
 const NOWHERE = -PAGE_ENTRIES;
 
-/** What is kept for the entries from `first` on. */
+/** The values for the entries from `first` on. */
 interface Page<V> {
   first: number;
-  /** Each stands at its place, counted from the first; short as long as nothing was set further behind. */
+  /** Indexed by `entry - first`. The array grows only as far as the highest index that was set. */
   readonly values: (V | undefined)[];
-  /** How many there are. */
+  /** Number of values present. */
   size: number;
 }
 
 const NO_PAGE: Page<never> = { first: NOWHERE, values: [], size: 0 };
 
 /**
- * A map from entries of the log, or other numbers that count up, for those that come and go in about their own order. A
- * node that lags behind holds what lies around its commit index and, maybe millions of entries ahead, what is proposed
- * now. So there is a table of pages, of which two are looked at by turns for a while; a page is there as long as something
- * is on it. A hash table of the platform would do, but is rehashed again and again under such a load, and costs much more.
+ * A map keyed by log entries, or other increasing numbers, that are added and removed roughly in order. A
+ * lagging node holds the entries around its commit index and, possibly millions of entries ahead, the current
+ * proposals. So the map is a table of pages, typically with two hot pages; a page exists while it is
+ * non-empty. A built-in Map would work, but it is rehashed constantly under this load and is much slower.
  */
 export class EntryMap<V extends object | string | number | null, K extends number = Entry> {
   readonly #pages = new Map<number, Page<V>>();
-  /** The page that was found last, and the one before: nearly every entry that is looked up is on one of these. */
+  /** The two most recently used pages, which serve almost every lookup. */
   #last: Page<V> = NO_PAGE;
   #other: Page<V> = NO_PAGE;
-  /** An empty one, to be used again. */
+  /** An empty page kept for reuse. */
   #spare: Page<V> | undefined;
   #size = 0;
 
@@ -78,7 +77,7 @@ export class EntryMap<V extends object | string | number | null, K extends numbe
     this.#size = 0;
   }
 
-  /** A copy of the map: much quicker than putting everything into a new one. */
+  /** Copies the map, much faster than inserting every pair into a new one. */
   copy(): EntryMap<V, K> {
     const copy = new EntryMap<V, K>();
     for (const [no, { first, values, size }] of this.#pages)
@@ -87,12 +86,12 @@ export class EntryMap<V extends object | string | number | null, K extends numbe
     return copy;
   }
 
-  /** What is in it now, in the order of the log. */
+  /** Iterates over the current keys and their values, in log order. */
   *[Symbol.iterator](): IterableIterator<[K, V]> {
     for (const entry of this.keys()) yield [entry, this.get(entry) as V];
   }
 
-  /** The entries that are in it now, in the order of the log. */
+  /** The current keys, in log order. */
   keys(): K[] {
     const keys: K[] = [];
     const pages = [...this.#pages.values()].sort((a, b) => a.first - b.first);
@@ -101,12 +100,12 @@ export class EntryMap<V extends object | string | number | null, K extends numbe
     return keys;
   }
 
-  /** What they map to, in the same order. */
+  /** The current values, in log order. */
   values(): V[] {
     return this.keys().map((entry) => this.get(entry) as V);
   }
 
-  /** For texts of whole states. */
+  /** Used when an entire state is serialized. */
   toJSON(): [K, V][] {
     return [...this];
   }

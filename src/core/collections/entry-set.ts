@@ -1,11 +1,10 @@
 import type { Entry } from '../types/ids.js';
 
-/** Entries of a page. */
 const PAGE_ENTRIES = 4096;
 
 /**
- * A set of entries of the log, one bit each, in pages that are there where anything is in them: a set of few takes little
- * room however long the log is, and a set of all takes an eighth of a byte for each.
+ * A set of log entries as a paged bitmap. Pages are allocated on demand, so a sparse set stays small however
+ * long the log is, and a dense set takes one bit per entry.
  */
 export class EntrySet {
   readonly #pages = new Map<number, Uint8Array>();
@@ -28,7 +27,7 @@ export class EntrySet {
     return this;
   }
 
-  /** Forgets entries below this, as far as whole pages go. */
+  /** Drops the pages that contain only entries below `entry`. */
   forgetBelow(entry: Entry): void {
     for (const [no, page] of this.#pages) {
       if (no >= pageOf(entry)) continue;
@@ -44,7 +43,7 @@ export class EntrySet {
     return copy;
   }
 
-  /** What is in it now, in the order of the log. */
+  /** Iterates in log order. */
   *[Symbol.iterator](): IterableIterator<Entry> {
     const pages = [...this.#pages.keys()].sort((a, b) => a - b);
     for (const no of pages) {
@@ -66,7 +65,7 @@ function pageOf(entry: Entry): number {
   return Math.floor(entry / PAGE_ENTRIES);
 }
 
-/** Of its page. */
+/** Index of the entry's byte within its page. */
 function byteOf(entry: Entry): number {
   return (entry % PAGE_ENTRIES) >> 3;
 }

@@ -1,4 +1,4 @@
-/** Holds things of which the first one is wanted next, in the order that `isBefore` says. */
+/** A binary min-heap ordered by `isBefore`. */
 export class Heap<Of> {
   readonly #held: Of[] = [];
 
@@ -8,7 +8,7 @@ export class Heap<Of> {
     return this.#held.length;
   }
 
-  /** Undefined: there is none. */
+  /** The smallest element; undefined if the heap is empty. */
   get first(): Of | undefined {
     return this.#held[0];
   }
@@ -27,7 +27,7 @@ export class Heap<Of> {
     held[at] = one;
   }
 
-  /** Takes the first one out. */
+  /** Removes and returns the smallest element. */
   pop(): Of | undefined {
     const held = this.#held;
     const [first] = held;

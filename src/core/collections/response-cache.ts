@@ -5,42 +5,42 @@ import type { CachedResponse } from '../types/snapshot.js';
 import type { RawValue, Value } from '../types/value.js';
 
 /**
- * The application's latest answers, for clients that ask again, up to RETAINED_ANSWER_LENGTH (spec.md, "Responses"). There
- * may be a hundred thousand, of which hardly one is looked at again: what came as bytes stays bytes, which the platform
- * needn't look through again and again to find out that they are still wanted.
+ * The application's latest responses, for clients that retry, up to RETAINED_ANSWER_LENGTH (spec.md,
+ * "Responses"). It may hold 100,000 responses, and few are ever read again. Raw values therefore stay in byte
+ * pages, which the garbage collector does not have to scan.
  */
 export class ResponseCache {
-  /** By entry: a text, where one stands in `#texts`, or null for an answer that was too large to be passed on. */
+  /** By entry: a string, an offset in `#texts`, or null for a response that was too large to send. */
   #answers = new EntryMap<string | number | null>();
   #texts = new TextPages();
-  /** Digests of what answers wish, where they wish something: by that, too, other nodes see whether their applications answer alike. */
+  /**
+   * Digests of the alarms and calls that responses scheduled, where there are any. Nodes compare them to
+   * detect divergence.
+   */
   #wishes = new EntryMap<number>();
   #length = 0;
-  /** No answer is to an entry below this. */
   #from = entryOf(0);
-  /** Nor to this one, or one above. */
   #to = entryOf(0);
 
   constructor(answers: Iterable<readonly [Entry, Value | undefined, number?]> = []) {
     for (const [entry, answer, wishes] of answers) this.keep(entry, answer, wishes);
   }
 
-  /** How many are kept. */
   get size(): number {
     return this.#answers.size;
   }
 
-  /** Of all that are kept, each with its overhead. */
+  /** Total length of the cached responses, including ANSWER_OVERHEAD_LENGTH for each. */
   get length(): number {
     return this.#length;
   }
 
-  /** No answer is kept to an entry below this. */
+  /** Lower bound of the cached entries, inclusive. */
   get from(): Entry {
     return this.#from;
   }
 
-  /** Nor to this one, or one above. */
+  /** Upper bound of the cached entries, exclusive. */
   get to(): Entry {
     return this.#to;
   }
@@ -49,24 +49,24 @@ export class ResponseCache {
     return this.#answers.has(entry);
   }
 
-  /** The answer to an entry; undefined if it was too large to be passed on, or isn't kept. */
+  /** The response to an entry; undefined if it was too large to send or is not cached. */
   get(entry: Entry): string | undefined {
     const kept = this.#answers.get(entry);
     return typeof kept === 'number' ? this.#texts.read(kept) : (kept ?? undefined);
   }
 
-  /** A digest of what the answer to an entry wishes; 0: nothing. */
+  /** Digest of the actions that the response scheduled; 0 if there are none. */
   wishesOf(entry: Entry): number {
     return this.#wishes.get(entry) ?? 0;
   }
 
-  /** The JSON text of an answer that is kept as the bytes that it came in; undefined for any other. */
+  /** The JSON text of a response that is cached as raw bytes; undefined for any other. */
   textOf(entry: Entry): Uint8Array | undefined {
     const kept = this.#answers.get(entry);
     return typeof kept === 'number' ? this.#texts.text(kept) : undefined;
   }
 
-  /** Keeps the answer to an entry that has none, and forgets the oldest ones beyond the bound. */
+  /** Caches the response to an entry that has none yet, and evicts the oldest responses beyond the limit. */
   keep(entry: Entry, answer: Value | undefined, wishes = 0): void {
     if (wishes !== 0) this.#wishes.set(entry, wishes);
     const kept = typeof answer === 'object' && answer.length > MAX_TEXT_BYTES ? answer.text : answer;
@@ -79,8 +79,8 @@ export class ResponseCache {
   }
 
   /**
-   * What is kept now, to be read later without having been copied: it lacks those answers that are forgotten by then, and has none
-   * that have come since.
+   * A view of the current contents, without copying. It excludes responses added later and loses those
+   * evicted later.
    */
   view(): ResponseCache {
     const view = new ResponseCache();
@@ -93,12 +93,12 @@ export class ResponseCache {
     return view;
   }
 
-  /** Whether an answer is kept as the bytes that it came in. */
+  /** Whether the response is cached as raw bytes. */
   isRaw(entry: Entry): boolean {
     return typeof this.#answers.get(entry) === 'number';
   }
 
-  /** Forgets the answers to this entry, and to all behind it. */
+  /** Discards the responses from `entry` on. */
   cut(entry: Entry): void {
     for (let at = Math.max(entry, this.#from); at < this.#to; at++) this.#forget(entryOf(at));
     this.#to = entryOf(Math.min(this.#to, entry));
@@ -108,7 +108,10 @@ export class ResponseCache {
     for (const entry of this.#answers.keys()) if (entry < this.#to) yield this.#at(entry);
   }
 
-  /** The answers to entries below this, and from `first` on, that are kept when they are come to. */
+  /**
+   * Lazily iterates over the responses in [`first`, `entry`). Responses evicted before they are reached are
+   * left out.
+   */
   below(entry: Entry, first = entryOf(0)): Iterable<CachedResponse> {
     return { [Symbol.iterator]: () => this.#between(first, entry) };
   }
@@ -128,7 +131,7 @@ export class ResponseCache {
     return wishes === undefined ? [entry, this.get(entry)] : [entry, this.get(entry), wishes];
   }
 
-  /** For texts of whole states. */
+  /** Used when an entire state is serialized. */
   toJSON(): unknown[] {
     return [...this];
   }
@@ -143,31 +146,31 @@ export class ResponseCache {
   }
 }
 
-/** What every platform has beside the language. */
+/** A global in both Node.js and browsers. */
 declare const TextDecoder: new () => { decode(bytes: Uint8Array): string };
 
 const PAGE_BYTES = 256 * 1024;
 
-/** In front of each text: how long it is. */
+/** Size of the length prefix of each text. */
 const LENGTH_BYTES = 2;
 const MAX_TEXT_BYTES = 2 ** (8 * LENGTH_BYTES) - 1;
 
 interface Page {
   readonly bytes: Uint8Array;
-  /** How many texts on it are still wanted. */
+  /** Number of live texts on the page. */
   texts: number;
 }
 
-/** JSON texts of raw values, one behind the other. A page is used again when nothing on it is wanted. */
+/** Stores the JSON texts of raw values consecutively in pages. A page is reused once it has no live text. */
 class TextPages {
   readonly #pages: Page[] = [];
   readonly #free: number[] = [];
-  /** The page that is being filled, and how far it is. */
+  /** The page being filled, its number and its fill level. */
   #current: Page = { bytes: new Uint8Array(0), texts: 0 };
   #no = -1;
   #end = PAGE_BYTES;
 
-  /** Copies a text, and returns its place. */
+  /** Copies a text and returns its offset. */
   put(raw: RawValue): number {
     const { length } = raw;
     if (this.#end + LENGTH_BYTES + length > PAGE_BYTES) this.#turn();
@@ -180,19 +183,19 @@ class TextPages {
     return this.#no * PAGE_BYTES + at;
   }
 
-  /** What the text at a place says. */
+  /** Decodes the text at an offset. */
   read(place: number): string {
     return JSON.parse(new TextDecoder().decode(this.text(place))) as string;
   }
 
-  /** The text at a place. */
+  /** The bytes of the text at an offset. */
   text(place: number): Uint8Array {
     const [bytes, at] = this.#find(place);
     const start = at + LENGTH_BYTES;
     return bytes.subarray(start, start + lengthAt(bytes, at));
   }
 
-  /** The text at a place isn't wanted any more. Returns how long it was. */
+  /** Frees the text at an offset and returns its length. */
   drop(place: number): number {
     const [bytes, at, page] = this.#find(place);
     page.texts--;

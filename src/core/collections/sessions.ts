@@ -5,33 +5,42 @@ import { mutants } from '../types/mutants.js';
 import type { SavedSession, Snapshot } from '../types/snapshot.js';
 
 /**
- * The exactly-once table (spec.md, "Clients"): which request stands at which entry. It is folded from chosen entries
- * only, in log order, and so it is the same on every agent at the same commit index.
+ * The exactly-once table (spec.md, "Clients"): maps each request to the entry at which it was executed. It is
+ * built only from chosen entries, in log order, so it is identical on all agents at the same commit index.
  */
 export interface SessionTable {
   /** Sessions in the order of their last executed entry, oldest first. */
   readonly sessions: Map<ClientId, Session>;
-  /** The last of them. Requests of a client often follow each other, and moving it behind the others is not cheap. */
+  /**
+   * The last key of `sessions`. A client's requests are often consecutive, and moving a key to the end of a
+   * Map is expensive.
+   */
   latest: ClientId | undefined;
-  /** Ids at or below this that are not in the table are forgotten, never new. */
+  /** An id at or below this that is not in the table is forgotten, never new. */
   floor: number;
-  /** How often the table was shared: a session from before the last time is copied before it changes. */
+  /**
+   * Copy-on-write counter, incremented whenever the table is shared. An older session is copied before it is
+   * modified.
+   */
   shared: number;
 }
 
-/** Numbers of a session's requests, each with its entry. */
+/** Maps the request numbers of a session to their entries. */
 export type Numbers = EntryMap<Entry, RequestNumber>;
 
 export interface Session {
-  /** The greatest executed ones. */
+  /** The highest executed request numbers. */
   readonly entries: Numbers;
-  /** Numbers at or below this that are not in `entries` are forgotten; −1 at first. */
+  /** A number at or below this that is not in `entries` is forgotten. Initially −1. */
   floor: number;
-  /** What `shared` was when this came to be. */
+  /** The value of `shared` when this object was created. */
   readonly since: number;
 }
 
-/** What the table knows of a request. `new`: never executed. `executed`: at `entry`. `forgotten`: can't tell. */
+/**
+ * Result of a lookup. `new`: never executed. `executed`: executed at `entry`. `forgotten`: too old to
+ * determine.
+ */
 export type RequestLookup =
   | { readonly kind: 'new' }
   | { readonly kind: 'executed'; readonly entry: Entry }
@@ -44,7 +53,7 @@ export function newSessionTable(): SessionTable {
   return { sessions: new Map(), latest: undefined, floor: 0, shared: 0 };
 }
 
-/** The table as it is now, to be read at leisure: what changes from now on is copied first. */
+/** Captures the table for a snapshot. The result can be read later, because sessions are copied on write. */
 export function saveTable(table: SessionTable): Pick<Snapshot, 'sessions' | 'floor'> {
   table.shared++;
   const known = [...table.sessions];
@@ -52,7 +61,7 @@ export function saveTable(table: SessionTable): Pick<Snapshot, 'sessions' | 'flo
   return { floor: table.floor, sessions: { [Symbol.iterator]: () => saved(known) } };
 }
 
-/** The same as a table, that is only looked at. */
+/** Like `saveTable`, but returns a table, which must not be modified. */
 export function shareTable(table: SessionTable): SessionTable {
   table.shared++;
   return { ...table, sessions: new Map(table.sessions) };
@@ -85,18 +94,18 @@ export function lookUpRequest(table: SessionTable, id: ClientId, no: RequestNumb
   return no <= session.floor ? FORGOTTEN : NEW;
 }
 
-/** The greatest number that a session has executed or forgotten; −1 if there is none. */
+/** The highest number that a session has executed or forgotten; −1 if there is none. */
 export function greatestNumber(table: SessionTable, id: ClientId): number {
   const session = table.sessions.get(id);
   return session === undefined ? -1 : Math.max(session.entries.keys().at(-1) ?? -1, session.floor);
 }
 
-/** Whether a session's requests are all forgotten: it can only be told to begin anew. */
+/** Whether the session was evicted, so that its client must start a new one. */
 export function isForgotten(table: SessionTable, id: ClientId): boolean {
   return !table.sessions.has(id) && id <= table.floor;
 }
 
-/** Folds one chosen client entry in; only what was `new` is executed and changes the table. */
+/** Applies one chosen client entry. Only a `new` request is executed and changes the table. */
 export function applyRequest(
   table: SessionTable,
   id: ClientId,
@@ -117,7 +126,7 @@ export function applyRequest(
   return NEW;
 }
 
-/** The session as the table has it alone, new if need be. */
+/** Returns a session that is safe to modify, copying or creating it if necessary. */
 function ownSession(table: SessionTable, id: ClientId): Session {
   const known = table.sessions.get(id);
   if (known === undefined) return newSession(table);
@@ -136,7 +145,8 @@ export function newNumbers(numbers: Iterable<readonly [RequestNumber, Entry]> = 
 }
 
 function dropLowestNumber(session: Session): void {
-  // None is at or below the floor, and most clients count without gaps: then the lowest is known without a search.
+  // All numbers are above the floor, and most clients count without gaps, so the lowest rarely needs a
+  // search.
   const next = (session.floor + 1) as RequestNumber;
   const lowest = session.entries.has(next) ? next : (session.entries.keys()[0] ?? next);
   session.entries.delete(lowest);

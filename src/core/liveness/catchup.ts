@@ -7,12 +7,12 @@ import type { AgentState } from '../state/state.js';
 import { isVoter } from './election.js';
 
 /**
- * Filling gaps: an agent fetches chosen entries that it lacks from one that knows them (spec.md, "Learning and
+ * Catch-up: an agent fetches the chosen entries that it is missing from a peer (spec.md, "Learning and
  * catch-up").
  */
 type CatchupContext = Pick<AgentState, 'config' | 'learner' | 'acceptor' | 'proposer' | 'catchup' | 'loaded'>;
 
-/** An agent said how far it knows the log chosen. What is missing is waited for, then fetched. */
+/** Records a peer's commit index. Missing entries are fetched if they do not arrive within `catch_up_ms`. */
 export function onPeerCommitted(
   agent: CatchupContext,
   out: Outbox,
@@ -25,8 +25,8 @@ export function onPeerCommitted(
 }
 
 /**
- * An agent goes by members that this one hasn't read of: it has more of the log, at least the entry that says so. `committed`: how
- * much, if it has said so.
+ * A peer uses a membership that this agent has not applied, so its log is longer by at least that entry.
+ * `committed` is the peer's commit index, if known.
  */
 export function onNewerMembership(
   agent: CatchupContext,
@@ -37,7 +37,7 @@ export function onNewerMembership(
   onPeerCommitted(agent, out, from, entryOf(Math.max(committed, agent.learner.committed + 1)));
 }
 
-/** The entry up to which the log is known to be chosen somewhere. */
+/** The highest commit index known from any agent. */
 export function target(agent: CatchupContext): Entry {
   let highest: number = agent.proposer.reign?.gap ?? 0;
   for (const committed of agent.catchup.heard.values()) highest = Math.max(highest, committed);
@@ -55,7 +55,7 @@ function scheduleFetch(agent: CatchupContext, out: Outbox): void {
   out.setTimer('catch-up', config.catch_up_ms);
 }
 
-/** The wait is over: what came by itself meanwhile is fine; for the rest a stream is opened. */
+/** Opens a stream unless the missing entries arrived during the wait. */
 export function onCatchUpTimer(agent: CatchupContext, out: Outbox): void {
   const { catchup, learner } = agent;
   const { awaited } = catchup;
@@ -64,7 +64,10 @@ export function onCatchUpTimer(agent: CatchupContext, out: Outbox): void {
   else scheduleFetch(agent, out);
 }
 
-/** Opens a stream from the peer that knows most, those that failed last. */
+/**
+ * Opens a stream from the peer with the highest commit index. Peers whose last stream was empty are tried
+ * last.
+ */
 export function startFetch(agent: CatchupContext, out: Outbox): void {
   const { catchup, learner } = agent;
   if (catchup.source !== undefined || !isBehind(agent)) return;
@@ -77,7 +80,7 @@ export function startFetch(agent: CatchupContext, out: Outbox): void {
 
 function bestSource(agent: CatchupContext): AgentIndex | undefined {
   const { catchup, config, learner } = agent;
-  // Also members that this agent has yet to read of.
+  // This includes members that this agent does not know from its log yet.
   const candidates = [...catchup.heard.keys()]
     .sort((a, b) => a - b)
     .filter((peer) => peer !== config.self && (catchup.heard.get(peer) ?? 0) > learner.committed);
@@ -89,8 +92,8 @@ function bestSource(agent: CatchupContext): AgentIndex | undefined {
 }
 
 /**
- * Chosen entries arrived. Each is written down unless the acceptor holds the same decree. False if this agent, as
- * leader, proposed something else at one of them: those behind it are not looked at then.
+ * Handles fetched entries. Each is journaled unless the acceptor holds the same decree. Returns false, and
+ * ignores the remaining entries, if this agent is the leader and proposed a different decree for one of them.
  */
 export function onFetched(
   agent: CatchupContext,
@@ -118,7 +121,7 @@ function onFetchedEntry(
   catchup.received++;
   if (isKnownChosen(agent, entry)) {
     const known = chosenDecree(agent, entry);
-    if (known !== undefined) learnChosen(learner, entry, decree); // holds the two against each other
+    if (known !== undefined) learnChosen(learner, entry, decree); // asserts that the two decrees are equal
     return true;
   }
   const held = acceptor.accepted.get(entry);
@@ -129,11 +132,11 @@ function onFetchedEntry(
   return agreesWithProposals(agent, entry, decree);
 }
 
-/** After the commit index moved: a stream that has brought everything ends. */
+/** Cancels the stream once the commit index has reached the target. */
 export function settleFetch(agent: CatchupContext, out: Outbox): void {
   const { catchup } = agent;
   if (catchup.source === undefined || isBehind(agent)) return;
-  // A member that doesn't vote gets no proposals, but all chosen entries in this way.
+  // A non-voting member receives no proposals. It keeps the stream open to get all chosen entries.
   if (!isVoter(agent)) return;
   catchup.source = undefined;
   catchup.installs = false;
@@ -141,7 +144,7 @@ export function settleFetch(agent: CatchupContext, out: Outbox): void {
   out.push({ type: 'cancel-fetch' });
 }
 
-/** The stream ended by itself or broke; another source is tried after the usual wait. */
+/** The stream ended or failed. Another source is tried after the usual delay. */
 export function onFetchEnded(agent: CatchupContext, out: Outbox, peer: AgentIndex, reason: string): void {
   const { catchup } = agent;
   if (catchup.source !== peer) return;

@@ -5,46 +5,55 @@ import type { ElectionState } from '../state/election-state.js';
 import { runsActiveVersion } from '../state/versions.js';
 
 /**
- * Liveness: which agent leads, and when agents stand (spec.md, "Liveness"). Nothing here is needed for safety, and
- * nothing here can break it: it only decides when a try or a reign begins and ends.
+ * Liveness: tracks the leader and decides when to campaign (spec.md, "Liveness"). Safety does not depend on
+ * this file, which only determines when campaigns and terms start and end.
  */
 type ElectionContext = Pick<AgentState, 'config' | 'election' | 'proposer' | 'learner' | 'clients'>;
 
-/** Ticks without progress after which a leader gives way: two timeouts. */
+/** A leader steps down after this many leader timeouts without progress. */
 const MAX_STALLED_TICKS = 2;
 
-/** The same while large values are in flight: what lies between the agents may take seconds for them. */
+/** The same limit while large values are in flight, since a slow network may need seconds for them. */
 const MAX_STALLED_TICKS_LARGE = 12;
 
-/** Start-up: others may lead already, so one leader timeout is waited for a sign of them. Alone, there are none. */
+/**
+ * At startup a leader may already exist, so the agent waits for one leader timeout, unless it is the only
+ * voter.
+ */
 export function start(agent: ElectionContext, out: Outbox): void {
   if (isAlone(agent)) out.setTimer('election', 0);
   else out.setTimer('leader', agent.config.leader_timeout_ms);
 }
 
-/** Whether nobody else votes. */
+/** Whether this agent is the only voter. */
 export function isAlone({ config, learner }: Pick<AgentState, 'config' | 'learner'>): boolean {
   const { voters } = learner.membership;
   return voters.length === 1 && voters[0] === config.self;
 }
 
-/** Whether this agent votes, so that it may stand. */
+/** Whether this agent is a voter and may therefore campaign. */
 export function isVoter({ config, learner }: Pick<AgentState, 'config' | 'learner'>): boolean {
   return learner.membership.voters.includes(config.self);
 }
 
-/** Whether the voters have changed since this leader was elected: it stands again, among those of today. */
+/**
+ * Whether the voters have changed since this leader was elected. It must then be re-elected by the current
+ * voters.
+ */
 export function isOutdated({ proposer, learner }: Pick<AgentState, 'proposer' | 'learner'>): boolean {
   const { reign } = proposer;
   return reign !== undefined && reign.electorate.generation < learner.membership.generation;
 }
 
-/** The leader that is alive as far as this agent knows, itself included. */
+/** The leader that this agent believes to be alive, which may be the agent itself. */
 export function liveLeader(agent: ElectionContext): AgentIndex | undefined {
   return agent.proposer.reign === undefined ? agent.election.leader : agent.config.self;
 }
 
-/** The round in which this agent leads, or has led until its next one, which is about to begin (spec.md, "Completing a change"). */
+/**
+ * The round in which this agent leads, or led if it is between two terms of a renewal (spec.md, "Completing a
+ * change").
+ */
 export function ownRound({
   proposer,
   election,
@@ -52,25 +61,30 @@ export function ownRound({
   return proposer.reign?.round ?? election.renews;
 }
 
-/** The leader to which clients are sent: one that has shown itself. */
+/**
+ * The leader to which clients are redirected: this agent, or one confirmed by a Heartbeat or AcceptRequest.
+ */
 export function knownLeader(agent: ElectionContext): AgentIndex | undefined {
   if (agent.proposer.reign !== undefined) return agent.config.self;
   return agent.election.confirmed ? agent.election.leader : undefined;
 }
 
-/** Whether a Prepare above the promise is refused for now: another leader is alive, and hasn't called this candidate. */
+/**
+ * Leader stickiness: whether to refuse a Prepare above the promise because another leader is alive and has
+ * not named the candidate as its successor.
+ */
 export function hasLiveLeader(agent: ElectionContext, candidate: AgentIndex): boolean {
   const leader = liveLeader(agent);
   return leader !== undefined && leader !== candidate && candidate !== agent.election.successor;
 }
 
-/** Whether this agent leads and takes up nothing new, as another one is to go on in its place. */
+/** Whether this agent leads but has paused new proposals for a leadership transfer. */
 export function isHandingOver({ election, proposer }: Pick<AgentState, 'election' | 'proposer'>): boolean {
   const { handover } = election;
   return handover !== undefined && handover.round === proposer.reign?.round;
 }
 
-/** The leader has called its successor: for one leader timeout that one may stand although the leader lives. */
+/** Exempts the leader's designated successor from leader stickiness for one leader timeout. */
 export function allowSuccessor(agent: ElectionContext, out: Outbox, successor: AgentIndex): void {
   agent.election.successor = successor;
   out.setTimer('hand-over', agent.config.leader_timeout_ms);
@@ -82,7 +96,7 @@ export function forbidSuccessor(agent: ElectionContext, out: Outbox): void {
   out.clearTimer('hand-over');
 }
 
-/** A Heartbeat or AcceptRequest at a round not below the promise: its sender leads. */
+/** Follows the sender of a Heartbeat or AcceptRequest whose round is not below the promise. */
 export function onLeaderMessage(agent: ElectionContext, out: Outbox, from: AgentIndex): void {
   const { election, config } = agent;
   const isNews = election.leader !== from || !election.confirmed;
@@ -96,7 +110,7 @@ export function onLeaderMessage(agent: ElectionContext, out: Outbox, from: Agent
   out.setTimer('leader', config.leader_timeout_ms);
 }
 
-/** A promise was given: its proposer gets one leader timeout, once per round, to show itself. */
+/** After a promise, gives the candidate one leader timeout, once per round, to establish itself as leader. */
 export function onPromiseGiven(agent: ElectionContext, out: Outbox, to: AgentIndex, round: Round): void {
   const { election, config } = agent;
   if (election.promised === round) return;
@@ -109,7 +123,7 @@ export function onPromiseGiven(agent: ElectionContext, out: Outbox, to: AgentInd
   if (wasKnown) out.push({ type: 'follow', leader: undefined });
 }
 
-/** The leader's time is up: forget it, and stand after a random wait. */
+/** Forgets the leader and schedules an election after a random delay. */
 export function onLeaderTimeout(agent: ElectionContext, out: Outbox): void {
   forgetLeader(agent, out);
   scheduleElection(agent, out);
@@ -124,10 +138,10 @@ export function forgetLeader(agent: ElectionContext, out: Outbox): void {
   if (wasKnown) out.push({ type: 'follow', leader: undefined });
 }
 
-/** An application that is no more than so many entries behind answers in time. */
+/** An application that lags by fewer entries than this counts as ready. */
 const READY_ENTRIES = 4096;
 
-/** Whether clients would be answered at once if this agent led. */
+/** Whether clients would get responses immediately if this agent were the leader. */
 export function hasReadyApp({
   config,
   clients,
@@ -140,8 +154,9 @@ export function hasReadyApp({
 }
 
 /**
- * A random wait in (0, 200 ms), doubled by every failed try up to 3.2 s. An agent whose application isn't ready waits
- * 200 ms longer, so that one with a ready application comes first.
+ * Schedules an election after a random delay: up to 200 ms by default, doubled by each failed campaign up to
+ * 3.2 s. An agent whose application is not ready waits another 200 ms, so that agents with a ready
+ * application campaign first.
  */
 export function scheduleElection(agent: ElectionContext, out: Outbox): void {
   const { config, election } = agent;
@@ -151,7 +166,7 @@ export function scheduleElection(agent: ElectionContext, out: Outbox): void {
   out.setTimer('election', least_ms + 1, least_ms + Math.max(1, longest_ms));
 }
 
-/** How long a try may last without anything new: two timeouts, grown by the back-off. */
+/** A campaign times out after two leader timeouts without progress, multiplied by the backoff. */
 export function scheduleCampaignTimeout(agent: ElectionContext, out: Outbox): void {
   const { config, election } = agent;
   const factor = Math.min(backOff(election), config.max_election_wait_ms / config.election_wait_ms);
@@ -162,13 +177,16 @@ function backOff(election: ElectionState): number {
   return 2 ** Math.min(election.failures, 16);
 }
 
-/** A try failed. It counts towards the back-off unless all that stood in its way was a living leader. */
+/**
+ * Schedules the next election. `counts` is false if only a live leader blocked the campaign, which does not
+ * increase the backoff.
+ */
 export function onCampaignFailed(agent: ElectionContext, out: Outbox, counts: boolean): void {
   if (counts) agent.election.failures++;
   scheduleElection(agent, out);
 }
 
-/** A try gave way to a higher one, whose time now runs. It has failed, too: two that overtake each other slow down. */
+/** A campaign overtaken by a higher round also counts as failed, so that duelling candidates back off. */
 export function onCampaignOvertaken(agent: ElectionContext): void {
   agent.election.failures++;
 }
@@ -185,7 +203,10 @@ export function onElected(agent: ElectionContext, out: Outbox): void {
   out.push({ type: 'follow', leader: config.self });
 }
 
-/** Whether the leader has gained nothing for two timeouts though work is outstanding, or its disk is silent. */
+/**
+ * Whether the leader has made no progress for too long although work is outstanding, or its disk has stopped
+ * completing writes.
+ */
 export function hasStalled(agent: AgentState, hasWork: boolean): 'no-progress' | 'silent-disk' | undefined {
   const { election, proposer, journal } = agent;
   const gained = proposer.reign?.gained ?? 0;

@@ -9,8 +9,8 @@ import { higher } from '../types/round.js';
 import type { AgentState } from '../state/state.js';
 
 /**
- * Refuses a message, saying what is promised here, what is accepted at its entry, and which agent leads (spec.md,
- * "Acceptors").
+ * Rejects a message. The Nack reports the promise, the acceptance at the message's entry and the current
+ * leader (spec.md, "Acceptors").
  */
 export function sendNack(
   agent: AgentState,
@@ -30,7 +30,7 @@ export function sendNack(
     entry,
     round: refused.round,
     roundvalue: isBeat ? acceptedNowhere() : acceptedRoundValue(agent, entry),
-    // 0 means nothing, and is what an agent says that has promised nothing yet.
+    // 0 carries no information. An agent that has promised nothing yet sends it.
     promised: higher(agent.acceptor.promised.round, round(0)),
     leaderaddress: name?.address ?? '',
     leaderport: name?.port ?? '',

@@ -15,10 +15,13 @@ import type { AgentState } from '../state/state.js';
 
 type AcceptorContext = Pick<AgentState, 'acceptor' | 'learner' | 'loaded' | 'journal'>;
 
-/** Why an acceptor refuses, to be told by a Nack; or undefined when it has done as asked, or is silent. */
+/** The reason for a Nack. Handlers return undefined if they complied or ignored the message. */
 export type Refusal = 'promised-away' | 'older-generation' | 'can-not-report' | 'other-value';
 
-/** Prepare: promise, then report (spec.md, "Acceptors"). The entry must be in memory or loaded. */
+/**
+ * Handles Prepare: promises, then reports its acceptances (spec.md, "Acceptors"). The entry must be in memory
+ * or loaded.
+ */
 export function onPrepare(
   agent: AcceptorContext,
   out: Outbox,
@@ -34,7 +37,7 @@ export function onPrepare(
     out.send(from, confirmationOf(m));
     return undefined;
   }
-  // Of what is compacted nothing is left but that it was chosen, which `committed` tells.
+  // All that is known of a compacted entry is that it was chosen, which `committed` conveys.
   const entry = isCompacted(agent, m.entry) ? learner.committed : m.entry;
   const first = report(agent, entry, m.round);
   if (first === undefined) return 'can-not-report';
@@ -46,16 +49,18 @@ export function onPrepare(
 }
 
 /**
- * An acceptor that has promised in a configuration promises in none before it: only this tells its voters apart from
- * older ones, also where rounds have gone up meanwhile (spec.md, "Membership changes").
+ * An acceptor that has promised in one generation of voters never promises in an earlier one. Only this fence
+ * separates the new voters from the old ones, because rounds may have risen in both (spec.md, "Membership
+ * changes").
  */
 export function isFenced({ fence }: AcceptorState, { generation = 0 }: Pick<Prepare, 'generation'>): boolean {
   return generation < fence && !mutants.unfenced;
 }
 
 /**
- * A leader proposes what is compacted here, as it knows less. It can't be told whether it proposes what was chosen, so this
- * is no vote: the promise shows how much it lacks.
+ * Handles an AcceptRequest for a compacted entry, from a leader that lags. The acceptor cannot verify that
+ * the proposal is the chosen decree, so it does not vote. It sends a Promise, which shows the leader how far
+ * behind it is.
  */
 function answerCompacted(agent: AcceptorContext, out: Outbox, from: AgentIndex, m: AcceptRequest): void {
   const { acceptor, learner } = agent;
@@ -72,7 +77,7 @@ function answerCompacted(agent: AcceptorContext, out: Outbox, from: AgentIndex, 
   );
 }
 
-/** Raises the promise and writes it down. */
+/** Raises the promise and journals it. Returns the position of the record. */
 export function recordPromise(
   agent: AcceptorContext,
   out: Outbox,
@@ -93,8 +98,9 @@ export function recordPromise(
 }
 
 /**
- * What this acceptor reports of an entry to a proposer at round `r`: its acceptance; or, where it knows another decree
- * chosen or never accepted the chosen one, the chosen decree just below `r`. Undefined if there is no such round.
+ * The value reported for an entry to a proposer in round `r`. Normally this is the acceptance. If the
+ * acceptor knows a chosen decree that differs from its acceptance, or has no acceptance, it reports the
+ * chosen decree at round `r` − 1. Returns undefined if that round does not exist.
  */
 export function report(agent: AcceptorContext, entry: Entry, r: Round): RoundValue | undefined {
   const acceptance = acceptanceAt(agent, entry);
@@ -116,7 +122,10 @@ function roundValue(r: Round, decree: Decree): RoundValue {
   return { round: r, value: textOf(decree.value), request: { id: decree.id, no: decree.no, noset } };
 }
 
-/** Promises for the asked entry, alone and first, then for every entry up to `length`, holes included. */
+/**
+ * Sends the Promise for the requested entry first, in its own datagram, then one for each uncommitted entry
+ * up to `length`, including holes.
+ */
 function sendPromises(
   agent: AcceptorContext,
   out: Outbox,
@@ -144,7 +153,10 @@ function sendPromises(
   }
 }
 
-/** AcceptRequest: accept and promise in one record, then say so (spec.md, "Acceptors"). */
+/**
+ * Handles AcceptRequest: journals the acceptance and the implied promise as one record, then votes (spec.md,
+ * "Acceptors").
+ */
 export function onAcceptRequest(
   agent: AcceptorContext,
   out: Outbox,
@@ -174,12 +186,12 @@ export function onAcceptRequest(
   const before = acceptanceAt(agent, m.entry);
   if (before?.round === m.round) {
     if (!sameDecree(before.decree, decree)) return 'other-value';
-    // Perhaps the first answer was lost.
+    // The first vote may have been lost.
     out.voteAgain(from, m);
     return undefined;
   }
   if (before === undefined && isFull(acceptor) && isDeferrable(agent, m.entry, decree)) {
-    // It is fetched like the rest (spec.md, "Limits").
+    // Catch-up fetches the entry later (spec.md, "Limits").
     out.ignore(
       'too-far-behind',
       'ignoring an AcceptRequest during catch-up: too many accepted entries in memory',
@@ -203,8 +215,8 @@ export function onAcceptRequest(
 }
 
 /**
- * Whether a vote can't be needed yet. What is near may be, but a window full of large values is more than memory can hold: of
- * those only the next to be chosen is taken, and so one after the other.
+ * Whether this acceptor's vote cannot be needed yet. Votes within the window may be needed, but a window of
+ * large values would not fit in memory, so those are accepted one at a time, at the commit index.
  */
 function isDeferrable({ learner }: AcceptorContext, entry: Entry, decree: Decree): boolean {
   const isFar = entry >= learner.committed + ACCEPT_WINDOW_ENTRIES;
@@ -216,7 +228,10 @@ function isChosen(agent: AcceptorContext, entry: Entry, decree: Decree): boolean
   return chosen !== undefined && sameDecree(chosen, decree);
 }
 
-/** Writes an acceptance down and keeps it; what the notice covers is chosen at once. */
+/**
+ * Journals an acceptance and stores it. If the current commit notification covers it, it is chosen
+ * immediately.
+ */
 export function recordAcceptance(
   agent: AcceptorContext,
   out: Outbox,
@@ -234,7 +249,7 @@ export function recordAcceptance(
   return at;
 }
 
-/** Puts an acceptance into the state: the promise rises with it. Also how recovery folds the record. */
+/** Stores an acceptance and raises the promise to its round. Recovery also uses this to replay the record. */
 export function keepAcceptance(agent: AcceptorContext, entry: Entry, acceptance: Acceptance): void {
   const { acceptor, learner } = agent;
   const comparison = compareToPromise(acceptor.promised, acceptance.round, acceptance.owner);
@@ -247,7 +262,9 @@ export function keepAcceptance(agent: AcceptorContext, entry: Entry, acceptance:
   if (entry >= learner.retained) keep(acceptor, entry, acceptance);
 }
 
-/** What a Nack reports of an entry, for people; "nothing" where there is no acceptance, or its value is large. */
+/**
+ * The acceptance that a Nack reports, for diagnostics only. NOTHING if there is none or its value is large.
+ */
 export function acceptedRoundValue(agent: AcceptorContext, entry: Entry): RoundValue {
   const acceptance = acceptanceAt(agent, entry);
   if (acceptance === undefined || !fitsDatagram(acceptance.decree.value)) return NOTHING;

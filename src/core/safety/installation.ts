@@ -10,7 +10,7 @@ import { higher } from '../types/round.js';
 import type { Snapshot } from '../types/snapshot.js';
 import { compact } from './learner.js';
 
-/** What all entries up to now have led to. Its sessions can be read later, when the agent has gone on. */
+/** Captures the state at the commit index. The sessions are copied on write, so they can be read later. */
 export function snapshotOf(
   { learner }: Pick<AgentState, 'learner'>,
   configuration: Configuration,
@@ -30,9 +30,10 @@ export function snapshotOf(
 }
 
 /**
- * Takes over what others have chosen, folded and compacted (spec.md, "Snapshots"). A snapshot tells that entries are
- * chosen, but not with which decrees: so no leader does this, since its notices say more (docs/explanation/testing.md). Promises and
- * acceptances stay as they are.
+ * Installs a snapshot in place of the entries below it (spec.md, "Snapshots"). A snapshot proves that those
+ * entries are chosen, but not which decrees were. A leader must therefore never install one, since its commit
+ * notifications vouch for the decrees (docs/explanation/safety-proof.md). The promise and later acceptances
+ * are unchanged.
  */
 export function install(agent: Pick<AgentState, 'learner' | 'acceptor'>, snapshot: Snapshot): void {
   const { learner, acceptor } = agent;
@@ -45,12 +46,12 @@ export function install(agent: Pick<AgentState, 'learner' | 'acceptor'>, snapsho
   learner.retained_length = 0;
   learner.sessions = restoreTable(snapshot);
   learner.configuration ??= snapshot.configuration;
-  // A member of an older release leaves the version out of its snapshots.
+  // A member that runs an older release omits the version from its snapshots.
   learner.deciding = snapshot.deciding ?? learner.deciding;
   learner.skips = snapshot.skips ?? learner.skips;
   const { time_ms } = snapshot;
   if (time_ms !== undefined) learner.time = { began_ms: time_ms, now_ms: time_ms };
-  // An agent that was added lately knows of later members than an older snapshot does.
+  // A recently added agent may know a later membership than the snapshot contains.
   const { membership = { ...learner.membership, no: 1 } } = snapshot;
   learner.configured = Math.max(learner.configured, membership.no);
   if (membership.no >= learner.membership.no) learner.is_membership_ahead = false;
@@ -60,8 +61,8 @@ export function install(agent: Pick<AgentState, 'learner' | 'acceptor'>, snapsho
 }
 
 /**
- * Puts a new agent where its journal begins: behind what was compacted. `facts` is what the records said that are gone;
- * the others are recovered on top of it.
+ * Initializes a new agent at the start of a compacted journal. `facts` summarizes the removed records; the
+ * remaining records are replayed afterwards.
  */
 export function restore(agent: AgentState, facts: JournalSummary, snapshot: Snapshot): void {
   const { acceptor, learner, proposer } = agent;

@@ -53,13 +53,16 @@ function newReport(asked: Entry): Report {
   return { values: new Map(), length: 0, committed: entryOf(0), missing: asked, asked, drawn: 0 };
 }
 
-/** The proposer's half of safety (spec.md, "Elections and leadership"). It sees neither time nor other leaders. */
+/**
+ * The proposer's part of safety (spec.md, "Elections and leadership"). It knows nothing of time or of other
+ * leaders.
+ */
 type ProposerContext = Pick<
   AgentState,
   'config' | 'acceptor' | 'learner' | 'proposer' | 'journal' | 'loaded' | 'seen'
 >;
 
-/** Spends a new round above all seen and asks every other agent for its promise. */
+/** Marks a new round above all seen rounds as used, and sends Prepare to the other voters. */
 export function startCampaign(agent: ProposerContext, out: Outbox): void {
   const { config, acceptor, learner, proposer } = agent;
   assertInvariant(proposer.candidate === undefined, 'one campaign at a time');
@@ -87,7 +90,10 @@ export function startCampaign(agent: ProposerContext, out: Outbox): void {
   promiseLast(agent, out, proposer.candidate);
 }
 
-/** Sends Prepare to everyone whose set is not complete, naming the first entry still missing. */
+/**
+ * Sends Prepare to each voter whose report is incomplete and that has not refused, naming the first missing
+ * entry.
+ */
 export function sendPrepares(agent: ProposerContext, out: Outbox): void {
   const { config, proposer } = agent;
   const { candidate } = proposer;
@@ -108,14 +114,17 @@ function sendPrepare(out: Outbox, to: AgentIndex, candidate: Candidate): void {
   out.send(to, prepareOf({ entry, round }, candidate.electorate), true);
 }
 
-/** C as far as it is known: the highest commit index that anyone reported, or the candidate's own. */
+/** C, as far as it is known: the highest commit index among the reports and the candidate's own. */
 function highestCommitted(candidate: Candidate): Entry {
   let highest = candidate.first;
   for (const { committed } of candidate.reports.values()) if (committed > highest) highest = committed;
   return highest;
 }
 
-/** The first entry that a report lacks, from C on: below it nothing will be proposed. `length` when complete. */
+/**
+ * The first entry missing from a report, starting at C because nothing is proposed below C. At least `length`
+ * if the report is complete.
+ */
 function firstMissing(candidate: Candidate, known: Report): Entry {
   let entry = Math.max(highestCommitted(candidate), known.missing);
   while (entry < known.length && known.values.has(entryOf(entry))) entry++;
@@ -127,7 +136,10 @@ function isComplete(candidate: Candidate, known: Report): boolean {
   return mutants.omitted_read_as_none || firstMissing(candidate, known) >= known.length;
 }
 
-/** Promise: only for the outstanding round, from a distinct other agent. True if it brought something new. */
+/**
+ * Handles Promise. It counts only for the round of the current campaign, and once per agent. Returns whether
+ * it added information.
+ */
 export function onPromise(agent: ProposerContext, out: Outbox, from: AgentIndex, m: Promise): boolean {
   const { candidate } = agent.proposer;
   if (candidate === undefined || (candidate.round !== m.round && !mutants.stale_promise_counted)) {
@@ -148,7 +160,7 @@ export function onPromise(agent: ProposerContext, out: Outbox, from: AgentIndex,
   if (isNew && m.entry !== reported.asked) reported.drawn += promiseCost(m.roundvalue.value);
 
   recountComplete(candidate);
-  // One Prepare draws no more than this: for the rest of a long tail the next one leaves at once.
+  // One Prepare yields at most MAX_PROMISE_BYTES, so request the rest of a long tail immediately.
   if (reported.drawn >= MAX_PROMISE_BYTES && !hasVoteOf(candidate.complete, candidate.electorate, from)) {
     sendPrepare(out, from, candidate);
   }
@@ -157,7 +169,7 @@ export function onPromise(agent: ProposerContext, out: Outbox, from: AgentIndex,
   return isNew;
 }
 
-/** Sets become complete when they fill up, and when C rises over their holes. */
+/** A report becomes complete when its last entry arrives, or when C rises above its holes. */
 function recountComplete(candidate: Candidate): void {
   for (const [agent, known] of candidate.reports) {
     if (isComplete(candidate, known))
@@ -165,7 +177,10 @@ function recountComplete(candidate: Candidate): void {
   }
 }
 
-/** The own acceptor promises when a quorum lacks only it, so that a failed try leaves no trace here. */
+/**
+ * The local acceptor promises only when its vote would complete the quorum, so a campaign that fails earlier
+ * leaves its promise unchanged.
+ */
 function promiseLast(agent: ProposerContext, out: Outbox, candidate: Candidate): void {
   const { config, acceptor, learner } = agent;
   const { electorate, first, round } = candidate;
@@ -193,12 +208,12 @@ function ownValues(agent: ProposerContext, candidate: Candidate): Map<Entry, Rou
   return values;
 }
 
-/** An agent refuses on account of a live leader: without it there may be no quorum. */
+/** Counts a voter that refused because it has a live leader. A quorum may be impossible without it. */
 export function countAgainst(candidate: Candidate, agent: AgentIndex): void {
   candidate.against = withVoteOf(candidate.against, candidate.electorate, agent);
 }
 
-/** Whether a quorum of complete sets is there, the own one durable. */
+/** The campaign is won when a quorum of reports is complete and the local promise is durable. */
 export function campaignOutcome(agent: ProposerContext): Outcome {
   const { candidate } = agent.proposer;
   if (candidate === undefined) return 'open';
@@ -210,7 +225,7 @@ export function campaignOutcome(agent: ProposerContext): Outcome {
   return decided === 'won' && !ownCounts ? 'open' : decided;
 }
 
-/** Turns a won try into a reign: what must be proposed again is settled now, once. */
+/** Starts a term after a won campaign. The values to propose again are determined here, once. */
 export function beginTerm(agent: ProposerContext): LeaderState {
   const { proposer } = agent;
   const { candidate } = proposer;
@@ -243,7 +258,7 @@ export function beginTerm(agent: ProposerContext): LeaderState {
   return reign;
 }
 
-/** The value reported at the highest round, or a no-op where none was. */
+/** The value reported with the highest round, or a no-op if none was reported. */
 function valueToPropose(candidate: Candidate, entry: Entry): Decree {
   if (mutants.most_votes_for_highest_round) return mostReported(candidate, entry);
   let best: RoundValue | undefined;
@@ -255,7 +270,7 @@ function valueToPropose(candidate: Candidate, entry: Entry): Decree {
   return best === undefined ? NO_OP : decreeOf(best.request, best.value);
 }
 
-/** A deliberate mistake: the value that most acceptors report. */
+/** Mutant: picks the value that most acceptors report. */
 function mostReported(candidate: Candidate, entry: Entry): Decree {
   const counts = new Map<string, { decree: Decree; votes: number }>();
   for (const known of candidate.reports.values()) {
@@ -268,7 +283,7 @@ function mostReported(candidate: Candidate, entry: Entry): Decree {
   return [...counts.values()].sort((a, b) => b.votes - a.votes)[0]?.decree ?? NO_OP;
 }
 
-/** Proposes what was inherited, as far as there is room in flight. Entries known chosen are passed over. */
+/** Proposes the inherited entries while there is capacity. Entries known to be chosen are skipped. */
 export function proposeInherited(agent: ProposerContext, out: Outbox): void {
   const { reign } = agent.proposer;
   if (reign === undefined) return;
@@ -290,10 +305,10 @@ export function hasCapacity(reign: LeaderState): boolean {
   return reign.in_flight.size < MAX_ENTRIES_IN_FLIGHT && reign.large_length < MAX_LARGE_LENGTH_IN_FLIGHT;
 }
 
-/** Proposes a new value at the next entry and returns that entry. The reign must be settled and have room. */
+/** Proposes a new value at the next entry and returns that entry. Requires `isSettled` and `hasCapacity`. */
 export function proposeNew(agent: ProposerContext, out: Outbox, reign: LeaderState, decree: Decree): Entry {
   assertInvariant(isSettled(reign) && hasCapacity(reign), 'new values follow the inherited ones');
-  // Entries that catch-up found chosen ahead are another leader's: nothing is proposed there.
+  // Entries ahead that catch-up found chosen belong to another leader. Nothing is proposed there.
   while (isKnownChosen(agent, reign.next)) reign.next = entryOf(reign.next + 1);
   const entry = reign.next;
   reign.next = entryOf(entry + 1);
@@ -302,8 +317,8 @@ export function proposeNew(agent: ProposerContext, out: Outbox, reign: LeaderSta
 }
 
 /**
- * Logs what the cluster agrees on about itself, if that is the next there is to say. It logs nothing if there is no room
- * now, or if it leads among voters that don't all vote any more: the next leader goes on.
+ * Proposes a configuration entry if it is the next in sequence. Does nothing if there is no capacity, or if
+ * the voters have changed since this leader was elected; the next term continues in that case.
  */
 export function configure(agent: ProposerContext, out: Outbox, configuration: ConfigurationEntry): void {
   const { reign } = agent.proposer;
@@ -311,7 +326,7 @@ export function configure(agent: ProposerContext, out: Outbox, configuration: Co
   if (reign === undefined || reign.configures >= configuration.no) return;
   const isOutdated = reign.electorate.generation !== membership.generation && !mutants.two_changes_in_reign;
   if (configuration.no !== membership.no + 1 || isOutdated) return;
-  // Among what the reign began with there may be one.
+  // The inherited entries may include a configuration entry, so they must be committed first.
   if (committed < reign.gap + reign.inherited.length || !hasCapacity(reign)) return;
   const { list } = configuration;
   if (list !== undefined && changeMembers(membership, list) === undefined) return;
@@ -342,7 +357,7 @@ function propose(
   if (mutants.reply_before_fsync && proposal) countVote(agent, reign, entry, proposal, agent.config.self);
 }
 
-/** An entry is chosen, and not in flight any more. */
+/** Removes a proposal whose entry is chosen. */
 function removeInflight(reign: LeaderState, entry: Entry, proposal: InflightProposal): void {
   reign.in_flight.delete(entry);
   reign.large_length -= proposal.large_length;
@@ -354,8 +369,9 @@ function acceptRequest(round: Round, entry: Entry, decree: Decree, committed: En
 }
 
 /**
- * Accepted: counts once per agent and entry, for the very value proposed at the very round. Of the entries before the one
- * that it names, it says by its round alone what was accepted there: a reign proposes one value for each.
+ * Handles Accepted. A vote counts once per agent and entry, and only for the proposed value in the current
+ * round. For the `preceding` entries the round alone identifies the value, because a term proposes one value
+ * per entry.
  */
 export function onAccepted(agent: ProposerContext, out: Outbox, from: AgentIndex, m: Accepted): void {
   const { reign } = agent.proposer;
@@ -372,7 +388,7 @@ export function onAccepted(agent: ProposerContext, out: Outbox, from: AgentIndex
       round: m.round,
     });
   }
-  // Only there anything can be in flight, however many entries a message may name.
+  // Proposals can be in flight only in this range, however many entries the message covers.
   const first = Math.max(m.entry - m.preceding, reign.gap, agent.learner.committed);
   const behind = Math.min(m.entry + 1, reign.next);
   for (let e = first; e < behind; e++) {
@@ -382,10 +398,13 @@ export function onAccepted(agent: ProposerContext, out: Outbox, from: AgentIndex
   }
 }
 
-/** The voter may have counted the bytes of the value's JSON text where this agent has a text. */
+/**
+ * The voter may have measured the value in bytes of JSON text, up to this many per character, where this
+ * agent counts characters.
+ */
 const MOST_PER_CHARACTER = 6;
 
-/** Whether a vote is for this proposal. A long value is left out of it: its round tells what was accepted. */
+/** Whether a vote is for this proposal. A vote may omit a long value, which its round identifies. */
 function isNamed({ decree }: InflightProposal, { request, value }: Accepted): boolean {
   const isLeftOut = value === '' && decree.value.length > MAX_VOTED_LENGTH / MOST_PER_CHARACTER;
   return isLeftOut ? sameRequest(decree, request) : sameDecree(decree, decreeOf(request, value));
@@ -410,15 +429,15 @@ function countVote(
   return true;
 }
 
-/** A deliberate mistake: the place of a voter that has not voted. */
+/** For mutants: the index of a voter that has not voted. */
 export function nextNonVoter(votes: Voters): number {
   let place = 0;
-  // There is no end to duplicates, but to agents.
+  // Duplicates are unbounded, but the number of agents is not.
   while (place < MAX_AGENTS - 1 && hasVoter(votes, place)) place++;
   return place;
 }
 
-/** The disk has caught up: own acceptances up to it are votes now. */
+/** Counts the local acceptances up to the durable position as votes. */
 export function onDurable(agent: ProposerContext): void {
   const { proposer, journal } = agent;
   const { own_votes, reign } = proposer;
@@ -434,8 +453,8 @@ export function onDurable(agent: ProposerContext): void {
 }
 
 /**
- * An entry was learnt from elsewhere. False if this reign proposed something else there: then it is over, before any
- * further notice leaves (spec.md, "Elections and leadership").
+ * Handles an entry learned from a peer. Returns false if this leader proposed a different decree there. The
+ * term must then end before another commit notification is sent (spec.md, "Elections and leadership").
  */
 export function agreesWithProposals(
   agent: Pick<AgentState, 'proposer'>,
@@ -453,8 +472,8 @@ export function agreesWithProposals(
 }
 
 /**
- * Sends again what was proposed at least one tick ago and is not chosen: oldest first, alone, to agents that have not
- * voted.
+ * Retransmits the proposals that are at least one full tick old: oldest first, in separate datagrams, to the
+ * voters that have not voted.
  */
 export function retransmit(agent: ProposerContext, out: Outbox): void {
   const { reign } = agent.proposer;
@@ -471,20 +490,22 @@ export function retransmit(agent: ProposerContext, out: Outbox): void {
   }
 }
 
-/** Forgets a try; nothing of it was ever promised here. */
+/** Discards the campaign. */
 export function endCampaign(agent: Pick<AgentState, 'proposer'>): void {
   agent.proposer.candidate = undefined;
 }
 
-/** Ends the reign at once. Its round is spent; what was in flight may be proposed again in a later one. */
+/**
+ * Ends the term immediately. Its round is never reused; a later term may propose the in-flight values again.
+ */
 export function endTerm(agent: Pick<AgentState, 'proposer'>): void {
   agent.proposer.reign = undefined;
   agent.proposer.own_votes.length = 0;
 }
 
 /**
- * Whether the own promise has left a try or a reign behind: it is to a higher round, or, where peer lists differ, to
- * another agent that claims the very round of the try.
+ * Whether the local promise has overtaken a campaign or term in `round`. Either a higher round was promised
+ * or, if peer lists differ, the same round was promised to another agent.
  */
 export function isOvertaken(agent: Pick<AgentState, 'acceptor' | 'config'>, round: Round): boolean {
   const { promised } = agent.acceptor;

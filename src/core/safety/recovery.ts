@@ -7,8 +7,9 @@ import { higher } from '../types/round.js';
 import type { AgentState } from '../state/state.js';
 
 /**
- * Folds one record of the journal into a state, in order (spec.md, "Durability"). Recovery decides nothing: the record
- * holds the verdict. Throws an `InvariantError` if the records contradict each other, which no crash can cause.
+ * Replays one journal record into the state; records must come in order (spec.md, "Durability"). Recovery
+ * makes no decisions, because each record contains its verdict. Throws `InvariantError` if records contradict
+ * each other, which a crash cannot cause.
  */
 export function recover(agent: AgentState, record: JournalRecord): void {
   const { acceptor, learner, proposer } = agent;

@@ -2,13 +2,16 @@ import type { Acceptances } from '../collections/acceptances.js';
 import { EntryMap } from '../collections/entry-map.js';
 import { NOTHING_PROMISED, type Promised } from '../types/round.js';
 
-/** What an acceptor must never forget (spec.md, "Acceptors"). */
+/** The acceptor's durable state (spec.md, "Acceptors"). */
 export interface AcceptorState extends Acceptances {
-  /** One promise for the whole log. Never goes back, over crashes too. */
+  /** One promise for the entire log. Never decreases, even across crashes. */
   promised: Promised;
-  /** The newest generation of voters in which it has promised anything: in an older one it promises nothing any more. */
+  /**
+   * The highest generation of voters in which it has promised. It makes no new promises in earlier
+   * generations.
+   */
   fence: number;
-  /** One more than the last entry ever accepted at. */
+  /** One more than the highest entry ever accepted. */
   length: number;
 }
 

@@ -1,18 +1,18 @@
 import type { AgentIndex, Entry } from '../types/ids.js';
 
-/** The entries that this agent lacks, as far as others have told, and the agent from which it fetches them. */
+/** Tracks how far this agent lags behind its peers, and the stream that fetches the missing entries. */
 export interface CatchupState {
-  /** The commit index last heard from each agent. */
+  /** The highest commit index received from each agent. */
   readonly heard: Map<AgentIndex, Entry>;
   /** The peer whose log is being streamed. */
   source: AgentIndex | undefined;
-  /** The index that the wait is for: if it is not reached when the timer fires, a stream is opened. */
+  /** A stream is opened if the commit index has not reached this when the `catch-up` timer fires. */
   awaited: Entry | undefined;
-  /** Peers whose last stream brought nothing; tried last. */
+  /** Peers whose last stream delivered nothing. They are tried last. */
   readonly fruitless: Set<AgentIndex>;
-  /** Entries that the running stream brought. */
+  /** Number of entries that the current stream has delivered. */
   received: number;
-  /** Whether it brings a snapshot: until that is in place, this agent doesn't stand. */
+  /** Whether the stream is delivering a snapshot. The agent does not campaign until it is installed. */
   installs: boolean;
 }
 

@@ -5,47 +5,50 @@ import type { Numbers } from '../collections/sessions.js';
 import type { ResponsesState } from './responses-state.js';
 import { newReads, type ReadsState } from './reads-state.js';
 
-/** All that an agent keeps about its clients. None of it is needed for safety; a restart forgets it. */
+/** Per-client state. Safety does not depend on it, and it is lost on restart. */
 export interface ClientsState {
   readonly connections: Map<ConnectionId, Connection>;
-  /** The connection that speaks for a session. */
+  /** The connection to which each session is bound. */
   readonly bound: Map<ClientId, ConnectionId>;
-  /** The connections in whose `waiting` something waits. */
+  /** The connections whose `waiting` list is not empty. */
   readonly patient: Set<Connection>;
-  /** Requests proposed in this reign and not yet folded. A connection keeps its place in it, for the next requests. */
+  /**
+   * Requests proposed in this term and not yet applied. A bound session keeps its empty map for its next
+   * requests.
+   */
   readonly proposed: Map<ClientId, Numbers>;
-  /** Requests that wait for a place in flight, oldest first. */
+  /** Requests that wait for capacity to be proposed, oldest first. */
   readonly queue: Queued[];
-  /** What the node itself wants logged, ahead of the queue. */
+  /** System entries that wait to be proposed, ahead of `queue`. */
   readonly said: Decree[];
   readonly answers: ResponsesState;
   readonly reads: ReadsState;
-  /** What is known of the way that large values take. */
+  /** State of the large-value transport. */
   readonly way: LargeTransportState;
-  /** Whether the `requests` timer runs. */
+  /** Whether the `requests` timer is running. */
   ticking: boolean;
 }
 
 export interface LargeTransportState {
-  /** Whether the way was asked for in this reign, and nothing was said yet. */
+  /** Whether `open-way` was emitted in this term and has no result yet. */
   asked: boolean;
-  /** Set while `way` is being handled: what it says holds for that moment only. */
+  /** The result. Set only while the `way` event is handled, because it may be outdated afterwards. */
   said: { readonly refusal: string | undefined } | undefined;
 }
 
 export interface Connection {
   readonly name: ConnectionId;
-  /** The session it speaks for; 0 for none. */
+  /** The bound session; 0 for none. */
   session: ClientId;
-  /** Whether its client wants to hear when members have changed. */
+  /** Whether the client wants to be notified of membership changes. */
   watches_members: boolean;
-  /** Told to go elsewhere: from then on its requests are told nothing else. */
+  /** Whether the client was redirected. All its further requests are then redirected too. */
   redirected: boolean;
-  /** What waits for a leader, or for one to catch up, in order. */
+  /** Messages that wait for a leader, or for the leader to catch up, in order. */
   readonly waiting: Waiting[];
-  /** Requests without an answer. */
+  /** Number of requests without a response. */
   outstanding: number;
-  /** The client has closed its sending side; the connection closes with the last answer. */
+  /** The client has closed its sending side. The connection closes after the last response. */
   ended: boolean;
 }
 
@@ -56,7 +59,6 @@ interface Waiting {
 
 export interface Queued {
   readonly connection: ConnectionId;
-  /** What it is to put into the log. */
   readonly decree: Decree;
   ticks: number;
 }

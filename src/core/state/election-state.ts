@@ -1,37 +1,43 @@
 import type { AgentIndex, Round } from '../types/ids.js';
 
-/** A leader's way out of its reign (spec.md, "Leadership transfer"). It is never changed, but replaced. */
+/** A leadership transfer in progress (spec.md, "Leadership transfer"). Immutable. */
 export interface Handover {
-  /** Undefined: it is yet to be named. The agent leads on, and takes up nothing new. */
+  /** The successor. While it is undefined, the agent remains leader but proposes nothing new. */
   readonly to: AgentIndex | undefined;
-  /** The reign that is to end. */
+  /** The round of the term that is ending. */
   readonly round: Round;
-  /** Whether all that was taken up is finished, and the successor, if there is one, was called. */
+  /** Whether all admitted requests are finished and the successor, if any, was asked to campaign. */
   readonly finished: boolean;
 }
 
-/** The leader, as far as this agent knows, and how elections have gone (spec.md, "Liveness"). */
+/** The presumed leader and the election backoff (spec.md, "Liveness"). */
 export interface ElectionState {
-  /** The agent that this one takes for the leader, from a sign of life or a promise given; never itself. */
+  /** The presumed leader, based on its messages or on a promise given to it. Never this agent. */
   leader: AgentIndex | undefined;
-  /** Whether `leader` has shown itself by a Heartbeat or an AcceptRequest: only then are clients sent there. */
-  confirmed: boolean;
-  /** The round of the last promise that started the leader's time, so that a duplicate does not start it again. */
-  promised: Round | undefined;
-  /** Tries that failed since there was a live leader; each doubles the wait. */
-  failures: number;
-  /** The handover that this agent, as leader, has begun; until it is known which agent leads after it. */
-  handover: Handover | undefined;
-  /** The reign of this agent that is over, while the promise for its next one gets durable: clients needn't know. */
-  renews: Round | undefined;
   /**
-   * The agent that the leader has called to take its place. For a while, a live leader isn't held against this agent's
-   * Prepare.
+   * Whether `leader` has sent a Heartbeat or an AcceptRequest. Clients are redirected only to a confirmed
+   * leader.
    */
+  confirmed: boolean;
+  /**
+   * The round of the last promise that started the leader timer, so that a duplicate Prepare does not restart
+   * it.
+   */
+  promised: Round | undefined;
+  /** Campaigns that failed since there was a live leader. Each doubles the election delay. */
+  failures: number;
+  /** The transfer that this agent started as leader, until the next leader is known. */
+  handover: Handover | undefined;
+  /**
+   * The round of the term that just ended, while the promise for this agent's next term becomes durable.
+   * Clients do not notice the gap.
+   */
+  renews: Round | undefined;
+  /** The leader's designated successor, which is temporarily exempt from leader stickiness. */
   successor: AgentIndex | undefined;
-  /** Progress ticks in a row at which a leader with work outstanding had nothing new. */
+  /** Consecutive `progress` ticks at which the leader had work outstanding and made no progress. */
   idle_ticks: number;
-  /** What `gained` and `durable` were at the last progress tick. */
+  /** The values of `gained` and `durable` at the last `progress` tick. */
   gained: number;
   durable: number;
 }

@@ -5,8 +5,8 @@ import type { Candidate, LeaderState } from './proposer-state.js';
 import type { AgentState } from './state.js';
 
 /**
- * Our own invariants, asserted always. A broken one means that the program is wrong, not its input: the agent stops
- * before anything of that step leaves it.
+ * An internal invariant was violated. Invariants are always checked. A violation is a bug, never bad input,
+ * and the agent stops before any effect of that step is executed.
  */
 export class InvariantError extends Error {
   constructor(
@@ -26,7 +26,7 @@ export function assertInvariant(
   if (!holds) throw new InvariantError(invariant, details);
 }
 
-/** What must never go back from one state to the next. */
+/** Values that must never decrease from one state to the next. */
 export interface Watermarks {
   readonly promised: Round;
   readonly used: Round;
@@ -48,12 +48,15 @@ export function watermarks(agent: AgentState): Watermarks {
   };
 }
 
-/** Whether an agent that leads may stand: among other voters, and as long as it hasn't promised itself the next round. */
+/**
+ * Whether a leader may also be this candidate: only among newer voters, and only until it promises itself the
+ * new round.
+ */
 function isSuccessor({ own_promise, electorate }: Candidate, reign: LeaderState): boolean {
   return own_promise === undefined && electorate.generation > reign.electorate.generation;
 }
 
-/** Checks of one state alone (docs/explanation/safety-proof.md). */
+/** Checks the invariants of a single state (docs/explanation/safety-proof.md). */
 export function checkState(agent: AgentState): void {
   const { acceptor, proposer, learner, journal, config } = agent;
   assertInvariant(journal.durable <= journal.appended, 'nothing is durable before it is appended');
@@ -89,7 +92,7 @@ export function checkState(agent: AgentState): void {
   }
 }
 
-/** Checks over two consecutive states. */
+/** Checks the invariants between two consecutive states. */
 export function checkProgress(before: Watermarks, after: Watermarks): void {
   // Compared field by field, since this runs after every event.
   const holds =
@@ -104,7 +107,9 @@ export function checkProgress(before: Watermarks, after: Watermarks): void {
   assertInvariant(false, `${back.join(', ')} never goes back`, { ...after });
 }
 
-/** Checks of an effect list: a message whose basis must be durable waits for every record before it in the list. */
+/**
+ * Checks an effect list: a message that requires durability must wait for every record before it in the list.
+ */
 export function checkEffects(effects: readonly Effect[]): void {
   let persisted = 0;
   for (const effect of effects) {

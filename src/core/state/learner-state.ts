@@ -7,49 +7,64 @@ import { entry as entryOf, type AgentIndex, type Entry, type Round } from '../ty
 import type { Membership } from '../types/membership.js';
 import { newSessionTable, type SessionTable } from '../collections/sessions.js';
 
-/** What an agent knows to be chosen (spec.md, "Learning and catch-up"). Accepted is not chosen. */
+/**
+ * The entries that an agent knows to be chosen, as opposed to merely accepted (spec.md, "Learning and
+ * catch-up").
+ */
 export interface LearnerState {
-  /** Every entry below this is chosen and folded. Never goes back. */
+  /** The commit index: every entry below it is chosen and applied. Never decreases. */
   committed: Entry;
-  /** F: entries below this are compacted: a snapshot holds what they led to, and the journal not what they held. */
+  /**
+   * F: entries below this are compacted. A snapshot contains their result, and the journal no longer provides
+   * them.
+   */
   first: Entry;
   /** The commit index as last written to the journal; at most `committed`. */
   recorded: Entry;
-  /** Chosen decrees from `retained` on: those behind the commit index still in memory, and those beyond a hole. */
+  /** Chosen decrees from `retained` on: committed ones that are still in memory, and those beyond a hole. */
   readonly chosen: EntryMap<Decree>;
-  /** Chosen entries below this are in the journal only. At most `committed`. */
+  /** Chosen entries below this are only in the journal. At most `committed`. */
   retained: Entry;
   /** Total length of the values from `retained` to `committed`. */
   retained_length: number;
-  /** The notice of the highest round: its leader says that every entry below `committed` is chosen. */
+  /**
+   * The commit notification of the highest round: its leader reports that every entry below `committed` is
+   * chosen.
+   */
   notice: Notice | undefined;
   /** The exactly-once table at `committed`. */
   sessions: SessionTable;
-  /** Entries from `first` up to `committed` that aren't executed: no-ops, skipped duplicates, and what is in `skips`. */
+  /** Entries in [`first`, `committed`) that are not executed: no-ops, duplicates and those in `skips`. */
   readonly skipped: EntrySet;
-  /** What the cluster has agreed on about itself; undefined before. */
+  /** The cluster's name and format; undefined until the first configuration entry. */
   configuration: Configuration | undefined;
-  /** Which version of the application decides; undefined: the log names none. */
+  /** The active application version; undefined if the log names none. */
   deciding: ActiveVersion | undefined;
-  /** The entries that are passed over as they end the application. */
+  /** The entries that are skipped because they crash the application. */
   skips: readonly Skip[];
-  /** The time as the log has it; undefined: it has none yet. */
+  /** The logged time; undefined until the first time entry. */
   time: LoggedTime | undefined;
-  /** The number of the last entry about the cluster that counted when it was folded. */
+  /** The number of the last valid configuration entry that was applied. */
   configured: number;
-  /** The members of the cluster by now. */
+  /** The current membership. */
   membership: Membership;
-  /** Whether an entry that isn't folded yet names these members: an added agent begins with the members of that day. */
+  /**
+   * Whether `membership` comes from an entry that is not applied yet. An added agent starts with the
+   * membership as of its addition.
+   */
   is_membership_ahead: boolean;
 }
 
 /** In milliseconds since 1970, UTC (spec.md, "Time"). */
 export interface LoggedTime {
-  /** Of all entries before the first one that has a time. */
+  /** The time assigned to all entries before the first time entry. */
   readonly began_ms: number;
-  /** Nobody is called for what lies below this entry; absent: the application was told the time from the beginning. */
+  /**
+   * No calls are made for entries below this. Absent if the application received the time from the start of
+   * the log.
+   */
   readonly calls_from?: number;
-  /** The latest that was logged so far. */
+  /** The highest time logged so far. */
   readonly now_ms: number;
 }
 
@@ -59,7 +74,10 @@ export interface Notice {
   readonly committed: Entry;
 }
 
-/** `cluster`: the name of a rebuilt cluster. Entries of the older log about another cluster don't count for it. */
+/**
+ * `cluster` is the name of a rebuilt cluster. It takes precedence over the configuration entries of the
+ * inherited log.
+ */
 export function newLearner(
   membership: Membership,
   is_membership_ahead: boolean,

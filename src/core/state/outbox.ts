@@ -13,35 +13,39 @@ import type { AgentState } from './state.js';
 
 type Details = Readonly<Record<string, string | number | boolean>>;
 
-/** Acceptances of neighbouring entries that are told as one. */
+/** Acceptances of consecutive entries that are reported in one Accepted. */
 interface JointVote {
   readonly to: AgentIndex;
   readonly first: Entry;
-  /** The AcceptRequest that asked for the last of them. */
+  /** The AcceptRequest for the last of them. */
   last: AcceptRequest;
 }
 
-/** Collects the effects of one step, in order, and ties what is sent to what must be durable before it. */
+/**
+ * Collects the effects of one step, in order, and tags each message with the journal position that must be
+ * durable first.
+ */
 export class Outbox {
   readonly effects: Effect[] = [];
-  /** The timer that was set last, if no other was set or cleared since. */
+  /** The last `set-timer` effect, unless a timer was cleared since. */
   private timer: (Effect & { type: 'set-timer' }) | undefined;
 
-  /** The acceptances at the end of this step that the leader was not told of yet. */
+  /** The acceptances of this step that have not been reported to the leader yet. */
   private joint: JointVote | undefined;
 
   constructor(private readonly agent: Pick<AgentState, 'config' | 'journal' | 'learner' | 'older'>) {}
 
   /**
-   * Appends a record and returns its position. The commit index rides along with any other record, so that a
-   * durable promise or acceptance never stands on a journal that knows less than the agent did.
+   * Appends a record and returns its position. The commit index is written before any other record, so that a
+   * durable promise or acceptance is never recovered with a lower commit index than the agent had at the
+   * time.
    */
   persist(record: JournalRecord): Position {
     if (record.verdict !== 'committed') this.persistCommitted();
     return this.append(record);
   }
 
-  /** Writes the commit index down if it has moved since it was last written. */
+  /** Journals the commit index if it has advanced since it was last written. */
   persistCommitted(): void {
     const { learner } = this.agent;
     if (learner.committed === learner.recorded || mutants.commit_index_not_durable) return;
@@ -73,8 +77,8 @@ export class Outbox {
   }
 
   /**
-   * Tells a leader that its AcceptRequest was accepted. What it asked for at once, in the order of the log, is answered at
-   * once too, when the step ends (spec.md, "On AcceptRequest(e, r, d) from p").
+   * Votes for an AcceptRequest. Votes for consecutive entries within one step are merged into one Accepted,
+   * which is sent at the end of the step (spec.md, "On AcceptRequest(e, r, d) from p").
    */
   vote(to: AgentIndex, asked: AcceptRequest): void {
     const { joint } = this;
@@ -86,15 +90,15 @@ export class Outbox {
     this.joint = { to, first: asked.entry, last: asked };
   }
 
-  /** Tells it once more. */
+  /** Repeats a vote, in its own datagram. */
   voteAgain(to: AgentIndex, asked: AcceptRequest): void {
     this.send(to, this.accepted(to, asked), true);
   }
 
   /**
-   * The Accepted that answers an AcceptRequest, and so many right before it. It leaves out a long value where its leader
-   * knows what that means: there was one value for the entry in this round. So a vote fits a datagram, whatever it is
-   * for.
+   * Builds the Accepted for an AcceptRequest and the `preceding` entries. A long value is omitted if the
+   * leader supports that; the round identifies it, since a round has one value per entry. A vote therefore
+   * always fits in a datagram.
    */
   private accepted(to: AgentIndex, asked: AcceptRequest, preceding = 0): Accepted {
     const { request, entry, round, value } = asked;
@@ -103,12 +107,15 @@ export class Outbox {
     return { type: MessageType.Accepted, request: requestOf(request), entry, round, value: voted, preceding };
   }
 
-  /** All members knew it once, but one may have gone back to an older release, and lead. */
+  /**
+   * All members supported omitted values when the configuration was logged, but the leader may have been
+   * downgraded since.
+   */
   #leavesOut(to: AgentIndex): boolean {
     return this.agent.learner.configuration !== undefined && !isOlder(this.agent, to);
   }
 
-  /** Sends the vote under way, if there is one. */
+  /** Sends the pending merged vote, if any. */
   endVote(): void {
     const { joint } = this;
     if (joint === undefined) return;
@@ -117,7 +124,7 @@ export class Outbox {
     this.send(to, this.accepted(to, last, last.entry - first));
   }
 
-  /** Sends one message to every one of these agents, but this one, for which `wanted` holds. */
+  /** Sends a message to each of `agents` that satisfies `wanted`, except this agent. */
   broadcast(
     agents: readonly AgentIndex[],
     message: PeerMessage,
@@ -136,7 +143,7 @@ export class Outbox {
     this.effects.push({ type: 'close', connection });
   }
 
-  /** A step takes no time: to set a timer again as it was just set changes nothing. */
+  /** Sets a timer. A step takes no time, so repeating the previous `set-timer` is redundant and omitted. */
   setTimer(timer: TimerName, min_ms: number, max_ms = min_ms): void {
     const last = this.timer;
     if (last?.timer === timer && last.min_ms === min_ms && last.max_ms === max_ms) return;
@@ -157,7 +164,7 @@ export class Outbox {
     this.effects.push({ type: 'note', level, code, text, ...(details && { details }) });
   }
 
-  /** Input that is well-formed but has no place: nothing changes but a counter. */
+  /** Ignores a well-formed but irrelevant input. It is only counted and logged at debug level. */
   ignore(code: string, text: string, details?: Details): void {
     this.note('debug', code, text, details);
   }

@@ -5,53 +5,56 @@ import type { Electorate } from '../types/membership.js';
 import type { RoundValue } from '../types/message.js';
 import type { Voters } from '../types/quorum.js';
 
-/** What an agent that leads, or wants to, knows of its round (spec.md, "Elections and leadership"). */
+/**
+ * State of a candidate or leader (spec.md, "Elections and leadership"). `reign` is the current leadership
+ * term; recordings store these property names.
+ */
 export interface ProposerState {
-  /** The last round this agent spent, over all its lives; −1 at first. */
+  /** The last round that this agent used, across restarts. Initially −1. */
   used: Round;
   candidate: Candidate | undefined;
   reign: LeaderState | undefined;
-  /** Own acceptances whose votes count once their position is durable, in order. */
+  /** Local acceptances, in journal order. Each counts as a vote once its position is durable. */
   readonly own_votes: OwnVote[];
 }
 
-/** One try to become leader: a round, and what acceptors reported at it. */
+/** One campaign for leadership: its round and the acceptors' reports. */
 export interface Candidate {
   readonly round: Round;
   readonly electorate: Electorate;
-  /** e0: the first entry not known chosen when the try began. */
+  /** e0: the commit index when the campaign started. */
   readonly first: Entry;
   readonly reports: Map<AgentIndex, Report>;
-  /** Agents whose sets are complete. */
+  /** Voters whose reports are complete. */
   complete: Voters;
-  /** Agents that refused on account of a live leader. */
+  /** Voters that refused because they have a live leader. */
   against: Voters;
-  /** Where the own acceptor's promise stands in the journal; it promises last. */
+  /** Journal position of the local promise, which is given last. */
   own_promise: Position | undefined;
-  /** Whether anything new arrived since the try timer last looked. */
+  /** Whether the campaign has made progress since the `try` timer last fired. */
   progress: boolean;
 }
 
-/** What one acceptor reported at the candidate's round. */
+/** One acceptor's report for the candidate's round. */
 export interface Report {
   readonly values: Map<Entry, RoundValue>;
   length: number;
   committed: Entry;
-  /** No entry from C up to this one is missing. Never goes back. */
+  /** The report is complete from C up to this entry. Never decreases. */
   missing: Entry;
-  /** The entry that the last Prepare named, and what the Promises that it drew besides have cost so far. */
+  /** The entry named by the last Prepare, and the total cost of the additional Promises received for it. */
   asked: Entry;
   drawn: number;
 }
 
-/** A leader's time at one round; never resumed once over. */
+/** One leadership term, in one round. A term that has ended is never resumed. */
 export interface LeaderState {
   readonly round: Round;
-  /** Its votes are counted among these, also when others have taken their place in the log. */
+  /** Votes in this term are counted among these voters, even after the log has replaced them. */
   readonly electorate: Electorate;
-  /** C: entries below it are chosen, and nothing is proposed there; what is lacking of them is fetched. */
+  /** C: the entries below it are chosen. Nothing is proposed there; missing ones are fetched. */
   readonly gap: Entry;
-  /** What must be proposed again, from `gap` on, and how much of it has been. */
+  /** The values to propose again, starting at `gap`, and how many of them have been proposed. */
   readonly inherited: readonly Decree[];
   inherited_next: number;
   /** The next entry for a new value. */
@@ -59,24 +62,24 @@ export interface LeaderState {
   readonly in_flight: EntryMap<InflightProposal>;
   /** Total length of the large values in flight. */
   large_length: number;
-  /** The last session id of this round that was issued, counted within the round. */
+  /** The last session id issued in this round, as a counter within the round. */
   issued: number;
-  /** The number of the last configuration that was proposed at it; 0: none was. */
+  /** The number of the last configuration entry proposed in this term; 0 for none. */
   configures: number;
   /**
-   * Entries chosen or learnt in this reign: a leader that stands still sees it in this. While entries below `gap` are
-   * lacking only they count, since nobody is answered without them, however much is chosen above.
+   * Entries chosen or learned in this term, used to detect a stall. While entries below `gap` are missing,
+   * entries chosen above it do not count, because no client can get a response until the gap is filled.
    */
   gained: number;
 }
 
-/** One proposal on its way; its decree never changes within the reign. */
+/** A proposal that is not chosen yet. Its decree never changes within the term. */
 export interface InflightProposal {
   readonly decree: Decree;
   votes: Voters;
-  /** Retransmission ticks it has seen. */
+  /** Its age in retransmission ticks. */
   ticks: number;
-  /** The length of its value if that is large, else 0. */
+  /** The length of its value if that is large, otherwise 0. */
   readonly large_length: number;
 }
 

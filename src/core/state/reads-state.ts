@@ -10,63 +10,65 @@ import {
 } from '../types/ids.js';
 import type { Voters } from '../types/quorum.js';
 
-/** Reads that are answered off the log, and how an agent finds out what they must rest on (spec.md, "Reads"). */
+/** State of the reads that bypass the log, and of the checks that confirm them (spec.md, "Reads"). */
 export interface ReadsState {
-  /** Whether the application that is attached answers them. */
+  /** Whether the attached application serves reads. */
   known: boolean;
-  /** Those that wait for the next probe, oldest first. */
+  /** Reads that wait for the next leadership check or read index request, oldest first. */
   waiting: Read[];
-  /** The one that is out. */
+  /** The leadership check in flight. */
   probe: LeadershipCheck | undefined;
-  /** The agents that have confirmed the last one, and in which reign: the next probe goes to them only, at first. */
+  /** The voters that confirmed the last check, and its round. The next check goes only to them at first. */
   quick: { readonly round: Round; readonly votes: Voters } | undefined;
-  /** Of other agents, the number of the latest question that the next probe is to answer. */
+  /** The number of each follower's latest read index request, to be confirmed by the next check. */
   asking: Map<AgentIndex, number>;
-  /** What this agent has asked its leader, and how much of the log an answer said that reads must rest on. */
+  /** This follower's read index request in flight, and (`told`) the last response. */
   question: ReadIndexRequest | undefined;
   told: { readonly question: number; readonly index: Entry } | undefined;
-  /** The number of the last question. */
+  /** The number of the last read index request. */
   questions: number;
-  /** Probes and reads of this life so far: each has a number of its own. */
+  /** Counters that give each check and each read of this incarnation a unique number. */
   probes: number;
   tickets: number;
-  /** Those that were confirmed and are the application's to answer, or will be when it is back. */
+  /** Confirmed reads that are pending in the application, or wait for it to restart. */
   readonly asked: Map<ReadTicket, Read>;
-  /** The index of the last probe that was confirmed: all of `asked` may be answered from there on. */
+  /** The highest confirmed read index. From there on, all of `asked` may be served. */
   index: Entry;
 }
 
 export interface Read extends AppRead {
   readonly connection: ConnectionId;
-  /** That of its probe, once this is confirmed: its answer holds all that is below. */
+  /** The read index, once confirmed. The response reflects every entry below it. */
   index: Entry;
-  /** What the application has answered while the probe is out. */
+  /** The application's response, if it arrived before the check completed. */
   said?: { readonly answer: Value | undefined } | undefined;
   ticks: number;
 }
 
-/** The question whether this agent still leads, on behalf of reads that had all arrived when it was first asked. */
+/**
+ * A quorum check that this agent still leads. It covers the reads that had arrived when it was first sent.
+ */
 export interface LeadershipCheck {
-  /** Its number, in the place of an entry. */
+  /** The number of the check, sent in the `entry` field. */
   readonly entry: Entry;
-  /** I: all that anybody had seen executed when the probe left lies below this entry. */
+  /** I: every entry that any client had seen executed when the check was sent is below this. */
   readonly index: Entry;
   readonly reads: ReadonlyMap<ReadTicket, Read>;
-  /** Whether the application was asked when the probe left. */
+  /** Whether the reads were submitted to the application when the check was sent. */
   readonly isAhead: boolean;
-  /** The questions of other agents that had come when it left. */
+  /** The followers' read index requests that had arrived when the check was sent. */
   readonly asking: ReadonlyMap<AgentIndex, number>;
-  /** The only agents that were asked so far; undefined: all. */
+  /** The only voters that it has been sent to so far; undefined for all. */
   few: Voters | undefined;
-  /** The agents that have promised this agent's round, and nothing above, since the probe left. */
+  /** The voters that confirmed, after the check was sent, that this round is their highest promise. */
   votes: Voters;
 }
 
-/** The same question on behalf of reads at an agent that doesn't lead: it asks its leader. */
+/** A follower's request to its leader for the read index of these reads. */
 export interface ReadIndexRequest {
   readonly no: number;
   reads: readonly Read[];
-  /** How often it was sent. */
+  /** Number of times it was sent. */
   sent: number;
 }
 

@@ -3,17 +3,20 @@ import { mutants } from '../types/mutants.js';
 import { fitsDatagram } from '../types/value.js';
 import type { AgentState } from './state.js';
 
-/** Members of two releases side by side (spec.md, "Downgraded members"). */
+/** Clusters whose members run different releases (spec.md, "Downgraded members"). */
 type Known = Pick<AgentState, 'learner' | 'older'>;
 
-/** Whether a member, as it runs now, knows neither snapshots nor large values, nor votes that leave their value out. */
+/**
+ * Whether a member currently runs a release without snapshots, large values and votes that omit their value.
+ */
 export function isOlder({ older }: Pick<AgentState, 'older'>, agent: AgentIndex): boolean {
   return older?.includes(agent) === true && !mutants.releases_taken_for_one;
 }
 
 /**
- * Whether a member lacks entries from `first` on that nobody can give it: they are in snapshots only, or hold large values. If
- * it came to lead, it would answer nobody. What isn't in memory may hold some, once the cluster has agreed that its log may.
+ * Whether a member on an older release is missing entries from `first` on that it cannot receive, because
+ * they are compacted or contain large values. As leader it could never respond to a client. Once the log has
+ * a configuration entry, entries that are no longer in memory are assumed to contain large values.
  */
 export function isLeftBehind(agent: Known, member: AgentIndex, first: Entry): boolean {
   const { learner } = agent;

@@ -3,28 +3,31 @@ import { EntryMap } from '../collections/entry-map.js';
 import { ResponseCache } from '../collections/response-cache.js';
 import { entry as entryOf, type ConnectionId, type Entry } from '../types/ids.js';
 
-/** Answers on their way out (spec.md, "Clients" and "Applications"). A cache, which a restart of the node clears. */
+/** Pending and cached responses (spec.md, "Clients" and "Applications"). Lost when the node restarts. */
 export interface ResponsesState {
-  /** Clients that wait for the answer of an entry: first until it is folded, then until the application has answered. */
+  /** Clients that wait for an entry to be applied, and then for the application's response. */
   readonly waiters: EntryMap<Waiter[]>;
-  /** The application's latest answers. */
+  /** The application's latest responses. */
   readonly given: ResponseCache;
   /**
-   * Entries below this have been answered by the application that is attached now, or was the last to be, or it asked
-   * for the log only from behind them on and never answers them.
+   * The current or most recent application has responded to the entries below this, or started after them and
+   * never will.
    */
   answered: Entry;
-  /** Whether it reads or writes its state, and may answer nothing meanwhile. */
+  /** Whether the application is loading or saving its state, and may not respond meanwhile. */
   busy: boolean;
-  /** Of the application that this node runs; undefined: it is of none, or runs none. */
+  /** Version of the local application; undefined if it has no version or there is no application. */
   version: string | undefined;
-  /** `none`: values are their own answers. `attached`: it answers. `expected`: it is coming, or coming back. */
+  /**
+   * `none`: each value is its own response. `attached`: the application responds. `expected`: it is starting
+   * or restarting.
+   */
   app: 'none' | 'attached' | 'expected';
 }
 
 export interface Waiter {
   readonly connection: ConnectionId;
-  /** What it asked for: it gets the answer to nothing else. */
+  /** The client's request. The client never gets the response to a different decree. */
   readonly asked: Decree;
   ticks: number;
 }

@@ -10,39 +10,50 @@ import type { ProposerState } from './proposer-state.js';
 import type { StoredEntry } from '../types/record.js';
 import type { NotReadyReason } from '../types/event.js';
 
-/** What an agent is told about itself and its cluster; the same for its whole life. Times in milliseconds. */
+/** An agent's configuration, constant for one incarnation. Times are in milliseconds. */
 export interface AgentConfig {
   readonly self: AgentIndex;
-  /** The members that the cluster began with, in the order of `compareAddresses`. */
+  /** The founding members, in the order of `compareAddresses`. */
   readonly agents: readonly Address[];
-  /** Of one that was added later: the members of the cluster then. */
+  /** For an agent that was added later: the membership at that time. */
   readonly joined?: Membership;
-  /** The name that the cluster got when it was rebuilt from another one's log; absent: it wasn't. */
+  /** The name assigned when the cluster was rebuilt from another cluster's log; absent otherwise. */
   readonly cluster?: string | undefined;
-  /** What its clients know the cluster by; absent: nothing. */
+  /** The cluster name reported to clients, if any. */
   readonly shown?: string;
-  /** Whether this node runs an application (`--app`), so that answers are the application's. */
+  /** Whether this node runs an application (`--app`) that produces the responses. */
   readonly has_app: boolean;
-  /** Whether it runs while others lead, too, so that an agent with a ready application had better lead. */
+  /**
+   * Whether the application also runs on followers. Elections then prefer an agent whose application is
+   * ready.
+   */
   readonly app_follows?: boolean;
-  /** Questions on behalf of reads are numbered from here on: not as in an earlier life, of which answers may still come. */
+  /**
+   * Starting number for read index requests. It must differ between incarnations, because responses to an
+   * earlier one may still arrive.
+   */
   readonly first_question?: number;
   readonly heartbeat_ms: number;
-  /** Silence after which a leader is taken for dead; also the unit of a try and of a leader's patience with itself. */
+  /**
+   * A leader is presumed dead after this long without a message. Also the unit of the campaign and stall
+   * timeouts.
+   */
   readonly leader_timeout_ms: number;
-  /** The first random wait before standing is drawn from 0 to this. */
+  /** Upper bound of the random delay before the first campaign. */
   readonly election_wait_ms: number;
-  /** Failed tries double the wait up to this. */
+  /** Failed campaigns double the delay up to this. */
   readonly max_election_wait_ms: number;
-  /** After this, an unanswered Prepare or AcceptRequest is sent again. */
+  /** Retransmission interval for Prepare and AcceptRequest. */
   readonly retransmit_ms: number;
-  /** How long a learner waits for what the notice says is chosen before it fetches it. */
+  /** How long a learner waits for missing chosen entries before it fetches them. */
   readonly catch_up_ms: number;
-  /** After this, a request without an answer gets `timeout`. */
+  /** A request without a response fails with `timeout` after this long. */
   readonly request_timeout_ms: number;
 }
 
-/** The base text's 200 and 400 ms, and what spec.md, "Liveness" and "Clients", add to them. */
+/**
+ * The 200 and 400 ms of the original specification, and the additions of spec.md, "Liveness" and "Clients".
+ */
 export const DEFAULT_TIMES = {
   heartbeat_ms: 200,
   leader_timeout_ms: 400,
@@ -53,7 +64,10 @@ export const DEFAULT_TIMES = {
   request_timeout_ms: 5000,
 } as const;
 
-/** The whole state of an agent: plain data, so that it can be copied, compared and shown. */
+/**
+ * The complete state of an agent. It is plain data, so it can be copied, compared and displayed. Recordings
+ * serialize it by property name: renaming a property breaks the recordings of earlier releases.
+ */
 export interface AgentState {
   readonly config: AgentConfig;
   readonly acceptor: AcceptorState;
@@ -63,21 +77,26 @@ export interface AgentState {
   readonly catchup: CatchupState;
   readonly clients: ClientsState;
   readonly journal: JournalState;
-  /** The highest round this agent has come across; its next own round lies above. */
+  /** The highest round that this agent has seen. Its next campaign uses a higher one. */
   seen: Round;
-  /** Set while `loaded` is being handled: the entry that came back from the journal. */
+  /** The entry read from the journal. Set only while a `loaded` event is handled. */
   loaded: StoredEntry | undefined;
-  /** Why no request can be answered through this agent now; undefined: nothing is known that stands in the way. */
+  /** Why this agent cannot serve requests; undefined if no reason is known. */
   obstacle: NotReadyReason | undefined;
-  /** Members whose release knows neither snapshots nor large values; undefined: nobody has said that there are any. */
+  /**
+   * Members whose release supports neither snapshots nor large values; undefined until the node reports any.
+   */
   older: readonly AgentIndex[] | undefined;
 }
 
 export interface JournalState {
-  /** Records appended in this life. */
+  /** Records appended in this incarnation. */
   appended: Position;
-  /** Records known to be on the disk; never above `appended`. */
+  /** Records known to be on disk. Never above `appended`. */
   durable: Position;
-  /** The record that the acceptor's promise rests on; 0 if it was made in an earlier life, or never. */
+  /**
+   * Position of the record that contains the current promise; 0 if it was made in an earlier incarnation or
+   * never.
+   */
   promised: Position;
 }

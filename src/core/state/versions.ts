@@ -3,16 +3,16 @@ import { mutants } from '../types/mutants.js';
 import type { AgentState } from './state.js';
 
 /**
- * Whether this node runs the version of the application that decides by now (spec.md, "Application versions"). No other
- * one takes up requests, or answers any. A version that can't be told is taken for that one.
+ * Whether this node runs the active application version (spec.md, "Application versions"). Other versions
+ * neither admit requests nor respond to them. An unknown version counts as active.
  */
 export function runsActiveVersion({ learner, clients }: Pick<AgentState, 'learner' | 'clients'>): boolean {
   return isActiveVersion(learner.deciding, clients.answers.version);
 }
 
 /**
- * Whether a leader has read all entries that its reign began with: one of them may name another version. Without an application there
- * are no versions.
+ * Whether a leader has applied all inherited entries, any of which may activate another version. Always true
+ * without an application.
  */
 export function knowsVersion({ config, learner, proposer }: AgentState): boolean {
   const { reign } = proposer;

@@ -1,26 +1,28 @@
 import type { Entry } from './ids.js';
 import { mutants } from './mutants.js';
 
-/** What an entry of the log says about the application (spec.md, "Application versions"). */
+/**
+ * The part of a configuration entry that activates an application version (spec.md, "Application versions").
+ */
 export interface VersionChange {
-  /** The version that decides from now on what becomes of an entry. */
+  /** The version whose responses are used from now on. */
   readonly version: string;
   /**
-   * The version begins with the state to which the entries below this one have led, and decides all entries from there on. Absent:
-   * it has decided all that lies before, too.
+   * The version starts from the state before this entry and is active from there on. If absent, it is also
+   * active for all earlier entries.
    */
   readonly from?: Entry;
-  /** What clients were told about this entry and later ones doesn't hold any more: an operator has said so. */
+  /** An operator has declared the responses that clients received from this entry on to be void. */
   readonly void_from?: Entry;
 }
 
-/** The version of the application that decides, as the log says. */
+/** The active application version according to the log. */
 export interface ActiveVersion extends VersionChange {
-  /** The entry that says so. */
+  /** The entry that activated it. */
   readonly at: Entry;
 }
 
-/** Whether an application of the version `own` decides. One whose version can't be told is taken for one that does. */
+/** Whether version `own` is the active one. An unknown version counts as active. */
 export function isActiveVersion(
   deciding: Pick<VersionChange, 'version'> | undefined,
   own: string | undefined,
@@ -30,27 +32,30 @@ export function isActiveVersion(
   );
 }
 
-/** Whether that version may begin with the state to which the entries below `state` have led, as another node has saved it. */
+/**
+ * Whether the active version may start from a snapshot, saved by another node, of the state before entry
+ * `state`.
+ */
 export function mayBegin({ from, at }: ActiveVersion, state: Entry): boolean {
   return from === undefined || state === from || state > at || mutants.older_state_answers;
 }
 
-/** An entry that ends the application, and was passed over for that (spec.md, "Skipping an entry"). */
+/** An entry that is skipped because it crashes the application (spec.md, "Skipping an entry"). */
 export interface Skip {
   readonly entry: Entry;
-  /** The entry that says so. */
+  /** The entry that recorded the skip. */
   readonly at: Entry;
 }
 
 /**
- * Whether an application may go on from the state to which the entries below `state` have led. One from between the two entries of a skip
- * has executed what nobody is to execute.
+ * Whether an application may continue from the state before entry `state`. A state between a skipped entry
+ * and the record of its skip includes the effect of that entry.
  */
 export function respectsSkips(skips: readonly Skip[], state: Entry): boolean {
   return skips.every(({ entry, at }) => state <= entry || state > at);
 }
 
-/** Of anything else than a list of skips, those that are in it. */
+/** Parses a list of skips, dropping invalid elements. */
 export function readSkips(input: unknown): Skip[] {
   if (!Array.isArray(input)) return [];
   return (input as unknown[]).flatMap((one) => {
@@ -59,13 +64,13 @@ export function readSkips(input: unknown): Skip[] {
   });
 }
 
-/** The entry that is to be passed over; undefined for what says nothing of that. */
+/** Parses the entry to skip; undefined if the input has none. */
 export function readSkip(input: unknown): Entry | undefined {
   const { skip } = (input ?? {}) as Readonly<Record<string, unknown>>;
   return isEntry(skip) ? skip : undefined;
 }
 
-/** Undefined for what says nothing of an application. */
+/** Parses a version change; undefined if the input has no valid one. */
 export function readVersionChange(input: unknown): VersionChange | undefined {
   const { version, from, void_from } = (input ?? {}) as Readonly<Record<string, unknown>>;
   if (typeof version !== 'string' || version === '') return undefined;
@@ -81,7 +86,7 @@ function isEntry(input: unknown): input is Entry {
   return Number.isSafeInteger(input) && Number(input) >= 0;
 }
 
-/** Undefined for anything else. */
+/** Parses an active version; undefined if the input is invalid. */
 export function readActiveVersion(input: unknown): ActiveVersion | undefined {
   const change = readVersionChange(input);
   const { at } = (input ?? {}) as Readonly<Record<string, unknown>>;

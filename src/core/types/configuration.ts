@@ -6,41 +6,47 @@ import { isId, readMembers, writeMember, type MemberList } from './membership.js
 import { fitsDatagram, textOf } from './value.js';
 
 /**
- * What a cluster agrees on about itself, once all its members know how: an entry of the log that belongs to no session
- * (spec.md, "Configuration entries"). Members that don't know of it pass it over.
+ * The cluster's name and format, logged once all members support configuration entries (spec.md,
+ * "Configuration entries"). Such an entry belongs to no session, and members that do not support it ignore
+ * it.
  */
 export interface Configuration {
-  /** The cluster's name: a cluster with another log has another name. */
+  /** The cluster's name. Clusters with different logs have different names. */
   readonly cluster: string;
-  /** The format of data directories that every member can read: from 2 on, the log may be compacted. */
+  /** The data directory format that every member can read. From 2 on, the log may be compacted. */
   readonly format: number;
 }
 
-/** What one such entry says: nothing of the members or of the application, if they stay as they are. */
+/**
+ * One configuration entry. `list` and `app` are absent if the members and the application version are
+ * unchanged.
+ */
 export interface ConfigurationEntry extends Configuration {
-  /** The first one is number 1. One that isn't the next when it is folded counts for nothing. */
+  /**
+   * Sequence number, starting at 1. An entry that is not the next in sequence when it is applied is ignored.
+   */
   readonly no: number;
   readonly list?: MemberList;
   readonly app?: VersionChange;
-  /** This entry is to be passed over. */
+  /** An entry to skip. */
   readonly skip?: Entry;
 }
 
-/** Of a cluster's name: no two are the same by chance. */
+/** Random bytes in a cluster name, enough to rule out collisions. */
 export const CLUSTER_NAME_BYTES = 16;
 
-/** Whether that is one that was drawn when a cluster was rebuilt: in hexadecimal digits. */
+/** Whether the input is the hexadecimal name generated when a cluster is rebuilt. */
 export function isClusterName(input: unknown): input is string {
   return typeof input === 'string' && input.length === 2 * CLUSTER_NAME_BYTES && /^[0-9a-f]+$/.test(input);
 }
 
-/** What every release of paxosd can read. */
+/** The format that every release can read. */
 export const FIRST_FORMAT = 1;
 
-/** The format that allows snapshots, large values, and members that come and go. */
+/** The format that adds snapshots, large values and membership changes. */
 export const FORMAT = 2;
 
-/** The format that allows another version of the application to take over, entries to be passed over, and the time in the log. */
+/** The format that adds application version changes, skipped entries and time entries. */
 export const VERSIONS_FORMAT = 3;
 
 export function decreeOfConfiguration({ no, list, skip, ...configuration }: ConfigurationEntry): Decree {
@@ -50,8 +56,8 @@ export function decreeOfConfiguration({ no, list, skip, ...configuration }: Conf
 }
 
 /**
- * The format of a directory that holds this decree. A release that knows only earlier ones couldn't read a large value, or would go
- * on wrongly: by the members of before, or with the answers of a version of the application that doesn't decide any more.
+ * The data directory format required to store this decree. A release limited to earlier formats could not
+ * read a large value, or would continue incorrectly with outdated members or an inactive application version.
  */
 export function formatFor(decree: Decree): number {
   if (!fitsDatagram(decree.value)) return FORMAT;
@@ -63,8 +69,8 @@ export function formatFor(decree: Decree): number {
 }
 
 /**
- * The format of a directory whose log begins behind a snapshot: releases that know only earlier formats don't know which
- * agents decide there.
+ * The data directory format required when the log starts after this snapshot. Releases limited to earlier
+ * formats would not see the configuration that it contains.
  */
 export function formatAfterSnapshot({ deciding, skips = [], time_ms }: AboutApplication): number {
   return deciding?.from === undefined && skips.length === 0 && time_ms === undefined
@@ -72,14 +78,14 @@ export function formatAfterSnapshot({ deciding, skips = [], time_ms }: AboutAppl
     : VERSIONS_FORMAT;
 }
 
-/** What a snapshot says of it. */
+/** The application-related fields of a snapshot. */
 interface AboutApplication {
   readonly deciding?: VersionChange | undefined;
   readonly skips?: readonly Skip[];
   readonly time_ms?: number | undefined;
 }
 
-/** What a decree says about the cluster; undefined for any other. */
+/** Parses a configuration entry; undefined for any other decree. */
 export function configurationOf(decree: Decree): ConfigurationEntry | undefined {
   if (decree.id !== NO_CLIENT || decree.noset || decree.no === 0) return undefined;
   try {

@@ -1,17 +1,25 @@
 import { NO_CLIENT, type ClientId, type RequestNumber } from './ids.js';
 import { sameValue, type Value } from './value.js';
 
-/** The request that a value came from: the part of RequestInfo that travels with the value (spec.md, "Encoding"). */
+/**
+ * Identifies the request that a value came from: the part of RequestInfo that travels with the value
+ * (spec.md, "Encoding").
+ */
 export interface Request {
-  /** The session that asked; 0 when nobody did, or when the sender leaves it to the connection. */
+  /** The session id; 0 if there is no session, or if the sender relies on the session of its connection. */
   readonly id: ClientId;
   /** The session's number for this request. */
   readonly no: RequestNumber;
-  /** In a client's request: a query. In a log entry without an id: a no-op. To an app: apply, don't answer. */
+  /**
+   * In a client request: a query. In a log entry without an id: a no-op. To an application: apply without
+   * responding.
+   */
   readonly noset: boolean;
 }
 
-/** What an entry of the log holds: a value and the request it came from. Paxos chooses one decree per entry. */
+/**
+ * The content of a log entry: a value and the request that it came from. Paxos chooses one decree per entry.
+ */
 export interface Decree extends Request {
   readonly value: Value;
 }
@@ -26,8 +34,8 @@ export function isNoOp(decree: Decree): boolean {
 }
 
 /**
- * The decree that a message's request and value make. Field by field, as every entry passes through here several times:
- * spreading an object and adding a field is slow.
+ * Builds a decree field by field. Every entry passes through here several times, and spreading an object is
+ * slow.
  */
 export function decreeOf({ id, no, noset }: Request, value: Value): Decree {
   return { id, no, noset, value };
@@ -38,7 +46,7 @@ export function requestOf({ id, no, noset }: Request): Request {
   return { id, no, noset };
 }
 
-/** Whether two were asked for in the same session under the same number. */
+/** Whether two requests have the same session and number. */
 export function sameRequest(a: Request, b: Request): boolean {
   return a.id === b.id && a.no === b.no;
 }

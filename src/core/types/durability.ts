@@ -3,14 +3,15 @@ import { MessageType, type PeerMessage } from './message.js';
 import { mutants } from './mutants.js';
 
 /**
- * What must be on the disk before a message of a type may leave (spec.md, "Durability"). One exhaustive switch: a new
- * type does not compile until it is decided here.
- * `everything`: every record appended so far, which includes whatever the message reports. `promise`: the one that the
- * promise rests on. `nothing`: it claims only what a quorum's disks hold, or asks without claiming anything.
+ * Which records must be on disk before a message may be sent (spec.md, "Durability"). The switch is
+ * exhaustive, so a new message type does not compile until it is classified here.
+ * - `everything`: all records appended so far, which include whatever the message reports.
+ * - `promise`: the record of the current promise.
+ * - `nothing`: the message claims only what is on a quorum's disks, or claims nothing.
  */
 export function mustBeDurable(message: PeerMessage): 'everything' | 'promise' | 'nothing' {
   switch (message.type) {
-    case MessageType.Prepare: // the round is spent; that of a probe was before its reign began
+    case MessageType.Prepare: // the used round; for a leadership check it is already durable
       return isLeadershipCheck(message.entry) ? 'nothing' : 'everything';
     case MessageType.Nack: // the promise and the acceptance that it reports
       return 'everything';
@@ -19,13 +20,15 @@ export function mustBeDurable(message: PeerMessage): 'everything' | 'promise' | 
       return isLeadershipCheck(message.entry) ? 'promise' : 'everything';
     case MessageType.Accepted: // the acceptance
       return mutants.acceptance_not_durable ? 'nothing' : 'everything';
-    case MessageType.AcceptRequest: // the own vote counts only once durable
-    case MessageType.Heartbeat: // the notice speaks of what a quorum holds
+    case MessageType.AcceptRequest: // the local vote counts only once durable
+    case MessageType.Heartbeat: // the commit index covers only what a quorum holds
       return 'nothing';
   }
 }
 
-/** Whether a message asks for a record: it can't be answered while the disk is too far behind. */
+/**
+ * Whether handling the message writes a record. Such messages are dropped while the disk is too far behind.
+ */
 export function wantsWriting(message: PeerMessage): boolean {
   if (message.type === MessageType.Prepare) return !isLeadershipCheck(message.entry);
   return message.type === MessageType.AcceptRequest;

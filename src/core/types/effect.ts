@@ -12,25 +12,24 @@ import type {
 import type { Value } from './value.js';
 import type { JournalRecord } from './record.js';
 
-/** What a node says to a client. */
+/** A message from a node to a client. */
 export type ClientReply = ClientConn | ClientRedirect | ClientResponse | ErrorMessage | LogResponse;
 
-/** What an application is asked beside the log. */
+/** A read that is submitted to the application without a log entry. */
 export interface AppRead {
   readonly ticket: ReadTicket;
-  /** Whose read it is. */
   readonly request: Request;
   readonly value: Value;
 }
 
 /**
- * All that an agent can want. The list that `step` returns is ordered and is carried out in that order;
- * `persist` is a barrier in it: a `send` whose `after` it raises leaves once that position is durable.
+ * An action that the core requests from the driver. The list that `step` returns is executed in order.
+ * `persist` acts as a barrier: a `send` is delayed until its `after` position is durable.
  */
 export type Effect =
   /** Append to the journal. The driver flushes in groups and reports `durable`. */
   | { readonly type: 'persist'; readonly position: Position; readonly record: JournalRecord }
-  /** Send to a peer, once every record up to `after` is durable. `alone`: in a datagram of its own. */
+  /** Send to a peer once every record up to `after` is durable. `alone`: use a separate datagram. */
   | {
       readonly type: 'send';
       readonly to: AgentIndex;
@@ -39,9 +38,9 @@ export type Effect =
       readonly alone: boolean;
     }
   | { readonly type: 'reply'; readonly connection: ConnectionId; readonly message: ClientReply }
-  /** Close a client's connection when all its replies are written. */
+  /** Close a client connection after all its replies are written. */
   | { readonly type: 'close'; readonly connection: ConnectionId }
-  /** (Re)start a timer; the driver draws the time within the range. */
+  /** Start or restart a timer. The driver picks a random duration within the range. */
   | {
       readonly type: 'set-timer';
       readonly timer: TimerName;
@@ -49,32 +48,41 @@ export type Effect =
       readonly max_ms: number;
     }
   | { readonly type: 'clear-timer'; readonly timer: TimerName }
-  /** Read an entry below the commit index back from the journal, then hand in `loaded` with `retry`. */
+  /** Read an entry below the commit index from the journal, then dispatch `loaded` with `retry`. */
   | { readonly type: 'load'; readonly entry: Entry; readonly retry: Event }
-  /** Stream the raw log of `peer` from `first` on; replaces any stream under way. */
+  /** Stream the raw log of `peer` from `first` on. Replaces any open stream. */
   | { readonly type: 'fetch'; readonly peer: AgentIndex; readonly first: Entry }
   | { readonly type: 'cancel-fetch' }
-  /** Have all that large values need, and hand in `way` when it is there, or when it is known that it won't be. */
+  /** Open the large-value transport, then dispatch `way` when it is ready or has been refused. */
   | { readonly type: 'open-way' }
-  /** Every entry below `committed` is chosen, known here and folded: applications and log readers may have it. */
+  /**
+   * Every entry below `committed` is chosen, known locally and applied. Applications and log readers may
+   * receive it.
+   */
   | { readonly type: 'committed'; readonly committed: Entry }
-  /** Ask the application, when it has been given every entry below `index`; then hand in `read-answered` for each. */
+  /**
+   * Submit the reads once the application has received every entry below `index`, then dispatch
+   * `read-answered` for each.
+   */
   | { readonly type: 'read'; readonly index: Entry; readonly reads: readonly AppRead[] }
-  /** This agent's reign has begun: clients wait for its application's answers. */
+  /** This agent's leadership term has started. Clients now depend on its application's responses. */
   | { readonly type: 'reign'; readonly round: Round }
-  /** This agent's reign is over. */
+  /** This agent has stepped down. */
   | { readonly type: 'abdicate'; readonly round: Round; readonly reason: string }
-  /** The live leader that this agent follows has changed; undefined: none is known. */
+  /** The leader that this agent follows has changed; undefined if none is known. */
   | { readonly type: 'follow'; readonly leader: AgentIndex | undefined }
-  /** A leader that takes up nothing new has answered all that it had taken up. */
+  /** A leader that paused new proposals has responded to all admitted requests. */
   | { readonly type: 'finished' }
-  /** What `hand-over` asked for has ended: `leader` leads now, perhaps this agent still; undefined: none is known. */
+  /**
+   * A `hand-over` has ended. `leader` is the current leader, possibly still this agent; undefined if none is
+   * known.
+   */
   | { readonly type: 'handed-over'; readonly leader: AgentIndex | undefined }
-  /** The members have changed, or are found elsewhere: `membership` in the state names them. */
+  /** The members or their addresses have changed. See `membership` in the state. */
   | { readonly type: 'members' }
-  /** This agent was removed, and the others do without it. */
+  /** This agent was removed, and the cluster no longer needs it. */
   | { readonly type: 'removed' }
-  /** Something worth a line in the log; `refused` input is also counted by `code`. */
+  /** Write a log line. Ignored and rejected input is also counted by `code`. */
   | {
       readonly type: 'note';
       readonly level: 'debug' | 'info' | 'warn' | 'error';

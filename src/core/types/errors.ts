@@ -1,7 +1,8 @@
 /**
- * Every error a client can get, with what it may conclude (spec.md, "Errors").
- * `definite`: the request did not happen and will not. `unknown`: it may have happened; ask again with the same
- * id and number. `executed`: it did happen, and its answer can't be given.
+ * Every error that a client can receive, with its certainty (spec.md, "Errors").
+ * - `definite`: the request was not executed and never will be.
+ * - `unknown`: it may have been executed; retry with the same id and number.
+ * - `executed`: it was executed, but its response cannot be delivered.
  */
 export const ERROR_CODES = {
   malformed: 'definite',
@@ -31,12 +32,12 @@ export const ERROR_CODES = {
   'answer-forgotten': 'executed',
 } as const;
 
-/** What stands before the colon in an Error's text. */
+/** The part of an Error's text before the colon. */
 export type ErrorCode = keyof typeof ERROR_CODES;
-/** What a client may conclude from an Error about its request. */
+/** Whether a failed request was executed. See `ERROR_CODES`. */
 export type Certainty = (typeof ERROR_CODES)[ErrorCode];
 
-/** `code: text`, as it travels in the `error` field. */
+/** Formats the `error` field as `code: text`. */
 export function errorText(code: ErrorCode, text: string): string {
   return `${code}: ${text}`;
 }

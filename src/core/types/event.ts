@@ -8,10 +8,16 @@ import type { Snapshot } from './snapshot.js';
 
 /**
  * The timers of an agent.
- * `leader`: no sign of life from the leader. `election`: the random wait before standing. `try`: a candidate's time.
- * `prepare` and `accept`: retransmission. `heartbeat`: the leader's beat. `progress`: the leader looks at itself.
- * `catch-up`: what is missing is fetched. `requests`: requests grow old. `probe`: retransmission of a leader's probe.
- * `hand-over`: a successor has had its time, or those that wait for it have.
+ * - `leader`: no message from the leader.
+ * - `election`: the random delay before a campaign.
+ * - `try`: the campaign timeout.
+ * - `prepare`, `accept`: retransmission.
+ * - `heartbeat`: the leader's heartbeat interval.
+ * - `progress`: the leader's stall check.
+ * - `catch-up`: the delay before missing entries are fetched.
+ * - `requests`: request timeouts.
+ * - `probe`: retransmission of a leadership check or read index request.
+ * - `hand-over`: the leadership transfer timeout, on the leader and on the followers.
  */
 export const TIMER_NAMES = [
   'leader',
@@ -28,61 +34,68 @@ export const TIMER_NAMES = [
 ] as const;
 export type TimerName = (typeof TIMER_NAMES)[number];
 
-/** Found outside of the protocol: too few others are heard, or this agent may not take part. */
+/**
+ * A condition detected outside the protocol: too few peers are reachable, or this agent may not take part.
+ */
 export interface NotReadyReason {
-  /** For people: what is in the way, and where. */
+  /** Human-readable description of the cause. */
   readonly text: string;
-  /** Whether the agent may not stand either. */
+  /** Whether the agent is also barred from campaigning. */
   readonly bars: boolean;
 }
 
-/** All that can happen to an agent. Everything outside the core reaches it as one of these. */
+/** An input to the core. Everything outside the core reaches it as one of these events. */
 export type Event =
-  /** The driver is ready: recovery is over, sockets are bound. */
+  /** The driver is ready: recovery is complete and the sockets are bound. */
   | { readonly type: 'start' }
   /** A validated datagram from a configured peer. */
   | { readonly type: 'message'; readonly from: AgentIndex; readonly message: PeerMessage }
-  /** Every record up to `position` is on the disk. */
+  /** Every record up to `position` is on disk. */
   | { readonly type: 'durable'; readonly position: Position }
   | { readonly type: 'timer'; readonly timer: TimerName }
-  /** Chosen entries from `entry` on, streamed by a peer in answer to a `fetch`: what arrived together. */
+  /** A batch of chosen entries from `entry` on, streamed by a peer in response to `fetch`. */
   | {
       readonly type: 'fetched';
       readonly peer: AgentIndex;
       readonly entry: Entry;
       readonly decrees: readonly Decree[];
     }
-  /** The stream that a `fetch` opened is over: done, refused or broken. */
+  /** The stream opened by `fetch` has finished, was refused or has failed. */
   | { readonly type: 'fetch-ended'; readonly peer: AgentIndex; readonly reason: string }
-  /** That stream begins with a snapshot: the peer has compacted what is missing here. */
+  /** The stream starts with a snapshot, because the peer has compacted the missing entries. */
   | { readonly type: 'snapshot-offered'; readonly peer: AgentIndex }
-  /** A snapshot has come, and is durable: it takes the place of the entries before it. */
+  /** A received snapshot is durable and replaces the entries before it. */
   | { readonly type: 'installed'; readonly snapshot: Snapshot }
-  /** The cluster is to agree on this about itself, and all members know how: a leader logs it, if nobody has. */
+  /**
+   * Propose this configuration entry, which all members support, if this agent leads and it is not logged
+   * yet.
+   */
   | { readonly type: 'configure'; readonly configuration: ConfigurationEntry }
-  /** The node wants to have this logged on behalf of its application, if it leads: the time, or what the application says to itself. */
+  /** Propose this system entry (time, alarm or call) if this agent leads. */
   | { readonly type: 'say'; readonly decree: Decree }
-  /** Large values can be carried from here to a majority; or they are refused, and why. Said when it was asked for. */
+  /**
+   * The result of `open-way`: large values can reach a majority, or `refusal` explains why they are rejected.
+   */
   | { readonly type: 'way'; readonly refusal: string | undefined }
-  /** A snapshot is made of what is committed now: the journal has to know as much first. */
+  /** A snapshot is being taken at the commit index, which must be journaled first. */
   | { readonly type: 'saving' }
-  /** A snapshot of this agent is durable, and what lies below `first` is to leave the journal. */
+  /** A local snapshot is durable, and the entries below `first` are about to be removed from the journal. */
   | { readonly type: 'compacted'; readonly first: Entry }
-  /** A client said something. The first event of a connection makes it known. */
+  /** A client message. The first event for a connection registers it. */
   | {
       readonly type: 'client';
       readonly connection: ConnectionId;
       readonly message: ClientConnectRequest | ClientRequest;
-      /** Of a read that may be answered by an older state: that before this entry is young enough. */
+      /** For a read that tolerates staleness: the state before this entry is recent enough. */
       readonly fresh?: Entry;
     }
-  /** The client has closed its sending side; it still reads. */
+  /** The client has closed its sending side but still reads. */
   | { readonly type: 'client-ended'; readonly connection: ConnectionId }
-  /** The connection is gone. */
+  /** The connection is closed. */
   | { readonly type: 'client-closed'; readonly connection: ConnectionId }
   /**
-   * An application is there, and will answer for every entry from `first` on; with `reads`, reads off the log, too. `state`: it has
-   * begun with the state to which the entries below this one have led; absent: with that of `first`.
+   * An application has attached and responds to every entry from `first` on; with `reads`, it also serves
+   * reads. It started from the state before entry `state`, which defaults to `first`.
    */
   | {
       readonly type: 'app-attached';
@@ -91,15 +104,15 @@ export type Event =
       readonly version?: string | undefined;
       readonly state?: Entry;
     }
-  /** The application reads or writes its state, and may answer nothing meanwhile; or is done with that. */
+  /** The application has started or finished loading or saving its state. It may not respond while busy. */
   | { readonly type: 'app-busy'; readonly busy: boolean }
-  /** Answers that an application has given whose state the next one begins with. */
+  /** Cached responses from the snapshot that the next run of the application starts from. */
   | { readonly type: 'recalled'; readonly answers: Snapshot['answers'] }
-  /** The application left; with `expected`, it is being restarted, and answers are still to come. */
+  /** The application has detached. With `expected`, it is being restarted and responses will still arrive. */
   | { readonly type: 'app-detached'; readonly expected: boolean }
   /**
-   * The application's answer for an entry that it was sent, in order; undefined: too large to be passed on. `wishes`: a digest of what it
-   * wishes; absent: nothing.
+   * The application's response to an entry, in log order. `value` is undefined if it is too large to send.
+   * `wishes` is a digest of the actions that it scheduled, if any.
    */
   | {
       readonly type: 'app-response';
@@ -107,32 +120,34 @@ export type Event =
       readonly value: Value | undefined;
       readonly wishes?: number;
     }
-  /** The application's answer to a read that it was asked; undefined: too large to be passed on. */
+  /** The application's response to a read. `value` is undefined if it is too large to send. */
   | { readonly type: 'read-answered'; readonly ticket: ReadTicket; readonly value: Value | undefined }
-  /** A peer has more of the log than this agent, which wouldn't hear of it otherwise: all that is chosen below `committed`. */
+  /** A peer has a longer log, up to `committed`, and this agent would not learn that through the protocol. */
   | { readonly type: 'outdated'; readonly peer: AgentIndex; readonly committed?: Entry }
   /**
-   * Of the members as they run now, these are of a release that knows neither snapshots nor large values, as far as can be
-   * told: they have gone back to it, or are yet to be updated.
+   * These members appear to run a release without snapshots and large values, because they were downgraded or
+   * are not upgraded yet.
    */
   | { readonly type: 'older'; readonly members: readonly AgentIndex[] }
-  /** The application here has failed, and those of others may not have: a leader gives way. */
+  /**
+   * The local application has failed. A leader steps down, since the applications of other nodes may be
+   * healthy.
+   */
   | { readonly type: 'app-failed'; readonly reason: string }
   /**
-   * Another agent is to lead in this one's place. It ends with the effect `handed-over`. Without a successor the leader
-   * finishes what it has taken up, says so by the effect `finished`, and waits to be told which successor to call, or to
-   * lead on.
+   * Transfer leadership; ends with the effect `handed-over`. Without a successor, the leader finishes the
+   * admitted requests, emits `finished`, and waits for a `hand-over` with a successor or for `lead-on`.
    */
   | { readonly type: 'hand-over'; readonly successor?: AgentIndex }
   | { readonly type: 'lead-on' }
-  /** The node runs this version of its application from now on. */
+  /** The node runs this application version from now on. */
   | { readonly type: 'app-version'; readonly version: string | undefined }
-  /** Something is in the way of every request, or (undefined) no longer is. */
+  /** The node cannot serve requests for this reason or, if undefined, can serve them again. */
   | { readonly type: 'obstacle'; readonly obstacle: NotReadyReason | undefined }
   /**
-   * Events that came at once, in order; for messages of an agent, in one datagram. The work that follows any event is
-   * done once, after the last.
+   * Events that arrived together, in order, such as the messages of one datagram. `afterEvent` runs once,
+   * after the last.
    */
   | { readonly type: 'several'; readonly events: readonly Event[] }
-  /** An answer to `load`: the entry is put where the handlers look, and `retry` is handled now. */
+  /** The result of `load`. `retry` is handled with the entry available in `AgentState.loaded`. */
   | { readonly type: 'loaded'; readonly stored: StoredEntry; readonly retry: Event };

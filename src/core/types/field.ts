@@ -3,15 +3,15 @@ import { MAX_ROUND } from './limits.js';
 import type { Value } from './value.js';
 
 /**
- * What the fields of messages can hold. A message is described by its fields (`message.ts`), in the order in which they
- * are written, and all else follows from that: its type here; in `src/wire` its check, its writer and its readers; and its
- * schema.
+ * The field types of messages. `message.ts` describes each message by its fields, in wire order. Its
+ * TypeScript type, its validator, writer and readers in `src/wire`, and its schema are all derived from that
+ * description.
  */
 export type Field = NumberField | FlagField | TextField | ValueField | RequestField | ObjectField | ListField;
 
 export type Fields = Readonly<Record<string, Field>>;
 
-/** A whole number within bounds. `Held` is what it counts, for the compiler; there is never such a property. */
+/** A bounded integer. `held` never exists at run time; it only carries the branded type. */
 export interface NumberField<Held extends number = number> {
   readonly kind: 'number';
   readonly least: number;
@@ -23,20 +23,23 @@ export interface FlagField {
   readonly kind: 'flag';
 }
 
-/** Any text; or an IPv4 address, any host, or a port, which may be empty. */
+/** Any string; or an IPv4 address, a host or a port, each of which may be empty. */
 export interface TextField {
   readonly kind: 'text' | 'address' | 'host' | 'port';
 }
 
-/** A value: written as any text. */
+/** A value, encoded like any string. */
 export interface ValueField {
   readonly kind: 'value';
 }
 
-/** Whose request it is; and in it a second time, or only there, what the message itself says (spec.md, "Encoding"). */
+/**
+ * The request object. It may repeat the message's entry and value, or be the only place that has them
+ * (spec.md, "Encoding").
+ */
 export interface RequestField {
   readonly kind: 'request';
-  /** Whether it is there even when it says nothing. */
+  /** Whether it is written even if all its fields are zero. */
   readonly required: boolean;
   readonly entry: boolean;
   readonly value: boolean;
@@ -48,25 +51,25 @@ export interface ObjectField<Within extends Fields = Fields> {
   readonly fields: Within;
 }
 
-/** Objects with these fields, in their order. An empty list is a zero value. */
+/** A list of objects with these fields. The empty list is the zero value. */
 export interface ListField<Within extends Fields = Fields> {
   readonly kind: 'list';
   readonly fields: Within;
 }
 
-/** A field that may be missing in the core, too: a message without it says nothing of the kind. */
+/** A field that may also be absent inside the core, instead of defaulting to its zero value. */
 export type Optional<Of extends Field> = Of & { readonly optional: true };
 
 export function optional<Of extends Field>(field: Of): Optional<Of> {
   return { ...field, optional: true };
 }
 
-/** Any number that every language represents exactly. */
+/** A non-negative integer that every language represents exactly. */
 export function counter<Held extends number = number>(): NumberField<Held> {
   return { kind: 'number', least: 0, most: Number.MAX_SAFE_INTEGER };
 }
 
-/** A round from `least` on. */
+/** A round of at least `least`. */
 export function rounds<Held extends number>(least: number): NumberField<Held> {
   return { kind: 'number', least, most: MAX_ROUND - 1 };
 }
@@ -86,7 +89,7 @@ type Held<Of> =
               ? Value
               : string;
 
-/** What holds these fields: flat and complete, but for those that are optional. */
+/** The flat object type for these fields. All properties are required except the `Optional` ones. */
 export type Holding<Of extends Fields> = {
   readonly [Name in keyof Of as Of[Name] extends Optional<Field> ? never : Name]: Held<Of[Name]>;
 } & {

@@ -2,7 +2,7 @@ import type { Address } from './address.js';
 import { entry, type Entry, type Round } from './ids.js';
 import { MessageType, type Heartbeat } from './message.js';
 
-/** The sign of life of the leader of this name, with its notice. */
+/** Builds the Heartbeat of the given leader, with its commit notification. */
 export function heartbeatOf(
   { address, port }: Address,
   round: Round,
@@ -11,7 +11,7 @@ export function heartbeatOf(
   return { type: MessageType.Heartbeat, leaderaddress: address, leaderport: port, round, committed };
 }
 
-/** Whether a message says that this agent leads. */
+/** Whether a message names `agent` as the leader. */
 export function names(
   { leaderaddress, leaderport }: Pick<Heartbeat, 'leaderaddress' | 'leaderport'>,
   agent: Address,

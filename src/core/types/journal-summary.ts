@@ -2,7 +2,7 @@ import { entry as entryOf, NO_ROUND } from './ids.js';
 import type { JournalSummary, JournalRecord } from './record.js';
 import { higher, NOTHING_PROMISED, type Promised } from './round.js';
 
-/** Facts that records add to: what a journal would say of its agent if the entries were gone. */
+/** Accumulates a `JournalSummary` from records. */
 export class JournalSummaryBuilder implements JournalSummary {
   used = NO_ROUND;
   promised: Promised = NOTHING_PROMISED;

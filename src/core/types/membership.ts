@@ -3,47 +3,49 @@ import { agentIndex, type AgentIndex } from './ids.js';
 import { mutants } from './mutants.js';
 
 /**
- * What a member does. `joining`: it votes as soon as it has caught up. `learner`: it never does. `gone`: it voted until the
- * latest change of voters.
+ * Member roles. `joining`: becomes a voter once it has caught up. `learner`: never votes. `gone`: was a voter
+ * until the latest change of voters.
  */
 export const ROLES = ['voter', 'joining', 'learner', 'gone'] as const;
 export type Role = (typeof ROLES)[number];
 
-/** A member as the log knows it (spec.md, "Membership changes"). */
+/** A member as recorded in the log (spec.md, "Membership changes"). */
 export interface Member {
-  /** Its name for ever: 1, 2, 3, … in the order in which members came. An agent's index is one less. */
+  /** Permanent id: 1, 2, 3, … in order of joining. Its `AgentIndex` is one less. */
   readonly id: number;
-  /** Where it is to be found. */
   readonly address: Address;
-  /** The name of its journal: a member that comes with another one has forgotten what it voted for. Empty: not known yet. */
+  /**
+   * The id of its journal; empty if not known yet. A member that returns with a different journal has lost
+   * its votes.
+   */
   readonly journal: string;
   readonly role: Role;
-  /** It is to be removed: `true`, or the id of the member that takes its place. */
+  /** Set if it is to be removed: `true`, or the id of its replacement. */
   readonly leaving?: true | number;
 }
 
-/** The voters of a round: settled when its candidate stands, whatever is logged later. */
+/** The voters of a round. They are fixed when the campaign starts, regardless of later log entries. */
 export interface Electorate {
-  /** How often the voters had changed by then. */
+  /** Number of changes of voters so far. */
   readonly generation: number;
-  /** By their ids. Their places here are what votes are counted by. */
+  /** Sorted by id. Votes are counted by index in this list. */
   readonly voters: readonly AgentIndex[];
 }
 
-/** The members of the cluster, behind some entry of the log. */
+/** The members of the cluster as of some log entry. */
 export interface Membership extends Electorate {
-  /** How many entries have said so. */
+  /** Number of valid configuration entries so far. */
   readonly no: number;
   /** The id of the next member to be added. */
   readonly next: number;
-  /** By their ids. */
+  /** Sorted by id. */
   readonly members: readonly Member[];
 }
 
-/** What an entry says of the members: all of them, never a difference. */
+/** The members in a configuration entry: always the complete list, never a difference. */
 export type MemberList = Pick<Membership, 'next' | 'members'>;
 
-/** The members that a cluster began with, in the order of `compareAddresses`. */
+/** The founding membership. `agents` is in the order of `compareAddresses`. */
 export function firstMembers(agents: readonly Address[]): Membership {
   const members = agents.map((address, i) => ({ id: i + 1, address, journal: '', role: 'voter' }) as const);
   const voters = agents.map((_, i) => agentIndex(i));
@@ -51,8 +53,8 @@ export function firstMembers(agents: readonly Address[]): Membership {
 }
 
 /**
- * What follows when the next entry about the members is chosen: undefined if it counts for nothing. One voter may come or go
- * at a time, so that any majority of those before shares a member with any of those after.
+ * The membership after the next configuration entry; undefined if the change is invalid. At most one voter
+ * may be added or removed at a time, so that every old majority intersects every new majority.
  */
 export function changeMembers(before: Membership, { next, members }: MemberList): Membership | undefined {
   const voters = votersOf(members);
@@ -75,12 +77,12 @@ export function memberAt({ members }: Pick<Membership, 'members'>, agent: AgentI
   return members.find(({ id }) => id === agent + 1);
 }
 
-/** Whether this agent was removed so long ago that the voters of now don't even know of it. */
+/** Whether the agent was removed and is no longer listed, not even as `gone`. */
 export function isRemoved(membership: Pick<Membership, 'members' | 'next'>, agent: AgentIndex): boolean {
   return memberAt(membership, agent) === undefined && agent + 1 < membership.next;
 }
 
-/** Where some other voter is. */
+/** The address of any other voter. */
 export function otherMember(
   { members }: Pick<Membership, 'members'>,
   agent: AgentIndex,
@@ -92,7 +94,7 @@ export function addressAt(membership: Pick<Membership, 'members'>, agent: AgentI
   return memberAt(membership, agent)?.address;
 }
 
-/** Where the members are, separated by commas; undefined if they are those that the cluster began with. */
+/** The comma-separated member addresses; undefined if they are those of the founding members. */
 export function newAddresses(
   { members }: Pick<Membership, 'members'>,
   agents: readonly Address[],
@@ -102,12 +104,12 @@ export function newAddresses(
   return text === agents.map(formatAddress).join(',') ? undefined : text;
 }
 
-/** As it stands in the log. */
+/** Converts a member to its form in the log. */
 export function writeMember({ address, ...member }: Member): object {
   return { ...member, address: formatAddress(address) };
 }
 
-/** Undefined for anything that `writeMember` doesn't write. */
+/** The inverse of `writeMember`; undefined for invalid input. */
 export function readMember(input: unknown): Member | undefined {
   const { id, address, journal, role, leaving } = (input ?? {}) as Readonly<Record<string, unknown>>;
   const known = ROLES.find((one) => one === role);
@@ -118,12 +120,12 @@ export function readMember(input: unknown): Member | undefined {
   return leaving === true || isId(leaving) ? { ...member, leaving } : member;
 }
 
-/** All of it, for where no log is at hand that would lead to it. */
+/** Serializes a complete membership, for use where the log that produced it is unavailable. */
 export function writeMembership({ no, generation, next, members }: Membership): object {
   return { no, generation, next, members: members.map(writeMember) };
 }
 
-/** Undefined for anything that `writeMembership` doesn't write. */
+/** The inverse of `writeMembership`; undefined for invalid input. */
 export function readMembership(input: unknown): Membership | undefined {
   const { no, generation, next, members } = (input ?? {}) as Readonly<Record<string, unknown>>;
   const list = readMembers(members);
@@ -131,7 +133,7 @@ export function readMembership(input: unknown): Membership | undefined {
   return { no, generation, next, members: list, voters: votersOf(list) };
 }
 
-/** All of them, or undefined. */
+/** Parses a member list; undefined if any element is invalid. */
 export function readMembers(input: unknown): readonly Member[] | undefined {
   const members = Array.isArray(input) ? input.map(readMember) : [undefined];
   return members.every((member) => member !== undefined) ? members : undefined;

@@ -1,159 +1,163 @@
 /**
- * Deliberate mistakes, one switch each, to prove that the simulator and the explorer would see them (docs/explanation/testing.md).
- * Only tests and the laboratory turn them, by `withMutants`; when off, a switch costs the look at a field of a constant object.
+ * Mutants: switchable bugs that the simulator and the model checker must detect
+ * (docs/explanation/testing.md). Only tests and the laboratory enable them, through `withMutants`. A disabled
+ * mutant costs one field read.
  */
 export const mutants = {
-  /** A Promise leaves, and the own one counts, before its record is on the disk. */
+  /** A Promise is sent, and the local one counts, before its record is on disk. */
   promise_not_durable: false,
-  /** An Accepted leaves before its record is on the disk. */
+  /** An Accepted is sent before its record is on disk. */
   acceptance_not_durable: false,
   /** Accepting does not raise the promise. */
   accept_without_raising: false,
-  /** A round promised to its very sender is refused: `>` where `>=` belongs. */
+  /** A round promised to the sender itself is refused: `>` instead of `>=`. */
   held_taken_for_below: false,
-  /** A round promised to another agent is open: `>=` where `>` belongs. */
+  /** A round promised to another agent is accepted: `>=` instead of `>`. */
   taken_taken_for_above: false,
   /** The value that most acceptors report is proposed again, not the one of the highest round. */
   most_votes_for_highest_round: false,
-  /** A promise speaks of its own entry only. */
+  /** A promise reports only the requested entry. */
   promise_for_one_entry: false,
-  /** A round is spent without being written down. */
+  /** A used round is not recovered after a restart. */
   round_reused_after_restart: false,
-  /** A vote for several entries covers those between them that were not accepted. */
+  /** A merged vote also covers entries in between that were not accepted. */
   vote_over_a_hole: false,
   /** A vote that arrives twice counts twice. */
   duplicates_counted: false,
-  /** An acceptor takes what it accepts for chosen. */
+  /** An acceptor treats every value that it accepts as chosen. */
   commit_at_acceptor: false,
   /** A Promise for an earlier round counts. */
   stale_promise_counted: false,
-  /** A query is answered from what is merely accepted. */
+  /** A query returns a value that is only accepted. */
   query_from_accepted: false,
   /** Half of the agents are a quorum. */
   quorum_one_short: false,
-  /** A fresh agent leads at round 0 without asking anybody. */
+  /** A new agent leads in round 0 without an election. */
   leader_at_round_zero: false,
   /** Session ids are unique per leader only. */
   sessions_keyed_by_node: false,
-  /** The own vote counts before it is on the disk. */
+  /** The local vote counts before it is on disk. */
   reply_before_fsync: false,
-  /** A reign goes on after an entry that it proposed was learnt otherwise. */
+  /** A term continues after a different decree was learned for an entry that it proposed. */
   notice_after_foreign_learn: false,
-  /** An entry that was not reported yet is read as one where nothing was accepted. */
+  /** An entry that was not reported yet is treated as having no acceptance. */
   omitted_read_as_none: false,
   /** A Promise's `length` is read as that of an empty log. */
   length_read_as_empty: false,
   /** Holes are not reported. */
   holes_unreported: false,
-  /** An agent that takes over a snapshot leads on, or stands meanwhile. */
+  /** An agent keeps leading, or campaigns, while it installs a snapshot. */
   leader_installs: false,
-  /** Where a journal begins is written down with what is known now, and not with what was known there. */
+  /** The journal base stores the current summary instead of the summary at that point of the journal. */
   base_of_now: false,
-  /** An agent that takes over a snapshot goes on behind it before its journal begins there. */
+  /** An agent continues after an installed snapshot before the journal base is written. */
   installed_before_base: false,
-  /** A snapshot isn't flushed, and the log before it is given up. */
+  /** A snapshot is not flushed before the log is compacted. */
   snapshot_not_durable: false,
-  /** The session table of a snapshot is that of the moment in which the application has written its state. */
+  /** A snapshot contains the session table as of the time when the application finished saving. */
   table_of_later: false,
-  /** A snapshot doesn't say up to which number the requests of a session are forgotten. */
+  /** A snapshot omits the floor of each session. */
   floors_not_saved: false,
-  /** A snapshot has sessions in the order of their ids, and not in that of their last entries. */
+  /** A snapshot orders sessions by id instead of by last entry. */
   sessions_saved_by_id: false,
-  /** The commit index is never written down. */
+  /** The commit index is never journaled. */
   commit_index_not_durable: false,
-  /** A response leaves when its own entry is chosen, though an earlier one is not. */
+  /** A response is sent when its entry is chosen although an earlier entry is not. */
   response_before_earlier: false,
-  /** A no-op is reported without the mark that makes it one. */
+  /** A no-op is reported without `noset`. */
   no_op_without_noset: false,
-  /** A notice counts for what was accepted at any round. */
+  /** A commit notification applies to acceptances of any round. */
   notice_of_any_round: false,
-  /** A value is accepted over an entry known to be chosen otherwise, and the notice counts for it. */
+  /**
+   * A value is accepted for an entry with a different chosen value, and the commit notification applies to
+   * it.
+   */
   accept_over_chosen: false,
   /** A second request with the same number is executed again. */
   duplicate_executed: false,
-  /** Another value under a used number gets the answer to the first one. */
+  /** A different value with a used request number gets the original response. */
   other_value_answered: false,
-  /** A client that goes on with a session is told to number its requests from 1 again. */
+  /** A resumed session restarts its request numbers at 1. */
   numbers_begin_anew: false,
-  /** A probe on behalf of later reads bears the number of the one before it. */
+  /** A leadership check for later reads reuses the previous number. */
   probe_number_reused: false,
-  /** An answer to a probe that arrives twice counts twice. */
+  /** A duplicate response to a leadership check counts twice. */
   probe_votes_per_message: false,
-  /** A Nack to a probe counts for it. */
+  /** A Nack confirms a leadership check. */
   nack_confirms_probe: false,
-  /** A new leader answers reads before it knows chosen what it has inherited. */
+  /** A new leader serves reads before its inherited entries are committed. */
   inherited_not_awaited: false,
-  /** What the application has answered is told before its probe is back. */
+  /** The response to a read is sent before its leadership check completes. */
   unconfirmed_read_answered: false,
-  /** A question to the leader on behalf of later reads bears the number of the one before it. */
+  /** A read index request for later reads reuses the previous number. */
   question_number_reused: false,
-  /** A leader answers such a question at once, without asking whether it still leads. */
+  /** A leader responds to a read index request without a leadership check. */
   question_unprobed: false,
-  /** The application is asked before it has been given what the answer must rest on. */
+  /** A read is submitted before the application has reached the read index. */
   read_before_applied: false,
-  /** A leader goes on proposing when it hands over, and calls its successor at once. */
+  /** A leader keeps proposing during a transfer and asks its successor to campaign immediately. */
   proposes_while_handing_over: false,
-  /** What the application has answered for a probe of one reign is told when the next reign's is back. */
+  /** A read response produced in one term is sent after a leadership check of the next term. */
   said_in_earlier_reign: false,
-  /** A client that waits for the answer to a proposed request is redirected like those whose request was not proposed. */
+  /** A client whose request was proposed is redirected like one whose request was not. */
   proposed_redirected: false,
-  /** An agent that has promised among new voters promises among older ones, too. */
+  /** An agent that has promised in a new generation of voters also promises in an older one. */
   unfenced: false,
-  /** That it has promised among new voters is forgotten in a crash. */
+  /** The fence is lost in a crash. */
   fence_not_durable: false,
-  /** Two voters may come or go at a time. */
+  /** Two voters may be added or removed at a time. */
   two_voters_at_once: false,
-  /** A leader logs a second change of voters while it is still elected by those before the first. */
+  /** A leader logs a second change of voters without being re-elected after the first. */
   two_changes_in_reign: false,
-  /** As soon as a change of voters is known, the votes of the reign are counted among the new ones. */
+  /** The votes of a term are counted among the new voters as soon as a change is applied. */
   new_voters_in_old_reign: false,
-  /** Of two rival changes the last one counts, and not the first. */
+  /** Of two competing changes, the last one takes effect instead of the first. */
   last_change_counts: false,
-  /** An agent that is asked among voters that it hasn't read of promises at once. */
+  /** An agent promises in a membership that it has not applied. */
   promised_unread: false,
-  /** A member that was added saves the members that it began with beside an entry before them. */
+  /** An added member stores its initial membership in a snapshot of an earlier entry. */
   members_of_later: false,
-  /** Members of an older release are spoken to as if they were of this one. */
+  /** Members on an older release are treated as running this one. */
   releases_taken_for_one: false,
-  /** An application answers whatever its version is. */
+  /** An application responds regardless of its version. */
   any_version_decides: false,
-  /** An application of the version that decides answers, whatever state it has begun with. */
+  /** An application of the active version responds regardless of the state that it started from. */
   older_state_answers: false,
-  /** A new leader takes up requests before it has read whether its application's version decides. */
+  /** A new leader admits requests before it knows the active version. */
   version_unread: false,
-  /** Another version takes over while requests are still taken up. */
+  /** A version cutover happens while requests are still admitted. */
   version_taken_in_between: false,
-  /** An entry is passed over although an application has executed it. */
+  /** An entry is skipped although an application has executed it. */
   skip_past_executed: false,
-  /** A snapshot doesn't say which version of the application decides. */
+  /** A snapshot omits the active version. */
   snapshot_names_no_version: false,
-  /** Members that come and go have the log name no version any more. */
+  /** A membership change clears the active version. */
   members_forget_version: false,
-  /** An application whose version doesn't decide saves its state. */
+  /** A standby version saves its state. */
   waiting_saves: false,
-  /** Where nobody knows what clients were told, another version is taken to answer alike. */
+  /** If the responses that clients received are unknown, another version is assumed to match them. */
   unknown_is_alike: false,
-  /** Another version takes over as soon as one member has the state that it begins with. */
+  /** A version becomes active as soon as one member has its starting state. */
   state_on_one_disk: false,
-  /** A leader opens the way for large values without asking whether all members know them. */
+  /** A leader opens the large-value transport without checking that all members support it. */
   releases_unasked: false,
-  /** A watched read is answered from what its node knows, though the leader has not been asked what that must be. */
+  /** A watch is served from local state without a read index from the leader. */
   watch_unconfirmed: false,
-  /** An application is told the time that was logged last, and not the greatest. */
+  /** An application receives the last logged time instead of the highest. */
   time_goes_back: false,
-  /** The time that a leader logs is that of its own clock. */
+  /** A leader logs the time of its own clock. */
   own_clock_believed: false,
-  /** A snapshot doesn't say which time it is. */
+  /** A snapshot omits the time. */
   time_not_saved: false,
-  /** An alarm that has rung stays open. */
+  /** An alarm stays pending after it has fired. */
   own_entry_counts_twice: false,
-  /** An entry about an alarm counts whatever time it is. */
+  /** An alarm entry takes effect regardless of the time. */
   rings_early: false,
-  /** An application hears of an alarm before it has answered all that was logged before. */
+  /** An alarm is delivered before the application has responded to all earlier entries. */
   due_before_answers: false,
-  /** What an application has wished isn't saved with its state. */
+  /** Pending alarms and calls are not saved with the application's state. */
   wishes_not_saved: false,
-  /** An application isn't asked again for answers that nobody waits for, although it has wished something with them. */
+  /** Responses that no client waits for are not requested again, although they scheduled actions. */
   silent_entries_unanswered: false,
 };
 
@@ -161,12 +165,12 @@ export type Mutant = keyof typeof mutants;
 
 export const MUTANTS = Object.keys(mutants) as readonly Mutant[];
 
-/** Runs `act` with one deliberate mistake in the core. */
+/** Runs `act` with one mutant enabled. */
 export function withMutant<T>(mutant: Mutant, act: () => T): T {
   return withMutants([mutant], act);
 }
 
-/** Runs `act` with these mistakes, and those that were there before. */
+/** Runs `act` with these mutants enabled, in addition to any that already are. */
 export function withMutants<T>(some: Iterable<Mutant>, act: () => T): T {
   const added = [...some].filter((mutant) => !mutants[mutant]);
   for (const mutant of added) mutants[mutant] = true;

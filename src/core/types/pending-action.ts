@@ -1,27 +1,30 @@
-/** What a program has wished and hasn't heard of yet (spec.md, "Alarms"). */
+/**
+ * An alarm or call that the application has scheduled and whose result it has not received yet (spec.md,
+ * "Alarms").
+ */
 export type PendingAction = PendingAlarm | PendingCall;
 
-/** A value that the program wants to hear at a time. */
+/** A value to deliver to the application at a given time. */
 export interface PendingAlarm {
-  /** Entries of the log that are about it name it so. */
+  /** Identifies the action in the log entries that refer to it. */
   readonly key: string;
   readonly value: string;
   readonly at_ms: number;
 }
 
-/** Something that the program wants to have done. */
+/** An outbound call that the application has requested. */
 export interface PendingCall {
   readonly key: string;
   readonly value: string;
-  /** What is to be called. */
+  /** The name of the call target. */
   readonly name: string;
-  /** After that the program takes it for `unknown`; absent: it waits. */
+  /** Deadline after which the outcome is `unknown`; absent for no deadline. */
   readonly until_ms?: number;
-  /** The round of the leader that has said that it begins it; absent: none has. */
+  /** The round of the leader that logged the start of this call; absent if none has. */
   readonly begun?: number;
 }
 
-/** In `begun`: nobody knows whether the version of the program that decided before has had this done. No leader has that round. */
+/** Value of `begun` if the previously active version may have made this call. No leader has this round. */
 export const BEGUN_BEFORE = 0;
 
 export function isAlarm(action: PendingAction): action is PendingAlarm {

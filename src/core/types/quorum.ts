@@ -2,9 +2,9 @@ import type { AgentIndex } from './ids.js';
 import type { Electorate } from './membership.js';
 import { mutants } from './mutants.js';
 
-/** The only place where majorities are counted. Voters are distinct by construction: one bit each. */
+/** The only place where majorities are counted. Each voter has one bit, so no voter can count twice. */
 
-/** A set of voters, as bits: bit i is the voter at place i among them. */
+/** A set of voters as a bit mask. Bit i is the voter at index i of the electorate. */
 export type Voters = number & { readonly voters: unique symbol };
 
 export const NO_VOTES = 0 as Voters;
@@ -22,7 +22,7 @@ export function hasVoter(voters: Voters, place: number): boolean {
   return (voters & (1 << place)) !== 0;
 }
 
-/** Adds an agent's vote. An agent that doesn't vote in this electorate changes nothing. */
+/** Adds an agent's vote. An agent outside the electorate is ignored. */
 export function withVoteOf(votes: Voters, { voters }: Electorate, agent: AgentIndex): Voters {
   const place = voters.indexOf(agent);
   return place < 0 ? votes : withVoter(votes, place);
@@ -39,7 +39,7 @@ export function countVoters(voters: Voters): number {
   return count;
 }
 
-/** `won`: a quorum is for it. `lost`: so many are against that no quorum can be. `open`: neither yet. */
+/** `won`: a quorum is in favour. `lost`: too many are against for a quorum to form. `open`: undecided. */
 export type Outcome = 'won' | 'lost' | 'open';
 
 export function outcome(agents: number, inFavour: Voters, against: Voters = NO_VOTES): Outcome {
@@ -47,7 +47,7 @@ export function outcome(agents: number, inFavour: Voters, against: Voters = NO_V
   return agents - countVoters(against) < quorumSize(agents) ? 'lost' : 'open';
 }
 
-/** Whether the own vote would make `others` a quorum: the own acceptor promises last. */
+/** Whether the local vote would complete a quorum with `others`. The local acceptor promises last. */
 export function othersSuffice(agents: number, others: Voters): boolean {
   return countVoters(others) >= quorumSize(agents) - 1;
 }

@@ -3,22 +3,23 @@ import type { AgentIndex, Entry, Round } from './ids.js';
 import type { Promised } from './round.js';
 
 /**
- * One verdict of the journal: what an agent decided about a message, so that recovery folds and decides nothing
- * (spec.md, "Durability"). `src/journal` writes it as a line: checksum, verdict, and the message it came from.
+ * One journal record: the agent's verdict on a message, so that recovery replays decisions instead of making
+ * them (spec.md, "Durability"). `src/journal` writes it as one line with a checksum, the verdict and the
+ * source message.
  */
 export type JournalRecord =
-  /** This agent spends `round`; nobody will see it used again. From its own Prepare. */
+  /** This agent has used `round` and never uses it again. Stored as its own Prepare. */
   | { readonly verdict: 'used'; readonly round: Round; readonly entry: Entry }
-  /** Promised `round` to `owner`. From its Prepare. */
+  /** Promised `round` to `owner`. Stored as the owner's Prepare. */
   | {
       readonly verdict: 'promised';
       readonly round: Round;
       readonly owner: AgentIndex;
       readonly entry: Entry;
-      /** Of the proposer's voters; absent: those that the cluster began with. */
+      /** The generation of the proposer's voters; absent for the founding members. */
       readonly generation?: number;
     }
-  /** Accepted, which implies the promise of `round` to `owner`. From its AcceptRequest. */
+  /** Accepted, which implies promising `round` to `owner`. Stored as the AcceptRequest. */
   | {
       readonly verdict: 'accepted';
       readonly entry: Entry;
@@ -26,33 +27,38 @@ export type JournalRecord =
       readonly owner: AgentIndex;
       readonly decree: Decree;
     }
-  /** Known chosen, told by `peer` during catch-up, and not held as an acceptance. From its LogResponse. */
+  /**
+   * A chosen decree that `peer` sent during catch-up and that is not held as an acceptance. Stored as the
+   * LogResponse.
+   */
   | {
       readonly verdict: 'learnt';
       readonly entry: Entry;
       readonly peer: AgentIndex;
       readonly decree: Decree;
     }
-  /** Every entry below `committed` is chosen and known here: accepted or learnt by an earlier record. */
+  /** Every entry below `committed` is chosen, and an earlier `accepted` or `learnt` record contains it. */
   | { readonly verdict: 'committed'; readonly committed: Entry };
 
-/** The facts that records hold about an agent beside the log: all that has to stay of them when they are compacted. */
+/**
+ * The agent state that records contain besides the log entries. It must be preserved when they are compacted.
+ */
 export interface JournalSummary {
-  /** The last round that it spent. */
+  /** The last round that the agent used. */
   readonly used: Round;
   readonly promised: Promised;
-  /** The newest generation of voters in which it has promised anything. */
+  /** The highest generation of voters in which it has promised. */
   readonly fence: number;
-  /** One more than the last entry ever accepted at. */
+  /** One more than the highest entry ever accepted. */
   readonly length: number;
-  /** The commit index as last written down. */
+  /** The last journaled commit index. */
   readonly committed: Entry;
 }
 
-/** What the journal gives back for an entry below the commit index: the chosen decree, and how it is held. */
+/** A committed entry as read from the journal. */
 export interface StoredEntry {
   readonly entry: Entry;
-  /** The round at which this agent last accepted it, or −1 if it was learnt. */
+  /** The round in which this agent last accepted it, or −1 if it was learned through catch-up. */
   readonly round: Round;
   readonly decree: Decree;
 }

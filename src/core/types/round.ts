@@ -3,11 +3,11 @@ import { mutants } from './mutants.js';
 import { NO_ROUND, round, type AgentIndex, type Round } from './ids.js';
 
 /**
- * The only place where rounds are compared. A round is a ballot for the whole log; acceptors enforce that it belongs
- * to one proposer by promising it to one only, whoever asks first (spec.md, "Rounds").
+ * The only place where rounds are compared. A round is a ballot for the entire log. Acceptors ensure that it
+ * has one proposer by promising it only to the first agent that requests it (spec.md, "Rounds").
  */
 
-/** What an acceptor has promised: nothing below `round`, and `round` itself to `owner` only. */
+/** An acceptor's promise: it accepts nothing below `round`, and `round` itself only from `owner`. */
 export interface Promised {
   readonly round: Round;
   readonly owner: AgentIndex | undefined;
@@ -16,9 +16,11 @@ export interface Promised {
 export const NOTHING_PROMISED: Promised = { round: NO_ROUND, owner: undefined };
 
 /**
- * How a message at round `r` from `from` stands to a promise.
- * `above`: free to be promised. `held`: promised to this very sender. `taken`: promised to somebody else.
- * `below`: promised away.
+ * Result of comparing a message's round and sender with the promise.
+ * - `above`: higher than the promise, so it may be promised.
+ * - `held`: promised to this sender.
+ * - `taken`: promised to another agent.
+ * - `below`: lower than the promise.
  */
 export type RoundComparison = 'above' | 'held' | 'taken' | 'below';
 
@@ -29,7 +31,10 @@ export function compareToPromise(promised: Promised, r: Round, from: AgentIndex)
   return mutants.taken_taken_for_above ? 'held' : 'taken';
 }
 
-/** Whether `a` outranks `b`: a reign, a reported value or a notice at `a` takes precedence. */
+/**
+ * Whether a term, a reported value or a commit notification in round `a` takes precedence over one in round
+ * `b`.
+ */
 export function outranks(a: Round, b: Round): boolean {
   return a > b;
 }
@@ -38,19 +43,22 @@ export function higher(a: Round, b: Round): Round {
   return a > b ? a : b;
 }
 
-/** Where a chosen decree that was never accepted here is reported: one below the asking round. */
+/** The round reported for a chosen decree that this agent never accepted: one below the candidate's round. */
 export function justBelow(r: Round): Round {
   return round(r - 1);
 }
 
-/** The lowest round above `seen` that the voter at this place of `voters` may use: those with round mod N = its place. */
+/**
+ * The lowest round above `seen` that the voter at index `place` may use. A voter owns the rounds with round
+ * mod `voters` = `place`.
+ */
 export function nextOwnRound(place: number, voters: number, seen: Round): Round {
   const base = seen + 1;
   const ahead = (place - (base % voters) + voters) % voters;
   return round(base + ahead);
 }
 
-/** Whether a round from the wire is in bounds: below 2^37, and at most 2^28 above what is promised here. */
+/** Whether a received round is in bounds: below 2^37, and at most 2^28 above the local promise. */
 export function isPlausible(r: Round, promised: Promised): boolean {
   return r < MAX_ROUND && r - promised.round <= MAX_ROUND_JUMP;
 }

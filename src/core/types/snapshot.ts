@@ -5,35 +5,38 @@ import type { Membership } from './membership.js';
 import type { PendingAction } from './pending-action.js';
 
 /**
- * What all entries below `entry` led to, but for the application's state: the same on every agent (spec.md, "Snapshots").
- * Nothing in it is one agent's own: no promise, no acceptance, no round.
+ * The result of applying all entries below `entry`, apart from the application's state (spec.md,
+ * "Snapshots"). It is the same on every agent and contains nothing local: no promise, acceptance or round.
  */
 export interface Snapshot {
   readonly entry: Entry;
   readonly configuration: Configuration;
-  /** The version of the application that decides from `entry` on; absent: the log names none. */
+  /** The active application version from `entry` on; absent if the log names none. */
   readonly deciding?: ActiveVersion | undefined;
-  /** The entries that were passed over as they end the application; absent: there is none. */
+  /** The entries that were skipped because they crash the application, if any. */
   readonly skips?: readonly Skip[];
-  /** The latest time that was logged before `entry`; absent: there was none. */
+  /** The highest time logged before `entry`, if any. */
   readonly time_ms?: number | undefined;
-  /** What the application has wished and not heard of yet; absent: nothing. */
+  /** The pending alarms and calls, if any. */
   readonly open?: Iterable<PendingAction> | undefined;
-  /** Absent: the members that the cluster began with. */
+  /** Absent for the founding members. */
   readonly membership?: Membership;
-  /** The exactly-once table: sessions, the one whose last entry is oldest first, and its floor. */
+  /** The exactly-once table: its sessions, least recently used first, and its floor. */
   readonly sessions: Iterable<SavedSession>;
   readonly floor: number;
-  /** Answers to entries below `entry` that were still kept. */
+  /** The responses to entries below `entry` that were still cached. */
   readonly answers: Iterable<CachedResponse>;
 }
 
-/** The answer to an entry; undefined: too large to be passed on. `wishes`: a digest of what it wishes; absent: nothing. */
+/**
+ * A response; undefined if it was too large to send. `wishes` is a digest of the actions that it scheduled,
+ * if any.
+ */
 export type CachedResponse = readonly [entry: Entry, answer: string | undefined, wishes?: number];
 
 export interface SavedSession {
   readonly id: ClientId;
   readonly floor: number;
-  /** The numbers of its requests, each with the entry behind it. */
+  /** Alternating request numbers and their entries. */
   readonly numbers: readonly number[];
 }

@@ -2,31 +2,35 @@ import { NO_REQUEST, type Decree } from './decree.js';
 import { NO_CLIENT } from './ids.js';
 import { textOf } from './value.js';
 
-/** What became of something that an application had called. */
+/** Possible outcomes of an outbound call. */
 export const OUTCOMES = ['done', 'refused', 'unknown'] as const;
 
 export type CallOutcome = (typeof OUTCOMES)[number];
 
 /**
- * What agents log on behalf of an application: the time, and what the application says to itself (spec.md, "Time"). Such an entry
- * belongs to no session and has no number, so that no client can write one, and agents that don't know it pass it over.
+ * An entry that agents log on behalf of the application: the time, an alarm, or the start or result of a call
+ * (spec.md, "Time"). It has no session and no number, so no client can write one, and agents that do not
+ * support it ignore it.
  */
 export interface SystemEntry {
   /** When the entry was logged, in milliseconds since 1970, UTC. */
   readonly time_ms: number;
-  /** The name of the wish that this is about: the entry whose answer had it, and 16 digits of a hash. */
+  /** The key of the alarm or call: the entry whose response scheduled it, and 16 digits of a hash. */
   readonly of?: string;
-  /** Of a call; absent where its time, or an alarm's, has come. */
+  /** The outcome of a call. Absent if the entry fires an alarm or the deadline of a call. */
   readonly outcome?: CallOutcome;
-  /** Of a call: what it answered. */
+  /** The response to a call. */
   readonly answer?: string;
-  /** Of a call that may be made once only: the round of the leader that is about to make it. */
+  /** For an at-most-once call: the round of the leader that is about to make it. */
   readonly begins?: number;
-  /** Of the first one: clients were answered the entries below this before their application could call anybody. */
+  /**
+   * In the first time entry: clients received the responses to the entries below this before the application
+   * could make calls.
+   */
   readonly calls_from?: number;
 }
 
-/** The last moment that a calendar knows. */
+/** The largest time that a `Date` can represent. */
 export const MAX_TIME_MS = 8.64e15;
 
 export function decreeOfSystemEntry({
@@ -40,7 +44,7 @@ export function decreeOfSystemEntry({
   return { ...NO_REQUEST, value: JSON.stringify({ time_ms, of, outcome, answer, begins, calls_from }) };
 }
 
-/** What a decree says of the time; undefined for any other. */
+/** Parses a system entry; undefined for any other decree. */
 export function systemEntryOf(decree: Decree): SystemEntry | undefined {
   if (decree.id !== NO_CLIENT || decree.no !== 0 || decree.noset) return undefined;
   let input: unknown;

@@ -1,7 +1,7 @@
 import type { Address } from './address.js';
 import { isShort, literalCost, MAX_LARGE_VALUE_COST, MAX_VALUE_COST, valueCost } from './limits.js';
 
-/* What every platform has beside the language. */
+/* Globals in both Node.js and browsers. */
 declare const TextEncoder: new () => { encode(text: string): Uint8Array };
 declare const TextDecoder: new () => { decode(bytes: Uint8Array): string };
 
@@ -9,31 +9,31 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /**
- * What a client asks for, the log holds and the application answers. It is a text, or raw: the bytes that it came in, which
- * nobody parses who only passes it on. Its `length` says what it costs to keep: in characters, or in bytes of its JSON text.
- * All else is asked of the functions below, so that no other part of the program needs to know which of the two it is.
+ * A request, log or response value. It is either a string or raw: the received bytes, which are not parsed as
+ * long as they are only forwarded. `length` is its memory cost, in characters or in bytes of JSON text. Use
+ * the functions below for everything else, so that no other code depends on the representation.
  */
 export type Value = string | RawValue;
 
-/** What messages of one kind and sender have in common. */
+/** The type and sender of the message that a raw value arrived in. */
 export interface MessageOrigin {
   readonly type: number;
   readonly from: Address | undefined;
 }
 
-/** A value's JSON text, to the byte as JSON.stringify writes it. Nobody changes these bytes any more. */
+/** A value's JSON text, byte for byte as JSON.stringify writes it. The bytes must not be modified. */
 export class RawValue {
   constructor(
     readonly bytes: Uint8Array,
-    /** Where the JSON text begins and ends. */
+    /** The range of the JSON text. */
     readonly start = 0,
     readonly end = bytes.length,
-    /** What the value costs, if that is known. */
+    /** The cached result of `cost`. */
     private counted?: number,
-    /** Where the message begins and ends in which it came: for whoever passes on that message as a whole. */
+    /** The range of the enclosing message, for code that forwards the entire message. */
     readonly message_start = start,
     readonly message_end = end,
-    /** What that message is, and says of the value: for whoever passes on only so much. */
+    /** The origin, entry and round of that message, so that such code can check that it matches. */
     readonly frame?: MessageOrigin,
     readonly entry = 0,
     readonly round = 0,
@@ -57,18 +57,18 @@ export class RawValue {
     return true;
   }
 
-  /** Copies the JSON text into `target` from `at` on, and returns where it ends. */
+  /** Copies the JSON text into `target` at `at` and returns the end offset. */
   copyInto(target: Uint8Array, at: number): number {
     return copy(this.bytes, this.start, this.end, target, at);
   }
 
-  /** In a JSON text it stands as any other. */
+  /** Serializes like a string value. */
   toJSON(): string {
     return this.text;
   }
 }
 
-/** The same value, raw. */
+/** Converts a string to a raw value. */
 export function rawValue(text: string): RawValue {
   const bytes = encoder.encode(JSON.stringify(text));
   return new RawValue(bytes, 0, bytes.length, valueCost(text));
@@ -82,15 +82,15 @@ export function sameValue(a: Value, b: Value): boolean {
   return typeof a === 'string' || typeof b === 'string' ? textOf(a) === textOf(b) : a.equals(b);
 }
 
-/** As `valueCost` counts it. */
+/** The `valueCost` of either representation. */
 export function costOf(value: Value): number {
   return typeof value === 'string' ? valueCost(value) : value.cost;
 }
 
-/** Whether a value isn't large: everything that ever reports it fits into a datagram. */
+/** Whether a value is not large, so that every message that carries it fits in a datagram. */
 export function fitsDatagram(value: Value): boolean {
   const { length } = value;
-  // No value costs less than its JSON text has bytes, whose quotes may be counted here.
+  // A value costs at least the bytes of its JSON text, minus the two quotes that `length` may include.
   return isShort(length) || (length <= MAX_VALUE_COST + 2 && costOf(value) <= MAX_VALUE_COST);
 }
 
@@ -99,10 +99,10 @@ export function fitsLog(value: Value): boolean {
   return value.length * 6 <= MAX_LARGE_VALUE_COST || costOf(value) <= MAX_LARGE_VALUE_COST;
 }
 
-/** What is shorter is copied byte by byte: asking the platform takes longer. */
+/** Ranges up to this length are copied in a loop, which is faster than a native call. */
 const SHORT = 48;
 
-/** Copies the bytes from `from` up to `to`, and returns where they end in `target`. */
+/** Copies the bytes in [`from`, `to`) and returns the end offset in `target`. */
 export function copy(source: Uint8Array, from: number, to: number, target: Uint8Array, at: number): number {
   const length = to - from;
   if (length === source.length && length > SHORT) target.set(source, at);
