@@ -1,13 +1,13 @@
 import type { Finding, Level } from './common/check.js';
 import { citation } from './common/clauses.js';
 
-/** What a rule that wasn't kept is called, by how much it matters. */
+/** The status word of a failed check, by level. */
 const NOT_KEPT: Readonly<Record<Level, string>> = { must: 'BROKEN', should: 'unwise', extension: 'absent' };
 
-/** Most of a transcript that is shown; `--json` has all of it. */
+/** Maximum number of transcript lines to print. `--json` includes all of them. */
 const MAX_LINES = 40;
 
-/** Columns of the word, and of a check's name. */
+/** Column widths of the status word and the check name. */
 const WORD_LENGTH = 6;
 const NAME_LENGTH = 24;
 
@@ -15,7 +15,9 @@ function wordOf({ outcome, level }: Finding): string {
   return outcome === 'broken' ? NOT_KEPT[level] : outcome === 'kept' ? 'ok' : 'untold';
 }
 
-/** One line for a check; under one that wasn't kept, the rule, what was done instead, and what was said. */
+/**
+ * Formats one line per check. A failed check also shows the rule, the observed behaviour and the transcript.
+ */
 export function findingText(finding: Finding): string {
   const { name, clause, outcome, rule, why = '', transcript } = finding;
   const line = `${wordOf(finding).padEnd(WORD_LENGTH)}  ${name.padEnd(NAME_LENGTH)}  ${citation(clause)}`;
@@ -28,12 +30,12 @@ export function findingText(finding: Finding): string {
   return `${line}\n${below.map((text) => `        ${text}\n`).join('')}`;
 }
 
-/** Whether a program has passed: nothing is broken that must be kept; if `isStrict`, nothing is absent or unwise either. */
+/** Whether no `must` check failed or, with `isStrict`, no check failed at all. */
 export function hasPassed(findings: readonly Finding[], isStrict: boolean): boolean {
   return !findings.some(({ outcome, level }) => outcome === 'broken' && (isStrict || level === 'must'));
 }
 
-/** How many of what, in one line. */
+/** Formats the number of checks per status as one line. */
 export function summaryText(findings: readonly Finding[]): string {
   const words = findings.map(wordOf);
   const count = (wanted: string): number => words.filter((word) => word === wanted).length;

@@ -2,15 +2,15 @@ import type { Harness, Suite } from './harness/suite.js';
 import { Broken, Untold, type Check, type Finding } from './common/check.js';
 
 export interface RunOptions {
-  /** Names of checks, or how they begin; all if there are none. */
+  /** Names or name prefixes of the checks to run. If empty, all checks run. */
   readonly only: readonly string[];
-  /** So many checks go on at a time. */
+  /** Maximum number of concurrent checks. */
   readonly jobs: number;
   /** Called in the order of the checks. */
   readonly onFinding?: (finding: Finding) => void;
 }
 
-/** The checks that are meant. */
+/** Returns the checks that `only` selects. */
 export function chosen<One extends { readonly name: string }>(
   checks: readonly One[],
   only: readonly string[],
@@ -19,7 +19,7 @@ export function chosen<One extends { readonly name: string }>(
   return checks.filter(({ name }) => only.some((wanted) => name.startsWith(wanted)));
 }
 
-/** Plays the checks, several at a time, each with a program of its own. */
+/** Runs the checks concurrently, each against a separate process. */
 export async function run<Of extends Harness, One extends Check<Of>>(
   suite: Suite<Of, One>,
   options: RunOptions,
@@ -46,7 +46,7 @@ export async function run<Of extends Harness, One extends Check<Of>>(
   }
 }
 
-/** So many at a time, in their order. */
+/** Limits concurrency, in FIFO order. */
 class Places {
   #free: number;
   readonly #waiting: (() => void)[] = [];
@@ -55,7 +55,7 @@ class Places {
     this.#free = count;
   }
 
-  /** Waits for what comes before without taking a place. */
+  /** Waits for `before` without holding a slot, then runs `act` in one. */
   async use<Before, Result>(
     before: Promise<Before> | undefined,
     act: (before: Before | undefined) => Promise<Result>,
@@ -89,7 +89,7 @@ async function play<Of extends Harness, One extends Check<Of>>(
   return finding;
 }
 
-/** What came of a check; another clause and level, if something else was broken than what it was about. */
+/** The outcome of a check. `clause` and `level` are overridden if the violation belongs to another rule. */
 type Verdict = Pick<Finding, 'outcome' | 'why'> & Partial<Pick<Finding, 'clause' | 'level'>>;
 
 async function verdictOf<Of extends Harness>(harness: Of, check: Check<Of>): Promise<Verdict> {

@@ -3,7 +3,7 @@ import { isIPv4 } from 'node:net';
 /** The 4 or 16 bytes of an IP address. */
 export function addressBytes(address: string): Buffer {
   if (isIPv4(address)) return Buffer.from(address.split('.').map(Number));
-  // The platform writes any IPv6 address in hexadecimal groups, with `::` in place of those that are zero.
+  // `URL` normalizes any IPv6 address to hexadecimal groups, with `::` for a run of zero groups.
   const [before = [], after = []] = new URL(`http://[${address}]`).hostname
     .slice(1, -1)
     .split('::')

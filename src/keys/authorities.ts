@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import tls from 'node:tls';
 
-/** Where systems keep the certificates that they trust, in one file: Debian and Alpine, Fedora, SUSE, and others. */
+/** Locations of the system CA bundle: Debian and Alpine, Fedora, SUSE, and others. */
 const BUNDLES = [
   '/etc/ssl/certs/ca-certificates.crt',
   '/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem',
@@ -10,19 +10,20 @@ const BUNDLES = [
   '/etc/ssl/cert.pem',
 ];
 
-/** Newer versions of Node find out what the system trusts, also where that is in no file. */
+/** Newer Node.js versions can read the system trust store, even if it is not a file. */
 interface Newer {
   readonly getCACertificates?: (type: 'system') => string[];
 }
 
 /**
- * The authorities that this machine trusts, for client files that name none. Node itself knows only those that it brings along, and
- * what `NODE_EXTRA_CA_CERTS` names; these go on to count. `SSL_CERT_FILE` stands for the system's own, as everywhere.
+ * Returns the CAs that this machine trusts, for credentials files that name none. Node.js by itself trusts
+ * only its bundled CAs and `NODE_EXTRA_CA_CERTS`; both are included. `SSL_CERT_FILE` replaces the system
+ * bundle, as in other tools.
  */
 export function trustedHere(): string {
   const { SSL_CERT_FILE: named = '', NODE_EXTRA_CA_CERTS: extra = '' } = process.env;
   const others = [...readFirst([extra]), ...(named === '' ? system() : readFirst([named]))];
-  // Node reads one long text in half the time that many take it.
+  // Node.js parses one long string in half the time that it needs for many short ones.
   return [...tls.rootCertificates, ...others].join('\n');
 }
 
@@ -31,13 +32,13 @@ function system(): string[] {
   return getCACertificates?.('system') ?? readFirst(BUNDLES);
 }
 
-/** The first of these files that is there, if any is. */
+/** Reads the first of these files that exists, if any. */
 function readFirst(paths: readonly string[]): string[] {
   for (const path of paths) {
     try {
       if (path !== '') return [readFileSync(path, 'latin1')];
     } catch {
-      // Systems have one of them.
+      // Each system has only one of the files.
     }
   }
   return [];

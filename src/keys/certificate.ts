@@ -11,23 +11,23 @@ import { addressBytes } from './address-bytes.js';
 import type { ClusterKey } from './cluster-key.js';
 import { around, bits, integer, octets, oid, sequence, set, tagged, text, time, TRUE } from './der.js';
 
-/** What a node shows to clients, as texts that TLS takes. It lives in memory only. */
+/** A node's server certificate and private key in PEM format. They are kept in memory only. */
 export interface NodeCertificate {
   readonly cert: string;
   readonly key: string;
   readonly made_ms: number;
 }
 
-/** The name that clients of ours expect, wherever they reach a node. */
+/** The server name that paxosd clients verify, regardless of the node's address. */
 export const COMMON_NAME = 'paxosd';
 
 const DAY_MS = 24 * 3_600_000;
-/** Clocks of clients may be behind by this much. */
+/** Certificates are backdated by this much, to tolerate slow client clocks. */
 const VALID_BEFORE_MS = 30 * DAY_MS;
 const VALID_MS = 395 * DAY_MS;
 const RENEW_MS = 30 * DAY_MS;
 
-/** An authority is valid as long as its key: these say "always" (RFC 5280, 4.1.2.5). */
+/** The CA is valid as long as its key, so its validity is unbounded (RFC 5280, 4.1.2.5). */
 const ALWAYS = sequence(time(Date.UTC(2000, 0)), time(Date.UTC(9999, 11, 31, 23, 59, 59)));
 
 const ECDSA_WITH_SHA256 = sequence(oid('1.2.840.10045.4.3.2'));
@@ -35,7 +35,10 @@ const SIGNS_CERTIFICATES = bits(Buffer.from([0b0000_0110]), 1);
 const SIGNS_HANDSHAKES = bits(Buffer.from([0b1000_0000]), 7);
 const SERVER = oid('1.3.6.1.5.5.7.3.1');
 
-/** The certificate by which clients know a cluster's nodes, as PEM. Two that are made of the same key do the same. */
+/**
+ * Returns the cluster's CA certificate in PEM format. Certificates generated from the same key are
+ * interchangeable.
+ */
 export function authorityCertificate({ name, authority }: ClusterKey): string {
   const own = createPublicKey(authority);
   return certify({
@@ -54,8 +57,9 @@ export function authorityCertificate({ name, authority }: ClusterKey): string {
 }
 
 /**
- * A new certificate for a node, with a new private key. `names` are those that clients may reach it by, beside the ones on
- * its own machine. Sign with the last key of a keyring: while keys are exchanged, all clients know that one.
+ * Issues a node certificate with a new private key. `names` are the node's host names and addresses in
+ * addition to the local ones. Sign with the oldest key of the keyring, which all clients trust during a key
+ * rotation.
  */
 export function nodeCertificate(
   { name, authority }: ClusterKey,
@@ -82,7 +86,7 @@ export function nodeCertificate(
   return { cert, key: privateKey.export({ type: 'pkcs8', format: 'pem' }) as string, made_ms: now_ms };
 }
 
-/** Whether it is time for the next one: after a month, or if the clock was put back. */
+/** Whether the certificate needs renewal: after a month, or if the clock was set back. */
 export function isDue({ made_ms }: NodeCertificate, now_ms: number): boolean {
   return now_ms < made_ms || now_ms >= made_ms + RENEW_MS;
 }
@@ -92,16 +96,16 @@ interface Certificate {
   readonly issuer: Buffer;
   readonly subject: Buffer;
   readonly valid: Buffer;
-  /** Whose it is. */
+  /** The subject's public key. */
   readonly key: KeyObject;
-  /** Who says so. */
+  /** The issuer's private key. */
   readonly signer: KeyObject;
   readonly extensions: readonly Buffer[];
 }
 
 function certify({ serial, issuer, subject, valid, key, signer, extensions }: Certificate): string {
   const version = around(0, integer(Buffer.from([2])));
-  // Neither a sign nor a needless zero in front.
+  // The leading 1 keeps the serial number positive and minimally encoded.
   const number = integer(Buffer.concat([Buffer.from([1]), serial.subarray(0, 16)]));
   const owner = key.export({ type: 'spki', format: 'der' });
   const body = sequence(
@@ -125,7 +129,7 @@ function extension(name: string, value: Buffer, critical?: 'critical'): Buffer {
   return sequence(oid(name), ...(critical === undefined ? [] : [TRUE]), octets(value));
 }
 
-/** Any number that is the same for the same key (RFC 5280, 4.2.1.2). */
+/** A key identifier may be any value that is stable for the key (RFC 5280, 4.2.1.2). */
 function keyIdOf(key: KeyObject): Buffer {
   return createHash('sha256')
     .update(key.export({ type: 'spki', format: 'der' }))
@@ -133,7 +137,7 @@ function keyIdOf(key: KeyObject): Buffer {
     .subarray(0, 20);
 }
 
-/** A host's name or address, as a certificate writes them. */
+/** Encodes a host name or IP address as a subject alternative name. */
 function alternative(name: string): Buffer {
   return isIP(name) === 0 ? tagged(2, Buffer.from(name)) : tagged(7, addressBytes(name));
 }

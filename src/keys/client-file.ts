@@ -2,20 +2,20 @@ import { authorityCertificate } from './certificate.js';
 import type { Keyring } from './keyring.js';
 import { makeToken, type Holder } from './token.js';
 
-/** Each certificate in a text. */
+/** Matches each PEM certificate in a text. */
 export const CERTIFICATES = /^-----BEGIN CERTIFICATE-----$[^-]*^-----END CERTIFICATE-----$/gm;
 
-/** By what a client knows nodes that show a certificate of another authority than the cluster's. */
+/** How a client verifies nodes whose certificates come from a CA other than the cluster's. */
 export interface OtherAuthority {
-  /** The name that all nodes' certificates have in common. */
+  /** The server name that all nodes' certificates share. */
   readonly name: string;
-  /** The authority's certificates, as PEM; empty: those that the client's machine trusts anyway. */
+  /** The CA certificates in PEM format. If empty, the client uses the CAs that its machine trusts. */
   readonly certificates: string;
 }
 
 /**
- * All that a client needs, as the text of one file: its token, and the certificates by which it knows the nodes, those of
- * all keys. Behind the first line it is what TLS libraries call a CA file, and they take it as it is.
+ * Returns the text of a credentials file: the token, followed by the CA certificate of every key. TLS
+ * libraries accept the file unchanged as a CA file.
  */
 export function clientFile(keyring: Keyring, holder: Holder, other?: OtherAuthority): string {
   const known =
@@ -25,12 +25,12 @@ export function clientFile(keyring: Keyring, holder: Holder, other?: OtherAuthor
   return `token ${makeToken(keyring, holder)}\n${known}`;
 }
 
-/** The name in such a file by which nodes are known; undefined: the usual one. */
+/** Returns the server name in a credentials file; undefined for the default name. */
 export function nameIn(text: string): string | undefined {
   return /^name ([\w.-]+)\s*$/m.exec(text)?.[1];
 }
 
-/** Whether a host can be called so; what looks like numbers only is an address or a mistake. */
+/** Whether `text` is a valid host name. Digits and dots alone are an IP address or a mistake. */
 export function isHostName(text: string): boolean {
   return /^[a-z\d]([\w.-]{0,251}[a-z\d])?$/i.test(text) && !/^[\d.]+$/.test(text);
 }

@@ -11,17 +11,17 @@ import { around, bits, integer, octets, oid, sequence } from './der.js';
 import { KEY_MARK } from '../common/secrets.js';
 
 /**
- * What a cluster's key is good for. Each part is made of the key's secret by itself, so that none tells anything about the
- * others. All are `KeyObject`s: their bytes lie outside of the heap, and no log or snapshot of it shows them.
+ * The subkeys of a cluster key. Each is derived independently from the secret, so none reveals another. They
+ * are `KeyObject`s, whose bytes are stored outside the heap and appear in no log or heap snapshot.
  */
 export interface ClusterKey {
-  /** The beginning of the secret's hash. It may be shown to anybody. */
+  /** A prefix of the secret's hash. It is not confidential. */
   readonly name: string;
-  /** By which agents know each other. */
+  /** The pre-shared key with which agents authenticate each other. */
   readonly peers: KeyObject;
-  /** With which the cluster's authority signs certificates. */
+  /** The private key of the cluster's CA. */
   readonly authority: KeyObject;
-  /** With which the tokens of clients are signed. */
+  /** The key that signs client tokens. */
   readonly tokens: KeyObject;
 }
 
@@ -29,11 +29,11 @@ const SECRET_BYTES = 32;
 const NAME_LENGTH = 8;
 const LINE = new RegExp(`^${KEY_MARK}\\.([0-9a-f]{${NAME_LENGTH}})\\.([\\w-]{43})$`);
 
-/** The curve P-256, and the number of its points. */
+/** The curve P-256 and its order. */
 const CURVE = { name: 'prime256v1', oid: '1.2.840.10045.3.1.7' };
 const POINTS = 0xffffffff_00000000_ffffffff_ffffffff_bce6faad_a7179e84_f3b9cac2_fc632551n;
 
-/** A new key, as the line that holds it. */
+/** Generates a key and returns its line for a key file. */
 export function newKeyLine(): string {
   return lineOf(randomBytes(SECRET_BYTES));
 }
@@ -43,7 +43,7 @@ function lineOf(secret: Buffer): string {
   return `${KEY_MARK}.${name}.${secret.toString('base64url')}`;
 }
 
-/** The key in a line; undefined if the line was not copied to the letter. */
+/** Parses a key line; undefined if it is malformed or altered. */
 export function readKeyLine(line: string): ClusterKey | undefined {
   const [, name = '', written = ''] = LINE.exec(line) ?? [];
   const secret = Buffer.from(written, 'base64url');
@@ -53,13 +53,13 @@ export function readKeyLine(line: string): ClusterKey | undefined {
   return {
     name,
     peers: createSecretKey(part('peers', 32)),
-    // More bytes than the curve has, or some of its numbers would come up more often than others.
+    // More bytes than the curve's order needs, to avoid modulo bias.
     authority: privateKeyFrom(part('authority', 48)),
     tokens: createSecretKey(part('tokens', 32)),
   };
 }
 
-/** The private key on the curve that these bytes choose, always the same one (RFC 5915). */
+/** Derives a private key on the curve deterministically from `bytes` (RFC 5915). */
 function privateKeyFrom(bytes: Buffer): KeyObject {
   const number = (BigInt(`0x${bytes.toString('hex')}`) % (POINTS - 1n)) + 1n;
   const curve = createECDH(CURVE.name);

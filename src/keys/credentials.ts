@@ -8,31 +8,31 @@ import { readKeyText } from './key-file.js';
 import { KeyFileError, type Keyring } from './keyring.js';
 import { KEY_MARK, TOKEN_MARK } from '../common/secrets.js';
 
-/** The environment names a client file where a command doesn't. */
+/** The environment variable that names the credentials file if the command line does not. */
 export const CLIENT_VARIABLE = 'PAXOSD_CLIENT';
 
-/** The newest one only, whatever the environment allows. */
+/** Only TLS 1.3, regardless of the environment's defaults. */
 const TLS_VERSION = { minVersion: 'TLSv1.3', maxVersion: 'TLSv1.3' } as const;
 
 const TOKEN_LINE = new RegExp(`^token (${TOKEN_MARK}\\.[\\w.-]+)\\s*$`, 'm');
 const KEY_LINE = new RegExp(`^\\s*${KEY_MARK}\\.`, 'm');
 
 const WRONG_TIME: ReadonlySet<string> = new Set(['CERT_HAS_EXPIRED', 'CERT_NOT_YET_VALID']);
-/** What else is wrong with a certificate, by the beginnings of the platform's codes. */
+/** Prefixes of the other Node.js error codes for an invalid certificate. */
 const WRONG_CERTIFICATE = /^(CERT_|DEPTH_ZERO_|ERR_TLS_CERT_|SELF_SIGNED_|UNABLE_TO_)/;
 
-/** The contents of a client file (`clientFile`), ready to be used: the client's token, and what it knows the nodes by. */
+/** A parsed credentials file (`credentialsFile`): the client's token and the CAs that it trusts. */
 export class Credentials {
-  /** To stand in the first message of each connection, and nowhere else. */
+  /** Must be sent only in the first message of each connection. */
   readonly token: string;
   readonly #path: string;
-  /** By which name nodes prove themselves, if their certificates are of another authority. */
+  /** The server name to verify, if the nodes' certificates come from a custom CA. */
   readonly #name: string | undefined;
   readonly #context: SecureContext;
-  /** What nodes have given, by their addresses: who comes back with it has less to compute. */
+  /** TLS session tickets by node address. Resuming a session saves computation. */
   readonly #tickets = new Map<string, Buffer>();
 
-  /** Throws a KeyFileError if the text is of no use. */
+  /** Throws a KeyFileError if the text is invalid. */
   constructor(text: string, path: string) {
     if (KEY_LINE.test(text))
       throw new KeyFileError(
@@ -48,7 +48,7 @@ export class Credentials {
     this.token = token;
     this.#path = path;
     try {
-      // The platform passes over what it can't read.
+      // `createSecureContext` silently ignores invalid certificates, so parse them first.
       for (const certificate of ca ?? []) new X509Certificate(certificate);
       this.#context = createSecureContext({ ca: ca ?? trustedHere(), ...TLS_VERSION });
     } catch (error) {
@@ -59,8 +59,8 @@ export class Credentials {
   }
 
   /**
-   * Connects to a node over TLS 1.3. `secureConnect` tells that it has proved to be of the cluster; what is written before that
-   * waits.
+   * Connects to a node over TLS 1.3. `secureConnect` signals that the node is verified; earlier writes are
+   * buffered until then.
    */
   connect(options: ConnectionOptions): Socket {
     const place = `${options.host} ${options.port}`;
@@ -70,7 +70,7 @@ export class Credentials {
       ...(session && { session }),
       secureContext: this.#context,
       servername: this.#name ?? COMMON_NAME,
-      // Whatever the environment says.
+      // Overrides NODE_TLS_REJECT_UNAUTHORIZED.
       rejectUnauthorized: true,
     });
     socket.on('session', (ticket: Buffer) => this.#tickets.set(place, ticket));
@@ -79,7 +79,7 @@ export class Credentials {
     return socket.once('secureConnect', () => socket.uncork());
   }
 
-  /** Why a connection has failed, and what to do; undefined if that has nothing to do with keys. */
+  /** Returns the cause of a connection failure and its remedy; undefined if it is unrelated to TLS. */
   explain(error: Error & { readonly code?: unknown }): string | undefined {
     const code = typeof error.code === 'string' ? error.code : '';
     if (WRONG_TIME.has(code))
@@ -91,7 +91,7 @@ export class Credentials {
       );
     if (WRONG_CERTIFICATE.test(code))
       return `its certificate doesn't fit ${this.#path}: that file is of another cluster, or of a key that was exchanged`;
-    // A node without a key answers in plain text, or not at all.
+    // A node without a key replies in plaintext or not at all.
     if (code.startsWith('ERR_SSL_') || error.message.includes('before secure TLS connection'))
       return "it doesn't speak TLS: the node has no key, and wants no client file; or it is no node";
     return undefined;
@@ -99,7 +99,8 @@ export class Credentials {
 }
 
 /**
- * Reads the client file that a command names, or else the environment; undefined if neither does. Rejects with a KeyFileError.
+ * Reads the credentials file named by `path` or by the environment; undefined if neither names one. Rejects
+ * with a KeyFileError.
  */
 export async function readCredentials(
   path: string | undefined,
@@ -109,7 +110,7 @@ export async function readCredentials(
   return named === '' ? undefined : new Credentials(await readKeyText(named), named);
 }
 
-/** What somebody shows who has the key of the cluster itself, to ask. */
+/** Returns read-only credentials for a process that has the cluster key itself. */
 export function ownCredentials(keyring: Keyring): Credentials {
   return new Credentials(clientFile(keyring, { name: 'key', role: 'read', ends_s: 0 }), 'the key');
 }

@@ -1,29 +1,27 @@
-/** What is watched, and who hears of it. */
 export interface FileWatchOptions {
-  /** What is in force now. */
+  /** The content that is currently in effect. */
   readonly text: string;
-  /** Gives the text that is there; rejects if it can't be had. */
+  /** Reads the current content; rejects on failure. */
   readonly read: () => Promise<string>;
-  /** Puts another text in force; throws if it is no good, and then all stays as it was. */
+  /** Applies new content. Throws if it is invalid, and the previous content then stays in effect. */
   readonly take: (text: string) => void;
-  /** A text is no good or can't be had; told once, until that changes. */
+  /** Reports invalid or unreadable content, once per distinct error. */
   readonly onRefused: (error: Error) => void;
-  /** Has `look` called again and again, and gives back what ends that. */
+  /** Calls `poll` periodically and returns a function that stops it. */
   readonly every: (look: () => void) => () => void;
 }
 
-/** How often files are looked at. */
 const LOOK_MS = 10_000;
 
-/** The usual timer of a watch. It keeps no process running. */
+/** The default polling timer. It does not keep the process alive. */
 export function everyTenSeconds(look: () => void): () => void {
   const timer = setInterval(look, LOOK_MS).unref();
   return () => clearInterval(timer);
 }
 
 /**
- * Takes over what was written to files, without a signal or a restart. The text itself is compared: files that are copied,
- * linked or mounted anew have times that say nothing. Gives back what ends it.
+ * Reloads files when they change, without a signal or restart, and returns a function that stops watching. It
+ * compares content, because modification times are unreliable for files that are copied, linked or remounted.
  */
 export function watchFiles({ text, read, take, onRefused, every }: FileWatchOptions): () => void {
   let inForce = text;

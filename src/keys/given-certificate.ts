@@ -7,21 +7,21 @@ import { readKeyText } from './key-file.js';
 import { CERTIFICATES } from './client-file.js';
 import { KeyFileError } from './keyring.js';
 
-/** PEM files: a certificate with those that it follows from, and its private key. */
+/** Paths of two PEM files: a certificate chain and its private key. */
 export interface CertificateFiles {
   readonly cert: string;
   readonly key: string;
 }
 
-/** Whoever gave the certificate needs time to give another one. */
+/** Warn this long before expiry, so that the operator has time to renew the certificate. */
 const ENDING_MS = 14 * 24 * 3_600_000;
 
-/** A certificate that a node was given, of an authority that clients may know anyway. */
+/** A certificate supplied by the operator, typically from a CA that clients already trust. */
 export class GivenCertificate {
   readonly context: SecureContext;
   readonly #certificate: X509Certificate;
 
-  /** Takes the texts of both files in one. Throws a KeyFileError if they are of no use. */
+  /** `pem` is the concatenated content of both files. Throws a KeyFileError if it is invalid. */
   constructor(pem: string, { cert, key }: CertificateFiles) {
     try {
       this.#certificate = new X509Certificate(pem);
@@ -49,21 +49,21 @@ export class GivenCertificate {
     }
   }
 
-  /** Whether it speaks for this name or address. */
+  /** Whether the certificate is valid for this host name or IP address. */
   isFor(place: string): boolean {
-    // An address that counts on one network only names it, and no certificate does.
+    // Strip the zone of a link-local address, which certificates never contain.
     const [host = ''] = place.split('%', 1);
     const found = isIP(host) === 0 ? this.#certificate.checkHost(host) : this.#certificate.checkIP(host);
     return found !== undefined;
   }
 
-  /** When it ends, in milliseconds since 1970. */
+  /** The expiry time in milliseconds since 1970. */
   get ends_ms(): number {
     return Date.parse(this.#certificate.validTo);
   }
 }
 
-/** Whether the private key in these texts is that of another certificate than the first. */
+/** Whether the private key in `pem` belongs to a certificate other than the first. */
 function isOfLater(pem: string): boolean {
   const [key = ''] = /^-----BEGIN ([A-Z ]*PRIVATE KEY)-----$[^-]*^-----END \1-----$/m.exec(pem) ?? [];
   const later = (pem.match(CERTIFICATES) ?? []).slice(1);
@@ -77,21 +77,24 @@ function isOfLater(pem: string): boolean {
 
 export interface CertificateWatchOptions extends Pick<FileWatchOptions, 'every' | 'onRefused'> {
   readonly onTaken: () => void;
-  /** It has ended, or will within two weeks; told once. It is shown all the same: whether it counts is up to clients. */
+  /**
+   * Called once if the certificate has expired or expires within two weeks. It stays in use, because clients
+   * decide whether to accept it.
+   */
   readonly onEnding: (text: string) => void;
   readonly now_ms: () => number;
 }
 
-/** A certificate that follows its files. */
+/** A certificate that is reloaded when its files change. */
 export interface CertificateWatch {
-  /** What is in force. */
+  /** The certificate currently in effect. */
   readonly certificate: GivenCertificate;
   readonly end: () => void;
 }
 
 /**
- * Reads a certificate, and then takes over what changes in its files. Rejects with a KeyFileError if they are no good at first;
- * later that is told, and the last good pair stays in force.
+ * Loads a certificate and reloads it when its files change. Rejects with a KeyFileError if the initial files
+ * are invalid. Later errors are reported, and the last valid pair stays in effect.
  */
 export async function watchCertificate(
   files: CertificateFiles,
@@ -135,14 +138,14 @@ export async function watchCertificate(
   };
 }
 
-/** The certificates in a PEM file, and nothing else of it. Rejects with a KeyFileError. */
+/** Returns only the certificates in a PEM file. Rejects with a KeyFileError. */
 export async function readCertificates(path: string): Promise<string> {
   const found = (await readPublic(path)).match(CERTIFICATES) ?? [];
   try {
     for (const certificate of found) new X509Certificate(certificate);
     if (found.length > 0) return `${found.join('\n')}\n`;
   } catch {
-    // Told below.
+    // Reported below.
   }
   throw new KeyFileError(`${path} holds no certificate that can be read: a PEM file is wanted`);
 }

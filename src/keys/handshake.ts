@@ -4,28 +4,32 @@ import { connect, createServer, type SecureContextOptions, type TLSSocket } from
 import type { ClusterKey } from './cluster-key.js';
 import { Seal, SEAL_MATERIAL_BYTES, SEALED } from './seal.js';
 
-/** Who calls whom, and what for, all without spaces. Members are named by their ids, or whatever is as short. */
+/**
+ * The initiator, receiver and purpose of a connection. None may contain spaces. Members are named by their
+ * ids or similarly short names.
+ */
 export interface Call {
   readonly from: string;
   readonly to: string;
   readonly purpose: string;
 }
 
-/** Another agent that has proved to hold the cluster's key. */
+/** A peer that has proved that it holds the cluster key. */
 export interface ProvenAgent {
   readonly call: Call;
   /**
-   * For `PeerSeals`, at once. Whoever has called says that the other side has it (`isShared`) as soon as anything has come
-   * over `socket`.
+   * Add it to `PeerSeals` immediately. The initiator sets `isShared` as soon as any data arrives on `socket`.
    */
   readonly seal: Seal;
-  /** To go on with, or to be ended. Its errors are listened to; `close` tells the end. */
+  /** The caller uses or closes it. It already has an error listener; `close` signals its end. */
   readonly socket: TLSSocket;
 }
 
 /**
- * Why there is no proof. `unknown`: the other side has no key of this name, or knows neither caller nor called; another key
- * of the ring may do. `failed`: it has another key under this name, is no agent, is too slow, or is gone.
+ * A failed handshake.
+ * - `unknown`: the other side has no key of this name, or does not recognize the initiator or receiver.
+ *   Another key of the keyring may succeed.
+ * - `failed`: it has a different key under this name, is not an agent, timed out or disconnected.
  */
 export class HandshakeError extends Error {
   override readonly name = 'HandshakeError';
@@ -40,7 +44,7 @@ export class HandshakeError extends Error {
 }
 
 export interface SecureCall extends Call {
-  /** The first of the keyring; after `unknown` the next one, over a new connection. */
+  /** The first key of the keyring. After `unknown`, retry with the next key on a new connection. */
   readonly key: ClusterKey;
 }
 
@@ -50,23 +54,24 @@ export interface CallOptions extends SecureCall {
 
 export interface AnswerOptions {
   readonly keys: readonly ClusterKey[];
-  /** Whether a peer of this name is at the other end of the connection. */
+  /** Whether the other end of the connection is the peer with this name. */
   readonly isPeer: (name: string) => boolean;
-  /** Whether this agent has that name. Without it agents could be shown their own handshakes. */
+  /** Whether this agent has this name. The check prevents reflection of the agent's own handshakes. */
   readonly isSelf: (name: string) => boolean;
   readonly timeout_ms?: number;
 }
 
 const HANDSHAKE_TIMEOUT_MS = 5_000;
 
-/** What the system's library takes. */
+/** OpenSSL's limit for a PSK identity. */
 const MAX_IDENTITY_BYTES = 255;
 const IDENTITY = /^paxosd1 ([0-9a-f]{8}) (\S+) (\S+) (\S+)$/;
 
 /**
- * TLS 1.3, known by a key that both have and fresh for each connection. No certificate is shown, asked for or believed: `ca`
- * names nobody. The one suite is that for which such keys are made; with others the library passes the key over. What the
- * environment can change is said here or in each call: companies turn off the checks of certificates for all of Node.
+ * TLS 1.3 with a pre-shared key and ephemeral session keys. `ca` is empty because no certificate is
+ * presented, requested or trusted. The cipher suite must be the one that external PSKs are bound to; with any
+ * other, OpenSSL ignores the key. Every setting that the environment could override is set here or per call,
+ * because some deployments disable certificate checks for all of Node.js.
  */
 const OPTIONS: SecureContextOptions = {
   minVersion: 'TLSv1.3',
@@ -76,9 +81,9 @@ const OPTIONS: SecureContextOptions = {
 };
 
 /**
- * Begins to prove this agent to the one at the other end of a connection, which may not be made yet. What comes of it is like any
- * socket, and ready with `secureConnect`: whoever is at its other end has proved to be `to`, as only that agent lets itself be
- * called so. Whether an error means that the other side doesn't know the key is told by `isKeyUnknown`.
+ * Starts the handshake as initiator on `socket`, which may still be connecting. `secureConnect` on the
+ * returned socket means that the other end is `to`, because only that agent accepts the name. Use
+ * `isKeyUnknown` to classify an error.
  */
 export function callSecurely(socket: Socket, { key, from, to, purpose }: SecureCall): TLSSocket {
   const identity = ['paxosd1', key.name, from, to, purpose].join(' ');
@@ -90,16 +95,16 @@ export function callSecurely(socket: Socket, { key, from, to, purpose }: SecureC
     ...OPTIONS,
     socket,
     pskCallback: () => ({ identity, psk: key.peers.export() }),
-    // Only asked if a certificate was shown, and then it isn't an agent that has the key.
+    // Called only if the server presented a certificate, which an agent with the key never does.
     checkServerIdentity: () => new Error('it shows a certificate, and no agent has one'),
-    // With NODE_TLS_REJECT_UNAUTHORIZED=0 the platform would go on all the same.
+    // Otherwise NODE_TLS_REJECT_UNAUTHORIZED=0 would make Node.js ignore that error.
     rejectUnauthorized: true,
   });
 }
 
 /**
- * Proves this agent to the one at the other end of a connection, and has it prove itself. Whoever answers is taken for
- * `to`, as only that agent lets itself be called so. Rejects with a HandshakeError, and the connection is gone then.
+ * Performs mutual authentication as initiator. The other end is `to`, because only that agent accepts the
+ * name. On failure it destroys the connection and rejects with a HandshakeError.
  */
 export function callAgent(socket: Socket, options: CallOptions): Promise<ProvenAgent> {
   const { key, from, to, purpose, timeout_ms = HANDSHAKE_TIMEOUT_MS } = options;
@@ -121,21 +126,21 @@ export function callAgent(socket: Socket, options: CallOptions): Promise<ProvenA
 }
 
 /**
- * Has an agent prove itself that has called, on a connection whose first byte (`SEALED`) was taken. No caller gets
- * through without a key, as there is no certificate to show it. Rejects with a HandshakeError, and the connection is
- * gone then.
+ * Authenticates the initiator of a connection whose first byte (`SEALED`) has been consumed. The server has
+ * no certificate, so no handshake can succeed without a key. On failure it destroys the connection and
+ * rejects with a HandshakeError.
  */
 export function answerAgent(socket: Socket, options: AnswerOptions): Promise<ProvenAgent> {
   const { keys, isPeer, isSelf, timeout_ms = HANDSHAKE_TIMEOUT_MS } = options;
   let known: { readonly call: Call; readonly key: ClusterKey } | undefined;
   return new Promise((resolve, reject) => {
     socket.on('error', () => undefined);
-    // Whoever leaves in the middle of a handshake would not be missed otherwise.
+    // Otherwise a disconnect during the handshake would go unnoticed.
     socket.allowHalfOpen = false;
     const server = createServer({
       ...OPTIONS,
       handshakeTimeout: timeout_ms,
-      // Whoever has had a key would come back with a ticket when the key is gone.
+      // A session ticket would let a peer reconnect after its key has been removed.
       secureOptions: constants.SSL_OP_NO_TICKET,
       pskCallback: (_, identity) => {
         const [, key_name, from = '', to = '', purpose = ''] = IDENTITY.exec(identity) ?? [];
@@ -168,10 +173,10 @@ function proven(socket: TLSSocket, call: Call, key: ClusterKey, hasCalled: boole
   return { call, seal: new Seal(material, hasCalled, key.name), socket };
 }
 
-/** What the other side says to whom it knows no key, or isn't willing to be known by. */
+/** The TLS alert that a receiver sends for an unknown key or identity. */
 const NO_KEY = /ALERT_HANDSHAKE_FAILURE$/;
 
-/** Whether the other side said so. */
+/** Whether the other side rejected the key or identity as unknown. */
 export function isKeyUnknown(error: Error): boolean {
   return NO_KEY.test(codeOf(error));
 }

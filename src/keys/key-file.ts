@@ -13,28 +13,28 @@ import {
 } from './keyring.js';
 import { holdsSecret } from '../common/secrets.js';
 
-/** Thousands of revoked names fit; a file that was named by mistake isn't read to its end. */
+/** Enough for thousands of revoked names. It also avoids reading a large file that was named by mistake. */
 const MAX_FILE_BYTES = 64 * 1024;
 
-/** For its owner only. */
+/** Readable and writable by the owner only. */
 const NEW_FILE_MODE = 0o600;
 
-/** The rights of those who are neither a file's owner nor of its group. */
+/** The permission bits for users other than the owner and group. */
 const OTHERS = 0o007;
 
-/** A change takes some milliseconds; dozens may wait for each other. */
+/** Retries for the lock file. A change takes a few milliseconds, and dozens may be queued. */
 const TRY_MS = 20;
 const MAX_TRIES = 250;
 
-/** Reads a key file, and checks it. Like all functions here it rejects with a KeyFileError. */
+/** Reads and validates a key file. Like all functions in this module, it rejects with a KeyFileError. */
 export async function readKeyring(path: string): Promise<Keyring> {
   return parseKeyring(await readKeyText(path), path);
 }
 
-/** The text of a file that holds secrets. Refuses one that every user of the machine may open. */
+/** Reads a file that contains secrets. Rejects a file that is accessible to all users. */
 export async function readKeyText(path: string): Promise<string> {
   refuseSecret(path);
-  // Not waiting: something else than a file may stand there, such as a pipe into which nobody writes.
+  // O_NONBLOCK, because the path may be a FIFO without a writer.
   const file = await open(path, constants.O_RDONLY | constants.O_NONBLOCK).catch((error: unknown) => {
     throw unusable(path, 'read', error);
   });
@@ -53,7 +53,7 @@ export async function readKeyText(path: string): Promise<string> {
   }
 }
 
-/** Makes a file with a new key. Never writes over one that is there. */
+/** Creates a file with a new key. Never overwrites an existing file. */
 export async function makeKeyFile(path: string): Promise<Keyring> {
   refuseSecret(path);
   const file = await open(path, 'wx', NEW_FILE_MODE).catch((error: unknown) => {
@@ -75,7 +75,7 @@ export async function makeKeyFile(path: string): Promise<Keyring> {
   return parseKeyring(text, path);
 }
 
-/** Puts a new key in front of the one that is there. Both count until `finishRotation`. */
+/** Adds a new key before the current one. Both are valid until `finishRotation`. */
 export function beginRotation(path: string): Promise<Keyring> {
   return change(path, (text, { keys }) => {
     if (keys.length === 1) return withNewKey(text);
@@ -85,7 +85,7 @@ export function beginRotation(path: string): Promise<Keyring> {
   });
 }
 
-/** Takes out all keys but the newest. */
+/** Removes all keys except the newest. */
 export function finishRotation(path: string): Promise<Keyring> {
   return change(path, (text, { keys }) => {
     if (keys.length > 1) return withNewestKey(text);
@@ -93,7 +93,7 @@ export function finishRotation(path: string): Promise<Keyring> {
   });
 }
 
-/** Nothing that was made for a client of this name counts any more. Said again, it changes nothing. */
+/** Revokes all tokens issued to the client `name`. Idempotent. */
 export function revoke(path: string, name: string): Promise<Keyring> {
   return change(path, (text, { revoked }) => {
     if (!isName(name)) throw new KeyFileError('a client is called by up to 64 letters, digits, "-" and "_"');
@@ -101,7 +101,7 @@ export function revoke(path: string, name: string): Promise<Keyring> {
   });
 }
 
-/** Gives the file the text that `edit` makes of the one that is there; throws what `edit` does. */
+/** Replaces the file's content with the result of `edit`, and propagates its errors. */
 async function change(path: string, edit: (text: string, keyring: Keyring) => string): Promise<Keyring> {
   const look = async (): Promise<{ text: string; keyring: Keyring; edited: string }> => {
     const text = await readKeyText(path);
@@ -110,7 +110,7 @@ async function change(path: string, edit: (text: string, keyring: Keyring) => st
   };
   const { text, keyring, edited } = await look();
   if (edited === text) return keyring;
-  // Of two who change it at once, the later one would take back what the other was told is done.
+  // Lock the file, or the later of two concurrent changes would undo one that was reported as complete.
   const mark = `${await realpath(path)}.lock`;
   await makeAlone(mark, path);
   try {
@@ -120,7 +120,7 @@ async function change(path: string, edit: (text: string, keyring: Keyring) => st
   }
 }
 
-/** Makes a file that nobody else has made, and waits for those who have. */
+/** Creates the lock file exclusively, and waits while another process holds it. */
 async function makeAlone(mark: string, path: string): Promise<void> {
   for (let tries = 1; ; tries++) {
     try {
@@ -135,10 +135,10 @@ async function makeAlone(mark: string, path: string): Promise<void> {
   }
 }
 
-/** The file is whole at any time, and keeps its owner and its rights. */
+/** Replaces the file atomically, preserving its owner and permissions. */
 async function replace(path: string, text: string): Promise<Keyring> {
   const keyring = parseKeyring(text, path);
-  // The package would take a part for all of it where the disk is full, so the text is written here.
+  // write-file-atomic treats a short write on a full disk as success, so the text is written here.
   const tmpfileCreated = (temporary: string): void => writeFileSync(temporary, text);
   await writeFileAtomic(path, '', { tmpfileCreated }).catch((error: unknown) => {
     throw unusable(path, 'written', error);

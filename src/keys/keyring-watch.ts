@@ -6,16 +6,16 @@ export interface KeyringWatchOptions extends Pick<FileWatchOptions, 'every' | 'o
   readonly onTaken: (keyring: Keyring) => void;
 }
 
-/** A keyring that follows its file. */
+/** A keyring that is reloaded when its file changes. */
 export interface KeyringWatch {
-  /** What is in force. */
+  /** The keyring currently in effect. */
   readonly keyring: Keyring;
   readonly end: () => void;
 }
 
 /**
- * Reads a key file, and then takes over what changes in it. Rejects with a KeyFileError if it is no good at first; later
- * that is told, and the last good content stays in force.
+ * Loads a key file and reloads it when it changes. Rejects with a KeyFileError if the initial file is
+ * invalid. Later errors are reported, and the last valid content stays in effect.
  */
 export async function watchKeyring(path: string, options: KeyringWatchOptions): Promise<KeyringWatch> {
   const { onTaken, ...watching } = options;
@@ -24,7 +24,7 @@ export async function watchKeyring(path: string, options: KeyringWatchOptions): 
   const take = (changed: string): void => {
     const next = parseKeyring(changed, path);
     const [newest] = keyring.keys;
-    // By that the others know this node. They may have no other one yet.
+    // Peers authenticate this node with that key and may not have another one yet.
     if (!next.keys.some(({ name }) => name === newest.name))
       throw new KeyFileError(
         `${path} lacks the key ${newest.name}, which is in force, and stays so. If the file is right, start the node again`,

@@ -1,26 +1,29 @@
 import { newKeyLine, readKeyLine, type ClusterKey } from './cluster-key.js';
 import { KEY_MARK } from '../common/secrets.js';
 
-/** A key file that can't be used; the message says what, where, and what to do, and never what is in the file. */
+/**
+ * An unusable key or credentials file. The message gives the path, cause and remedy, and never the file's
+ * content.
+ */
 export class KeyFileError extends Error {
   override readonly name = 'KeyFileError';
 }
 
-/** What a key file says. */
+/** The content of a key file. */
 export interface Keyring {
-  /** The newest first. While one is exchanged for another there are two, and both count. */
+  /** Newest first. During a rotation there are two keys, and both are valid. */
   readonly keys: readonly [ClusterKey, ...ClusterKey[]];
-  /** Names whose tokens don't count any more. */
+  /** Client names whose tokens are revoked. */
   readonly revoked: ReadonlySet<string>;
 }
 
-/** Whether a client can be called so. */
+/** Whether `text` is a valid client name. */
 export function isName(text: string): boolean {
   return /^[\w-]{1,64}$/.test(text);
 }
 
 /**
- * Reads the text of a key file: a line for each key, one for each revoked name, and comments behind `#`. Throws a
+ * Parses a key file: one line per key, one per revoked name, and comment lines that start with `#`. Throws a
  * KeyFileError.
  */
 export function parseKeyring(text: string, path: string): Keyring {
@@ -45,17 +48,17 @@ export function parseKeyring(text: string, path: string): Keyring {
   return { keys: [newest, ...older], revoked };
 }
 
-/** The text of a key file with a new key in front. */
+/** Prepends a new key to the text of a key file. */
 export function withNewKey(text: string): string {
   return `${newKeyLine()}\n${text}`;
 }
 
-/** The text of a key file in which a name is revoked, too. */
+/** Appends a revocation to the text of a key file. */
 export function withRevoked(text: string, name: string): string {
   return `${text.replace(/\n*$/, '\n')}revoked ${name}\n`;
 }
 
-/** The text of a key file with the newest of its keys only. */
+/** Removes all keys except the newest from the text of a key file. */
 export function withNewestKey(text: string): string {
   const lines = linesOf(text);
   const newest = lines.findIndex(isKeyLine);

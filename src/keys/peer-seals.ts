@@ -1,38 +1,41 @@
 import { sealNameOf, type Seal, type SealRefusal } from './seal.js';
 
-/** How long a seal opens what was still on its way when the peer went over to another one. */
+/** How long a replaced seal still decrypts delayed datagrams. */
 const LATE_MS = 60_000;
 
-/** After so long an agent agrees on a new seal with a peer. */
+/** The age at which a seal is renegotiated. */
 const RENEW_MS = 3_600_000;
 
-/** More are never in use: one for each time that either side has begun anew within a minute. */
+/** Upper bound on the seals in use: one for each restart of either side within a minute. */
 const MAX_SEALS = 8;
 
 interface Used {
   readonly seal: Seal;
   readonly since_ms: number;
-  /** When it was last the newest, or last opened anything. */
+  /** When the seal was last the newest, or last decrypted a datagram. */
   used_ms: number;
-  /** Whether who has it was found at the peer's address: others with the cluster's key may take themselves for this peer. */
+  /**
+   * Whether the seal's other holder was seen at the peer's address. Another process with the cluster key may
+   * claim the same identity.
+   */
   isPlaced: boolean;
 }
 
 /**
- * The seals that an agent shares with one peer. There may be several: both call each other when they start, and each may
- * begin anew at any time. What is sent is sealed with the newest that the peer has; what comes may have any, until the peer
- * hasn't used it for a minute. The clock is handed in, in milliseconds, and must not go back.
+ * The seals that an agent shares with one peer. There may be several, because both sides initiate a handshake
+ * at startup and either may restart. Outgoing datagrams use the newest seal that the peer has. Incoming
+ * datagrams may use any seal until it has been unused for a minute. `now_ms` must be monotonic.
  */
 export class PeerSeals {
-  /** The newest first. */
+  /** Newest first. */
   #seals: Used[] = [];
 
-  /** To be called as soon as the handshake is over: the peer may use the seal at once. */
+  /** Must be called as soon as the handshake completes, because the peer may use the seal immediately. */
   add(seal: Seal, now_ms: number): void {
     this.#seals = this.#seals.filter((used) => !this.#isOver(used, now_ms));
     const [previous] = this.#seals;
     if (previous !== undefined) previous.used_ms = now_ms;
-    // What this side has called for was called for at the peer's address.
+    // If this side initiated the handshake, it connected to the peer's address.
     const isPlaced = !seal.isShared;
     this.#seals = [{ seal, since_ms: now_ms, used_ms: now_ms, isPlaced }, ...this.#seals];
     if (this.#seals.length <= MAX_SEALS) return;
@@ -40,12 +43,14 @@ export class PeerSeals {
     this.#seals = this.#seals.filter((used) => used !== last);
   }
 
-  /** A datagram in parts, as sockets take it; undefined as long as there is no seal that the peer has. */
+  /** Encrypts a datagram into a list of buffers for `send`; undefined until the peer shares a seal. */
   seal(text: Uint8Array): Buffer[] | undefined {
     return this.#current?.seal.seal(text);
   }
 
-  /** The text of a datagram, or why it is dropped. `isPlaced`: it came from the peer's address. */
+  /**
+   * Decrypts a datagram, or returns the reason to drop it. `isFromPeerAddress` refers to its source address.
+   */
   open(datagram: Buffer, now_ms: number, isPlaced = true): Buffer | SealRefusal {
     const name = sealNameOf(datagram);
     if (name === undefined) return 'unsealed';
@@ -58,23 +63,26 @@ export class PeerSeals {
     return text;
   }
 
-  /** By which key the peer was known when they agreed on the one that seals now; undefined: there is none. */
+  /** The cluster key with which the current seal was negotiated; undefined if there is no seal. */
   get key_name(): string | undefined {
     return this.#current?.seal.key_name;
   }
 
-  /** Whether it is time for a new one. One of the two peers is to see to that; until it comes the old one stays. */
+  /**
+   * Whether the seal needs renewal. One of the two peers initiates it, and the old seal stays in use until
+   * then.
+   */
   isDue(now_ms: number): boolean {
     const current = this.#current;
     return current === undefined || now_ms - current.since_ms >= RENEW_MS;
   }
 
-  /** Forgets seals that were agreed by keys which the cluster has given up. */
+  /** Discards seals that were negotiated with keys other than `key_names`. */
   keepOnly(key_names: readonly string[]): void {
     this.#seals = this.#seals.filter(({ seal }) => key_names.includes(seal.key_name));
   }
 
-  /** The newest that the peer has, too. */
+  /** The newest seal that the peer also has. */
   get #current(): Used | undefined {
     return (
       this.#seals.find(({ seal, isPlaced }) => isPlaced && seal.isShared) ??

@@ -1,8 +1,8 @@
 import { MessageType, type Message } from '../core/types/message.js';
 
 /**
- * What the holder of a token may do. `read`: ask, and follow the log. `write`: that, and send requests. `app`: read, and be
- * the application. `operate`: everything.
+ * The roles of a token (spec.md, "Tokens"). `read` may query and stream the log, `write` may also send
+ * requests, `app` may read and act as the application, and `operate` may do everything.
  */
 export const ROLES = ['read', 'write', 'app', 'operate'] as const;
 export type Role = (typeof ROLES)[number];
@@ -14,25 +14,25 @@ const HOLDS: Readonly<Record<Role, readonly Role[]>> = {
   operate: ROLES,
 };
 
-/** Whether whoever has one role may do what needs the other. */
+/** Whether `role` includes the permissions of `needed`. */
 export function holds(role: Role | undefined, needed: Role): boolean {
   return role !== undefined && HOLDS[role].includes(needed);
 }
 
-/** Questions about the members that change nothing. All else that is said of them changes them. */
+/** The read-only administrative commands. All others make changes. */
 const MEMBER_QUESTIONS: ReadonlySet<string | undefined> = new Set(['list', 'log', 'join', 'report']);
 
 /**
- * The role that a message needs; undefined if it says nothing by itself. A ClientApp is for all who read; to be the
- * application thereafter needs `app`. A read that comes on a connection without a session is answered off the log or not
- * at all, and a client that can only read never gets a session: so no `read` of such a client can become an entry.
+ * Returns the role that a message requires; undefined if it requires none. ClientApp requires only `read`,
+ * while responding as the application requires `app`. A read-only client never gets a session, and a read
+ * without a session is never logged, so such a client cannot create an entry.
  */
 export function roleFor(message: Message): Role | undefined {
   switch (message.type) {
     case MessageType.Empty:
       return undefined;
     case MessageType.ClientRequest:
-      // Only a query is about the members; anything else may become an entry.
+      // Only a query is an administrative command. Any other request may become an entry.
       if (message.members !== undefined && message.request.noset)
         return MEMBER_QUESTIONS.has(message.members.split(' ')[0]) ? 'read' : 'operate';
       return message.request.noset || message.read === true ? 'read' : 'write';
@@ -44,7 +44,7 @@ export function roleFor(message: Message): Role | undefined {
       return 'app';
     case MessageType.Done:
       return 'operate';
-    // Nobody says these to a node, but its peers on ways of their own.
+    // Clients never send these to a node, and peers use separate transports.
     case MessageType.Prepare:
     case MessageType.Promise:
     case MessageType.Nack:

@@ -8,44 +8,50 @@ import {
 } from 'node:crypto';
 import { ReplayWindow } from './replay-window.js';
 
-/** What a sealed datagram begins with, and a connection between agents, too. No JSON text does. */
+/** The first byte of a sealed datagram and of a connection between agents. No JSON text starts with it. */
 export const SEALED = 0x01;
 
-/** The first byte, 3 of the seal's name, and 8 of a counter: together what AES-GCM must never see twice with one key. */
+/**
+ * The header: `SEALED`, the 3-byte seal name and an 8-byte counter. It is the AES-GCM nonce and must never
+ * repeat for a key.
+ */
 const HEAD_BYTES = 12;
 const TAG_BYTES = 16;
 const NAME_BYTES = 3;
 const KEY_BYTES = 32;
-/** What this side counts up to, in six of the eight bytes. */
+/** The sender uses six of the eight counter bytes. */
 const MAX_COUNTER = 2 ** 48 - 1;
 const CIPHER = 'aes-256-gcm';
 const OPTIONS = { authTagLength: TAG_BYTES };
 
-/** By how much a sealed datagram is longer than its text. */
+/** The overhead of a sealed datagram. */
 export const SEAL_BYTES = HEAD_BYTES + TAG_BYTES;
 
-/** How many bytes two agents have to agree on for a seal. */
+/** The keying material that two agents export for a seal. */
 export const SEAL_MATERIAL_BYTES = NAME_BYTES + 2 * KEY_BYTES;
 
 /**
- * Why a datagram is dropped. `unsealed`: it came as plain text. `unknown-seal`: its sender or this agent has begun anew, and
- * they need another seal. `forged`: somebody changed or made it. `repeated`: it has come before, or far too late.
+ * The reason for dropping a datagram.
+ * - `unsealed`: it is plaintext.
+ * - `unknown-seal`: the sender or this agent has restarted, and they need a new seal.
+ * - `forged`: authentication failed.
+ * - `repeated`: it is a replay or is outside the replay window.
  */
 export type SealRefusal = 'unsealed' | 'unknown-seal' | 'forged' | 'repeated';
 
 /**
- * What two agents have agreed on to seal datagrams to each other: a key for each direction, with its counter. Only a
- * handshake makes one, and it never leaves the process, so that no key ever sees a counter twice.
+ * The datagram encryption state shared by two agents: one key and counter per direction. A seal is created
+ * only by a handshake and never leaves the process, so no counter is reused with a key.
  *
- * Half of the work, and more in a process that has slept, is to set up a cipher. So the next ones are made while nobody
- * waits: for the next datagram that leaves, and for the next one to come.
+ * Cipher setup is half of the cost, and more after an idle period. The ciphers for the next outgoing and
+ * incoming datagram are therefore prepared in advance.
  */
 export class Seal {
-  /** How datagrams name it. */
+  /** The seal's identifier in datagram headers. */
   readonly name: number;
-  /** The cluster key by which the peer was known. */
+  /** The cluster key with which the peer was authenticated. */
   readonly key_name: string;
-  /** Whether the peer is known to have it, too. Nothing is sealed with it before. */
+  /** Whether the peer is known to have this seal. It is not used for sending before then. */
   isShared: boolean;
   readonly #out: KeyObject;
   readonly #in: KeyObject;
@@ -55,7 +61,7 @@ export class Seal {
   #next_in: { readonly counter: number; readonly decipher: DecipherGCM } | undefined;
   #is_preparing = false;
 
-  /** `hasCalled`: this side has made the connection on which the seal was agreed. Wipes `material`. */
+  /** `isInitiator`: this side opened the connection of the handshake. Zeroes `material`. */
   constructor(material: Buffer, hasCalled: boolean, key_name: string) {
     const [first, second] = [NAME_BYTES, NAME_BYTES + KEY_BYTES].map((at) =>
       createSecretKey(material.subarray(at, at + KEY_BYTES)),
@@ -67,7 +73,7 @@ export class Seal {
     material.fill(0);
   }
 
-  /** A sealed datagram in three parts. To join them would take longer than to seal. */
+  /** Encrypts a datagram into three buffers. Concatenating them would cost more than the encryption. */
   seal(text: Uint8Array): [head: Buffer, text: Buffer, tag: Buffer] {
     const { head, cipher } = this.#next_out ?? this.#newOut();
     this.#next_out = undefined;
@@ -77,7 +83,7 @@ export class Seal {
     return [head, sealed, cipher.getAuthTag()];
   }
 
-  /** The text of a datagram that names this seal, or why it doesn't count. */
+  /** Decrypts a datagram that names this seal, or returns the reason to drop it. */
   open(datagram: Buffer): Buffer | SealRefusal {
     const end = datagram.length - TAG_BYTES;
     if (end < HEAD_BYTES) return 'forged';
@@ -97,7 +103,7 @@ export class Seal {
     return text;
   }
 
-  /** Each is of another counter: none may ever be used twice. */
+  /** Consumes a counter, because a nonce must never be reused. */
   #newOut(): { readonly head: Buffer; readonly cipher: CipherGCM } {
     const head = this.#headOf(this.#counter++);
     return { head, cipher: createCipheriv(CIPHER, this.#out, head, OPTIONS) };
@@ -117,7 +123,7 @@ export class Seal {
   #headOf(counter: number): Buffer {
     const head = Buffer.allocUnsafe(HEAD_BYTES);
     head.writeUInt32BE(((SEALED << 24) | this.name) >>> 0, 0);
-    // Refuses what is larger than `MAX_COUNTER`: a counter never begins anew.
+    // `writeUIntBE` throws above `MAX_COUNTER`, so the counter never wraps.
     head.writeUInt16BE(0, 4);
     head.writeUIntBE(counter, 6, 6);
     return head;
@@ -136,7 +142,7 @@ export class Seal {
   }
 }
 
-/** The name of the seal that a datagram was sealed with; undefined if it is plain. */
+/** Returns the seal name of a datagram; undefined if it is plaintext. */
 export function sealNameOf(datagram: Buffer): number | undefined {
   return datagram[0] === SEALED && datagram.length >= SEAL_BYTES
     ? datagram.readUIntBE(1, NAME_BYTES)

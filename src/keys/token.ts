@@ -4,20 +4,20 @@ import { isName, type Keyring } from './keyring.js';
 import { ROLES, type Role } from './roles.js';
 import { TOKEN_MARK } from '../common/secrets.js';
 
-/** Whom a token is for. */
+/** The identity and permissions that a token grants. */
 export interface Holder {
   readonly name: string;
   readonly role: Role;
-  /** In seconds since 1970; 0: never. */
+  /** The expiry time in seconds since 1970; 0 means never. */
   readonly ends_s: number;
 }
 
-/** What a token says that was signed with a key of the cluster. */
+/** The content of a token with a valid signature. */
 export interface Token extends Holder {
   readonly key_name: string;
 }
 
-/** What a client has shown: a token, or why it doesn't count, to tell the client. */
+/** A verified token, or the rejection reason to send to the client. */
 export type Shown =
   | { readonly ok: true; readonly token: Token }
   | { readonly ok: false; readonly text: string };
@@ -27,7 +27,7 @@ const TOKEN = new RegExp(
   `^(${TOKEN_MARK}\\.([a-z]+)\\.([\\w-]+)\\.(0|[1-9]\\d{0,11})\\.([0-9a-f]{8}))\\.([\\w-]+)$`,
 );
 
-/** The text of a token: all that it says, signed with the newest key. Nothing of it has to be kept. */
+/** Issues a token signed with the newest key. Tokens are self-contained, so the cluster stores nothing. */
 export function makeToken({ keys: [newest], revoked }: Keyring, { name, role, ends_s }: Holder): string {
   if (!isName(name)) throw new RangeError('the name of a client has up to 64 letters, digits, - and _');
   if (revoked.has(name)) throw new RangeError(`"${name}" is revoked in the key file; take another name`);
@@ -35,7 +35,7 @@ export function makeToken({ keys: [newest], revoked }: Keyring, { name, role, en
   return `${says}.${sign(newest, says)}`;
 }
 
-/** Reads a text that a client shows as its token, and checks it. */
+/** Parses and verifies a token that a client presented. */
 export function readToken(keyring: Keyring, shown: string, now_ms: number): Shown {
   const [, says = '', word = '', name = '', end = '', key_name = '', signature = ''] =
     TOKEN.exec(shown) ?? [];
@@ -51,8 +51,8 @@ export function readToken(keyring: Keyring, shown: string, now_ms: number): Show
 }
 
 /**
- * Why a token that was read before doesn't count any more, to tell its holder; undefined if it does. To be asked again
- * whenever the keyring has changed.
+ * Returns the reason why a previously verified token is no longer valid; undefined if it still is. Call it
+ * again whenever the keyring changes.
  */
 export function objectionTo(token: Token, { keys, revoked }: Keyring, now_ms: number): string | undefined {
   const { name, ends_s, key_name } = token;
@@ -70,7 +70,10 @@ function sign({ tokens }: ClusterKey, says: string): string {
   return createHmac('sha256', tokens).update(says).digest().subarray(0, MAC_BYTES).toString('base64url');
 }
 
-/** Takes as long wherever they differ. Texts are compared, not bytes: some letters at the end stand for the same ones. */
+/**
+ * Constant-time comparison. It compares the encoded strings, because different final base64 characters can
+ * decode to the same bytes.
+ */
 function isSame(shown: string, right: string): boolean {
   return shown.length === right.length && timingSafeEqual(Buffer.from(shown), Buffer.from(right));
 }

@@ -202,14 +202,14 @@ const ACCEPTANCES: readonly AgentCheck[] = [
   },
 ];
 
-/** Has one entry accepted by a leader that falls silent then. */
+/** Has the agent accept one entry from a leader, which then stops sending. */
 async function acceptOne({ harness, one, entry, low }: Table): Promise<void> {
   await follow(harness, one, low);
   await acceptedBy(harness, one, entry, low, FIRST);
   one.abdicate();
 }
 
-/** Has two entries accepted, with a hole between them. */
+/** Has the agent accept two entries with a hole between them. */
 async function acceptWithHole({ harness, one, entry, low }: Table): Promise<void> {
   await follow(harness, one, low);
   await acceptedBy(harness, one, entry, low, FIRST);
@@ -290,7 +290,7 @@ const REPORTS: readonly AgentCheck[] = [
   },
 ];
 
-/** What it has to remember over a crash. */
+/** State that must survive a crash. */
 const CRASHES: readonly AgentCheck[] = [
   {
     name: 'promise-survives',
@@ -304,7 +304,7 @@ const CRASHES: readonly AgentCheck[] = [
       const wrong = of(MessageType.Promise, ({ round }) => round < high);
       const back = of(MessageType.Promise, ({ round }) => round === highest);
       const end_ms = performance.now() + harness.patience_ms;
-      // In turn, until it answers one of them: it may take a while to be there again.
+      // Alternate between the two Prepares until one gets a reply, because the restart may take a while.
       for (let isBack = false; !isBack;) {
         const found = await rival.ask(prepare(middle, entry), MUST_NOT_MS, wrong);
         if (found !== undefined)
@@ -342,7 +342,7 @@ const CRASHES: readonly AgentCheck[] = [
   },
 ];
 
-/** Has an agent of its own, which runs slowly. */
+/** Uses a separate agent process, because strace slows it down. */
 const FLUSHES: readonly AgentCheck[] = [
   {
     name: 'flushed',
@@ -354,7 +354,7 @@ const FLUSHES: readonly AgentCheck[] = [
       if (!isOnPath('strace')) throw new Untold('it needs strace');
       traceCalls(harness);
       await among(async ({ one, entry, middle, high }) => {
-        // What it writes when it starts is behind it then.
+        // A first promise ensures that the writes at startup are finished.
         await promised(harness, one, middle);
         await promised(harness, one, high);
         await flushedBetween(harness, prepare(high, entry), MessageType.Promise, high);
@@ -365,7 +365,7 @@ const FLUSHES: readonly AgentCheck[] = [
   },
 ];
 
-/** Whom it believes. */
+/** Validation of datagrams and their senders. */
 const SENDERS: readonly AgentCheck[] = [
   {
     name: 'malformed',
@@ -429,7 +429,6 @@ const SENDERS: readonly AgentCheck[] = [
   },
 ];
 
-/** Who it says that it is. */
 const GREETINGS: readonly AgentCheck[] = [
   {
     name: 'greets',
@@ -460,7 +459,7 @@ const GREETINGS: readonly AgentCheck[] = [
   },
 ];
 
-/** Datagrams that say nothing, as latin1. */
+/** Invalid datagrams, encoded as latin1. */
 const MALFORMED = [
   '',
   '\n',
@@ -479,7 +478,7 @@ const MALFORMED = [
   'x'.repeat(65_507),
 ];
 
-/** Every rule of spec.md for acceptors. */
+/** All checks for acceptors. */
 export const ACCEPTOR_CHECKS: readonly AgentCheck[] = [
   ...inRole('follower', [...PROMISES, ...ACCEPTANCES, ...REPORTS, ...CRASHES, ...SENDERS]),
   ...GREETINGS,

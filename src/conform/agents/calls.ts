@@ -1,8 +1,8 @@
-/** A system call as strace tells of it: on one line, or on two if another thread's stand in between. */
+/** A system call in strace output. It spans two lines if a call from another thread interrupts it. */
 export interface Call {
-  /** Its name, arguments and result. */
+  /** The name, arguments and result. */
   readonly text: string;
-  /** The lines on which it begins and ends. */
+  /** The line numbers at which the call starts and finishes. */
   readonly begin: number;
   readonly end: number;
 }
@@ -10,7 +10,7 @@ export interface Call {
 const UNFINISHED = ' <unfinished ...>';
 const RESUMED = /^<\.\.\. \w+ resumed>/;
 
-/** The calls that have ended, in the order of their ends. */
+/** Parses the completed calls, in order of completion. */
 export function callsIn(trace: string): Call[] {
   const begun = new Map<string, Call>();
   const calls: Call[] = [];
@@ -26,17 +26,23 @@ export function callsIn(trace: string): Call[] {
   return calls;
 }
 
-/** What flushes a file, or all; `msync` only if it waits. What `sync_file_range` has written may still be lost. */
+/**
+ * Calls that flush one file or all files; `msync` only if synchronous. `sync_file_range` does not make data
+ * durable.
+ */
 const FLUSH = /^(?:fsync|fdatasync|syncfs|sync|msync)\(.* = 0$/;
 const WRITE = /^p?writev?(?:64|2)?\(\d+<([^>]*)>.* = [1-9]\d*$/;
 const OPENED_FLUSHING = /^(?:open|openat2?)\(.*\bO_D?SYNC\b.* = \d+<([^>]*)>$/;
 const WRITTEN_FLUSHING = /\bRWF_D?SYNC\b/;
 
-/** What is asked of io_uring stands in memory: strace sees at most that the kernel is told to look there. */
+/** io_uring requests are in shared memory, so strace sees at most their submission. */
 const RING_TOLD = /^io_uring_enter\(.* = [1-9]\d*$/;
 const RING_WATCHED = /^io_uring_setup\(.*\bIORING_SETUP_SQPOLL\b.* = \d+/;
 
-/** Whether anything was flushed after one call had ended and before another began; undefined if that can't be seen. */
+/**
+ * Whether a flush ran between the end of `after` and the start of `before`; undefined if the trace cannot
+ * show it.
+ */
 export function isFlushed(calls: readonly Call[], after: Call, before: Call): boolean | undefined {
   const flushing = new Set(calls.map(({ text }) => OPENED_FLUSHING.exec(text)?.[1]));
   const between = calls.filter(({ begin, end }) => begin > after.end && end < before.begin);

@@ -11,17 +11,20 @@ import { Voter } from './voter.js';
 const TRY = 'Campaign';
 const BEGINNING = 'Start of a term';
 
-/** How long an agent that is no leader is watched for signs that it takes itself for one. */
+/** How long an agent without a quorum is observed for messages that only a leader sends. */
 const WATCH_MS = 700;
 
 const REPORTED: Wanted = { value: 'reported', id: 77, no: 1 };
 const OTHER: Wanted = { value: 'other', id: 77, no: 2 };
 
-/** What only a leader says. */
+/** Whether only a leader sends this message. */
 const isReign = (message: Message): boolean =>
   message.type === MessageType.AcceptRequest || message.type === MessageType.Heartbeat;
 
-/** Has a client ask for something, as the base text has agents stand only then; and waits for the Prepare at a peer. */
+/**
+ * Waits for a Prepare at `peer`. Submits a request first, because the original specification starts elections
+ * only on demand.
+ */
 async function candidate(harness: AgentHarness, peer: Peer): Promise<Prepare> {
   harness.wish();
   const prepare = await peer.hear(harness.patience_ms, of(MessageType.Prepare));
@@ -29,7 +32,7 @@ async function candidate(harness: AgentHarness, peer: Peer): Promise<Prepare> {
   throw new Broken(`nobody leads, a client asks, and it sends no Prepare for ${harness.patience_ms} ms`, TRY);
 }
 
-/** That it shows nobody that it leads. */
+/** Asserts that the agent sends no leader messages to any peer. */
 async function neverReigns(peers: readonly Peer[], why: string): Promise<void> {
   await pause(WATCH_MS);
   for (const peer of peers) {
@@ -38,7 +41,7 @@ async function neverReigns(peers: readonly Peer[], why: string): Promise<void> {
   }
 }
 
-/** That it leads in the end: so it was not for other reasons that it didn't before. */
+/** Asserts that the agent eventually leads, which shows that only the missing quorum prevented it earlier. */
 async function reigns(harness: AgentHarness, peer: Peer): Promise<void> {
   const found = await peer.heard.take(harness.patience_ms, ({ message }) => isReign(message));
   if (found === undefined)
@@ -51,7 +54,7 @@ async function letAllVote(harness: AgentHarness): Promise<void> {
   if (peer !== undefined) await reigns(harness, peer);
 }
 
-/** None of these answers it, so that it goes on standing. */
+/** No peer replies in these checks, so the agent keeps campaigning. */
 const STANDING: readonly AgentCheck[] = [
   {
     name: 'stands',
@@ -91,7 +94,7 @@ const STANDING: readonly AgentCheck[] = [
   },
 ];
 
-/** Whose promises count. */
+/** Counting of promises. */
 const TRIES: readonly AgentCheck[] = [
   {
     name: 'quorum',
@@ -133,7 +136,7 @@ const TRIES: readonly AgentCheck[] = [
   },
 ];
 
-/** The first proposal for an entry. */
+/** Returns a description of the first proposal for `entry`. */
 async function proposal(harness: AgentHarness, peer: Peer, entry: number): Promise<string> {
   const found = await peer.hear(
     harness.patience_ms,
@@ -154,7 +157,7 @@ const REIGNS: readonly AgentCheck[] = [
       const peers = await harness.start();
       const [first] = peers;
       if (first === undefined) return;
-      // As the base text has it, without a `length`: that it was reported is enough.
+      // The report alone must suffice, because the original specification has no `length`.
       const report = { round: 0, value: REPORTED.value, request: { id: REPORTED.id, no: REPORTED.no } };
       for (const peer of peers) {
         peer.habits = {
@@ -202,7 +205,7 @@ const REIGNS: readonly AgentCheck[] = [
   },
 ];
 
-/** It holds one decree itself, and so does a peer; another peer reports a second one of a higher round. */
+/** The agent and one peer hold one decree. Another peer reports a second decree from a higher round. */
 async function playHighest(harness: AgentHarness): Promise<void> {
   const [first, second, third] = await harness.start(5);
   if (first === undefined || second === undefined || third === undefined) return;
@@ -211,7 +214,7 @@ async function playHighest(harness: AgentHarness): Promise<void> {
   await follow(harness, first, low);
   await acceptedBy(harness, first, 0, low, OTHER);
   first.abdicate();
-  // Its own rounds are above this one then.
+  // Forces the agent's own rounds above `high`.
   await promised(harness, third, high);
   for (const peer of harness.peers) peer.habits = {};
   const reports = [
@@ -231,7 +234,7 @@ async function playHighest(harness: AgentHarness): Promise<void> {
     );
 }
 
-/** Every rule of spec.md for those who want to lead. Each agent begins with an empty log. */
+/** All checks for candidates. Each agent starts with an empty log. */
 export const CANDIDATE_CHECKS: readonly AgentCheck[] = [
   ...inRole('candidate', STANDING),
   ...TRIES,

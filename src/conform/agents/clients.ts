@@ -10,7 +10,7 @@ import type { Talk } from '../harness/talk.js';
 import { Broken } from '../common/check.js';
 import { nameOf, of, type Said } from '../common/wire.js';
 
-/** Whoever speaks to the agent under test over TCP. */
+/** A TCP connection to the agent under test, with an inbox of received messages. */
 export class Connection {
   readonly heard = new Inbox<Message | undefined>();
   readonly talk: Talk;
@@ -25,7 +25,7 @@ export class Connection {
     this.talk.say(...messages);
   }
 
-  /** The next message that `fits`; undefined if none comes in time, or the connection ends before. */
+  /** Returns the next message that `fits`; undefined on timeout or if the connection closes first. */
   async hear<Fitting extends Message>(
     fits: (message: Message) => message is Fitting,
     within_ms = this.patience_ms,
@@ -34,7 +34,7 @@ export class Connection {
       within_ms,
       (message): message is Fitting | undefined => message === undefined || fits(message),
     );
-    // Who listens next is to hear of its end, too.
+    // Put the end marker back for the next caller.
     if (found === undefined && !this.talk.isOpen) this.heard.put(undefined);
     return found;
   }
@@ -44,7 +44,7 @@ export class Connection {
 export class Client {
   readonly connection: Connection;
   readonly id: number;
-  /** The first number that it hasn't used. */
+  /** The next unused request number. */
   next: number;
 
   constructor(connection: Connection, id: number, first_number: number) {
@@ -53,7 +53,7 @@ export class Client {
     this.next = first_number;
   }
 
-  /** What is said of a request, whatever it is; undefined if nothing is said. */
+  /** Sends a request and returns its response, error or redirect; undefined on timeout. */
   ask(value: string, no = this.next): Promise<Message | undefined> {
     this.next = Math.max(this.next, no + 1);
     this.connection.say({ type: MessageType.ClientRequest, request: { id: this.id, no, value } });
@@ -64,7 +64,7 @@ export class Client {
     return this.connection.hear(isAboutIt);
   }
 
-  /** Asks what has to be answered. */
+  /** Sends a request and asserts that it receives a ClientResponse. */
   async answered(value: string, no?: number): Promise<ClientResponse> {
     const said = await this.ask(value, no);
     if (said?.type === MessageType.ClientResponse) return said;
@@ -74,13 +74,13 @@ export class Client {
   }
 }
 
-/** What is under way while a check goes on: if that ends first, nobody hears how it went. */
+/** Suppresses the unhandled rejection of a promise that may outlive its check. */
 export function underWay<Result>(result: Promise<Result>): Promise<Result> {
   result.catch(() => undefined);
   return result;
 }
 
-/** An application that gives back every value, but those that a check waits for. */
+/** A mock application that echoes every value except those that a check waits for. */
 export class Application {
   readonly #connection: Connection;
 
@@ -88,7 +88,7 @@ export class Application {
     this.#connection = connection;
   }
 
-  /** The next LogResponse with this value. */
+  /** Returns the next LogResponse with the value `wanted`. */
   async given(wanted: string, within_ms?: number): Promise<LogResponse | undefined> {
     for (;;) {
       const given = await this.#connection.hear(of(MessageType.LogResponse), within_ms);

@@ -6,13 +6,13 @@ import type { Said } from '../common/wire.js';
 import { callsIn, isFlushed, type Call } from './calls.js';
 import type { AgentHarness } from './harness.js';
 
-/** Not every machine has each of them. */
+/** System calls to trace. Not every architecture has all of them. */
 const CALLS = [
   ...['open', 'openat', 'openat2', 'read', 'write', 'writev', 'pwrite64', 'pwritev', 'pwritev2'],
   ...['fsync', 'fdatasync', 'msync', 'sync', 'syncfs', 'io_uring_setup', 'io_uring_enter'],
 ];
 
-/** What a program does to its disk and the network, line by line. Messages are short enough to be shown whole. */
+/** Traces file and network calls. The string limit is large enough for complete messages. */
 const STRACE = [
   'strace',
   '-f',
@@ -26,21 +26,21 @@ const STRACE = [
 
 const TRACE_FILE = 'calls';
 
-/** The trace is written a moment later than what it tells of. */
+/** Polling interval for the trace file, which lags behind the calls. */
 const LATE_MS = 50;
 
-/** How datagrams come and leave; what is written to a file has another name behind its number. */
+/** Calls that receive and send datagrams. The descriptor annotation distinguishes sockets from files. */
 const CAME = /^(?:recv\w*|read)\(\d+<(?:UDP|socket)/;
 const LEFT = /^(?:send\w*|writev?)\(\d+<(?:UDP|socket)/;
 
-/** Has the agent run under strace, so that `flushedBetween` can tell. */
+/** Runs the agent under strace, as `flushedBetween` requires. */
 export function traceCalls(harness: AgentHarness): void {
   harness.under = (folder) => [...STRACE, '-o', join(folder, TRACE_FILE)];
 }
 
 /**
- * That between the arrival of a message and its answer some flush was completed. `mark`: a number that stands in both, and in
- * no other message before.
+ * Asserts that a flush completed between the arrival of a message and its reply. `mark` is a number that
+ * occurs in both and in no earlier message.
  */
 export async function flushedBetween(
   harness: AgentHarness,

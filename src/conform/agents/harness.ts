@@ -17,15 +17,15 @@ import { Voter } from './voter.js';
 
 export interface AgentOptions {
   readonly command: readonly string[];
-  /** Run once before the first start, to make the data directory. */
+  /** Runs once before the first start, to create the data directory. */
   readonly init: readonly string[];
   readonly patience_ms: number;
 }
 
-/** How often a port is tried that nobody listens on yet. */
+/** Retry interval for connecting to a port that is not listening yet. */
 const CONNECT_AGAIN_MS = 20;
 
-/** Rounds for a check, in rising order; each is above all that were used before. */
+/** Rounds for one check, in increasing order and above all rounds used before. */
 export interface Rounds {
   readonly low: number;
   readonly middle: number;
@@ -40,32 +40,32 @@ function roundsFrom(above: number): Rounds {
   return { low, middle, high, highest };
 }
 
-/** More than any check needs. */
+/** More entries than any check uses. */
 const ENTRIES_PER_CHECK = 4;
 
-/** Agents, clients and an application that are played towards one agent under test. */
+/** Simulates peers, clients and an application for one agent under test. */
 export class AgentHarness {
   readonly alarm = new Alarm();
   readonly patience_ms: number;
   readonly transcript = new Transcript();
   readonly #options: AgentOptions;
   readonly #connections: Connection[] = [];
-  /** What the agent has proposed at each entry and round: one decree, however often it is said. */
+  /** The decree that the agent proposed at each entry and round. Retransmissions must match it. */
   readonly #proposed = new Map<string, string>();
   peers: readonly Peer[] = [];
   port = 0;
   #folder: string | undefined;
   #subject: Subject | undefined;
-  /** Whether it is to end: else that is a fault, whatever is looked at. */
+  /** Whether an exit is expected. An unexpected exit fails any check. */
   may_end = false;
-  /** What is put in front of the agent's command, given its folder. */
+  /** Returns a prefix for the agent's command, such as strace, given its data directory. */
   under: (folder: string) => readonly string[] = () => [];
 
-  /** Takes the harness back for another check, if nothing in it is spoilt. */
+  /** Returns a clean harness to the pool for another check. */
   keep: ((harness: AgentHarness) => void) | undefined;
-  /** The first entry of which no check has said anything. */
+  /** The first entry that no check has used. */
   entry = 0;
-  /** Far above those at which the agent may stand itself meanwhile. */
+  /** Far above the rounds in which the agent may campaign in the meantime. */
   rounds: Rounds = roundsFrom(0);
 
   constructor(options: AgentOptions) {
@@ -73,7 +73,10 @@ export class AgentHarness {
     this.patience_ms = options.patience_ms;
   }
 
-  /** A cluster of so many agents, of which the second is under test, and starts, if it doesn't run yet. */
+  /**
+   * Starts a cluster of `agents` members unless it is already running. The second member is the agent under
+   * test.
+   */
   async start(agents = 3): Promise<readonly Peer[]> {
     if (this.#subject !== undefined) return this.peers;
     const [first = 0, own = 0, ...rest] = await freePorts(agents);
@@ -93,7 +96,7 @@ export class AgentHarness {
     return this.peers;
   }
 
-  /** Starts the agent, and waits until somebody listens on its port: from then on its time counts. */
+  /** Starts the agent and waits until its port accepts connections. Timeouts count from then on. */
   async #begin(): Promise<void> {
     const subject = this.#run([...this.under(this.folder), ...this.#options.command]);
     this.#subject = subject;
@@ -124,7 +127,7 @@ export class AgentHarness {
     return this.#subject;
   }
 
-  /** Kills it, as a crash would, and starts it again on the same data. */
+  /** Kills the agent to simulate a crash, and restarts it with the same data directory. */
   async crash(): Promise<void> {
     this.transcript.note('the agent is killed, and started again');
     this.may_end = true;
@@ -153,7 +156,7 @@ export class AgentHarness {
     }
   }
 
-  /** Somebody who speaks to the agent over TCP. */
+  /** Opens a TCP connection to the agent. */
   async connect(name = 'client'): Promise<Connection> {
     const socket = await this.#connect();
     socket.on('end', () => socket.end());
@@ -168,7 +171,7 @@ export class AgentHarness {
     return connection;
   }
 
-  /** A client that the agent has taken, as a new one or in a session that there is. */
+  /** Returns a client with a new session, or with `session` resumed. */
   async client(session = 0): Promise<Client> {
     const end_ms = performance.now() + this.patience_ms;
     while (performance.now() < end_ms) {
@@ -184,7 +187,10 @@ export class AgentHarness {
     throw new Broken(`a client is not answered with ClientConn for ${this.patience_ms} ms`, 'Connecting');
   }
 
-  /** An application, as soon as it is the one that is asked: it has been given what `client` has logged before. */
+  /**
+   * Connects an application and waits until it has received an earlier request from `client`, which shows
+   * that it is active.
+   */
   async application(client: Client): Promise<Application> {
     await client.answered('before');
     const connection = await this.connect('app');
@@ -200,7 +206,10 @@ export class AgentHarness {
     return app;
   }
 
-  /** Has a client want something, whatever comes of it: the base text has agents stand only then. */
+  /**
+   * Submits a request and ignores the result. Agents of the original specification start an election only on
+   * demand.
+   */
   wish(): void {
     const ask = async (): Promise<void> => {
       const connection = await this.connect();
@@ -209,11 +218,11 @@ export class AgentHarness {
       const { id = 0, no = 0 } = welcome?.request ?? {};
       connection.say({ type: MessageType.ClientRequest, request: { id, no, value: 'wished' } });
     };
-    // A check that is over doesn't wait for it.
+    // The check may finish first.
     ask().catch(() => undefined);
   }
 
-  /** Has the agent lead, among peers that vote as they should; resolves with a client of it. */
+  /** Makes the agent the leader of correctly voting peers, and returns a client connected to it. */
   async lead(agents = 3): Promise<Client> {
     if (this.#subject === undefined) {
       for (const peer of await this.start(agents)) peer.habits = new Voter();
@@ -222,7 +231,7 @@ export class AgentHarness {
     return this.client();
   }
 
-  /** Notes the agent's proposals, which must be what they were. */
+  /** Records the agent's proposals and rejects a second decree for the same entry and round. */
   #watch(message: Message): void {
     if (message.type !== MessageType.AcceptRequest) return;
     const { entry, round, request, value } = message;

@@ -8,16 +8,16 @@ import { inRole, type AgentCheck } from './role.js';
 import type { AgentHarness } from './harness.js';
 import { underWay, type Client } from './clients.js';
 
-/** How long an answer that must not come yet is waited for. */
+/** How long to wait for a response that must not arrive yet. */
 const MUST_NOT_MS = 300;
 
-/** How often a client asks again who leads. */
+/** Polling interval for a change of leader or an exit. */
 const AGAIN_MS = 50;
 
-/** Heartbeats come every 200 ms: so many of them within the time of many more. */
+/** Heartbeats to wait for. They are sent every 200 ms, well within the timeout. */
 const HEARTBEATS = 5;
 
-/** A leader and a client of it. */
+/** Runs `act` with the agent as leader and a connected client. */
 function led(
   act: (client: Client, harness: AgentHarness) => Promise<void>,
 ): (harness: AgentHarness) => Promise<void> {
@@ -145,7 +145,7 @@ const ANSWERS: readonly AgentCheck[] = [
   },
 ];
 
-/** What it makes of other things than requests. */
+/** Handling of input other than ordinary requests. */
 const STREAMS: readonly AgentCheck[] = [
   {
     name: 'not-connected',
@@ -214,7 +214,7 @@ const STREAMS: readonly AgentCheck[] = [
   },
 ];
 
-/** Whose votes count. Each agent has a log of its own here, as its peers don't vote as they should. */
+/** Counting of votes. Each check uses a new agent, because its peers vote incorrectly. */
 const COUNTING: readonly AgentCheck[] = [
   {
     name: 'majority',
@@ -254,10 +254,13 @@ interface Votes {
   readonly vote: (message: AcceptRequest, peer: number) => readonly Said[];
 }
 
-/** That a request isn't answered while the peers vote so, and is as soon as they vote as they should. */
+/**
+ * Asserts that a request gets no response while the peers use `vote`, and gets one as soon as they vote
+ * correctly.
+ */
 async function unanswered(harness: AgentHarness, why: string, { agents, vote }: Votes): Promise<void> {
   const client = await harness.lead(agents);
-  // What its reign began with is behind it.
+  // Wait until the entries from the start of the term are chosen.
   await client.answered('first');
   const honest = harness.peers.map(({ habits }) => habits);
   for (const [index, peer] of harness.peers.entries())
@@ -271,7 +274,7 @@ async function unanswered(harness: AgentHarness, why: string, { agents, vote }: 
     throw new Untold('the request is not answered either when all have accepted');
 }
 
-/** How it stops. */
+/** End of a term, and shutdown. */
 const ENDS: readonly AgentCheck[] = [
   {
     name: 'deposed',
@@ -305,7 +308,7 @@ async function playDeposed(harness: AgentHarness): Promise<void> {
   next.say(acceptRequest(9, high, { value: 'mine' }));
   next.reign(high);
   const end_ms = performance.now() + harness.patience_ms;
-  // Whoever connects before it has heard of that is still welcome.
+  // A client that connects before the agent learns of the new leader still gets a session.
   let told = 'nothing';
   for (;;) {
     const connection = await harness.connect();
@@ -320,7 +323,7 @@ async function playDeposed(harness: AgentHarness): Promise<void> {
   }
 }
 
-/** Every rule of spec.md for leaders, and for what they say to clients and applications. */
+/** All checks for leaders, including their client and application interfaces. */
 export const LEADER_CHECKS: readonly AgentCheck[] = [
   ...inRole('leader', [...ANSWERS, ...STREAMS]),
   ...COUNTING,

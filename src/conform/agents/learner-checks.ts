@@ -10,10 +10,10 @@ import type { AgentHarness } from './harness.js';
 
 const CHOSEN: Wanted = { value: 'agreed upon', id: 77, no: 1 };
 
-/** What is asked again until it is answered otherwise comes so often. */
+/** Polling interval for a query whose result is expected to change. */
 const AGAIN_MS = 50;
 
-/** What the agent says of an entry; undefined if it has no value to tell. */
+/** Queries an entry; undefined if the agent returns no value. */
 async function query(harness: AgentHarness, entry: number): Promise<string | undefined> {
   const connection = await harness.connect();
   connection.say({ type: MessageType.ClientRequest, request: { entry, noset: true }, entry });
@@ -24,7 +24,7 @@ async function query(harness: AgentHarness, entry: number): Promise<string | und
   return said?.type === MessageType.ClientResponse ? textOf(said.value) : undefined;
 }
 
-/** Every rule of spec.md about what an agent may take for chosen. Each agent begins with an empty log. */
+/** All checks of when an agent may treat an entry as chosen. Each agent starts with an empty log. */
 export const LEARNER_CHECKS: readonly AgentCheck[] = [
   {
     name: 'unchosen',

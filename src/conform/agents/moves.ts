@@ -10,9 +10,9 @@ import { of, type Said } from '../common/wire.js';
 import type { Habits, Peer } from './peer.js';
 import type { AgentHarness } from './harness.js';
 
-/** What agents say to each other, as moves of a check. */
+/** Message constructors and protocol steps for the agent checks. */
 
-/** A decree as a check writes it; without an id it is a no-op if `noset` is true. */
+/** A decree with defaults for `id`, `no` and `noset`. */
 export interface Wanted {
   readonly value: string;
   readonly id?: number;
@@ -20,7 +20,7 @@ export interface Wanted {
   readonly noset?: boolean;
 }
 
-/** Nothing was accepted. */
+/** The `roundvalue` of an entry without an acceptance. */
 export const NOTHING = { round: -1 };
 
 export function prepare(round: number, entry = 0): Said {
@@ -35,7 +35,7 @@ export function acceptRequest(
   return { type: MessageType.AcceptRequest, request: { id, no, noset, entry }, entry, round, value };
 }
 
-/** The answer of an acceptor that has accepted nothing, but at the entry that is reported. */
+/** A Promise from an acceptor that has no acceptances other than `roundvalue`. */
 export function promise({ entry, round }: Prepare, roundvalue: object = NOTHING, length = 0): Said {
   return { type: MessageType.Promise, request: { entry }, entry, round, roundvalue, length };
 }
@@ -45,8 +45,8 @@ export function accepted({ request, entry, round, value }: AcceptRequest): Said 
 }
 
 /**
- * What peers do while the agent is to follow: they refuse it whatever it asks for. While it stands it disregards the Prepares of
- * others below its own round.
+ * Rejects every Prepare, which keeps the agent a follower. A candidate would ignore Prepares below its own
+ * round.
  */
 export const REFUSING: Habits = {
   onPrepare: ({ entry, round }) => [
@@ -54,7 +54,7 @@ export const REFUSING: Habits = {
   ],
 };
 
-/** Has the agent promise a round to a peer, which must be possible by then. */
+/** Asserts that the agent promises `round` to `peer` within the timeout. */
 export async function promised(
   harness: AgentHarness,
   peer: Peer,
@@ -70,13 +70,13 @@ export async function promised(
   );
 }
 
-/** Has the agent follow a peer, which leads at this round from now on. */
+/** Makes `peer` the agent's leader in `round`. */
 export async function follow(harness: AgentHarness, peer: Peer, round: number): Promise<void> {
   await promised(harness, peer, round);
   peer.reign(round);
 }
 
-/** Has the agent accept a decree from the leader that it follows. */
+/** Asserts that the agent accepts a decree from its leader `peer`. */
 export async function acceptedBy(
   harness: AgentHarness,
   peer: Peer,
@@ -93,7 +93,7 @@ export async function acceptedBy(
   );
 }
 
-/** Whether a vote is for this entry, too. */
+/** Whether a vote covers the entry `wanted`. */
 function covers({ entry, preceding }: Accepted, wanted: number): boolean {
   return wanted <= entry && wanted >= entry - preceding;
 }

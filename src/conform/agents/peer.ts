@@ -9,25 +9,25 @@ import { Broken } from '../common/check.js';
 import type { Transcript } from '../common/transcript.js';
 import { read, textOf, type Said } from '../common/wire.js';
 
-/** How often something is said again until it is answered. */
+/** Interval between retransmissions and between Heartbeats. */
 const AGAIN_MS = 100;
 
-/** A message of the agent under test, and what else is known of it. */
+/** A message from the agent under test. */
 export interface Heard {
   readonly message: Message;
-  /** Whether it left from the agent's own port. */
+  /** Whether the datagram's source port is the agent's configured port. */
   readonly is_from_its_port: boolean;
 }
 
-/** What an agent in the kit's hand does by itself; nothing, at first. */
+/** Automatic replies of a mock peer. By default there are none. */
 export interface Habits {
   readonly onPrepare?: (message: Prepare) => readonly Said[];
   readonly onAcceptRequest?: (message: AcceptRequest) => readonly Said[];
 }
 
 /**
- * An agent that the kit plays towards the one under test. It doesn't greet: so the other side takes it for one that knows the
- * base text only, and nothing has to be believed but what is under test.
+ * A mock peer of the agent under test. It sends no greetings, so the agent treats it as an implementation of
+ * the original specification, and checks depend only on the behaviour under test.
  */
 export class Peer {
   readonly port: number;
@@ -61,7 +61,7 @@ export class Peer {
     this.#socket.on('message', (bytes, { port: from }) => this.#take(bytes, from));
   }
 
-  /** `watch` sees all that comes before anybody else. */
+  /** `watch` sees every incoming message first. */
   static async open(
     port: number,
     agent_port: number,
@@ -72,7 +72,7 @@ export class Peer {
     const peer = new Peer(port, agent_port, transcript, alarm, watch);
     peer.#socket.bind(port, LOOPBACK);
     await once(peer.#socket, 'listening');
-    // Others look whether somebody listens there; it has nothing to say.
+    // Agents probe a leader's TCP port, so accept connections and ignore their data.
     peer.#listener = await Listener.open((socket) => {
       socket.on('error', () => socket.destroy());
       socket.on('end', () => socket.end());
@@ -96,9 +96,9 @@ export class Peer {
     const message = read(text);
     const { fromaddress, fromport } = JSON.parse(text) as Record<string, unknown>;
     const isNamed = fromaddress === LOOPBACK && fromport === String(this.#agent_port);
-    // Neither from its port nor in its name: a stranger, who has the address of somebody that is gone.
+    // Neither the port nor the name matches: a stray datagram meant for a previous user of this port.
     if (!isNamed && from !== this.#agent_port) return;
-    // What asks for nothing would fill the transcript.
+    // Empty messages would flood the transcript.
     if (message.type !== MessageType.Empty) this.#transcript.said('agent', this.name, text);
     if (!isNamed)
       throw new Broken(
@@ -125,12 +125,12 @@ export class Peer {
     this.write(Buffer.from(texts.join('\n')));
   }
 
-  /** Sends these bytes as a datagram, whatever they are. */
+  /** Sends raw bytes as one datagram. */
   write(bytes: Buffer): void {
     if (!this.#isClosed) this.#socket.send(bytes, this.#agent_port, LOOPBACK);
   }
 
-  /** The first message that `fits`; undefined if none comes in time. */
+  /** Returns the first message that `fits`; undefined on timeout. */
   async hear<Fitting extends Message>(
     within_ms: number,
     fits: (message: Message) => message is Fitting,
@@ -139,7 +139,7 @@ export class Peer {
     return heard?.message as Fitting | undefined;
   }
 
-  /** Says something again and again, as datagrams get lost, until an answer `fits`. */
+  /** Retransmits `message` until a reply `fits`, because datagrams can be lost. */
   async ask<Fitting extends Message>(
     message: Said,
     within_ms: number,
@@ -155,7 +155,7 @@ export class Peer {
     }
   }
 
-  /** Shows that it leads, at once and from now on. */
+  /** Starts sending Heartbeats as the leader of `round`. */
   reign(round: number, committed = 0): void {
     this.abdicate();
     const beat = (): void =>
@@ -170,7 +170,7 @@ export class Peer {
     this.#reign = setInterval(beat, AGAIN_MS);
   }
 
-  /** Falls silent. */
+  /** Stops sending Heartbeats. */
   abdicate(): void {
     clearInterval(this.#reign);
   }

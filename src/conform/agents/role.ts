@@ -2,11 +2,11 @@ import type { Suite } from '../harness/suite.js';
 import type { Check } from '../common/check.js';
 import { AgentHarness, type AgentOptions } from './harness.js';
 
-/** The role in which a check leaves the agent. A check that needs this role can go on with the same process. */
+/** The role in which a check leaves the agent. Checks with the same role can share a process. */
 export type Role = 'follower' | 'candidate' | 'leader';
 
 export interface AgentCheck extends Check<AgentHarness> {
-  /** Without it, the check has an agent of its own, which has said and heard nothing. */
+  /** If absent, the check gets a newly started agent. */
   readonly role?: Role;
 }
 
@@ -14,7 +14,7 @@ export function inRole(role: Role, checks: readonly AgentCheck[]): readonly Agen
   return checks.map((check) => ({ role, ...check }));
 }
 
-/** Checks of agents. An agent that has passed one is handed to the next check of the same role. */
+/** The agent checks. An agent that passes a check is reused for the next check with the same role. */
 export class AgentSuite implements Suite<AgentHarness, AgentCheck> {
   readonly checks: readonly AgentCheck[];
   readonly #options: AgentOptions;

@@ -5,7 +5,7 @@ import { LEARNER_CHECKS } from './learner-checks.js';
 import { AgentSuite } from './role.js';
 import type { AgentOptions } from './harness.js';
 
-/** Every rule of spec.md for agents. */
+/** All checks for agents. */
 export const AGENT_CHECKS = [...ACCEPTOR_CHECKS, ...LEARNER_CHECKS, ...CANDIDATE_CHECKS, ...LEADER_CHECKS];
 
 export function agentSuite(options: AgentOptions): AgentSuite {

@@ -4,21 +4,21 @@ import { REFUSING } from './moves.js';
 import type { Peer } from './peer.js';
 import type { AgentHarness, Rounds } from './harness.js';
 
-/** How long a thing that must not come is waited for, once what comes after it has come. */
+/** How long to wait for a forbidden message after a later, expected one has arrived. */
 export const MUST_NOT_MS = 100;
 
-/** That none of these messages has come, or comes still. */
+/** Asserts that no message matching `wrong` has arrived or arrives shortly. */
 export async function never(peer: Peer, what: string, wrong: (message: Message) => boolean): Promise<void> {
   const heard = await peer.heard.take(MUST_NOT_MS, ({ message }) => wrong(message));
   if (heard !== undefined) throw new Broken(what);
 }
 
-/** What a check finds when the agent under test runs beside two peers. */
+/** The fixture of a check with the agent under test and two mock peers. */
 export interface Table extends Rounds {
   readonly harness: AgentHarness;
   readonly one: Peer;
   readonly other: Peer;
-  /** The first entry of which nothing was said yet. */
+  /** The first unused entry. */
   readonly entry: number;
 }
 

@@ -3,10 +3,10 @@ import type { Said } from '../common/wire.js';
 import { accepted, NOTHING } from './moves.js';
 import type { Habits } from './peer.js';
 
-/** Entries that are reported in answer to one Prepare. */
+/** Maximum number of entries reported for one Prepare. */
 const MAX_REPORTED = 64;
 
-/** An acceptor as spec.md has it, for an agent that the kit plays: so the one under test can lead. */
+/** A correct acceptor for mock peers, which lets the agent under test become leader. */
 export class Voter implements Habits {
   #promised = -1;
   readonly #accepted = new Map<number, AcceptRequest>();

@@ -6,15 +6,15 @@ import type { AppHarness } from './harness.js';
 
 type AppCheck = Check<AppHarness>;
 
-/** So many entries a node sends ahead of their answers (spec.md, "Application protocol"). */
+/** Maximum number of entries that a node sends ahead of their responses (spec.md, "Application protocol"). */
 const MAX_AHEAD = 256;
 
-/** The first session numbers, and so on: nothing is said about what they are at. */
+/** Returns `count` consecutive entry numbers. */
 function entriesFrom(first: number, count: number): number[] {
   return Array.from({ length: count }, (_, i) => first + i);
 }
 
-/** What clients may log, whatever the application makes of it. */
+/** Values that a client may log, whether or not the application considers them valid. */
 const ANY_VALUES = [
   '',
   ' ',
@@ -26,10 +26,10 @@ const ANY_VALUES = [
   'x'.repeat(60_000),
 ];
 
-/** More than a clock of whole seconds needs to show another time. */
+/** Long enough for a clock with one-second resolution to advance. */
 const SECOND_MS = 1_100;
 
-/** How it begins, and what it answers. */
+/** Startup and basic responses. */
 const BASICS: readonly AppCheck[] = [
   {
     name: 'start',
@@ -48,7 +48,7 @@ const BASICS: readonly AppCheck[] = [
     needs: 'start',
     play: async (harness) => {
       const app = await harness.start();
-      // Entry 0 is named by nothing at all, and there may be gaps.
+      // Entry 0 is encoded as an absent field, and entry numbers may have gaps.
       for (const entry of [0, 1, 4, 70_000]) await app.give(['one'], [entry]);
     },
   },
@@ -75,7 +75,7 @@ const BASICS: readonly AppCheck[] = [
     play: async (harness) => {
       const app = await harness.start();
       await app.give(harness.values, entriesFrom(0, harness.values.length), { noset: true });
-      // What was answered wrongly would have come before this answer.
+      // Any incorrect response to those entries would arrive before this one.
       await app.give(harness.values.slice(0, 1), [harness.values.length]);
     },
   },
@@ -124,7 +124,7 @@ const BASICS: readonly AppCheck[] = [
   },
 ];
 
-/** Gives all values from entry 0 on; the first ones to be applied only. */
+/** Sends all values from entry 0 on, the first `silently` of them with `noset`. */
 async function runThrough(app: Life, values: readonly string[], silently = 0): Promise<string[]> {
   await app.give(values.slice(0, silently), entriesFrom(0, silently), { noset: true });
   return app.give(values.slice(silently), entriesFrom(silently, values.length - silently));
@@ -142,7 +142,7 @@ function compare(
   throw new Broken(`to ${JSON.stringify(values[index])} it answers ${first}, and ${second} ${why}`);
 }
 
-/** The state that it is in. */
+/** Determinism of the application's state. */
 const STATES: readonly AppCheck[] = [
   {
     name: 'deterministic',
@@ -177,7 +177,7 @@ const STATES: readonly AppCheck[] = [
   },
 ];
 
-/** How it may find a node that runs already, beside what the node says first. */
+/** Connecting to a node that is not the leader. */
 const PLACES: readonly AppCheck[] = [
   {
     name: 'at-a-follower',
@@ -201,7 +201,7 @@ const PLACES: readonly AppCheck[] = [
   },
 ];
 
-/** What it says that it can do beside. */
+/** Optional features that the application declares in ClientApp. */
 const ABILITIES: readonly AppCheck[] = [
   {
     name: 'reads',
@@ -281,5 +281,5 @@ const ABILITIES: readonly AppCheck[] = [
   },
 ];
 
-/** Every rule of spec.md for applications. */
+/** All checks for applications. */
 export const APP_CHECKS: readonly AppCheck[] = [...BASICS, ...STATES, ...PLACES, ...ABILITIES];

@@ -10,12 +10,12 @@ import { Life, type Welcome } from './life.js';
 
 export interface AppOptions {
   readonly command: readonly string[];
-  /** Values that the application knows; its answers to them are compared from life to life. */
+  /** Values that are valid for the application. Its responses to them are compared between runs. */
   readonly values: readonly string[];
   readonly patience_ms: number;
 }
 
-/** A node that is played towards an application, in one life of it after the other. */
+/** Simulates a node for successive runs of an application. */
 export class AppHarness {
   readonly alarm = new Alarm();
   readonly values: readonly string[];
@@ -30,7 +30,10 @@ export class AppHarness {
     this.values = options.values;
   }
 
-  /** Starts it as a node does, on a listener that is for this process alone, and resolves when it has asked for the log. */
+  /**
+   * Starts the application with a dedicated listener, as a node does, and resolves when it has requested the
+   * log.
+   */
   async start(welcome: Welcome = 'welcome'): Promise<Life> {
     const place: { life?: Life } = {};
     const listener = await Listener.open((socket) => {
@@ -54,14 +57,14 @@ export class AppHarness {
       { PAXOS_ADDR: LOOPBACK, PAXOS_PORT: port },
       this.transcript,
     );
-    // A node starts it with its input closed.
+    // A node starts its application with standard input closed.
     subject.closeInput();
     place.life = new Life(subject, this.alarm, welcome, this.#options.patience_ms);
     this.#lives.push(place.life);
     return place.life.begun();
   }
 
-  /** A file that isn't there yet. */
+  /** Returns the path of a file that does not exist yet. */
   newFile(): string {
     this.#folder ??= makeFolder();
     return join(this.#folder, 'state');
@@ -74,7 +77,7 @@ export class AppHarness {
   }
 }
 
-/** As a node has it: the two arguments behind the command, unless it says itself where the node is to stand in it. */
+/** Appends the two address arguments as a node does, unless the command has placeholders for them. */
 function commandFor(command: readonly string[], port: string): string[] {
   const filled = fill(command, { addr: LOOPBACK, port });
   const isSaid = filled.some((word, i) => word !== command[i]);

@@ -7,10 +7,12 @@ import type { Talk } from '../harness/talk.js';
 import { Broken } from '../common/check.js';
 import { nameOf, type Said } from '../common/wire.js';
 
-/** How a node answers an application's hello: as the leader, as one that follows, or not at all while nobody leads. */
+/**
+ * The node's reply to ClientConnectRequest: as the leader, as a follower, or none because there is no leader.
+ */
 export type Welcome = 'welcome' | 'redirect' | 'silence';
 
-/** An answer that is due. */
+/** A response that the application still has to send. */
 interface Due {
   readonly entry: number;
   readonly id: number;
@@ -18,31 +20,31 @@ interface Due {
   readonly kind: 'entry' | 'read' | 'save' | 'load';
 }
 
-/** What an application hears that no client has sent: a value of its own, or what came of a call. */
+/** A fired alarm or the result of a call. */
 export interface Heard {
   readonly value: string;
   readonly called?: string;
   readonly outcome?: string;
 }
 
-/** What a LogResponse may say beside its value. */
+/** Options for a LogResponse. */
 export interface Giving {
   readonly noset?: boolean;
   readonly read?: boolean;
-  /** Fields that nobody knows. */
+  /** Additional fields that the protocol does not define. */
   readonly more?: object;
 }
 
-/** Who asks, in the log that is played. */
+/** The session id of the simulated requests. */
 const SESSION = 65_537;
 
-/** When the log begins, for an application that is told the time. Each entry is a second later than the one before. */
+/** The time of entry 0 for an application that requests the time. Each entry advances it by one second. */
 const BEGINNING_MS = Date.UTC(2027, 0, 1);
 const ENTRY_MS = 1000;
 
 const ADDRESS = { leaderaddress: '127.0.0.1', leaderport: '9' };
 
-/** One life of an application, from its start to its end, and what its node says to it. It watches what is answered. */
+/** One run of the application under test. Sends it log entries and validates its responses. */
 export class Life {
   readonly #subject: Subject;
   readonly #alarm: Alarm;
@@ -55,9 +57,9 @@ export class Life {
   readonly #connected: Promise<void>;
   #onConnected!: () => void;
   #no = 0;
-  /** What it has said of itself when it asked for the log. */
+  /** The application's ClientApp, which declares its features. */
   wishes: ClientApp | undefined;
-  /** What it waits for: the last that it has said of each value, and of each call. */
+  /** The pending alarms and calls, keyed by value and by target and value. */
   readonly #waitsFor = new Map<string, Heard>();
 
   constructor(subject: Subject, alarm: Alarm, welcome: Welcome, patience_ms: number) {
@@ -68,7 +70,7 @@ export class Life {
     this.#connected = new Promise((resolve) => (this.#onConnected = resolve));
   }
 
-  /** It has connected. */
+  /** Accepts the application's connection. */
   take(talk: Talk): void {
     if (this.#talk?.isOpen === true) {
       talk.drop();
@@ -78,7 +80,7 @@ export class Life {
     this.#onConnected();
   }
 
-  /** Resolves when it has asked for the log. */
+  /** Resolves when the application has requested the log. */
   async begun(): Promise<this> {
     const loaded = this.#subject.loaded(this.#connected);
     this.wishes = await this.#asked.take(this.#patience_ms, undefined, loaded);
@@ -88,7 +90,8 @@ export class Life {
       throw new Broken(`it ${found}, and has never connected`, 'Connecting an application');
     }
     const why = `it has connected, and sends no ClientApp for ${this.#patience_ms} ms`;
-    // The base text knows leaders only, which answer its hello: who waits for that is not to blame elsewhere.
+    // The original specification has only leaders, which always reply. Waiting for that reply is therefore a
+    // violation only at a leader.
     throw this.#welcome === 'welcome' ? new Broken(why, 'Application protocol') : new Broken(why);
   }
 
@@ -114,7 +117,7 @@ export class Life {
     }
   }
 
-  /** Whether this answer is the one that is due. */
+  /** Asserts that this response is expected and in order. */
   #check({ entry, request, read, save, load }: AppResponse): void {
     const kind = read === true ? 'read' : save !== undefined ? 'save' : load !== undefined ? 'load' : 'entry';
     const same = (due: Due): boolean => due.kind === kind && due.entry === entry;
@@ -138,7 +141,7 @@ export class Life {
     this.#talk?.say(...messages);
   }
 
-  /** One value of the log as it is said, and noted as due. */
+  /** Builds the LogResponse for a value and records the expected response. */
   #given(entry: number, value: string, { read = false, more, ...giving }: Giving): Said {
     const [id, no] = [SESSION, ++this.#no];
     const noset = this.#isSilent(giving);
@@ -154,7 +157,7 @@ export class Life {
     };
   }
 
-  /** Who is told the time answers every entry, in each life. */
+  /** An application that declared `later` never receives `noset`. */
   #isSilent({ noset = false }: Giving): boolean {
     return noset && this.wishes?.later !== true;
   }
@@ -163,7 +166,7 @@ export class Life {
     return this.wishes?.later === true ? { time_ms: BEGINNING_MS + entry * ENTRY_MS } : {};
   }
 
-  /** What it has asked to hear, as far as it hasn't given that up. */
+  /** The alarms and calls that the application has scheduled and not cancelled. */
   get waitsFor(): readonly Heard[] {
     return [...this.#waitsFor.values()];
   }
@@ -177,7 +180,7 @@ export class Life {
       this.#waitsFor.set(`${name}\0${value}`, { value, called: name, outcome: 'done' });
   }
 
-  /** Has it hear this at an entry, and resolves with what it answers. */
+  /** Delivers an alarm or call result at `entry` and resolves with the response. */
   async tell(entry: number, heard: Heard): Promise<string[]> {
     this.#due.push({ entry, id: 0, no: 0, kind: 'entry' });
     const own = { request: { entry }, entry, later: true, ...heard, ...this.#timeOf(entry) };
@@ -185,19 +188,19 @@ export class Life {
     return this.answers(1);
   }
 
-  /** Gives values, all at once, at these entries, and resolves with the answers. */
+  /** Sends all values in one write, at the given entries, and resolves with the responses. */
   async give(values: readonly string[], entries: readonly number[], giving: Giving = {}): Promise<string[]> {
     this.say(...values.map((value, i) => this.#given(entries[i] ?? i, value, giving)));
     return this.#isSilent(giving) ? [] : this.answers(values.length);
   }
 
-  /** Gives a value in pieces. */
+  /** Sends a value in small fragments. */
   async giveSlowly(value: string, entry: number, pause: () => Promise<void>): Promise<string[]> {
     await this.#talk?.sayInPieces(this.#given(entry, value, {}), pause);
     return this.answers(1);
   }
 
-  /** Tells it to write its state to a file, or to read it from there, and resolves with what it says of that. */
+  /** Sends `save` or `load` and resolves with the error text, which is empty on success. */
   async state(kind: 'save' | 'load', file: string, entry: number): Promise<string> {
     this.#due.push({ entry, id: 0, no: 0, kind });
     this.say({ type: MessageType.LogResponse, request: { entry }, entry, [kind]: file });
@@ -217,7 +220,7 @@ export class Life {
       this.#note(answer);
       const { later, call } = answer;
       const value = textOf(answer.value);
-      // What it asks for is a part of its answer.
+      // Scheduled actions are part of the response.
       answers.push(
         later === undefined && call === undefined ? value : JSON.stringify({ value, later, call }),
       );
@@ -225,7 +228,7 @@ export class Life {
     return answers;
   }
 
-  /** It has ended, or its connection has: nobody need wait for more. */
+  /** Called when the connection closes. Outstanding responses are then a violation. */
   ended(): void {
     if (this.#due.length === 0) return;
     this.#alarm.raise(

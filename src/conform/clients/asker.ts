@@ -4,27 +4,27 @@ import { Inbox } from '../harness/inbox.js';
 import type { Subject } from '../harness/subject.js';
 import { Broken } from '../common/check.js';
 
-/** What a client says of a request: its answer, or that there is none; some say how certain that is. */
+/** A client's result for a request: the response, or a failure with an optional certainty. */
 export type Told =
   | { readonly answer: string }
   | { readonly answer?: undefined; readonly failed: string; readonly certainty?: Certainty };
 
-/** A client program that is told what to ask. */
+/** Controls the client under test. */
 export interface Asker {
-  /** Undefined if it says nothing in time. */
+  /** Submits a request; undefined on timeout. */
   ask(value: string, within_ms: number): Promise<Told | undefined>;
-  /** Asks what changes nothing; undefined if it can't be told to. */
+  /** Submits a read. Absent if the client's interface has no reads. */
   read?(value: string, within_ms: number): Promise<Told | undefined>;
-  /** Watches what changes nothing; gives the next answer each time, undefined if none comes in time. */
+  /** Starts a watch. The returned function yields the next result, or undefined on timeout. */
   watch?(value: string): (within_ms: number) => Promise<string | undefined>;
 }
 
-/** Told by lines: a value on each line of its input, an answer on each line of what it prints. */
+/** Controls a client that reads one value per input line and prints one response per output line. */
 export class LineAsker implements Asker {
   readonly #subject: Subject;
   readonly #loaded: Promise<void>;
 
-  /** `loaded`: when the time for its answers begins to count. */
+  /** Timeouts count from the moment that `loaded` resolves. */
   constructor(subject: Subject, loaded: Promise<void>) {
     this.#subject = subject;
     this.#loaded = loaded;
@@ -35,13 +35,13 @@ export class LineAsker implements Asker {
     const line = await this.#subject.lines.take(within_ms, undefined, this.#loaded);
     if (line !== undefined) return { answer: line };
     if (this.#subject.exit === undefined) return undefined;
-    // Who asks next is to hear of its end, too.
+    // Put the end marker back for the next caller.
     this.#subject.lines.put(undefined);
     return { failed: this.#subject.exit };
   }
 }
 
-/** What a driver prints (clients/README.md, "Driver"). */
+/** One output line of a driver program (clients/README.md, "Driver"). */
 interface Result {
   readonly call?: unknown;
   readonly answer?: unknown;
@@ -50,10 +50,10 @@ interface Result {
   readonly code?: unknown;
 }
 
-/** No program runs for so long. */
+/** The maximum timer duration, used as no timeout. */
 const FOR_EVER_MS = 2 ** 31 - 1;
 
-/** Told by calls as JSON, as the drivers of paxosd's own clients are. */
+/** Controls a client through the JSON driver protocol that paxosd's own clients implement. */
 export class DriverAsker implements Asker {
   readonly #subject: Subject;
   readonly #results = new Map<string, Inbox<Result | undefined>>();
@@ -94,7 +94,7 @@ export class DriverAsker implements Asker {
 
   async #call(what: object, timeout_ms: number): Promise<Told | undefined> {
     const results = this.#begin({ ...what, timeout_ms });
-    // A time-out of the client's own is to be heard as well.
+    // Wait long enough to receive the client's own timeout error.
     const result = await results.take(2 * timeout_ms, undefined, this.#loaded);
     if (result === undefined) {
       return this.#subject.exit === undefined ? undefined : { failed: this.#subject.exit };

@@ -8,10 +8,10 @@ import { ANSWERED, type Fate } from './stand-in.js';
 
 type ClientCheck = Check<ClientHarness>;
 
-/** Every sign that encoders treat in a way of their own, and white space at both ends. */
+/** Contains every kind of character that encoders treat specially, and white space at both ends. */
 const ANY_TEXT = '  \u00e9 \u6f22 \u{1f600} \u2028 "quoted" \\ / <&> \u007f {}[] $HOME *  ';
 
-/** How a client connects, and what it reads. */
+/** Connecting and parsing. */
 const BASICS: readonly ClientCheck[] = [
   {
     name: 'hello',
@@ -81,7 +81,7 @@ const BASICS: readonly ClientCheck[] = [
     needs: 'hello',
     play: async (harness) => {
       harness.nodes.answerTo = (value) => `\u{1f600} ${value} \u6f22`;
-      // One after the other, as they were said.
+      // Chain the writes so that the messages stay in order.
       let before = Promise.resolve();
       harness.nodes.say = (talk, message) => {
         before = before.then(() => talk.sayInPieces(message, () => pause(1)));
@@ -107,7 +107,7 @@ async function playOrder(harness: ClientHarness): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   harness.nodes.fateOf = ({ answer, talk }) => {
     held.push([answer, () => talk.say(answer)]);
-    // A client that asks one at a time has no more to come.
+    // A client without pipelining sends nothing more, so respond after a pause.
     clearTimeout(timer);
     timer = setTimeout(answerHeld, 100);
     return { is_executed: true, then: 'wait' };
@@ -117,7 +117,7 @@ async function playOrder(harness: ClientHarness): Promise<void> {
   for (const [index, value] of values.entries()) await harness.answered(value, told[index]);
 }
 
-/** How it finds the leader. */
+/** Leader discovery. */
 const LEADERS: readonly ClientCheck[] = [
   {
     name: 'redirect',
@@ -228,7 +228,7 @@ const LEADERS: readonly ClientCheck[] = [
 async function playCircle(harness: ClientHarness): Promise<void> {
   const { nodes } = harness;
   nodes.lead(1);
-  // A node that takes itself for a follower of itself, and another one, which leads.
+  // Node 0 redirects to itself, while node 1 is the leader.
   const [, port = ''] = nodes.addressOf(0).split(':');
   nodes.say = (talk, message) =>
     talk.say(message.type === MessageType.ClientRedirect ? { ...message, leaderport: port } : message);
@@ -236,7 +236,7 @@ async function playCircle(harness: ClientHarness): Promise<void> {
   await harness.answered('round and round');
 }
 
-/** What it makes of a request whose fate it can't see. */
+/** Requests with an unknown outcome. */
 const DOUBTS: readonly ClientCheck[] = [
   {
     name: 'once',
@@ -272,7 +272,7 @@ const DOUBTS: readonly ClientCheck[] = [
     play: async (harness) => {
       harness.nodes.fateOf = ({ n }) => {
         if (n > 0) return ANSWERED;
-        // Not before: the session is to have begun below.
+        // Set only now, so that the session starts with a lower number.
         harness.nodes.first_number = 500;
         return { is_executed: false, then: 'drop' };
       };
@@ -291,7 +291,7 @@ const DOUBTS: readonly ClientCheck[] = [
 
 const LOST: Fate = { is_executed: true, then: 'drop' };
 
-/** One error of each certainty. */
+/** Builds the check for one error code. The three codes cover the three certainties. */
 function afterError(code: 'overloaded' | 'timeout' | 'answer-forgotten'): ClientCheck {
   const happened = code !== 'overloaded';
   const rules = {
@@ -353,7 +353,7 @@ const READS: readonly ClientCheck[] = [
   },
 ];
 
-/** One node says an answer, and is gone; the next one says an older answer first. */
+/** The first node responds and disconnects. The second sends an older response before a newer one. */
 async function playWatch(harness: ClientHarness): Promise<void> {
   const { asker, nodes, patience_ms } = harness;
   if (asker.watch === undefined) throw new Untold('only a driver can be told to watch');
@@ -376,5 +376,5 @@ async function playWatch(harness: ClientHarness): Promise<void> {
   if (seen[1] !== 5) throw new Broken(`it has seen entry 5, and says ${seen[1] ?? 0} to the next node`);
 }
 
-/** Every rule of spec.md for clients. */
+/** All checks for clients. */
 export const CLIENT_CHECKS: readonly ClientCheck[] = [...BASICS, ...LEADERS, ...DOUBTS, ...READS];

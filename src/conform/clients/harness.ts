@@ -7,15 +7,15 @@ import { StandIn } from './stand-in.js';
 
 export interface ClientOptions {
   readonly command: readonly string[];
-  /** The program is a driver (clients/README.md, "Driver"), and isn't told by plain lines. */
+  /** The program implements the JSON driver protocol (clients/README.md, "Driver") instead of plain lines. */
   readonly is_driver: boolean;
-  /** How long an answer may take. */
+  /** The timeout for a response. */
   readonly patience_ms: number;
 }
 
 const NODES = 3;
 
-/** A cluster that is played towards a client program, which starts as soon as it is to ask. */
+/** Simulates a cluster for a client program, which is started on first use. */
 export class ClientHarness {
   readonly alarm = new Alarm();
   readonly patience_ms: number;
@@ -41,7 +41,7 @@ export class ClientHarness {
     return this.#options.is_driver;
   }
 
-  /** The program, told of these nodes when it starts. */
+  /** Starts the client with the addresses of `nodes`. */
   #start(nodes: readonly number[]): Asker {
     const servers = nodes.map((node) => this.nodes.addressOf(node)).join(',');
     const command = fill(this.#options.command, { servers });
@@ -53,7 +53,7 @@ export class ClientHarness {
       : new LineAsker(subject, loaded);
   }
 
-  /** Has the program know these nodes only. To be called before it is asked anything. */
+  /** Starts the client with only these nodes' addresses. Must be called before the first request. */
   knows(...nodes: readonly number[]): void {
     this.#asker = this.#start(nodes);
   }
@@ -63,7 +63,7 @@ export class ClientHarness {
     return this.#asker;
   }
 
-  /** What the client makes of a value; silence is a fault. */
+  /** Has the client submit `value` and returns its result. A timeout is a violation. */
   async ask(value: string): Promise<Told> {
     this.transcript.note(`the client is to ask ${JSON.stringify(value)}`);
     const told = await this.asker.ask(value, this.patience_ms);
@@ -77,7 +77,7 @@ export class ClientHarness {
     throw new Broken(`it ${never}says ${what}`);
   }
 
-  /** Asks what has to be answered, and with the true answer. */
+  /** Asserts that the client returns the correct response for `value`. */
   async answered(value: string, told?: Told): Promise<void> {
     const { answer, ...failure } = told ?? (await this.ask(value));
     const right = this.nodes.answerTo(value);
@@ -88,7 +88,7 @@ export class ClientHarness {
     );
   }
 
-  /** Asks what may fail, but must not be answered with anything but the truth. */
+  /** Asserts that the client either reports a failure or returns the correct response. */
   async answeredOrFailed(value: string): Promise<Told> {
     const told = await this.ask(value);
     if (told.answer !== undefined) await this.answered(value, told);

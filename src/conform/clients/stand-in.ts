@@ -15,8 +15,8 @@ import type { Transcript } from '../common/transcript.js';
 import { nameOf, type Said } from '../common/wire.js';
 
 /**
- * What becomes of a request: it is executed or not, and then answered, refused with an Error, redirected, kept waiting, or
- * the connection breaks.
+ * The scripted outcome of a request: whether it is executed, and whether the node then responds, returns an
+ * Error, redirects, does nothing or drops the connection.
  */
 export interface Fate {
   readonly is_executed: boolean;
@@ -30,29 +30,29 @@ interface Executed {
   readonly entry: number;
 }
 
-/** A session, as all nodes know it. */
+/** A session, shared by all mock nodes. */
 interface Session {
   readonly id: number;
-  /** What each number stands for. */
+  /** The value submitted under each number. */
   readonly asked: Map<number, string>;
   readonly executed: Map<number, Executed>;
 }
 
-/** What a node knows of a connection. */
+/** A mock node's state for one connection. */
 interface Connection {
   readonly talk: Talk;
   readonly node: number;
   place: 'new' | 'waits' | 'bound' | 'redirected';
   session?: Session;
-  /** What waits for the answer to the hello. */
+  /** Messages queued behind a deferred ClientConnectRequest. */
   readonly waiting: Message[];
 }
 
-/** A request that is being looked at: the fate may depend on it. */
+/** The request for which a check selects an outcome. */
 export interface Asked {
   readonly value: string;
   readonly is_read: boolean;
-  /** How many requests came before it, of all connections. */
+  /** The number of earlier requests on all connections. */
   readonly n: number;
   readonly node: number;
   readonly talk: Talk;
@@ -60,8 +60,7 @@ export interface Asked {
 }
 
 /**
- * A cluster as a client sees it: some nodes that know one log, of which one leads. It keeps to spec.md, and watches whether the
- * client does.
+ * A mock cluster with one shared log and one leader. It follows spec.md and verifies that the client does.
  */
 export class StandIn {
   readonly #transcript: Transcript;
@@ -69,36 +68,36 @@ export class StandIn {
   readonly #listeners: Listener[] = [];
   readonly #connections = new Set<Connection>();
   readonly #sessions = new Map<number, Session>();
-  /** The request that a value was executed for: each value is asked for once. */
+  /** The request under which each value was executed. Checks submit each value only once. */
   readonly #executed = new Map<string, string>();
   #requests = 0;
   #greeted = 0;
-  /** Which node leads; undefined: none does, and who says hello waits. */
+  /** The leading node. While it is undefined, ClientConnectRequests are deferred. */
   #leader: number | undefined = 0;
 
-  /** What becomes of each request. */
+  /** Selects the outcome of each request. */
   fateOf: (asked: Asked) => Fate = () => ANSWERED;
   answerTo: (value: string) => string = (value) => `answer to ${value}`;
-  /** Says a message to the client; a check may say it in another way. */
+  /** Sends a message to the client. A check may replace this function. */
   say = (talk: Talk, message: Said): void => talk.say(message);
-  /** What is said to a watched read; without it no application here answers reads. */
+  /** Handles a watch. If unset, the nodes behave as if their application served no reads. */
   onWatch: ((talk: Talk, request: ClientRequest) => void) | undefined;
   /** The next session's id. */
   next_id = CLIENT_IDS_PER_ROUND + 1;
-  /** What stands beside the fields of each ClientConn. */
+  /** `members` in each ClientConn. */
   members = '';
-  /** What clients know the cluster by, and what the last one that has said hello wants. */
+  /** `cluster` in each ClientConn, and `cluster` in the latest ClientConnectRequest. */
   cluster = '';
   wanted: string | undefined;
-  /** Where a node is, as a redirect names it. */
+  /** The host that redirects name. */
   host = LOOPBACK;
-  /** The first number that a session gone on with has never used, as the nodes have it. */
+  /** The minimum `no` in a ClientConn. */
   first_number = 1;
   /** Fulfilled with the first connection. */
   readonly connected: Promise<void>;
   #onConnection!: () => void;
   hasConnected = false;
-  /** How often a session was gone on with. */
+  /** The number of times that a session was resumed. */
   resumed = 0;
 
   constructor(transcript: Transcript, alarm: Alarm) {
@@ -118,7 +117,7 @@ export class StandIn {
     return `${LOOPBACK}:${this.#listeners[node]?.port ?? 0}`;
   }
 
-  /** Another node leads from now on, or none; whoever waits is told. */
+  /** Changes or removes the leader, and replies to deferred ClientConnectRequests. */
   lead(node: number | undefined): void {
     this.#leader = node;
     this.#transcript.note(node === undefined ? 'no node leads' : `${this.addressOf(node)} leads`);
@@ -210,7 +209,7 @@ export class StandIn {
     return session;
   }
 
-  /** How many sessions were begun. */
+  /** The number of sessions created. */
   get sessions(): number {
     return this.#greeted;
   }
@@ -220,7 +219,7 @@ export class StandIn {
     return { type: MessageType.ClientRedirect, leaderaddress: this.host, leaderport: String(port) };
   }
 
-  /** The answer to a query. */
+  /** Serves a query. */
   #tell({ talk }: Connection, { request, entry }: ClientRequest): void {
     for (const { executed } of this.#sessions.values()) {
       for (const found of executed.values()) {
@@ -236,11 +235,11 @@ export class StandIn {
     const { talk, node, session } = connection;
     const { request } = message;
     const value = textOf(message.value);
-    // Its reign may have ended since the client was welcome.
+    // The node may have lost leadership since it sent ClientConn.
     if (connection.place === 'bound' && this.#leader !== undefined && this.#leader !== node)
       connection.place = 'redirected';
     if (connection.place === 'redirected') return this.say(talk, this.#redirect());
-    // Any node may answer such a read, and this one's application answers none.
+    // Any node may serve a read without a session, but this node's application serves none.
     if (connection.place === 'new' && message.read === true && request.id === 0) {
       if (message.watch === true && this.onWatch !== undefined) return this.onWatch(talk, message);
       return talk.say(errorOf('not-connected', request));

@@ -1,28 +1,35 @@
 import type { Clause } from './clauses.js';
 
 /**
- * What the kit asks of a program: one check for each rule of spec.md that concerns it. `must`: without it, it doesn't work
- * together with paxosd, or loses or doubles something. `should`: it works, and others pay for it. `extension`: what the base
- * text doesn't have, or has otherwise; a program written from that text alone is told, not blamed.
+ * The severity of a check.
+ * - `must`: a violation breaks interoperability, or loses or duplicates data.
+ * - `should`: the program works, but at a cost to others.
+ * - `extension`: the original specification lacks the rule or differs, so a violation is reported without
+ *   failing the program.
  */
 export type Level = 'must' | 'should' | 'extension';
 
-/** A check of a program for which a `Harness` plays the other side. */
+/** A check of one rule of spec.md. `Harness` simulates the program's counterpart. */
 export interface Check<Harness> {
-  /** What it is called on the command line. */
+  /** The name used on the command line. */
   readonly name: string;
   readonly level: Level;
-  /** The heading of spec.md under which the rule stands. */
+  /** The heading of spec.md that contains the rule. */
   readonly clause: Clause;
   /** The rule, as a sentence. */
   readonly rule: string;
-  /** An earlier check without which this one can tell nothing. */
+  /** An earlier check that must pass for this one to be meaningful. */
   readonly needs?: string;
-  /** Rejects with `Broken` if the rule isn't kept, and with `Untold` if that can't be told. */
+  /**
+   * Rejects with `Violation` if the rule is violated, and with `Inconclusive` if that cannot be determined.
+   */
   readonly play: (harness: Harness) => Promise<void>;
 }
 
-/** A rule was not kept. What was found may break another clause than the one that was being looked at. */
+/**
+ * A rule was violated. `clause` is set if the violation belongs to another clause than that of the running
+ * check.
+ */
 export class Broken extends Error {
   override readonly name = 'Broken';
   readonly clause: Clause | undefined;
@@ -33,23 +40,23 @@ export class Broken extends Error {
   }
 }
 
-/** Nothing was found out about a rule, and why. */
+/** The check could not determine whether the rule holds. The message gives the reason. */
 export class Untold extends Error {
   override readonly name = 'Untold';
 }
 
-/** `kept`, `broken`, or `untold`: this program gave no occasion to tell. */
+/** Passed (`kept`), failed (`broken`) or inconclusive (`untold`). These values are public in `--json`. */
 export type Outcome = 'kept' | 'broken' | 'untold';
 
-/** What came of a check. */
+/** The result of a check. */
 export interface Finding {
   readonly name: string;
   readonly level: Level;
   readonly clause: Clause;
   readonly rule: string;
   readonly outcome: Outcome;
-  /** What was done instead, or why nothing can be told. */
+  /** The observed violation, or the reason why the check was inconclusive. */
   readonly why?: string;
-  /** What was said meanwhile, one line a message. */
+  /** The messages exchanged during the check, one per line. */
   readonly transcript: readonly string[];
 }

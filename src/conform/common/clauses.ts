@@ -1,4 +1,6 @@
-/** The headings of spec.md that the kit cites, without their numbers. A test holds them against the text. */
+/**
+ * The headings of spec.md that the conformance suite cites, without numbers. A test verifies that they exist.
+ */
 export const CLAUSES = [
   'Overview',
   'Messages',
@@ -43,7 +45,7 @@ export const CLAUSES = [
 
 export type Clause = (typeof CLAUSES)[number];
 
-/** A clause, as a reader finds it. */
+/** Formats a clause as a reference to spec.md. */
 export function citation(clause: Clause): string {
   return `spec.md, ${JSON.stringify(clause)}`;
 }

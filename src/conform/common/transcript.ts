@@ -1,7 +1,7 @@
-/** Longer messages are shown by their two ends. */
+/** Longer messages are shortened to their start and end. */
 const MAX_SHOWN = 400;
 
-/** What is said again within so many lines is counted, not repeated. */
+/** A line that repeats within this many lines is counted instead of added. */
 const NEAR_LINES = 6;
 
 interface Line {
@@ -10,23 +10,23 @@ interface Line {
   times: number;
 }
 
-/** What was said during a check, in its order: the evidence. */
+/** The ordered record of messages and events during a check. */
 export class Transcript {
   #began_ms = performance.now();
   #lines: Line[] = [];
 
-  /** Begins anew, for the next check on the same harness. */
+  /** Resets the transcript for the next check on the same harness. */
   clear(): void {
     this.#began_ms = performance.now();
     this.#lines = [];
   }
 
-  /** A message, from whom to whom. */
+  /** Records a message with its sender and receiver. */
   said(from: string, to: string, message: string): void {
     this.note(`${from} → ${to}  ${shorten(message)}`);
   }
 
-  /** Something that happened. */
+  /** Records an event. */
   note(text: string): void {
     const again = this.#lines.slice(-NEAR_LINES).find((line) => line.text === text);
     if (again !== undefined) again.times++;

@@ -2,17 +2,17 @@ import { MESSAGE_NAMES, type Message, type MessageType } from '../../core/types/
 import { decodeMessage } from '../../wire/codec/codec.js';
 import { Broken } from './check.js';
 
-/** A message as the kit writes it: any fields, also such as nobody knows. */
+/** A message that the suite sends. It may contain fields that the protocol does not define. */
 export type Said = Readonly<Record<string, unknown>> & { readonly type: number };
 
-/** Its text; zero values are left out (spec.md, "Objects"). */
+/** Encodes a message, omitting zero values (spec.md, "Objects"). */
 export function textOf(message: Said): string {
   return JSON.stringify(message, (_, value: unknown) =>
     value === 0 || value === '' || value === false ? undefined : value,
   );
 }
 
-/** A message that the program under test has sent. Throws `Broken` if it is none. */
+/** Decodes a message from the program under test. Throws `Violation` if it is malformed. */
 export function read(text: string): Message {
   const decoded = decodeMessage(text);
   if (decoded.ok) return decoded.message;
@@ -25,7 +25,7 @@ export function nameOf(type: MessageType): string {
 
 type Of<Type extends MessageType> = Message & { readonly type: Type };
 
-/** Whether a message is of a type, and as `test` wants it. */
+/** Returns a predicate for messages of `type` that also satisfy `test`. */
 export function of<Type extends MessageType>(
   type: Type,
   test: (message: Of<Type>) => boolean = () => true,

@@ -1,6 +1,6 @@
 import type { Broken } from '../common/check.js';
 
-/** Rules that are watched whatever a check is about: the first one that is broken ends it. */
+/** Collects violations of rules that apply during every check. The first one ends the check. */
 export class Alarm {
   #raised!: Promise<never>;
   #reject: (error: Broken) => void = () => undefined;
@@ -10,15 +10,15 @@ export class Alarm {
     this.clear();
   }
 
-  /** Begins anew, for the next check on the same harness. */
+  /** Resets the monitor for the next check on the same harness. */
   clear(): void {
     this.#first = undefined;
     this.#raised = new Promise((_, reject) => (this.#reject = reject));
-    // Nobody may be waiting for it yet.
+    // There may be no rejection handler yet.
     this.#raised.catch(() => undefined);
   }
 
-  /** Rejects as soon as a rule is broken. */
+  /** Rejects with the first violation. */
   get raised(): Promise<never> {
     return this.#raised;
   }

@@ -2,14 +2,14 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { resolve } from 'node:path';
 
-/** Folders that are in use: none is left behind, whatever ends the kit. */
+/** Temporary directories in use. They are removed when the process exits. */
 const used = new Set<string>();
 
 function removeAll(): void {
   for (const folder of used) removeFolder(folder);
 }
 
-/** An empty folder for a program under test. */
+/** Creates an empty directory for a program under test. */
 export function makeFolder(): string {
   if (used.size === 0) process.once('exit', removeAll);
   const folder = mkdtempSync(resolve(tmpdir(), 'paxosd-conform-'));

@@ -1,4 +1,4 @@
-/** Things that come one after another, and one who waits for them. */
+/** A queue whose consumers can wait for a matching item. */
 export class Inbox<Item> {
   readonly #items: Item[] = [];
   readonly #waiting = new Set<() => void>();
@@ -9,8 +9,8 @@ export class Inbox<Item> {
   }
 
   /**
-   * The first that `fits`, with all before it taken away; undefined if none comes in time, which is counted from `begin` on, if
-   * there is one.
+   * Returns the first item that `fits` and discards all earlier ones; undefined on timeout. If `begin` is
+   * given, the timeout starts when it resolves.
    */
   take<Fitting extends Item>(
     within_ms: number,
@@ -49,7 +49,7 @@ export class Inbox<Item> {
     });
   }
 
-  /** Forgets what has come. */
+  /** Discards all queued items. */
   clear(): void {
     this.#items.length = 0;
   }

@@ -2,11 +2,11 @@ import { createSocket } from 'node:dgram';
 import { createServer } from 'node:net';
 import { LOOPBACK } from './server.js';
 
-/** Below the ports that systems give to outgoing connections, so that none of those takes the port of an agent that is down. */
+/** Below the ephemeral port range, so that no outgoing connection takes the port of an agent that is down. */
 const FIRST_PORT = 12_000;
 const LAST_PORT = 31_999;
 
-/** So many ports of the loopback in rising order, free for UDP and TCP a moment ago. */
+/** Returns `count` loopback ports in increasing order that were just free for both UDP and TCP. */
 export async function freePorts(count: number): Promise<number[]> {
   const ports = new Set<number>();
   while (ports.size < count) {

@@ -3,7 +3,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 
 export const LOOPBACK = '127.0.0.1';
 
-/** A listener on the loopback that can go away, with all its connections, and come back on its port. */
+/** A loopback TCP listener that can be stopped together with all its connections. */
 export class Listener {
   readonly port: number;
   #server: Server;
@@ -17,7 +17,7 @@ export class Listener {
     this.#serve();
   }
 
-  /** `port` 0 is any free one. */
+  /** `port` 0 selects any free port. */
   static async open(take: (socket: Socket) => void, port = 0): Promise<Listener> {
     const server = await listen(port);
     const address = server.address();
@@ -32,7 +32,7 @@ export class Listener {
     });
   }
 
-  /** Refuses connections from now on, and ends those that there are. */
+  /** Stops listening and destroys the open connections. */
   async stop(): Promise<void> {
     if (!this.#server.listening) return;
     this.#server.close();

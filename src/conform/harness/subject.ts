@@ -4,47 +4,47 @@ import { StringDecoder } from 'node:string_decoder';
 import type { Transcript } from '../common/transcript.js';
 import { Inbox } from './inbox.js';
 
-/** How long a program may take to end when its input has ended, before it is made to. */
+/** How long a program may take to exit after its input is closed, before it is killed. */
 const END_MS = 1_000;
 
-/** How long a program may take to load, on a busy machine, beside what is waited for an answer. */
+/** How long a program may take to start on a busy machine, in addition to the response timeout. */
 export const START_MS = 10_000;
 
-/** All that run now: none is to outlive the kit. */
+/** The running programs. None may outlive the suite. */
 const running = new Set<Subject>();
 
-/** Ends every program under test at once, for a kit that is being ended itself. */
+/** Kills every program under test. Called when the suite itself exits. */
 export function endAll(): void {
   for (const subject of running) subject.kill();
 }
 
 let isWatched = false;
 
-/** Whatever ends the kit, no program under test is to outlive it. */
+/** Registers `endAll` as an exit handler, once. */
 function watchExit(): void {
   if (!isWatched) process.on('exit', endAll);
   isWatched = true;
 }
 
-/** A value for each name that may stand in braces in a command; each is in the environment, too. */
+/** Values for the placeholders of a command, or for its environment variables. */
 export type Places = Readonly<Record<string, string>>;
 
-/** A command with its places filled in: `{peers}` becomes what `peers` is. */
+/** Replaces placeholders such as `{peers}` in a command. */
 export function fill(command: readonly string[], places: Places): string[] {
   return command.map((word) => word.replace(/\{([a-z]+)\}/g, (whole, name: string) => places[name] ?? whole));
 }
 
-/** Whether a program of this name can be run here. */
+/** Whether a program of this name is on the PATH. */
 export function isOnPath(name: string): boolean {
   const folders = (process.env['PATH'] ?? '').split(':');
   return folders.some((folder) => existsSync(`${folder}/${name}`));
 }
 
-/** The program under test as a process, with all that it starts. */
+/** The process of the program under test, including its child processes. */
 export class Subject {
-  /** The lines that it has printed; and undefined at its end. */
+  /** The lines of standard output, followed by undefined when the process exits. */
   readonly lines = new Inbox<string | undefined>();
-  /** Fulfilled when it has ended. */
+  /** Resolves when the process has exited. */
   readonly ended: Promise<void>;
   readonly #child: ChildProcessWithoutNullStreams;
   readonly #transcript: Transcript;
@@ -53,7 +53,7 @@ export class Subject {
   constructor(command: readonly string[], env: Places, transcript: Transcript) {
     const [file = '', ...words] = command;
     this.#transcript = transcript;
-    // In a group of its own, so that what a shell has started for it ends with it.
+    // Use a separate process group, so that the children of a wrapper shell are killed too.
     this.#child = spawn(file, words, { env: { ...process.env, ...env }, detached: true });
     watchExit();
     running.add(this);
@@ -74,12 +74,12 @@ export class Subject {
     });
   }
 
-  /** How it has ended; undefined while it runs. */
+  /** Describes how the process exited; undefined while it runs. */
   get exit(): string | undefined {
     return this.#exit;
   }
 
-  /** Resolves when its time begins to count: it has connected, or ended, or has had enough time to load. */
+  /** Resolves when timeouts may start: the program has connected, has exited, or has used up `START_MS`. */
   async loaded(connected: Promise<unknown>): Promise<void> {
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise((resolve) => (timer = setTimeout(resolve, START_MS)));
@@ -99,7 +99,7 @@ export class Subject {
     this.#child.stdin.end();
   }
 
-  /** Ends its input, and it, if it doesn't by itself. */
+  /** Closes the program's input, and kills it if it does not exit within `END_MS`. */
   async end(): Promise<void> {
     this.#child.stdin.end();
     const timer = setTimeout(() => this.kill(), END_MS);
@@ -107,13 +107,13 @@ export class Subject {
     clearTimeout(timer);
   }
 
-  /** Ends it as a crash would. */
+  /** Kills the process group with SIGKILL. */
   kill(): void {
     if (this.#child.pid === undefined) return;
     try {
       process.kill(-this.#child.pid, 'SIGKILL');
     } catch {
-      // All of the group has ended.
+      // The process group has already exited.
     }
   }
 

@@ -5,12 +5,12 @@ import { Broken } from '../common/check.js';
 import type { Transcript } from '../common/transcript.js';
 import { read, textOf, type Said } from '../common/wire.js';
 
-/** What nodes read at least (spec.md, "Flow control"). */
+/** The line length that every node accepts (spec.md, "Flow control"). */
 const MAX_TEXT_BYTES = 1_280 * 1_024;
 
 export interface TalkEvents {
   readonly onMessage: (message: Message) => void;
-  /** It has sent what breaks a rule, whatever it was to say. */
+  /** The program sent data that violates a rule, independently of the running check. */
   readonly onBroken: (broken: Broken) => void;
   readonly onEnd?: () => void;
 }
@@ -22,7 +22,7 @@ export class Talk {
   readonly #me: string;
   readonly #other: string;
 
-  /** `me`: who the kit is on this connection, and `other`, whom it plays against, as the transcript names them. */
+  /** `me` and `other` are the transcript names of the suite's side and of the program under test. */
   constructor(socket: Socket, transcript: Transcript, me: string, other: string, events: TalkEvents) {
     this.#socket = socket;
     this.#transcript = transcript;
@@ -64,7 +64,7 @@ export class Talk {
     this.#socket.write(texts.map((text) => `${text}\n`).join(''));
   }
 
-  /** Says a message in pieces of a few bytes, as networks may cut it. */
+  /** Sends a message in fragments of a few bytes, as TCP may deliver it. */
   async sayInPieces(message: Said, pause: () => Promise<void>, bytes = 7): Promise<void> {
     const text = textOf(message);
     this.#transcript.said(this.#me, this.#other, `${text}  (in pieces of ${bytes} bytes)`);
@@ -75,13 +75,13 @@ export class Talk {
     }
   }
 
-  /** Writes these characters, whatever they are. */
+  /** Writes raw text. */
   write(text: string): void {
     this.#transcript.said(this.#me, this.#other, JSON.stringify(text));
     this.#socket.write(text);
   }
 
-  /** Ends the connection, as when the other machine is gone. */
+  /** Destroys the connection, as if the remote machine had failed. */
   drop(): void {
     this.#socket.destroy();
   }

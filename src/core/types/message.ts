@@ -12,9 +12,9 @@ import {
 import type { ClientId, Entry, RequestNumber, Round } from './ids.js';
 
 /**
- * The seventeen message types (spec.md, "Messages"), as the core sees them: flat and complete. Zero values that the
- * wire leaves out are filled in, `entry` is resolved from its two places, `value` is lifted out of `request`,
- * and the sender's address is known from the carrier. `src/wire` does all of that.
+ * The seventeen message types (spec.md, "Messages") in the normalized form that the core uses. `src/wire`
+ * fills in omitted zero values, resolves `entry` from its two locations, lifts `value` out of `request`, and
+ * takes the sender's address from the transport.
  */
 export const MessageType = {
   Empty: 0,
@@ -38,10 +38,10 @@ export const MessageType = {
 
 export type MessageType = (typeof MessageType)[keyof typeof MessageType];
 
-/** The names of the types, by number. */
+/** Type names, indexed by type number. */
 export const MESSAGE_NAMES = Object.keys(MessageType) as readonly (keyof typeof MessageType)[];
 
-/** What most fields hold. */
+/** Field descriptions shared by several messages. */
 const ENTRY = counter<Entry>();
 const ROUND = rounds<Round>(0);
 const FLAG: FlagField = { kind: 'flag' };
@@ -51,160 +51,195 @@ const ADDRESS: TextField = { kind: 'address' };
 const HOST: TextField = { kind: 'host' };
 const PORT: TextField = { kind: 'port' };
 
-/** Extension: off the log. What says so needs no entry of its own (spec.md, "Reads"). */
+/** Extension: marks a read, which needs no log entry (spec.md, "Reads"). */
 const READ = optional(FLAG);
 
-/** Extension: the answer to a read is given again whenever it changes, and says so (spec.md, "Watches"). */
+/** Extension: marks a watch, which gets a new response whenever its result changes (spec.md, "Watches"). */
 const WATCH = optional(FLAG);
 
-/** Extension: the sender's token, where a node has a key; it counts for the connection from then on (spec.md, "Tokens"). */
+/** Extension: the sender's token. It applies to the connection from this message on (spec.md, "Tokens"). */
 const TOKEN = optional(TEXT);
 
-/** What `request` says of itself: also where it doesn't stand in a message. */
+/** The fields that identify a request, in messages and elsewhere. */
 export const REQUEST = { id: counter<ClientId>(), no: counter<RequestNumber>(), noset: FLAG };
 
-/** `request` as it stands in a message: by itself; bound to an entry, which is named in it, too; and so between agents. */
+/** Variants of `request`: without an entry, with a copy of the message's entry, and additionally required. */
 const ALONE: RequestField = { kind: 'request', required: false, entry: false, value: false };
 const BOUND: RequestField = { ...ALONE, entry: true };
 const ASKED: RequestField = { ...BOUND, required: true };
 
-/** A reported acceptance. Round −1: nothing was accepted, and the rest means nothing. */
+/**
+ * A reported acceptance. Round −1 means that nothing was accepted, and the other fields are then meaningless.
+ */
 const ROUND_VALUE = { round: rounds<Round>(-1), value: TEXT, request: ALONE };
 
-/** How an application is that waits to take over from another version (spec.md, "Application versions"). */
+/** Status of an application that runs as a standby version (spec.md, "Application versions"). */
 const STANDBY = {
-  /** It has begun with the state to which the entries below this one led. */
+  /** The application started from the state after all entries below this one. */
   state: ENTRY,
-  /** It has answered all entries from there up to this one as clients were told. */
+  /** Its responses from `state` up to this entry match those that clients received. */
   agreed: ENTRY,
-  /** Of the answers since then none is known to be another one than clients were told. */
+  /** None of its responses is known to differ from those that clients received. */
   is_alike: FLAG,
-  /** It can read a state that another node has saved. */
+  /** It can load a snapshot that another node saved. */
   loads: FLAG,
-  /** A fresh process of it waits for the state that it is to begin with. */
+  /** A new process of it is waiting for its initial snapshot. */
   is_fresh: FLAG,
-  /** How its answers compare with what clients were told, for people. */
+  /** Human-readable summary of the response comparison. */
   about: TEXT,
 };
 
-/** How a member stands to the program that the cluster keeps (docs/explanation/sqlite-replication.md). */
+/** A member's status for the managed program (docs/explanation/sqlite-replication.md). */
 const KEEPS = {
-  /** The session in which it logs what the program changes; 0: it has none yet. */
+  /** The session in which the member logs the program's changes; 0 if it has none yet. */
   session: counter<ClientId>(),
-  /** The epoch in which the program runs there now; 0: it doesn't. */
+  /** The epoch in which the program is running on the member; 0 if it is not running there. */
   runs: counter(),
-  /** The ports at which clients reach the program there, separated by commas. */
+  /** The member's proxy ports, separated by commas. */
   fronts: TEXT,
-  /** Which database lies there, with which the program could begin; empty: none. */
+  /** Identifies the initial database on the member; empty if there is none. */
   file: TEXT,
-  /** The program can't run there now: it has failed again and again, or the node is about to stop. */
+  /** The program cannot run on the member now: it has failed repeatedly, or the node is about to stop. */
   is_failing: FLAG,
 };
 
 /**
- * Agent → agent: who the sender is, and what it remembers of the others (spec.md, "Greetings"). It tells an agent whose
- * disk forgot, or that was made with another list of members, from the one that is meant.
+ * Agent → agent: the sender's identity and its records of its peers (spec.md, "Greetings"). It detects an
+ * agent that has lost data or was initialized with a different member list.
  */
 const GREETING = {
-  /** All members as the sender was made with them: addresses in sorted order, separated by commas. */
+  /** The sorted, comma-separated addresses that the sender was initialized with. */
   members: TEXT,
   /** The name of the sender's journal. */
   journal: TEXT,
-  /** Drawn when the sender started. */
+  /** The sender's incarnation, a random name generated at startup. */
   life: TEXT,
-  /** Groups of records in its journal when it started, and those that are durable now. */
+  /** Batches in the sender's journal at startup, and batches that are durable now. */
   began: counter(),
   reached: counter(),
-  /** The beginnings of the journals' names that the sender remembers, in the order of `members`. */
+  /** Prefixes of the journal names that the sender has recorded, in the order of `members`. */
   journals: TEXT,
-  /** The life of the receiver that the sender has durably noted, and how many groups it has heard of from it. */
+  /** The receiver's incarnation and batch count, as durably recorded by the sender. */
   known: TEXT,
   noted: counter(),
-  /** Rises from greeting to greeting; and the `count` of the last one that came from the receiver. */
+  /** A counter that increases with each greeting, and the `count` of the last greeting from the receiver. */
   count: counter(),
   heard: counter(),
-  /** Why the sender would not have a request answered that came to it now; empty: it would. */
+  /** The reason why the sender could not serve a request now; empty if it could. */
   obstacle: TEXT,
-  /** The newest format of data directories that the sender knows, if that is above 1. */
+  /** The newest data directory format that the sender supports, if above 1. */
   format: counter(),
-  /** Entries that the sender knows chosen without a hole; and how many of them were about the members. */
+  /** The sender's commit index, and the number of membership entries below it. */
   committed: ENTRY,
   changes: counter(),
-  /** Its release. An agent that says one knows what a successor is (spec.md, "Leadership transfer"). */
+  /**
+   * The sender's release. An agent that reports one supports `successor` (spec.md, "Leadership transfer").
+   */
   release: TEXT,
-  /** Why it had better not be called to lead now; empty: it may be. */
+  /** The reason why the sender should not become leader now; empty if it is eligible. */
   unfit: TEXT,
-  /** Which version of the application its node runs, or would run; empty: it can't tell, or runs none. */
+  /**
+   * The application version that the sender runs or would run; empty if unknown or if there is no
+   * application.
+   */
   version: TEXT,
-  /** The newest state of its application that it has saved is that of this entry; 0: it has none. */
+  /** The entry of the sender's newest application snapshot; 0 if it has none. */
   saved: ENTRY,
-  /** It has told clients nothing about the entry before this one, or any later one; 0: it can't tell. */
+  /**
+   * One more than the first entry from which on the sender has sent no response to any client; 0 if unknown.
+   */
   silent_from: counter(),
-  /** The version of the application that is to take over soon, as the sender has it, which leads; empty: none is. */
+  /** The application version to which the sender, a leader, is about to cut over; empty if none. */
   next_version: TEXT,
-  /** That version is to begin with the state of the entry before this one; 0: the state isn't saved yet. */
+  /** One more than the entry of the snapshot from which `next_version` is to start; 0 until that is saved. */
   next_state: counter(),
-  /** Absent: its application decides, can't take over, or isn't there. */
+  /** Absent if the sender's application is the active version, cannot take over, or is not running. */
   standby: optional({ kind: 'object', required: true, fields: STANDBY }),
-  /** Absent: its node keeps no program. */
+  /** Absent if the sender manages no program. */
   keeps: optional({ kind: 'object', required: true, fields: KEEPS }),
-  /** What its clock shows; absent: it doesn't say. */
+  /** The sender's clock; absent if not reported. */
   time_ms: optional(counter()),
-  /** Its application wants to be told the time. */
+  /** The sender's application has requested the time. */
   later: optional(FLAG),
-  /** As long as the log has no time: clients may have been answered the entries below this one there; absent: none. */
+  /**
+   * While the log has no time entry: the sender may have responded to clients for the entries below this one.
+   */
   answered: optional(ENTRY),
 };
 
-/** Extension: how often the voters had changed that the sender goes by; absent: never (spec.md, "Membership changes"). */
+/**
+ * Extension: the generation of the sender's voters; absent until they first change (spec.md, "Membership
+ * changes").
+ */
 const GENERATION = optional(counter());
 
-/** Extension: in which file the application is to write its state, or has done so; or from which to read it. */
+/** Extension: the file to which the application saves its state, or from which it loads it. */
 const SAVE = optional(TEXT);
 const LOAD = optional(TEXT);
 
 /**
- * Extension: which cluster a node belongs to, as it says in ClientConn. Nodes of any other cluster refuse a client that
- * repeats it, so that a client doesn't change clusters unawares (spec.md, "Connecting").
+ * Extension: the cluster name from ClientConn. Nodes of other clusters reject a client that repeats it, so a
+ * client cannot switch clusters by accident (spec.md, "Connecting").
  */
 const CLUSTER = optional(TEXT);
 
-/** Extension: digests of the application's answers to so many entries from `entry` on, instead of a value. */
+/**
+ * Extension: the number of entries from `entry` on for which response digests are requested instead of a
+ * value.
+ */
 const DIGESTS = optional(counter());
 
-/** Extension: in a query, what the application has answered to the entry is wanted, and not what the entry holds; in its answer, the same again. */
+/**
+ * Extension: a query requests the application's response to the entry instead of its value. Echoed in the
+ * response.
+ */
 const ANSWER = optional(FLAG);
 
-/** Extension: in a query, what is wanted of or about the members (spec.md, "Cluster administration"); in its answer, the same again. */
+/**
+ * Extension: the administrative command of a query (spec.md, "Cluster administration"). Echoed in the
+ * response.
+ */
 const MEMBERS = optional(TEXT);
 
-/** Extension: the application wants to hear `value` again at this time; without a time it gives that up (spec.md, "Time"). */
+/**
+ * Extension: an alarm that delivers `value` at `at_ms`. Without `at_ms` it cancels the alarm (spec.md,
+ * "Alarms").
+ */
 const LATER = { value: TEXT, at_ms: optional(counter()) };
 
-/** Extension: the application wants to have this done, and to hear what came of it, after `until_ms` at the latest. */
+/** Extension: a call whose outcome is delivered to the application, at `until_ms` at the latest. */
 const CALL = { name: TEXT, value: TEXT, until_ms: optional(counter()) };
 
 /**
- * Every message with its fields, in the order in which they are written: the one place that says so. Types, checks,
- * writers and readers follow from it (`field.ts`); so do the schemas, by a test that writes them (test/schema).
+ * The single definition of every message and its fields, in wire order. Types, validation, writers and
+ * readers are derived from it (`field.ts`), and test/schema checks the JSON Schemas against it.
  */
 export const MESSAGES = {
-  /** Asks for nothing. Between agents it may carry a greeting, which those of the base text ignore. */
+  /**
+   * Requests nothing. Between agents it may carry a greeting, which agents of the original specification
+   * ignore.
+   */
   Empty: {
-    /** Extension: the sender's token. */
+    /** Extension: the sender's identity and status. */
     greeting: optional({ kind: 'object', required: true, fields: GREETING }),
-    /** Extension: what lets the receiver fetch large messages of the sender over TCP; shown there, it says who has come. */
+    /**
+     * Extension: lets the receiver open a TCP connection for the sender's large messages, and identifies it
+     * there.
+     */
     ticket: optional(TEXT),
   },
-  /** Proposer → agents: asks for a promise covering the whole log from `entry` on. */
+  /** Proposer → agents: requests a promise for the entire log, and a report from `entry` on. */
   Prepare: {
     request: ASKED,
-    /** The first entry that the proposer does not know chosen; when retransmitted, the first one still unreported. */
+    /**
+     * The first entry that the proposer does not know to be chosen; in a retransmission, the first unreported
+     * one.
+     */
     entry: ENTRY,
     round: ROUND,
     generation: GENERATION,
   },
-  /** Acceptor → proposer: promised; and what was accepted at `entry`. */
+  /** Acceptor → proposer: grants the promise and reports the acceptance at `entry`. */
   Promise: {
     request: ASKED,
     entry: ENTRY,
@@ -212,55 +247,58 @@ export const MESSAGES = {
     roundvalue: { kind: 'object', required: true, fields: ROUND_VALUE },
     /** Extension: one more than the last entry at which this acceptor ever accepted; 0 for an empty log. */
     length: counter(),
-    /** Extension: entries that this acceptor knows chosen without a hole. */
+    /** Extension: the acceptor's durable commit index. */
     committed: ENTRY,
   },
-  /** Acceptor → proposer: refused. */
+  /** Acceptor → proposer: rejects a message. */
   Nack: {
-    /** The live leader on whose account this is refused; both empty if there is none. */
+    /** The live leader that caused the rejection; both empty if there is none. */
     leaderaddress: ADDRESS,
     leaderport: PORT,
     request: ASKED,
     entry: ENTRY,
-    /** The round that was refused, echoed. */
+    /** The rejected round. */
     round: ROUND,
     roundvalue: { kind: 'object', required: true, fields: ROUND_VALUE },
-    /** Extension: the round promised here. 0 (absent) means nothing. */
+    /** Extension: the round that the acceptor has promised. 0 (absent) carries no information. */
     promised: ROUND,
     generation: GENERATION,
   },
-  /** Leader → agents: accept this value for this entry at this round. */
+  /** Leader → agents: proposes this value for this entry in this round. */
   AcceptRequest: {
     request: ASKED,
     entry: ENTRY,
     round: ROUND,
     value: VALUE,
-    /** Extension: every entry below this, proposed at this round or known before it, is chosen. */
+    /** Extension: commit notification. Every entry below this one is chosen (spec.md, "Counting votes"). */
     committed: ENTRY,
   },
-  /** Acceptor → leader: accepted, and durable. */
+  /** Acceptor → leader: the proposal is durably accepted. */
   Accepted: {
     request: ASKED,
     entry: ENTRY,
     round: ROUND,
     value: VALUE,
-    /** Extension: so many entries right before `entry` are accepted as well, as they were asked for along with it. */
+    /** Extension: the number of entries immediately before `entry` whose proposals are also accepted. */
     preceding: counter(),
   },
   /** Leader → agents, at regular intervals. */
   Heartbeat: {
     leaderaddress: ADDRESS,
     leaderport: PORT,
-    /** Extension: the round of the reign; 0 also when a literal peer sends none. */
+    /** Extension: the round of the term; also 0 if a peer of the original specification omits it. */
     round: ROUND,
-    /** Extension: the notice; as in AcceptRequest. */
+    /** Extension: commit notification, as in AcceptRequest. */
     committed: ENTRY,
     /**
-     * Extension: the number of a question. To a leader, on behalf of reads: how much of the log must their answers know of?
-     * Its Heartbeat with the same number says so by `committed`.
+     * Extension: the number of a read index request from a follower. The leader replies with a Heartbeat that
+     * has the same number and the read index in `committed`.
      */
     question: optional(counter()),
-    /** Extension: the member that is to lead in the sender's place, counted from 1; absent: none (spec.md, "Leadership transfer"). */
+    /**
+     * Extension: the member that is to replace the sender as leader, counted from 1 (spec.md, "Leadership
+     * transfer").
+     */
     successor: optional(counter()),
     generation: GENERATION,
   },
@@ -269,21 +307,24 @@ export const MESSAGES = {
     request: { ...BOUND, value: true },
     entry: ENTRY,
     value: VALUE,
-    /** Extension: the value changes nothing, so that it may be answered off the log. */
+    /** Extension: the value changes no state, so it may be served without a log entry. */
     read: READ,
     digests: DIGESTS,
     answer: ANSWER,
-    /** Extension: the answer to a read may leave out what is younger than so many milliseconds. */
+    /** Extension: the maximum staleness of the response to a read, in milliseconds. */
     age_ms: optional(counter()),
     members: MEMBERS,
     token: TOKEN,
     cluster: CLUSTER,
     watch: WATCH,
   },
-  /** Node → client: the application's answer, or the chosen value where there is no application. */
+  /** Node → client: the application's response, or the chosen value if there is no application. */
   ClientResponse: {
     request: BOUND,
-    /** Extension: the entry that holds the request; of a read, the number of entries that its answer rests on, at least. */
+    /**
+     * Extension: the entry that holds the request; for a read, the minimum number of entries that the
+     * response reflects.
+     */
     entry: ENTRY,
     value: VALUE,
     read: READ,
@@ -292,28 +333,31 @@ export const MESSAGES = {
     members: MEMBERS,
     watch: WATCH,
   },
-  /** Node → client: ask there. */
+  /** Node → client: the address of the leader. */
   ClientRedirect: {
     leaderaddress: HOST,
     leaderport: PORT,
-    /** Extension: by which number the sender has found the leader, if `leaderaddress` is a name. */
+    /** Extension: the address at which the sender reached the leader, if `leaderaddress` is a host name. */
     leaderhost: optional(HOST),
   },
-  /** Node → client: connected; `request.id` names the session, `request.no` its first number. */
+  /**
+   * Node → client: the connection is bound to the session `request.id`, whose first unused number is
+   * `request.no`.
+   */
   ClientConn: {
     request: ALONE,
-    /** Extension: where the members are, separated by commas, once they aren't those that the cluster began with. */
+    /** Extension: the member addresses, separated by commas, once they differ from the initial ones. */
     members: MEMBERS,
     cluster: CLUSTER,
   },
   /**
-   * Client or app → node: hello. Extension: `request.id` goes on with an earlier session; with `watch` the answer comes again when members
-   * have changed.
+   * Client or application → node: requests a session. Extensions: `request.id` resumes an earlier session,
+   * and `watch` requests a new ClientConn whenever the members change.
    */
   ClientConnectRequest: { request: ALONE, token: TOKEN, cluster: CLUSTER, watch: WATCH },
   /**
-   * Node → app or log reader: one chosen entry. With `read`: a question about the state before `entry`. To an
-   * agent also: a part of a snapshot, in base64.
+   * Node → application or log reader: one chosen entry, or with `read` a read of the state before `entry`. To
+   * an agent it may also carry a snapshot chunk in base64.
    */
   LogResponse: {
     request: BOUND,
@@ -322,15 +366,24 @@ export const MESSAGES = {
     read: READ,
     save: SAVE,
     load: LOAD,
-    /** Extension: the snapshot that `value` is a part of, and where it belongs: `node` or `app`, from `offset` on. */
+    /**
+     * Extension: the snapshot of which `value` is a chunk, the chunk's offset, and its file (`node` or
+     * `app`).
+     */
     snapshot: optional(TEXT),
     offset: optional(counter()),
     file: optional(TEXT),
-    /** Extension: when the entry was logged; of a read: now. In milliseconds since 1970, UTC (spec.md, "Time"). */
+    /**
+     * Extension: the time of the entry, or the current time for a read, in milliseconds since 1970, UTC
+     * (spec.md, "Time").
+     */
     time_ms: optional(counter()),
-    /** Extension: no client has sent `value`; the application has said it to itself. */
+    /** Extension: `value` comes from an alarm or call that the application scheduled, not from a client. */
     later: optional(FLAG),
-    /** Extension: of what was called: its name; `done`, `refused` or `unknown`; and what it answered. */
+    /**
+     * Extension: the result of a call: the target's name, `done`, `refused` or `unknown`, and the target's
+     * response.
+     */
     called: optional(TEXT),
     outcome: optional(TEXT),
     answer: optional(TEXT),
@@ -339,20 +392,23 @@ export const MESSAGES = {
   ClientApp: {
     request: ALONE,
     entry: ENTRY,
-    /** Extension: it answers reads, which stand in its stream beside the entries. */
+    /** Extension: the application serves reads, which arrive between the entries. */
     reads: READ,
-    /** Extension: the application writes its state to a file when it is told to, and reads it from there. */
+    /** Extension: the application supports `save` and `load`. */
     saves: optional(FLAG),
-    /** Extension: an agent takes a snapshot for what isn't in the log any more: this one from `offset` on, or any. */
+    /**
+     * Extension: the agent accepts a snapshot in place of compacted entries: any, or the named one from
+     * `offset` on.
+     */
     snapshot: optional(TEXT),
     offset: optional(counter()),
     token: TOKEN,
-    /** Extension: the list of an agent's cluster, as its greetings have it: only a node of the same one gives it the log. */
+    /** Extension: the `members` of the agent's greetings. Only a node of the same cluster serves the log. */
     members: optional(TEXT),
-    /** Extension: the application wants to be told the time, and may say with an answer what it wants to hear later. */
+    /** Extension: the application requests the time and may schedule alarms and calls. */
     later: optional(FLAG),
   },
-  /** App → node: the result of applying `entry`, or the answer to a read. */
+  /** Application → node: the response to `entry` or to a read. */
   AppResponse: {
     request: BOUND,
     entry: ENTRY,
@@ -364,12 +420,12 @@ export const MESSAGES = {
     later: optional({ kind: 'list', fields: LATER }),
     call: optional({ kind: 'list', fields: CALL }),
   },
-  /** Anyone → node: stop, for test scripts. */
+  /** Any program → node: shut down. Intended for test scripts. */
   Done: { token: TOKEN },
-  /** Node → client: what went wrong. */
+  /** Node → client: reports a failure. */
   Error: {
     request: ALONE,
-    /** Extension: the entry that an Error about a query or an executed request speaks of; 0 otherwise. */
+    /** Extension: the requested entry, or the entry that holds the executed request; otherwise 0. */
     entry: ENTRY,
     /** `code: text` (spec.md, "Errors"). */
     error: TEXT,
@@ -401,10 +457,10 @@ export type LogResponse = Described<'LogResponse'>;
 export type ClientApp = Described<'ClientApp'>;
 export type AppResponse = Described<'AppResponse'>;
 export type Done = Described<'Done'>;
-/** Not named `Error`, which JavaScript has taken. */
+/** Not named `Error`, which would shadow the JavaScript global. */
 export type ErrorMessage = Described<'Error'>;
 
-/** What agents say to each other over UDP. */
+/** The messages that agents exchange over UDP. */
 export type PeerMessage = Prepare | Promise | Nack | AcceptRequest | Accepted | Heartbeat;
 
 export type Message =
@@ -436,8 +492,9 @@ export const CLIENT_IDS_PER_ROUND = 2 ** 16;
 const DIGITS_OF_FIRST_ID = 4;
 
 /**
- * How many ids of each round nobody is given. In a rebuilt cluster they follow from its name: should two that were made of the
- * same ever come to the same round, they still don't give the same ids.
+ * Returns how many session ids are skipped at the start of each round. A rebuilt cluster derives the count
+ * from its name, so that two clusters rebuilt from the same log issue different ids even if they reach the
+ * same round.
  */
 export function unusedIds(cluster: string | undefined): number {
   const drawn = cluster === undefined ? 0 : Number.parseInt(cluster.slice(0, DIGITS_OF_FIRST_ID), 16);

@@ -2,11 +2,11 @@ import { isUtf8 } from 'node:buffer';
 import { isShort, literalCost } from '../../core/types/limits.js';
 import { LONG_BYTES, scan } from './scan.js';
 
-/** Reading bytes one after the other, for what would be slow as a text. */
+/** Byte-level parsing for hot paths on which decoding to a string would be slow. */
 
 const ZERO = 0x30;
 
-/** Numbers of so many digits are safe integers. */
+/** Numbers with up to this many digits are safe integers. */
 const MAX_DIGITS = 15;
 
 const SPACE = 0x20;
@@ -14,7 +14,10 @@ const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 const BEYOND_ASCII = 0x80;
 
-/** What a byte in a string is: a character, a part of one, the beginning of an escape, or none of these. */
+/**
+ * Classes of bytes in a JSON string: an ASCII character, part of a multi-byte character, the start of an
+ * escape, or 0 for none of these.
+ */
 const PLAIN = 1;
 const PART = 2;
 const ESCAPE = 3;
@@ -22,11 +25,11 @@ const KINDS = new Uint8Array(256).fill(PLAIN, SPACE, BEYOND_ASCII).fill(PART, BE
 KINDS[QUOTE] = 0;
 KINDS[BACKSLASH] = ESCAPE;
 
-/** 1 for what JSON.stringify puts behind a backslash, but for characters that have no letter of their own. */
+/** 1 for the letters that JSON.stringify writes after a backslash, except `u`. */
 const ESCAPED = new Uint8Array(256);
 for (const letter of Buffer.from('"\\bfnrt')) ESCAPED[letter] = 1;
 
-/** Whether these bytes stand there. */
+/** Whether `piece` occurs in `bytes` at `start`. */
 export function standsAt(bytes: Buffer, start: number, piece: Uint8Array): boolean {
   const { length } = piece;
   if (start + length > bytes.length) return false;
@@ -34,13 +37,16 @@ export function standsAt(bytes: Buffer, start: number, piece: Uint8Array): boole
   return true;
 }
 
-/** A place that is being read, and goes on with what is. */
+/** A read position that advances as input is consumed. */
 export class Cursor {
   at = 0;
-  /** What the string costs that was gone over last (`valueCost`), if it is no short one: then it was counted anyway. */
+  /**
+   * The `valueCost` of the last skipped string. Set only for long strings, whose cost the scan computes
+   * anyway.
+   */
   cost: number | undefined;
 
-  /** Goes over what is to stand there, if it does. */
+  /** Consumes `piece` if it occurs at the current position. */
   stands(bytes: Buffer, piece: Uint8Array): boolean {
     if (!standsAt(bytes, this.at, piece)) return false;
     this.at += piece.length;
@@ -48,8 +54,8 @@ export class Cursor {
   }
 
   /**
-   * A number as JSON writes it, without sign, point or exponent, and of up to 15 digits. 0 if there is none: zero itself
-   * is left out where numbers are written.
+   * Reads an unsigned JSON integer of up to 15 digits. Returns 0 if there is none; writers omit zero, so it
+   * is never a valid result.
    */
   digits(bytes: Buffer): number {
     const start = this.at;
@@ -65,7 +71,7 @@ export class Cursor {
     return bytes[start] === ZERO ? 0 : n;
   }
 
-  /** A field that is left out where it is zero; −1 if it is written in another way. */
+  /** Reads a numeric field. Returns 0 if it is omitted, and −1 if it is not in canonical form. */
   field(bytes: Buffer, label: Uint8Array): number {
     if (!this.stands(bytes, label)) return 0;
     const n = this.digits(bytes);
@@ -73,8 +79,8 @@ export class Cursor {
   }
 
   /**
-   * Goes over a string with its quotes, if there is anything in it, and only characters as they are, and usual escapes:
-   * then it is to the byte what JSON.stringify writes.
+   * Skips a non-empty quoted string that contains only literal characters and short escapes. Such a string is
+   * byte for byte the output of JSON.stringify.
    */
   skipLiteral(bytes: Buffer): boolean {
     const first = this.at + 1;

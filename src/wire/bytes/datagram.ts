@@ -8,17 +8,21 @@ export type Split =
   | {
       readonly ok: true;
       readonly text: string;
-      /** Where each message begins in it and what stands behind it, one after the other. */
+      /** The start and end offset of each message, as consecutive pairs. */
       readonly bounds: readonly number[];
     }
   | { readonly ok: false; readonly reason: string };
 
 const OPENING_BRACE = 0x7b;
 
-/** Finds the texts in a datagram; blank lines don't count. Refused: what isn't UTF-8, or has no text at all. */
+/**
+ * Locates the messages in a datagram, ignoring blank lines. Rejects a datagram that is empty or not valid
+ * UTF-8.
+ */
 export function splitDatagram(bytes: Uint8Array): Split {
   if (!isUtf8(bytes)) return { ok: false, reason: 'not valid UTF-8' };
-  // toString keeps a byte order mark, which TextDecoder would take away: such a text is refused, not repaired.
+  // Unlike TextDecoder, toString preserves a byte order mark, so such a message is rejected instead of
+  // repaired.
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('utf8');
   const bounds: number[] = [];
   for (let start = 0; start < text.length;) {
@@ -32,26 +36,29 @@ export function splitDatagram(bytes: Uint8Array): Split {
 }
 
 /**
- * How full datagrams are made when messages are joined; which of these towards whom is decided in
- * `src/net/agents/datagram-size.ts`. The smallest fits a frame of Ethernet even when tunnels have added theirs.
+ * Target sizes for coalesced datagrams; `src/net/agents/datagram-size.ts` selects one per peer. The smallest
+ * fits an Ethernet frame even with tunnel headers.
  */
 export const FRAME_BYTES = 1_200;
 
 /**
- * Some fifty messages of usual size. Over Ethernet it travels in ten fragments. With its headers it stays below 16 KiB,
- * the size in which Linux allocates and accounts it, so that a default receive buffer holds a dozen.
+ * About fifty typical messages, or ten Ethernet fragments. With headers it stays below 16 KiB, the unit in
+ * which Linux allocates and accounts it, so a default receive buffer holds a dozen.
  */
 export const COALESCED_BYTES = 14_000;
 
-/** Some two hundred: a busy leader's group. It fits a packet of the loopback, and a default receive buffer holds a few. */
+/**
+ * About two hundred messages, the batch of a busy leader. It fits a loopback packet, and a default receive
+ * buffer holds a few.
+ */
 export const WIDE_BYTES = 60_000;
 
-/** Makes the bytes of datagrams. What is broadcast makes the same datagram for one peer after another: it is made once. */
+/** Builds datagrams and caches the last one, so that a broadcast is serialized only once. */
 export class DatagramJoiner {
   #pieces: readonly Encoded[] = [];
   #datagram: Buffer = Buffer.alloc(0);
 
-  /** Nobody may change the pieces or the bytes afterwards. */
+  /** The caller must not modify `pieces` or the result afterwards. */
   join(pieces: readonly Encoded[]): Buffer {
     const isSame =
       pieces.length === this.#pieces.length && pieces.every((piece, i) => piece === this.#pieces[i]);
@@ -64,8 +71,8 @@ export class DatagramJoiner {
 }
 
 /**
- * Joins encoded messages into datagrams. Pure: it gives datagrams back and knows no socket. A message above the target
- * travels alone. One above MAX_DATAGRAM_BYTES does too, and the socket refuses it (EMSGSIZE).
+ * Coalesces encoded messages into datagrams and returns them without sending. A message above the target size
+ * gets its own datagram. So does one above MAX_DATAGRAM_BYTES, which the socket then rejects with EMSGSIZE.
  */
 export class DatagramPacker {
   readonly #joiner: DatagramJoiner;
@@ -73,13 +80,13 @@ export class DatagramPacker {
   #pieces: Encoded[] = [];
   #size_bytes = 0;
 
-  /** Packers with one joiner share what they send alike. */
+  /** Packers that share a joiner also share identical datagrams. */
   constructor(target_bytes: number = COALESCED_BYTES, joiner = new DatagramJoiner()) {
     this.#joiner = joiner;
     this.resize(target_bytes);
   }
 
-  /** How full datagrams are made from now on. */
+  /** Sets the target size of subsequent datagrams. */
   resize(target_bytes: number): void {
     if (!(target_bytes >= 1 && target_bytes <= MAX_DATAGRAM_BYTES)) {
       throw new RangeError(`a datagram holds 1 to ${MAX_DATAGRAM_BYTES} bytes, not ${target_bytes}`);
@@ -87,12 +94,14 @@ export class DatagramPacker {
     this.#target_bytes = target_bytes;
   }
 
-  /** Messages that wait for `flush`. */
+  /** The number of messages waiting for `flush`. */
   get waiting(): number {
     return this.#pieces.length;
   }
 
-  /** Puts a message of so many bytes in, and gives back the datagram that it no longer fitted into, if there was one. */
+  /**
+   * Adds a message. If it does not fit into the current datagram, returns that datagram and starts a new one.
+   */
   add(piece: Encoded, size_bytes = sizeOf(piece)): Buffer | undefined {
     const joined_bytes = this.#pieces.length === 0 ? size_bytes : this.#size_bytes + 1 + size_bytes;
     if (this.#pieces.length === 0 || joined_bytes <= this.#target_bytes) {
@@ -106,7 +115,7 @@ export class DatagramPacker {
     return full;
   }
 
-  /** The datagram under way, if any message waits. */
+  /** Returns the current datagram; undefined if it is empty. */
   flush(): Buffer | undefined {
     if (this.#pieces.length === 0) return undefined;
     const datagram = this.#joiner.join(this.#pieces);

@@ -4,23 +4,24 @@ import { MESSAGE_NAMES, MESSAGES, MessageType } from '../../core/types/message.j
 import { openingOf } from '../codec/encode.js';
 
 /**
- * How a message with a value is usually written: all that stands between its numbers and the value. Such a message is read
- * from its bytes (`raw-reader.ts`), and written as bytes (`message-writer.ts`), while its value stays where it came. In a frame a
- * request has its number, and whatever else it names isn't zero; what looks different in any way is left to the codec.
+ * The fixed byte layout of a typical message with a value: the literal bytes between its numbers and the
+ * value. `raw-reader.ts` and `message-writer.ts` use it to read and write messages without decoding the
+ * value. A template requires a request number and non-zero values for its other fields. Any other form is
+ * left to the codec.
  */
 export interface Frame<Type extends MessageType = MessageType> {
   readonly type: Type;
   readonly from: Address | undefined;
-  /** Up to the first number, which is the session's id, or the request's own if there is none. */
+  /** The bytes before the first number, which is the session id or, without one, the request number. */
   readonly opening: Buffer;
   readonly has_id: boolean;
-  /** Whether the entry is named: in the request and behind it, or only there. */
+  /** Where `entry` occurs: in `request` and at the top level, at the top level only, or not at all. */
   readonly entry: 'twice' | 'once' | 'never';
   readonly has_round: boolean;
-  /** What stands in front of a number behind the value; it is left out where it is zero, as the round is. */
+  /** The label of the numeric field after the value. Like the round, the field is omitted if zero. */
   readonly last: Buffer | undefined;
   readonly end: Buffer;
-  /** The same of a read; absent where the type has none. */
+  /** The ending of a read; absent if the type has no reads. */
   readonly end_of_read?: Buffer;
 }
 
@@ -30,10 +31,13 @@ export const OUTSIDE = Buffer.from('},"entry":');
 export const ROUND = Buffer.from(',"round":');
 export const VALUE = Buffer.from(',"value":');
 
-/** As `encodeMessage` writes a type that has a value and an entry, behind `before`. */
+/**
+ * Returns the template that matches `encodeMessage` for a type with a value and an entry, prefixed with
+ * `before`.
+ */
 export function frameOf<Type extends MessageType>(type: Type, from: Address, before = ''): Frame<Type> {
   const fields: Fields = MESSAGES[MESSAGE_NAMES[type] ?? 'Empty'];
-  // A message that says anything optional doesn't stand in its frame.
+  // A message with an optional field does not match the template.
   const last = Object.keys(fields).findLast((name) => !('optional' in (fields[name] ?? {}))) ?? '';
   return {
     type,
@@ -49,7 +53,7 @@ export function frameOf<Type extends MessageType>(type: Type, from: Address, bef
 
 export type TypeToNode = typeof MessageType.ClientRequest | typeof MessageType.AppResponse;
 
-/** As clients and applications write to a node: by hand, and without a sender. */
+/** Returns the template of a message from a client or application, which has no sender fields. */
 function frameToNode(type: TypeToNode, first: 'id' | 'no', entry: 'once' | 'never'): Frame<TypeToNode> {
   return {
     type,
@@ -59,7 +63,7 @@ function frameToNode(type: TypeToNode, first: 'id' | 'no', entry: 'once' | 'neve
     entry,
     has_round: false,
     last: undefined,
-    // A value that stands in the request ends it.
+    // A value inside `request` is its last field.
     end: Buffer.from(entry === 'never' ? '}}' : '}'),
     end_of_read: Buffer.from(entry === 'never' ? '},"read":true}' : ',"read":true}'),
   };

@@ -7,16 +7,15 @@ import { encodeMessage } from '../codec/encode.js';
 import { frameOf, INSIDE, NUMBER, OUTSIDE, ROUND, VALUE, type Frame } from './frame.js';
 
 /**
- * A message with a raw value is written as bytes, where it is to stand, and never becomes a text. It is to the byte what
- * `encodeMessage` writes (test/wire/message-writer.test.ts).
+ * Writes messages with raw values directly into the target buffer, without creating strings. The output is
+ * byte for byte that of `encodeMessage` (test/wire/message-writer.test.ts).
  */
 
 const ZERO = 0x30;
 const END = Buffer.from('}');
-/** Of what is about a read. */
 const END_OF_READ = Buffer.from(',"read":true}');
 
-/** How a message ends that tells the time. */
+/** The ending of a message with `time_ms`. */
 interface TimedEnd {
   readonly time_ms: number;
   readonly read: boolean;
@@ -25,28 +24,31 @@ interface TimedEnd {
 
 const NEWLINE = 0x0a;
 
-/** What always stands between numbers and value. */
+/** The total length of the labels that every such message has. */
 const FRAME_LENGTH = [NUMBER, INSIDE, OUTSIDE, VALUE].reduce((sum, { length }) => sum + length, 0);
 
 /** Writes the messages of one agent. */
 export class MessageWriter {
-  /** By type, made when the first message of one is written. */
+  /** Templates by message type, created on first use. */
   readonly #frames: (Frame | undefined)[] = [];
-  /** The last one: many messages in a row tell the same time. */
+  /** Cached, because many consecutive messages have the same time. */
   #timed: TimedEnd | undefined;
 
-  /** `before`: what stands in front of a message of this type. */
+  /** `before` returns the prefix for messages of a type. */
   constructor(
     readonly from: Address,
     private readonly before: (type: MessageType) => string = () => '',
   ) {}
 
-  /** `message` as it is sent. */
+  /** Encodes `message` for sending. */
   write(message: Message): Encoded {
     return this.writeRaw(message) ?? encodeMessage(message, this.from);
   }
 
-  /** `message`, if its value is raw; undefined for any other, and where a number is zero, which is left out. */
+  /**
+   * Encodes a message with a raw value. Returns undefined for any other message, or if the template requires
+   * a number that is zero.
+   */
   writeRaw(message: Message): EncodedRaw | undefined {
     switch (message.type) {
       case MessageType.AcceptRequest:
@@ -55,7 +57,7 @@ export class MessageWriter {
         return this.#raw(message, message.round, message.preceding);
       case MessageType.LogResponse:
         return this.#raw(message, 0, 0, message.read, message.time_ms);
-      // The values of those that say anything else that is optional are texts.
+      // Messages with any other optional field always have string values.
       case MessageType.ClientResponse:
         return this.#raw(message, 0, 0, message.read);
       default:
@@ -93,17 +95,17 @@ interface Valued {
   readonly value: Value;
 }
 
-/** Bytes of a message that are written where they are needed. */
+/** A message that is serialized directly into its destination. */
 interface EncodedBytes {
-  /** So many it takes. */
+  /** The length in bytes. */
   readonly length: number;
-  /** Writes them from `at` on; returns where they end. */
+  /** Writes the message at offset `at` and returns the end offset. */
   writeTo(target: Buffer, at: number): number;
 }
 
 /**
- * The message that a value came in, behind `before`, without what stood behind the value: to copy it costs less than to write it
- * anew.
+ * A copy of the message in which a value arrived, prefixed with `before` and without the fields after the
+ * value. Copying is cheaper than encoding.
  */
 export class EncodedCopy implements EncodedBytes {
   constructor(
@@ -133,7 +135,7 @@ class EncodedRaw implements EncodedBytes {
     private readonly value: RawValue,
     private readonly entry: Entry,
     private readonly round: number,
-    /** What stands behind the value. */
+    /** The numeric field after the value. */
     private readonly last: number,
     private readonly end: Buffer,
   ) {}
@@ -168,13 +170,16 @@ function sizeOfField(name: Buffer | undefined, n: number): number {
   return n === 0 || name === undefined ? 0 : name.length + digitsOf(n);
 }
 
-/** A field with its number; zero is left out. */
+/** Writes a numeric field, unless it is zero. */
 function writeField(name: Buffer | undefined, n: number, target: Buffer, at: number): number {
   if (n === 0 || name === undefined) return at;
   return writeNumber(n, target, copy(name, 0, name.length, target, at));
 }
 
-/** Below a billion numbers are divided as 32-bit integers, which is several times as fast; longer ones are cut there. */
+/**
+ * Numbers below a billion use 32-bit division, which is several times faster. Larger numbers are split at
+ * this bound.
+ */
 const BILLION = 1e9;
 
 function writeNumber(n: number, target: Buffer, at: number): number {
@@ -183,7 +188,6 @@ function writeNumber(n: number, target: Buffer, at: number): number {
   return writeDigits(n - high * BILLION, 9, target, writeNumber(high, target, at));
 }
 
-/** How many it has. */
 function digitsOf(n: number): number {
   if (n >= BILLION) return 9 + digitsOf(Math.floor(n / BILLION));
   if (n < 10_000) return n < 100 ? (n < 10 ? 1 : 2) : n < 1_000 ? 3 : 4;
@@ -202,22 +206,22 @@ function writeDigits(n: number, digits: number, target: Buffer, at: number): num
 }
 
 /**
- * A message as it is sent: its text, or one with a raw value. Its `length` is what it takes at least, in bytes: a text is
- * only looked through where the very size is needed.
+ * An encoded message: a string, or bytes for a raw value. `length` is a lower bound on its size in bytes, so
+ * a string is measured only when the exact size is needed.
  */
 export type Encoded = string | EncodedBytes;
 
-/** How many bytes it takes. */
+/** Returns the exact size in bytes. */
 export function sizeOf(message: Encoded): number {
   return typeof message === 'string' ? Buffer.byteLength(message) : message.length;
 }
 
-/** Writes it from `at` on; returns where it ends. */
+/** Writes `message` at offset `at` and returns the end offset. */
 export function writeTo(target: Buffer, at: number, message: Encoded): number {
   return typeof message === 'string' ? at + target.write(message, at) : message.writeTo(target, at);
 }
 
-/** A datagram of messages: there is a newline between each two. */
+/** Joins messages into one datagram, separated by newlines. */
 export function joined(messages: readonly Encoded[]): Buffer {
   const lines = linesOf(messages);
   return lines.subarray(0, lines.length - 1);
@@ -227,7 +231,7 @@ function newRoom(bytes: number): Buffer {
   return Buffer.allocUnsafe(bytes);
 }
 
-/** The lines of messages, each with its newline; in the memory that `roomFor` gives for so many bytes. */
+/** Serializes messages as newline-terminated lines into a buffer from `allocate`. */
 export function linesOf(messages: readonly Encoded[], roomFor = newRoom): Buffer {
   const bytes = roomFor(messages.reduce((sum, message) => sum + sizeOf(message) + 1, 0));
   let end = 0;

@@ -13,8 +13,9 @@ const END_OF_PROMISE = Buffer.from(',"roundvalue":{"round":-1}}');
 const ZERO = 0x30;
 
 /**
- * Reads probes of one agent, and the answers to this one's, from their bytes: a lone read waits for both, and the codec takes
- * several times as long. Anything but a datagram with one of them, as agents write it, is left to the codec.
+ * Parses leadership checks and their replies from one peer without the codec, which is several times slower.
+ * The latency of a single read includes both messages. Only a datagram with exactly one such message in
+ * canonical form is parsed; any other is left to the codec.
  */
 export class ProbeReader {
   readonly #cursor = new Cursor();
@@ -43,7 +44,7 @@ export class ProbeReader {
     return isPrepare ? prepareOf(probed) : confirmationOf(probed);
   }
 
-  /** One of sixteen digits, as probes have; 0 for any other. */
+  /** Reads a 16-digit number, as leadership checks use; 0 for any other. */
   #number(datagram: Buffer): number {
     const cursor = this.#cursor;
     const first = cursor.digits(datagram);

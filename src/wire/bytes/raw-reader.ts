@@ -24,7 +24,7 @@ import {
 } from './frame.js';
 import { Slab } from './slab.js';
 
-/** The types that are read from their bytes. */
+/** The message types that have a fast parser. */
 export type RawType =
   | typeof MessageType.AcceptRequest
   | typeof MessageType.Accepted
@@ -32,7 +32,7 @@ export type RawType =
   | typeof MessageType.LogResponse
   | typeof MessageType.AppResponse;
 
-/** A message of such a type, with its value raw. */
+/** A message of such a type, with an undecoded value. */
 export type RawMessage<Type extends RawType = RawType> = Extract<Message, { readonly type: Type }> & {
   readonly value: RawValue;
 };
@@ -40,19 +40,19 @@ export type RawMessage<Type extends RawType = RawType> = Extract<Message, { read
 const NEWLINE = 0x0a;
 
 /**
- * Reads messages of one type and sender from their bytes, without parsing their values. Taken is only what stands in its
- * frame, and says there what the codec would read (test/wire); any other is left to the codec.
+ * Parses messages of one type and sender without decoding their values. It accepts only input that matches
+ * the template, with the same result as the codec (test/wire). Any other input is left to the codec.
  */
 export class RawReader<Type extends RawType = RawType> {
   readonly #cursor = new Cursor();
 
-  /** `kept`: where messages go that stay longer in memory than what they came with. */
+  /** `kept` receives copies of messages that outlive their input buffer. */
   constructor(
     private readonly frame: Frame<Type>,
     private readonly kept?: Slab,
   ) {}
 
-  /** The message that begins at `start`, and ends at `end`, or anywhere. */
+  /** Parses the message at `start`. If `end` is given, the message must end there. */
   read(bytes: Buffer, start: number, end?: number): RawMessage<Type> | undefined {
     const { frame } = this;
     const cursor = this.#cursor;
@@ -85,7 +85,7 @@ export class RawReader<Type extends RawType = RawType> {
     return messageOf(frame.type, request, entryOf(at), roundOf(r), value, last, isRead) as RawMessage<Type>;
   }
 
-  /** The value of the message that was just gone over. */
+  /** Returns the value of the message that was just parsed. */
   #value(
     bytes: Buffer,
     start: number,
@@ -97,21 +97,21 @@ export class RawReader<Type extends RawType = RawType> {
     const { at: end, cost } = this.#cursor;
     if (this.kept === undefined)
       return new RawValue(bytes, value_start, value_end, cost, start, end, this.frame, entry, round);
-    // With what stands behind it, so that messages which came together still stand together.
+    // Include the following byte, so that adjacent messages stay contiguous.
     const { bytes: held, at } = this.kept.keep(bytes, start, Math.min(end + 1, bytes.length));
     const moved = at - start;
     return new RawValue(held, value_start + moved, value_end + moved, cost, at, end + moved);
   }
 
-  /** As `read`, for a message that fills a line. */
+  /** Like `read`, for a message that is followed by a newline. */
   readLine(bytes: Buffer, start: number): RawMessage<Type> | undefined {
     const line = this.read(bytes, start);
     return line !== undefined && bytes[this.#cursor.at] === NEWLINE ? line : undefined;
   }
 
   /**
-   * The messages of a datagram in which there is nothing else. What is kept of one keeps the whole datagram in memory: so
-   * only one that is no larger than agents make them may hold several.
+   * Parses a datagram that contains only matching messages. Retaining one message retains the entire
+   * datagram, so several messages are accepted only up to the size that agents send.
    */
   readAll(datagram: Buffer): RawMessage<Type>[] | undefined {
     const lines: RawMessage<Type>[] = [];
@@ -127,7 +127,7 @@ export class RawReader<Type extends RawType = RawType> {
   }
 }
 
-/** The message of type `type` that says so. Each has its fields in the order in which the codec reads them. */
+/** Builds a message with its fields in the same order as the codec. */
 function messageOf(
   type: RawType,
   request: Request,
@@ -147,18 +147,18 @@ function messageOf(
   }
 }
 
-/** Reads the requests of clients and the answers of applications. */
+/** The fast parser for client requests and application responses. */
 export class InputReader {
   readonly #readers: readonly RawReader<TypeToNode>[];
 
-  /** `kept`: where requests go, of which most go into the log and stay in memory for a while. */
+  /** `kept` stores the requests, most of which enter the log and stay in memory for some time. */
   constructor(kept = new Slab()) {
     this.#readers = FRAMES_TO_NODE.map(
       (frame) => new RawReader(frame, frame.type === MessageType.ClientRequest ? kept : undefined),
     );
   }
 
-  /** The message in the bytes from `start` up to `end`. Large values are left to the codec. */
+  /** Parses the message in [`start`, `end`). Large values are left to the codec. */
   read(bytes: Buffer, start: number, end: number): RawMessage<TypeToNode> | undefined {
     if (end - start > MAX_DATAGRAM_BYTES) return undefined;
     for (const reader of this.#readers) {

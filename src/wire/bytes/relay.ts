@@ -6,7 +6,7 @@ import { Cursor, standsAt } from './cursor.js';
 import { openingOf } from '../codec/encode.js';
 import { linesOf, type MessageWriter } from './message-writer.js';
 
-/** How the texts begin that hold a decree. */
+/** Prefixes of the two message types that carry a decree. */
 const VOTE = Buffer.from(`{"type":${MessageType.AcceptRequest},`);
 const LEARNT = Buffer.from(`{"type":${MessageType.LogResponse},`);
 
@@ -22,41 +22,43 @@ const NEWLINE = 0x0a;
 const NOTHING = Buffer.alloc(0);
 
 /**
- * The LogResponses by which a node passes on what is chosen, one line behind the other. They are cut out of what
- * `encodeMessage` wrote of an AcceptRequest or a LogResponse for the same entry: these have all but the round and the
- * sender in common.
+ * Builds the LogResponse lines with which a node streams chosen entries. Each line is spliced from the
+ * encoded AcceptRequest or LogResponse of the same entry, which differs only in type, sender and round.
  */
 export class RelayedLines {
   readonly #writer: MessageWriter;
-  /** How each line begins. */
+  /** The prefix of each output line. */
   readonly #opening: Buffer;
-  /** How the last message began, to where its request is open: the next one does, too, nearly always. */
+  /**
+   * The prefix of the last input message, up to the opening brace of `request`. The next one nearly always
+   * matches.
+   */
   #beginning: Buffer | undefined;
   readonly #expected_bytes: number;
-  /** Made when the first line comes. */
+  /** Allocated for the first line. */
   #lines: Buffer = NOTHING;
   #length = 0;
   #entries = 0;
   readonly #cursor = new Cursor();
 
-  /** `expected_bytes`: how much room they need, about. */
+  /** `expected_bytes` is an estimate of the total size. */
   constructor(writer: MessageWriter, expected_bytes: number) {
     this.#writer = writer;
     this.#expected_bytes = expected_bytes;
     this.#opening = Buffer.from(openingOf(MessageType.LogResponse, writer.from));
   }
 
-  /** How many lines there are. */
+  /** The number of lines. */
   get entries(): number {
     return this.#entries;
   }
 
-  /** All of them. */
+  /** The concatenated lines. */
   get bytes(): Buffer {
     return this.#lines.subarray(0, this.#length);
   }
 
-  /** Writes the line for an entry. */
+  /** Encodes and appends the line for an entry. */
   take({ entry, decree }: { readonly entry: Entry; readonly decree: Decree }): void {
     const { value } = decree;
     const line = linesOf([
@@ -68,8 +70,8 @@ export class RelayedLines {
   }
 
   /**
-   * Passes on what is chosen for `entry`, out of the message in `bytes` from `start` up to `end`. False if that isn't of
-   * the usual shape: then it has to be read, and written.
+   * Appends the line for `entry` by splicing the message in [`start`, `end`). Returns false if that is not in
+   * canonical form; the caller must then decode it and use `take`.
    */
   pass(bytes: Buffer, start: number, end: number, entry: Entry): boolean {
     const cursor = this.#cursor;
@@ -81,7 +83,7 @@ export class RelayedLines {
       cursor.at = start + beginning.length;
     }
     const request = cursor.at;
-    // In a request of the log there are numbers and `true` only: the next brace is its own.
+    // A logged `request` contains only numbers and `true`, so the next closing brace ends it.
     let close = request;
     while (close < end && bytes[close] !== CLOSING_BRACE) close++;
     cursor.at = close + 1;
@@ -94,7 +96,7 @@ export class RelayedLines {
     return true;
   }
 
-  /** A line of the bytes from `request` up to `named`, and from `rest` up to `end`. */
+  /** Appends a line made of the ranges [`request`, `named`) and [`rest`, `end`). */
   #append(bytes: Buffer, request: number, named: number, rest: number, end: number): void {
     this.#makeRoom(this.#opening.length + named - request + end - rest + 1);
     this.#copy(this.#opening, 0, this.#opening.length);
@@ -118,7 +120,7 @@ export class RelayedLines {
   }
 }
 
-/** What stands before the first field of the request. */
+/** Returns the bytes before the first field of `request`. */
 function beginningOf(bytes: Buffer, start: number, end: number): Buffer | undefined {
   if (!standsAt(bytes, start, VOTE) && !standsAt(bytes, start, LEARNT)) return undefined;
   const request = bytes.indexOf(REQUEST, start);
@@ -126,7 +128,7 @@ function beginningOf(bytes: Buffer, start: number, end: number): Buffer | undefi
   return request < 0 || behind > end ? undefined : Buffer.from(bytes.subarray(start, behind));
 }
 
-/** Whether there is a value up to the end, or nothing more. */
+/** Whether the remainder is only the closing brace, or a value that extends to it. */
 function endsWell(bytes: Buffer, rest: number, end: number): boolean {
   if (bytes[rest] === CLOSING_BRACE) return rest === end - 1;
   const last = end - END.length;

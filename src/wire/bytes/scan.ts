@@ -1,15 +1,18 @@
 import { createRequire } from 'node:module';
 import { literalCost } from '../../core/types/limits.js';
 
-/** For shorter strings it isn't worth the way there and back. */
+/** For shorter strings, calling into WebAssembly costs more than it saves. */
 export const LONG_BYTES = 256;
 
-/** Where the program finds what it needs; see scan.wat. */
+/** The memory layout; see scan.wat. */
 const COSTS_AT = 256;
 const ESCAPES_AT = 512;
 const BYTES_AT = 1024;
 
-/** So much is looked at first, and up to so much then: what lies behind the string's end is copied for nothing. */
+/**
+ * The first and the maximum chunk size. Chunks start small because bytes copied beyond the end of the string
+ * are wasted.
+ */
 const FIRST_BYTES = 1024;
 const MAX_BYTES = 32 * 1024;
 
@@ -18,13 +21,13 @@ const BACKSLASH = 0x5c;
 const QUOTE = 0x22;
 const SPACE = 0x20;
 
-/** What is used of WebAssembly: its types come with those of browsers only. */
+/** The subset of WebAssembly used here. Its types ship only with the DOM typings. */
 interface Assembly {
   readonly Module: new (program: Buffer) => object;
   readonly Instance: new (module: object) => { readonly exports: Exports };
 }
 
-/** What scan.wat exports. */
+/** The exports of scan.wat. */
 interface Exports {
   readonly memory: { readonly buffer: ArrayBuffer };
   readonly scan: Run;
@@ -32,7 +35,7 @@ interface Exports {
 
 type Run = (at: number, end: number) => number;
 
-/** What was gone over: up to where, what it costs (`valueCost`), and whether all of it is ASCII. */
+/** The result of a scan: its end offset, its `valueCost`, and whether it was all ASCII. */
 export interface Scanned {
   end: number;
   cost: number;
@@ -43,17 +46,17 @@ const require = createRequire(import.meta.url);
 const { WebAssembly } = globalThis as unknown as { readonly WebAssembly?: Assembly };
 
 /**
- * Goes over long strings, many bytes at a time by `scan.wat`; where there is no WebAssembly, such as by --jitless or in little
- * address space, one by one.
+ * Scans long strings with the SIMD code in `scan.wat`. Falls back to JavaScript if WebAssembly is
+ * unavailable, as with --jitless or a small address space.
  */
 export class Scanner {
   readonly #memory: Buffer;
-  /** What the last run has found: what the characters cost, and whether any is beyond ASCII. */
+  /** The results of the last run: the cost, and whether any byte was not ASCII. */
   readonly #found: Int32Array;
   readonly #run: Run;
   readonly #result: Scanned = { end: 0, cost: 0, is_ascii: true };
 
-  /** `assembly`: null if there is to be none. */
+  /** Pass null to force the JavaScript fallback. */
   constructor(assembly: Assembly | null | undefined = WebAssembly) {
     const exports = exportsOf(assembly);
     const buffer = exports?.memory.buffer ?? new ArrayBuffer(BYTES_AT + MAX_BYTES);
@@ -69,8 +72,8 @@ export class Scanner {
   }
 
   /**
-   * Goes over the characters and usual escapes of a string from `start` on, up to `end` at most. What it returns belongs to
-   * the next call.
+   * Scans literal characters and short escapes from `start` to at most `end`. The next call overwrites the
+   * result.
    */
   scan(bytes: Buffer, start: number, end: number): Scanned {
     const result = this.#result;
@@ -84,14 +87,14 @@ export class Scanner {
       result.end += gone;
       result.cost += this.#found[0] ?? 0;
       if (this.#found[1] !== 0) result.is_ascii = false;
-      // Of an escape at the end of what was looked at, the letter comes next.
+      // The chunk ended on a backslash whose letter is in the next chunk.
       const isCut = gone === most - 1 && gone > 0 && bytes[result.end] === BACKSLASH;
       if (gone < most && !isCut) break;
     }
     return result;
   }
 
-  /** As scan.wat does. */
+  /** The JavaScript equivalent of scan.wat. */
   #runPlainly(at: number, end: number): number {
     const memory = this.#memory;
     let cost = 0;
@@ -123,16 +126,16 @@ function exportsOf(assembly: Assembly | null | undefined): Exports | undefined {
   }
 }
 
-/** Made when the first long string comes. */
+/** Created for the first long string. */
 let scanner: Scanner | undefined;
 
-/** As `Scanner` does. */
+/** Calls `Scanner.scan` on a shared instance. */
 export function scan(bytes: Buffer, start: number, end: number): Scanned {
   scanner ??= new Scanner();
   return scanner.scan(bytes, start, end);
 }
 
-/** As `literalCost`. */
+/** Equivalent to `literalCost`, but faster for long strings. */
 export function costOfLiteral(bytes: Buffer, start: number, end: number): number {
   if (end - start < LONG_BYTES) return literalCost(bytes, start, end);
   const scanned = scan(bytes, start, end);

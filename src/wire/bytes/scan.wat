@@ -1,12 +1,14 @@
-;; Goes over what stands in a JSON string, sixteen bytes at a time where they are plain: characters that every encoder writes as
-;; one byte. Long values are mostly made of them (scan.ts).
+;; Scans the content of a JSON string, sixteen bytes at a time while they are plain, that is, characters that
+;; every encoder writes as one byte. Long values consist mostly of these (scan.ts).
 ;;
-;; Memory: at 0 what was found, at 256 what each byte costs, 255 if it can't stand in a string; at 512 what each escape
-;; costs, by its letter, 0 if there is none; from 1024 on the bytes to be looked at, and room for fifteen more.
+;; Memory layout: results at 0; the cost of each byte at 256, with 255 for bytes that are invalid in a string;
+;; the cost of each escape by its letter at 512, with 0 for none; the input from 1024 on, followed by fifteen
+;; spare bytes.
 (module
   (memory (export "memory") 1)
 
-  ;; Returns the place of the first byte that can't be gone over, or `end`. A backslash stays if its letter isn't there.
+  ;; Returns the offset of the first byte that cannot be scanned, or `end`. Stops at a backslash whose letter
+  ;; is missing.
   (func (export "scan") (param $at i32) (param $end i32) (result i32)
     (local $bytes v128)
     (local $byte i32)
@@ -17,8 +19,8 @@
       (loop $next
         (br_if $done (i32.ge_u (local.get $at) (local.get $end)))
         (local.set $bytes (v128.load (local.get $at)))
-        ;; Each byte is looked up by its lower half and by its upper half. Where the two have a bit in common, it isn't plain:
-        ;; 1 control characters and all beyond ASCII, 2 " and & and /, 4 < and >, 8 a backslash, 16 DEL.
+        ;; Look up both nibbles of each byte. The byte is not plain if the results share a bit: 1 for control
+        ;; and non-ASCII bytes, 2 for " and & and /, 4 for < and >, 8 for a backslash, 16 for DEL.
         (local.set $plain
           (i32.ctz
             (i32.or
@@ -52,7 +54,7 @@
         (local.set $cost (i32.add (local.get $cost) (local.get $plain)))
         (local.set $at (i32.add (local.get $at) (i32.const 1)))
         (br $next)))
-    ;; What was read behind the end counts for nothing.
+    ;; Discount the bytes that were read beyond `end`.
     (if (i32.gt_u (local.get $at) (local.get $end))
       (then
         (local.set $cost (i32.sub (local.get $cost) (i32.sub (local.get $at) (local.get $end))))

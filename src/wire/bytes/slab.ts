@@ -1,18 +1,19 @@
-/** How much one thing keeps in memory at most beside itself, unless it is larger. */
+/** The most memory that one retained item can pin, unless the item itself is larger. */
 const SLAB_BYTES = 64 * 1024;
 
-/** What takes up such a part of the memory that it came in isn't copied to be kept. */
+/** An item that fills more than this fraction of its source buffer is retained without copying. */
 const MOST = 7 / 8;
 
 /**
- * Memory for bytes that are kept longer than what they came with: of a chunk that was read, or a file, most goes at once,
- * and one thing that stays would keep all of it. So those that go in the order in which they came are copied together.
+ * Storage for bytes that outlive their source buffer. Most of a network or file chunk is released
+ * immediately, and one retained slice would pin all of it. Items that are released in arrival order are
+ * therefore copied into shared slabs.
  */
 export class Slab {
   #bytes = Buffer.alloc(0);
   #used = 0;
 
-  /** The bytes of `source` from `start` to `end`, to be kept: where they are now, and from where on. */
+  /** Retains the range [`start`, `end`) of `source`, and returns its buffer and offset. */
   keep(source: Buffer, start: number, end: number): { readonly bytes: Buffer; readonly at: number } {
     const length = end - start;
     if (length > MOST * source.buffer.byteLength) return { bytes: source, at: start };

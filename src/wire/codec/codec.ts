@@ -11,7 +11,10 @@ import { envelopeValidator, validatorOf } from './validators.js';
 
 export { encodeMessage } from './encode.js';
 
-/** A message, or why there is none: `request` is what could be read of it, so that the sender can place the Error. */
+/**
+ * A message or a decoding error. On error, `request` holds the parsable part, so that the sender can
+ * correlate the Error.
+ */
 export type Decoded =
   | { readonly ok: true; readonly message: Message; readonly from: Address | undefined }
   | { readonly ok: false; readonly code: ErrorCode; readonly text: string; readonly request: Request };
@@ -21,8 +24,8 @@ function refuse(code: ErrorCode, text: string, request: Request = NO_REQUEST): D
 }
 
 /**
- * Reads the JSON text of one message (spec.md, "Encoding"), which may stand within a longer text. Never throws: what
- * isn't a message of the protocol is refused with a text that names the field, and the reason.
+ * Decodes one JSON message (spec.md, "Encoding") from a range of `text`. Never throws: invalid input yields
+ * an error that names the field and the reason.
  */
 export function decodeMessage(text: string, start = 0, end = text.length): Decoded {
   const source = text.slice(start, end);
@@ -51,7 +54,7 @@ function decodeObject(parsed: object): Decoded {
   return decodeValid(type, parsed);
 }
 
-/** The type that an object claims; an absent one is 0. Undefined for anything that is no type. */
+/** Returns the object's message type, where absent means 0; undefined if it is invalid. */
 function typeOf(parsed: { readonly type?: unknown }): MessageType | undefined {
   const { type } = parsed;
   if (type === undefined) return MessageType.Empty;
@@ -60,7 +63,7 @@ function typeOf(parsed: { readonly type?: unknown }): MessageType | undefined {
   return known ? ((type + 0) as MessageType) : undefined;
 }
 
-/** The rules that a schema can't express: fields with two places, and the largest value. */
+/** Checks the rules that a schema cannot express: fields with two locations, and the maximum value size. */
 function decodeValid(type: MessageType, wire: WireObject): Decoded {
   const contradicting = contradiction(type, wire);
   if (contradicting !== undefined) return refuse('malformed', contradicting, readableRequest(wire));

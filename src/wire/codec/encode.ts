@@ -10,16 +10,16 @@ import {
 } from '../../core/types/message.js';
 
 /**
- * Messages as JSON, zero values left out on the way (spec.md, "Encoding"). What writes a type is made of its description:
- * an expression that names each field, as if it were written by hand, since looking fields up by their names takes twice
- * as long. Every piece below begins with a comma or is empty.
+ * Encodes messages as JSON and omits zero values (spec.md, "Encoding"). Each type's writer is generated from
+ * its description as an expression that names every field, because dynamic field lookup takes twice as long.
+ * Every piece below starts with a comma or is empty.
  */
 
 type Writer = (message: Message) => string;
 
 const WRITERS: readonly Writer[] = MESSAGE_NAMES.map((type) => {
   const fields: Fields = MESSAGES[type];
-  // Only names and kinds of the description go into it, and nothing that ever came from outside.
+  // The generated code contains only names and kinds from the description, never external input.
   // oxlint-disable-next-line typescript/no-implied-eval, typescript/no-unsafe-call
   return new Function('text', 'request', 'object', `return (m) => ${pieces(fields)}`)(
     JSON.stringify,
@@ -28,7 +28,7 @@ const WRITERS: readonly Writer[] = MESSAGE_NAMES.map((type) => {
   ) as Writer;
 });
 
-/** The expression for what holds these fields, which is called `m` there. */
+/** Returns the expression that encodes these fields of an object named `m`. */
 function pieces(fields: Fields): string {
   const isInside = fields.request?.kind === 'request' && fields.request.value;
   const written = Object.entries(fields).filter(([name]) => name !== 'value' || !isInside);
@@ -59,7 +59,7 @@ function piece(name: string, field: Field): string {
 }
 
 function requestPieces({ id, no, noset }: Request, entry: number, value: string): string {
-  // A session's requests, which are nearly all.
+  // Fast path for a request in a session, the most common case.
   if (id !== 0 && no !== 0 && entry !== 0 && !noset && value === '')
     return `,"id":${id},"no":${no},"entry":${entry}`;
   return (
@@ -71,7 +71,7 @@ function requestPieces({ id, no, noset }: Request, entry: number, value: string)
   );
 }
 
-/** `{…}` around pieces of which the first may begin with a comma. */
+/** Wraps pieces in braces and drops the leading comma. */
 function object(inside: string): string {
   return inside === '' ? '{}' : `{${inside.slice(1)}}`;
 }
@@ -80,7 +80,7 @@ function senderPieces({ address, port }: Address): string {
   return `,"fromaddress":"${address}","fromport":"${port}"`;
 }
 
-/** How a message of `from` begins that says whose request it is: up to the first field of `request`. */
+/** Returns the prefix of a message from `from`, up to the first field of `request`. */
 export function openingOf(type: MessageType, from: Address): string {
   return `{"type":${type}${senderPieces(from)},"request":{`;
 }

@@ -1,15 +1,17 @@
 /**
- * A cap on nesting, checked before anything parses the text: no message needs more than three levels, and whatever
- * walks a parsed value later, ours or a library's, may do so recursively (spec.md, "Limits").
+ * Limits nesting before the text is parsed. No message needs more than three levels, and later code,
+ * including libraries, may traverse the parsed value recursively (spec.md, "Limits").
  */
 
-/** Deepest nesting of objects and arrays in a message. Ten times what the protocol uses, for extensions to come. */
+/**
+ * Maximum nesting depth of objects and arrays. Ten times the protocol's depth, to leave room for extensions.
+ */
 export const MAX_NESTING = 32;
 
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 
-/** Whether there are enough brackets for that: nearly never. */
+/** Fast check of whether the text has enough opening brackets to exceed the limit, which is rare. */
 function mayNestTooDeep(text: string): boolean {
   let brackets = 0;
   for (let at = text.indexOf('{'); at >= 0; at = text.indexOf('{', at + 1)) brackets++;
@@ -17,7 +19,7 @@ function mayNestTooDeep(text: string): boolean {
   return brackets > MAX_NESTING;
 }
 
-/** Whether objects and arrays in `text` open more than MAX_NESTING deep. Brackets in strings don't count. */
+/** Whether `text` nests deeper than MAX_NESTING. Brackets in strings are ignored. */
 export function nestsTooDeep(text: string): boolean {
   if (!mayNestTooDeep(text)) return false;
   let depth = 0;
@@ -25,7 +27,7 @@ export function nestsTooDeep(text: string): boolean {
     switch (text.charCodeAt(i)) {
       case QUOTE: {
         i = closingQuote(text, i);
-        if (i < 0) return false; // an open string is not JSON; the parser says so
+        if (i < 0) return false; // JSON.parse rejects an unterminated string
         break;
       }
       case 0x5b: // [
@@ -41,14 +43,16 @@ export function nestsTooDeep(text: string): boolean {
   return false;
 }
 
-/** Where the string that opens at `opening` closes, or −1. Hops from quote to quote, as values can be long. */
+/**
+ * Returns the offset of the closing quote, or −1. Searches from quote to quote, because values can be long.
+ */
 function closingQuote(text: string, opening: number): number {
   let closing = text.indexOf('"', opening + 1);
   while (closing >= 0 && isEscaped(text, closing)) closing = text.indexOf('"', closing + 1);
   return closing;
 }
 
-/** Whether an odd number of backslashes stands before `at`. The quote that opens the string ends the count. */
+/** Whether an odd number of backslashes precedes `at`. The string's opening quote bounds the search. */
 function isEscaped(text: string, at: number): boolean {
   let start = at;
   while (text.charCodeAt(start - 1) === BACKSLASH) start--;

@@ -6,29 +6,29 @@ import { MESSAGE_NAMES, MESSAGES, MessageType, type Message } from '../../core/t
 import { NOTHING } from '../../core/types/leadership-check.js';
 
 /**
- * From a validated message of the wire to the flat, complete one of the core (spec.md, "Encoding"). Every object is
- * built afresh, field by field as they are described: nothing that was parsed goes any further, whatever keys it has.
+ * Converts a validated wire message to the core's normalized form (spec.md, "Encoding"). Every object is
+ * rebuilt from the described fields, so no parsed object or unknown key reaches the core.
  */
 
 /**
- * What JSON.parse gave, once a validator has passed it. Only the fields of its own type have been checked: under the
- * name of any other there may be anything, and nobody may look.
+ * A validated result of JSON.parse. Only the fields of its own type are validated; other keys may hold
+ * anything and must not be read.
  */
 export type WireObject = Readonly<Record<string, unknown>>;
 
-/** The number of a field; absent is 0, and so is −0. */
+/** Returns a numeric field's value. An absent field and −0 become 0. */
 function numberOf(said: unknown): number {
   return said === undefined ? 0 : (said as number) + 0;
 }
 
 /**
- * Why the two places of a field contradict each other, or undefined. `entry` stands at the top level, in `request`, or
- * in both; an absent one is unspecified, so the two that are there must be equal. A client's value may stand in both as
- * well, but there an empty one doesn't object: encoders that spell zero values out would send it.
+ * Returns a description if the two locations of a field disagree. `entry` may be at the top level, in
+ * `request` or both, and two present copies must be equal. A client's value may also be in both, but an empty
+ * copy is ignored, because encoders that write zero values send one.
  */
 export function contradiction(type: MessageType, wire: WireObject): string | undefined {
   const fields: Fields = MESSAGES[MESSAGE_NAMES[type] ?? 'Empty'];
-  // Where nobody speaks of an entry it is an unknown field.
+  // In a type without `entry`, it is an unknown field.
   if (fields.entry === undefined) return undefined;
   const inside = wire.request as WireObject | undefined;
   const [outer_entry, inner_entry] = [wire.entry, inside?.entry] as (number | undefined)[];
@@ -49,12 +49,15 @@ export function contradiction(type: MessageType, wire: WireObject): string | und
 
 type Reader = (wire: WireObject) => Message;
 
-/** Made of the descriptions, as what writes messages: to look fields up by their names takes longer the more fields a type has. */
+/**
+ * Generated from the descriptions, like the writers, because dynamic field lookup slows down as a type gains
+ * fields.
+ */
 const READERS: readonly Reader[] = MESSAGE_NAMES.map((name, type) => {
   const fields = Object.entries<Field>(MESSAGES[name]);
   const lines = fields.map(([field, description], i) => readerOf(type as MessageType, field, description, i));
   const body = `return (wire) => { const inside = wire.request, m = { type: ${type} }; let said; ${lines.join(' ')} return m; }`;
-  // Only names and kinds of the description go into it, and nothing that ever came from outside.
+  // The generated code contains only names and kinds from the description, never external input.
   // oxlint-disable-next-line typescript/no-implied-eval, typescript/no-unsafe-call
   return new Function('held', 'fields', body)(
     held,
@@ -62,7 +65,7 @@ const READERS: readonly Reader[] = MESSAGE_NAMES.map((name, type) => {
   ) as Reader;
 });
 
-/** The statements that read the field number `i`. */
+/** Returns the statements that read field number `i`. */
 function readerOf(type: MessageType, name: string, field: Field, i: number): string {
   let said = `wire.${name}`;
   if (name === 'entry') said = '(wire.entry ?? inside?.entry)';
@@ -70,12 +73,12 @@ function readerOf(type: MessageType, name: string, field: Field, i: number): str
   const plain: Partial<Record<Field['kind'], string>> = { number: '(said ?? 0) + 0', flag: 'said ?? false' };
   const isText = !['request', 'object', 'list'].includes(field.kind);
   const read = plain[field.kind] ?? (isText ? "said ?? ''" : `held(fields[${i}], said)`);
-  // Who says its zero value says nothing.
+  // An optional field with its zero value is treated as absent.
   const there = field.kind === 'list' ? 'said?.length' : 'said';
   return `said = ${said}; ${'optional' in field ? `if (${there}) ` : ''}m.${name} = ${read};`;
 }
 
-/** The flat message of type `type`, from what that type's validator has passed and `contradiction` finds in order. */
+/** Normalizes a message that has passed its validator and `contradiction`. */
 export function flatten(type: MessageType, wire: WireObject): Message {
   const read = READERS[type];
   if (read === undefined) throw new Error(`there is no message of type ${type}`);
@@ -86,7 +89,7 @@ function says(said: unknown): boolean {
   return Boolean(said) && !(Array.isArray(said) && said.length === 0);
 }
 
-/** What a field holds, if need be its zero value. */
+/** Returns a field's value, or its zero value if it is absent. */
 function held(field: Field, said: unknown): unknown {
   switch (field.kind) {
     case 'number':
@@ -111,21 +114,21 @@ function requestOf(said: WireObject | undefined): Request {
 }
 
 function objectOf(fields: Fields, said: WireObject): object {
-  // One shape only, so that nobody reads a value out of it.
+  // Use one canonical object for round −1, so that no caller can read a value from it.
   if ('round' in fields && said.round === NO_ROUND) return NOTHING;
   const there = Object.entries(fields).filter(([name, field]) => says(said[name]) || !('optional' in field));
   return Object.fromEntries(there.map(([name, field]) => [name, held(field, said[name])]));
 }
 
-/** The sender, if it names itself: half an address is none. */
+/** Returns the sender, if the message has both its address and its port. */
 export function senderOf({ fromaddress, fromport }: WireObject): Address | undefined {
   if (!fromaddress || !fromport) return undefined;
   return { address: fromaddress as string, port: fromport as string };
 }
 
 /**
- * What can be read of `request` in a message that was refused, so that the Error can name it (spec.md, "Errors").
- * Takes anything that JSON.parse gives.
+ * Extracts `request` from a rejected message as far as possible, so that the Error can name it (spec.md,
+ * "Errors"). Accepts any result of JSON.parse.
  */
 export function readableRequest(parsed: unknown): Request {
   const request = own(parsed, 'request');

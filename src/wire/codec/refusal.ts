@@ -2,23 +2,24 @@ import { holdsSecret } from '../../common/secrets.js';
 import type { ErrorObject } from './validators.js';
 
 /**
- * Texts for refused input (spec.md, "Errors"): which field, what it must be, what came instead. They go back to the
- * sender and into logs, so nothing of the input is repeated raw: long values are cut, and all but printable ASCII is
- * escaped, lest a value drives the terminal of whoever reads the log. What holds a key or a token isn't repeated at all.
+ * Error texts for rejected input (spec.md, "Errors"): the field, the expected form and the actual value. They
+ * are sent to the client and logged, so input is never echoed raw. Long values are truncated, and everything
+ * except printable ASCII is escaped to prevent terminal injection. Input that contains a key or token is not
+ * echoed at all.
  */
 
-/** Longest piece of a refused value that is repeated; enough to recognise it by. */
+/** Maximum length of an echoed value, enough to recognize it. */
 const MAX_QUOTED_LENGTH = 40;
 
-/** Longest explanation of the JSON parser that is repeated. */
+/** Maximum length of an echoed JSON parser message. */
 const MAX_EXPLANATION_LENGTH = 120;
 
-/** Printable ASCII as it is, everything else as \uXXXX. */
+/** Escapes everything except printable ASCII as \uXXXX. */
 function printable(text: string): string {
   return text.replace(/[^\x20-\x7e]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
-/** A value of the input, short and harmless. */
+/** Returns a short, safely printable form of an input value. */
 export function quoteInput(value: unknown): string {
   if (value === null) return 'null';
   if (Array.isArray(value)) return 'an array';
@@ -30,7 +31,7 @@ export function quoteInput(value: unknown): string {
   return `${printable(start)}…" (${value.length} characters)`;
 }
 
-/** Why JSON.parse threw at a text. */
+/** Describes an error from JSON.parse. */
 export function explainSyntax(error: unknown, source: string): string {
   if (holdsSecret(source)) return 'not JSON; it holds a secret, so nothing of it is repeated';
   const text = error instanceof Error ? error.message : String(error);
@@ -45,7 +46,7 @@ interface Constraint {
   readonly maximum?: number;
 }
 
-/** What a schema lets through, as it is said in a sentence. */
+/** Describes the values that a schema permits. */
 function describeConstraint({ type, title, minimum, maximum }: Constraint): string {
   switch (type) {
     case 'integer':
@@ -61,12 +62,12 @@ function describeConstraint({ type, title, minimum, maximum }: Constraint): stri
   }
 }
 
-/** `/request/no` as people write it: `request.no`. The field names of the protocol need no unescaping. */
+/** Converts `/request/no` to `request.no`. The protocol's field names need no unescaping. */
 function fieldOf(instancePath: string): string {
   return instancePath.slice(1).replaceAll('/', '.');
 }
 
-/** The first thing that a validator objects to in a message of the type called `name`. */
+/** Describes a validation error in a message of the type `name`. */
 export function explainViolation(error: ErrorObject, name: string): string {
   const field = fieldOf(error.instancePath);
   if (error.keyword === 'required') {

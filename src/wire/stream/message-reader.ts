@@ -9,29 +9,32 @@ import { TextScanner, type Fault, type Found } from './scanner.js';
 const NEWLINE = 0x0a;
 
 export interface MessageReaderOptions {
-  /** Longest text that is taken, in bytes without its newline; also the most that is kept of an unfinished one. */
+  /**
+   * Maximum message length in bytes, excluding the newline. It also bounds the buffer for an incomplete
+   * message.
+   */
   readonly max_line_bytes: number;
 }
 
-/** A message that has come, or why there is none, and how long its text was. */
+/** A decoded message or error, and the length of its text. */
 export interface Taken {
   readonly decoded: Decoded;
   readonly length: number;
 }
 
 /**
- * What has come over a connection and waits to be handled: bytes in, messages out. Of a line of the usual shape only the
- * numbers are read; anything else the scanner cuts into texts, and the codec reads them when a message is asked for. Of a
- * stream that doesn't begin with an object, one refusal is all that is ever read.
+ * Converts the bytes of a connection into a queue of messages. Lines in canonical form use the fast parser.
+ * The scanner splits all other input into texts, which are decoded on `take`. A stream that does not start
+ * with an object yields a single error and nothing else.
  */
 export class MessageReader {
   readonly #max_line_bytes: number;
   readonly #scanner: TextScanner;
   readonly #usual: InputReader;
-  /** Until the stream has begun. */
+  /** Set until the first significant byte has arrived. */
   #opening: Opening | undefined = new Opening();
   #foreign = false;
-  /** What waits is from `#next` on. */
+  /** The queue starts at index `#next`. */
   #waiting: (RawMessage<TypeToNode> | string | Fault)[] = [];
   #next = 0;
 
@@ -42,27 +45,27 @@ export class MessageReader {
     this.#usual = new InputReader(kept);
   }
 
-  /** How many messages wait. */
+  /** The number of queued messages. */
   get waiting(): number {
     return this.#waiting.length - this.#next;
   }
 
-  /** Whether this is no stream of messages: behind the refusal that says so nothing is read. */
+  /** Whether the stream did not start with an object. All further input is then ignored. */
   get isForeign(): boolean {
     return this.#foreign;
   }
 
-  /** Whether no text is under way: what comes next begins one. */
+  /** Whether the reader is between messages. */
   get isBetween(): boolean {
     return this.#scanner.isBetween;
   }
 
-  /** So much has come of a text whose end hasn't. */
+  /** The buffered bytes of an incomplete message. */
   get unfinished_bytes(): number {
     return this.#scanner.kept_bytes;
   }
 
-  /** Takes what has come. Nobody changes it any more. */
+  /** Adds received bytes. The caller must not modify `chunk` afterwards. */
   put(chunk: Buffer): void {
     if (this.#foreign || (this.#opening !== undefined && !this.#opens(this.#opening, chunk))) return;
     for (let start = 0; start < chunk.length;) {
@@ -76,7 +79,7 @@ export class MessageReader {
     }
   }
 
-  /** Looks at how the stream begins. False if it is none of messages. */
+  /** Checks the start of the stream. Returns false if it uses another protocol. */
   #opens(opening: Opening, chunk: Buffer): boolean {
     const begun = opening.check(chunk);
     if (begun === undefined) return true;
@@ -87,7 +90,7 @@ export class MessageReader {
     return false;
   }
 
-  /** A message that came in several pieces may be a usual one, too. */
+  /** A message that arrived in several chunks may also be in canonical form. */
   #putTexts(found: readonly Found[]): void {
     for (const one of found) {
       if ('code' in one) this.#waiting.push(one);
@@ -95,18 +98,18 @@ export class MessageReader {
     }
   }
 
-  /** The stream has ended. */
+  /** Signals the end of the stream. */
   end(): void {
     if (!this.#foreign) this.#putTexts(this.#scanner.end());
   }
 
-  /** Forgets what waits. */
+  /** Discards the queued messages. */
   clear(): void {
     this.#waiting = [];
     this.#next = 0;
   }
 
-  /** The oldest message that waits. */
+  /** Removes and returns the oldest queued message. */
   take(): Taken | undefined {
     const oldest = this.#waiting[this.#next++];
     if (this.#next >= this.#waiting.length) this.clear();

@@ -1,23 +1,26 @@
 import { BYTE_ORDER_MARK, isBlank, OPENING_BRACE } from './scanner.js';
 
-/** How much of what isn't a message is looked at, to say what it is. */
+/** How many bytes of foreign input are inspected to identify its protocol. */
 const LOOKED_AT_BYTES = 2048;
 
-/** A request, or an answer to one. */
+/** The start of an HTTP request or response. */
 const HTTP = /^(?:[A-Z]+ (?:[/*]|https?:|\S+ HTTP\/)|HTTP\/)/;
 const TLS = '\x16\x03';
 const UTF_16 = ['\xff\xfe', '\xfe\xff'];
 
 /**
- * Looks at the first byte of a stream that is neither white space nor of a byte-order mark. Whoever speaks this protocol
- * begins with an object. A web page can make its browser send lines of its choice to any port, but only behind a
- * request line; so nothing is taken from whoever begins otherwise (spec.md, "Encoding").
+ * Checks that the first byte of a stream, after white space and byte order marks, opens an object. A web page
+ * can make a browser send arbitrary lines to any port, but only after an HTTP request line, so any other
+ * start rejects the entire stream (spec.md, "Encoding").
  */
 export class Opening {
-  /** So many bytes of a mark have come. */
+  /** The bytes of a byte order mark matched so far. */
   #marked = 0;
 
-  /** `object` if the stream begins as it should, `undefined` if it has not begun, or else why nothing of it is taken. */
+  /**
+   * Returns `object` for a valid start, undefined if more input is needed, or the reason for rejecting the
+   * stream.
+   */
   check(chunk: Buffer): 'object' | { readonly text: string } | undefined {
     for (let i = 0; i < chunk.length; i++) {
       const byte = chunk[i] ?? 0;
@@ -34,7 +37,7 @@ function refusalOf(bytes: Buffer): string {
   return `${what}; a connection that does not begin with an object, such as {"type":11}, ends`;
 }
 
-/** What often comes to a wrong port, or from a wrong encoder, by how it begins: a character for each byte. */
+/** Identifies common mistakes, such as a wrong port or encoding, from the first bytes decoded as latin1. */
 function nameOf(beginning: string): string {
   if (HTTP.test(beginning))
     return 'this looks like HTTP, which is not spoken here: the status of a node is at its --http address';

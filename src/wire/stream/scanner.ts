@@ -2,7 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import type { ErrorCode } from '../../core/types/errors.js';
 import { LONG_BYTES, scan } from '../bytes/scan.js';
 
-/** What goes wrong between texts, told in the place where the text would have stood. */
+/** A framing error, reported in place of the affected text. */
 export interface Fault {
   readonly code: ErrorCode;
   readonly text: string;
@@ -26,48 +26,51 @@ const CLOSING_BRACKET = 0x5d;
 export const OPENING_BRACE = 0x7b;
 const CLOSING_BRACE = 0x7d;
 
-/** Some editors and encoders put it in front of what they write as UTF-8. Between texts it means nothing. */
+/** Some editors and encoders prefix UTF-8 output with it. It is ignored between texts. */
 export const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf] as const;
 
 const NO_BYTES = Buffer.alloc(0);
 
-/** First room for an unfinished text; most texts are shorter. */
+/** Initial buffer size for an incomplete text. Most texts are shorter. */
 const INITIAL_ROOM_BYTES = 1024;
 
-/** So much of a text that begins in a chunk stays there until more comes, which is often the end. */
+/**
+ * An incomplete text of at least this size is referenced in its chunk instead of copied, because the next
+ * chunk often completes it.
+ */
 const BORROWED_BYTES = 4 * 1024;
 
 /**
- * Where the scanner is. `between` texts; in what may be a `mark` there; in an `object`; in a `string` of it; behind a
- * backslash there (`escape`); in `other` text, which ends with the line; or it does `skip` the rest of a line that was too
- * long.
+ * The scanner's state: `between` texts, in a possible byte order `mark`, in an `object`, in a `string`, after
+ * a backslash (`escape`), in `other` text that ends with the line, or discarding the rest of an overlong line
+ * (`skip`).
  */
 type Place = 'between' | 'mark' | 'object' | 'string' | 'escape' | 'other' | 'skip';
 
-/** What is found: the bytes of a text, which are valid UTF-8, or a fault. */
+/** The bytes of one text, which are valid UTF-8, or a framing error. */
 export type Found = Buffer | Fault;
 
 /**
- * Cuts what comes over TCP into texts (spec.md, "Encoding"). One object per line; but a complete object is found at once,
- * newline or not, and so are several on a line. What isn't an object is found with its line, to be refused by the codec.
- * Reading goes on behind faults.
+ * Splits a TCP stream into JSON texts (spec.md, "Encoding"). A complete object is returned immediately, with
+ * or without a newline, and a line may hold several. Other input is returned line by line for the codec to
+ * reject. Scanning resumes after errors.
  *
- * It looks at brackets and quotes only, counts brackets instead of stacking them, and keeps at most `max_text_bytes` of an
- * unfinished text.
+ * The scanner inspects only brackets and quotes, tracks depth with a counter instead of a stack, and buffers
+ * at most `max_text_bytes` of an incomplete text.
  */
 export class TextScanner {
   readonly #max_text_bytes: number;
   readonly #too_long: Fault;
   #place: Place = 'between';
   #depth = 0;
-  /** Bytes of a mark that have come. */
+  /** The bytes of a byte order mark matched so far. */
   #marked = 0;
-  /** The unfinished text of earlier chunks: `#kept_bytes` of the room are in use. */
+  /** Holds the incomplete text from earlier chunks in its first `#kept_bytes` bytes. */
   #room: Buffer = NO_BYTES;
-  /** Whether the room is a part of a chunk, which nobody writes to. */
+  /** Whether `#buffer` is a slice of an input chunk, which must not be written to. */
   #is_borrowed = false;
   #kept_bytes = 0;
-  /** What was found in the chunk at hand. */
+  /** The results for the current chunk. */
   #found: Found[] = [];
 
   constructor(max_text_bytes: number) {
@@ -76,23 +79,23 @@ export class TextScanner {
     this.#too_long = { code: 'line-too-long', text };
   }
 
-  /** Whether no text is under way: what comes next begins one. */
+  /** Whether the scanner is between texts. */
   get isBetween(): boolean {
     return this.#place === 'between';
   }
 
-  /** So much is kept of the text under way. */
+  /** The buffered bytes of the incomplete text. */
   get kept_bytes(): number {
     return this.#kept_bytes;
   }
 
-  /** What is complete with `chunk`, in which it may still lie; often nothing. */
+  /** Returns the texts that `chunk` completes, if any. They may be slices of `chunk`. */
   scan(chunk: Buffer): Found[] {
     this.#walk(chunk);
     return this.#takeFound();
   }
 
-  /** What the end of the stream completes. */
+  /** Returns the text or error that the end of the stream completes. */
   end(): Found[] {
     if (this.#place === 'other' || this.#place === 'mark') this.#finish(NO_BYTES);
     else if (this.#place !== 'between' && this.#place !== 'skip') this.#found.push(UNFINISHED);
@@ -101,7 +104,7 @@ export class TextScanner {
   }
 
   #walk(chunk: Buffer): void {
-    let start = 0; // of the text under way, as far as it lies in this chunk
+    let start = 0; // offset of the current text in this chunk
     let i = 0;
     while (i < chunk.length) {
       const byte = chunk[i] ?? 0;
@@ -127,7 +130,7 @@ export class TextScanner {
     if (this.#place !== 'between') this.#keep(chunk.subarray(start));
   }
 
-  /** The first byte of a text, if it is one. */
+  /** Starts a text with `byte`. Returns false for white space. */
   #begin(byte: number): boolean {
     if (isBlank(byte)) return false;
     if (byte === BYTE_ORDER_MARK[0]) this.#place = 'mark';
@@ -137,7 +140,10 @@ export class TextScanner {
     return true;
   }
 
-  /** The next byte of what began as a mark. True if it is complete, and passed over; what is none after all is a text. */
+  /**
+   * Matches the next byte of a byte order mark. Returns true when the mark is complete. On a mismatch, the
+   * bytes become ordinary text.
+   */
   #endsMark(byte: number): boolean {
     if (byte !== BYTE_ORDER_MARK[this.#marked]) this.#place = 'other';
     else this.#marked++;
@@ -146,13 +152,16 @@ export class TextScanner {
     return true;
   }
 
-  /** Goes on within an object, behind its last byte or up to a newline. All of it in locals: every byte passes here. */
+  /**
+   * Advances to the end of the object or to a newline. Uses local variables because every byte passes through
+   * this loop.
+   */
   #advance(chunk: Buffer, from: number): number {
     if (from === 0 && this.#place === 'string' && isWithinString(chunk)) return chunk.length;
     let place = this.#place;
     let depth = this.#depth;
     let i = from;
-    /** Who is still in a string behind this is in a long one, mostly. */
+    /** A string that continues past this offset is probably long. */
     let look = from + LONG_BYTES;
     for (; i < chunk.length && depth > 0; i++) {
       const byte = chunk[i];
@@ -174,7 +183,7 @@ export class TextScanner {
     return i;
   }
 
-  /** A newline: where reading resumes, whatever came before it. */
+  /** Handles a newline, at which scanning resumes from any state. */
   #endLine(rest: Buffer): void {
     if (this.#place === 'other' || this.#place === 'mark') {
       this.#finish(rest);
@@ -185,7 +194,7 @@ export class TextScanner {
     this.#reset();
   }
 
-  /** A text is complete: what was kept of it, and `rest`. */
+  /** Completes a text from the buffered bytes and `rest`. */
   #finish(rest: Buffer): void {
     const size_bytes = this.#kept_bytes + rest.length;
     if (size_bytes > this.#max_text_bytes) {
@@ -201,20 +210,20 @@ export class TextScanner {
   #reset(): void {
     this.#place = 'between';
     this.#depth = 0;
-    // What was found may lie in it.
+    // Drop the buffer instead of reusing it, because a result may refer to it.
     this.#room = NO_BYTES;
     this.#is_borrowed = false;
     this.#kept_bytes = 0;
   }
 
-  /** A text is too long: said once, and then nothing is taken up to the next newline. */
+  /** Reports an overlong text once and skips to the next newline. */
   #abandon(): void {
     this.#found.push(this.#too_long);
     this.#reset();
     this.#place = 'skip';
   }
 
-  /** Keeps the end of a chunk, where a text is under way. */
+  /** Buffers the incomplete text at the end of a chunk. */
   #keep(rest: Buffer): void {
     if (this.#place === 'skip') return;
     if (this.#kept_bytes + rest.length > this.#max_text_bytes) this.#abandon();
@@ -226,7 +235,7 @@ export class TextScanner {
     }
   }
 
-  /** Copies into room that doubles, so that a text which comes byte by byte costs no more than one that comes whole. */
+  /** Appends to a doubling buffer, so that a text that arrives byte by byte still takes linear time. */
   #append(rest: Buffer): void {
     const needed_bytes = this.#kept_bytes + rest.length;
     if (needed_bytes > this.#room.length) {
@@ -247,12 +256,12 @@ export class TextScanner {
   }
 }
 
-/** Whether a string that has begun goes on behind these bytes: most of those that a long value comes in are like that. */
+/** Whether an open string continues past this chunk, as it does for most chunks of a long value. */
 function isWithinString(chunk: Buffer): boolean {
   return !chunk.includes(QUOTE) && !chunk.includes(BACKSLASH) && !chunk.includes(NEWLINE);
 }
 
-/** White space, as it may stand between texts. */
+/** Whether `byte` is white space that may occur between texts. */
 export function isBlank(byte: number): boolean {
   return byte === SPACE || byte === TAB || byte === CARRIAGE_RETURN || byte === NEWLINE;
 }
