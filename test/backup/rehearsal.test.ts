@@ -150,7 +150,7 @@ describe('a rehearsal', function () {
   it('names the program that ends, and where', async () => {
     const error = await rehearsed(await backup(['end']), renamed, old).catch((thrown: unknown) => thrown);
     expect(String(error)).to.match(
-      /--(app|against): the program exited with code 7 while entry 0 was unanswered$/,
+      /--(app|against): the program exited with code 7 while processing entry 0$/,
     );
   });
 

@@ -125,7 +125,7 @@ describe('paxosd cluster', function () {
     const [, ...flags] = command.split(' start ').at(1)!.split(' ');
     const back = launch(['start', '--data-dir', ...flags]);
     await back.logged('started', ({ msg }) => msg.includes(`127.0.0.1:${port}`));
-    await back.logged('follow', ({ msg }) => msg.includes('follows 127.0.0.1:'));
+    await back.logged('follow', ({ msg }) => msg.includes('following leader 127.0.0.1:'));
   });
 
   it('with --restart starts the dead again, and not those that stopped on Done', async () => {

@@ -91,7 +91,7 @@ describe('paxosd', function () {
     await node.ended;
     expect(node.stdout).to.equal('');
     const pretty = launch(['start', '--data-dir', path('a'), '--log-format', 'pretty', ...QUICK]);
-    await pretty.until('a readable line', () => /INFO.*: listens on /.exec(pretty.stderr) ?? undefined);
+    await pretty.until('a readable line', () => /INFO.*: listening on /.exec(pretty.stderr) ?? undefined);
     expect(pretty.log()).to.deep.equal([]);
   });
 

@@ -63,9 +63,9 @@ describe('paxosd refuses what was typed', function () {
 
   it('a level of logging that there is not', async () => {
     const outcome = await runWith({ LOG_LEVEL: 'loud' }, 'start', '--data-dir', path('x'));
-    expectRefusal(outcome, 2, 'LOG_LEVEL: "loud" is no level', 'trace, debug, info');
+    expectRefusal(outcome, 2, 'LOG_LEVEL: "loud" is not a log level', 'trace, debug, info');
     const words = ['cluster', '--nodes', '1', '--base-port', '7001', '--data-dir', path('x')];
-    expectRefusal(await runWith({ LOG_LEVEL: 'loud' }, ...words), 2, 'LOG_LEVEL: "loud" is no level');
+    expectRefusal(await runWith({ LOG_LEVEL: 'loud' }, ...words), 2, 'LOG_LEVEL: "loud" is not a log level');
   });
 
   it('addresses that are not HOST:PORT, or where nobody is reached', async () => {

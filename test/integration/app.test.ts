@@ -150,7 +150,8 @@ describe('integration: applications that fail', function () {
       // The lead goes round once.
       const entry = await eventually('a leader that says what to type', async () => {
         const status = await (await all.leader()).status();
-        const [, at, typed] = /dies at entry (\d+) .*: paxosd skip (\d+)$/.exec(status?.reason ?? '') ?? [];
+        const [, at, typed] =
+          /crashes repeatedly at entry (\d+): .*: paxosd skip (\d+)$/.exec(status?.reason ?? '') ?? [];
         return at !== undefined && at === typed ? Number(at) : undefined;
       });
 

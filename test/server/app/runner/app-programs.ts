@@ -118,8 +118,7 @@ export async function writePrograms(): Promise<{
   const folder = await mkdtemp(join(tmpdir(), 'app-programs-'));
   await writeFile(join(folder, 'base.mjs'), BASE);
   for (const [name, source] of Object.entries(PROGRAMS)) {
-    const head =
-      name === 'silent' ? '' : `import { answer, flag, run, send, socket } from '../../../net/base.mjs';\n`;
+    const head = name === 'silent' ? '' : `import { answer, flag, run, send, socket } from './base.mjs';\n`;
     await writeFile(join(folder, `${name}.mjs`), head + source);
   }
   await writeFile(join(folder, 'no-interpreter'), '#!/no/such/interpreter\n');
