@@ -1,12 +1,12 @@
 import { expect } from 'chai';
 import { Playback } from '../../src/lab/playback.js';
 import { readRecording } from '../../src/recording/text.js';
-import { drawPlan } from '../simulator/draw-plan.js';
+import { generatePlan } from '../simulator/generate-plan.js';
 import { record } from '../recording/support.js';
 
 describe('laboratory: recordings', () => {
   it('are gone through in both directions, to the same states', async () => {
-    const { text } = await record({ ...drawPlan(3), duration_ms: 2_000, prehistory: 0 });
+    const { text } = await record({ ...generatePlan(3), duration_ms: 2_000, prehistory: 0 });
     const playback = new Playback(readRecording(text));
     const seen = (): string => JSON.stringify([playback.at, playback.agents, playback.news]);
     const moments: string[] = [];

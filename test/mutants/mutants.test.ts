@@ -177,7 +177,7 @@ const DRAWN: Readonly<Partial<Record<Mutant, RegExp>>> = {
 /** Mistakes that other tests turn on themselves, by the names of these. */
 const ELSEWHERE: Readonly<Partial<Record<Mutant, string>>> = {
   skip_past_executed: 'test/core/skips.test.ts',
-  last_change_counts: 'test/sim/explorer/members.test.ts',
+  last_change_counts: 'test/sim/model-checker/members.test.ts',
   time_goes_back: 'test/net/app-stream.test.ts',
   silent_entries_unanswered: 'test/net/app-stream.test.ts',
   floors_not_saved: 'test/snapshots/sessions.test.ts',

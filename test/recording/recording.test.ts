@@ -13,7 +13,7 @@ import { pack, type Packed } from '../../src/recording/pack.js';
 import { StepRecorder } from '../../src/recording/step-recorder.js';
 import { readRecording, RecordingError, RecordingWriter, writeRecording } from '../../src/recording/text.js';
 import { unpack } from '../../src/recording/unpack.js';
-import { drawPlan } from '../simulator/draw-plan.js';
+import { generatePlan } from '../simulator/generate-plan.js';
 import { anyMessage } from '../wire/arbitraries.js';
 import { ORIGIN, record, replayAll, textOf } from './support.js';
 
@@ -51,7 +51,7 @@ describe('recordings', () => {
   it('hold what a simulated cluster did: from the text alone the same comes again, to the last state', async function () {
     this.timeout(60_000);
     for (const seed of SEEDS) {
-      const { text, states } = await record(drawPlan(seed, LONGEST_MS));
+      const { text, states } = await record(generatePlan(seed, LONGEST_MS));
       const recording = readRecording(text);
       const replayed = replayAll(recording);
       expect(replayed.differences, `seed ${seed}`).to.deep.equal([]);
@@ -128,7 +128,7 @@ describe('recordings', () => {
   });
 
   it('say in which line something is wrong', async () => {
-    const { text } = await record(drawPlan(5, LONGEST_MS));
+    const { text } = await record(generatePlan(5, LONGEST_MS));
     const lines = text.split('\n');
     const refused = (changed: string): string => {
       try {
@@ -160,7 +160,7 @@ describe('recordings', () => {
   });
 
   it('name the release that they were made with', async () => {
-    const { text } = await record(drawPlan(5, LONGEST_MS));
+    const { text } = await record(generatePlan(5, LONGEST_MS));
     const { nodes, steps, ...origin } = readRecording(text);
     expect(origin).to.deep.equal(ORIGIN);
     expect(nodes).to.not.be.empty;

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { drawPlan } from '../simulator/draw-plan.js';
+import { generatePlan } from '../simulator/generate-plan.js';
 import { Counters } from '../simulator/report/counters.js';
 import { SimulationFailure } from '../simulator/report/failure.js';
 import { shrink } from '../simulator/shrink.js';
@@ -31,7 +31,7 @@ function failsWithCrashAndLoss(plan: Plan): Promise<RunResult> {
 }
 
 describe('the shrinker', () => {
-  const whole = Array.from({ length: 1000 }, (_, seed) => drawPlan(seed)).find(
+  const whole = Array.from({ length: 1000 }, (_, seed) => generatePlan(seed)).find(
     (plan) => plan.nodes === 5 && plan.actions.length > 20 && crashAndLoss(plan).failure !== undefined,
   )!;
 

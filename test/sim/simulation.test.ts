@@ -2,7 +2,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { drawPlan } from '../simulator/draw-plan.js';
+import { generatePlan } from '../simulator/generate-plan.js';
 import { Counters, ENOUGH_SEEDS, SOMETIMES, unseen } from '../simulator/report/counters.js';
 import { shrink } from '../simulator/shrink.js';
 import { simulate, type RunResult } from '../simulator/simulation.js';
@@ -34,7 +34,7 @@ async function expectClean(result: RunResult): Promise<void> {
 
 /** Nothing but what a test adds to it goes wrong. */
 function calmPlan(seed: number): Plan {
-  const { segment_bytes = 4096, clients, ...plan } = drawPlan(seed, LONGEST_MS);
+  const { segment_bytes = 4096, clients, ...plan } = generatePlan(seed, LONGEST_MS);
   const { seed: same, nodes, has_app, duration_ms, network } = plan;
   const calm = { prehistory: 0, disk: { least_ms: 0.1, most_ms: 1 }, timers_first: 0, skew: 0, actions: [] };
   return { seed: same, nodes, has_app, duration_ms, network, segment_bytes, clients, ...calm };
@@ -143,7 +143,7 @@ describe('simulated clusters', function () {
 
   it(`keep every invariant and come back to life, over ${SEEDS} seeds`, async () => {
     const counters = new Counters();
-    const plans = Array.from({ length: SEEDS }, (_, i) => drawPlan(i + 1, LONGEST_MS));
+    const plans = Array.from({ length: SEEDS }, (_, i) => generatePlan(i + 1, LONGEST_MS));
     const holes = [holesPlan(1), holesPlan(2), holesPlan(3)];
     const others = [
       ...holes,
@@ -175,14 +175,14 @@ describe('simulated clusters', function () {
   it('run alike to the last event from the same seed, and differently from another', async () => {
     const runs: RunResult[] = [];
     // The first has snapshots.
-    for (const seed of [8, 8, 7]) runs.push(await simulate(drawPlan(seed, LONGEST_MS)));
+    for (const seed of [8, 8, 7]) runs.push(await simulate(generatePlan(seed, LONGEST_MS)));
     expect(runs[1]!.hash).to.equal(runs[0]!.hash);
     expect(runs[1]!.events).to.equal(runs[0]!.events);
     expect(runs[2]!.hash).not.to.equal(runs[0]!.hash);
   });
 
   it('read back a log that is older than their memory, and catch up thousands of entries', async () => {
-    const plan = drawPlan(4, LONGEST_MS);
+    const plan = generatePlan(4, LONGEST_MS);
     const clients = { ...plan.clients, query: 1, think_ms: 20 };
     const result = await simulate({ ...plan, nodes: 3, prehistory: 5_000, clients });
     await expectClean(result);
@@ -230,7 +230,7 @@ describe('simulated clusters', function () {
   it('serve their clients beside one who uses the sessions of others, and applications that answer oddly', async () => {
     const counters = new Counters();
     for (let seed = 1; seed <= 6; seed++) {
-      const clients = { ...drawPlan(seed, LONGEST_MS).clients, count: 4, depth: 16, think_ms: 20 };
+      const clients = { ...generatePlan(seed, LONGEST_MS).clients, count: 4, depth: 16, think_ms: 20 };
       const odd = { has_app: true, intruder_ms: 50, odd_answers: 0.1 };
       const result = await simulate({
         ...calmPlan(seed),

@@ -1,7 +1,7 @@
 import type { Node } from './node/node.js';
 
 /** A process that was told to stop, and hasn't by then, is killed. */
-const PATIENCE_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 
 /** A machine comes back with another version of the application. `stop`: its process is told to, as at SIGTERM. */
 export function changeVersion(
@@ -16,7 +16,7 @@ export function changeVersion(
     if (node.life === life && life !== undefined) node.crashFor(how === 'power', down_ms);
   };
   if (life === undefined || how !== 'stop') return restart();
-  world.schedule.after(PATIENCE_MS, restart);
+  world.schedule.after(TIMEOUT_MS, restart);
   world.stir();
   life.leave().then(
     () => world.enter(restart),

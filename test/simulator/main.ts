@@ -5,7 +5,7 @@ import { RecordingWriter } from '../../src/recording/text.js';
 import { serveLaboratory } from '../../src/server/http/laboratory.js';
 import { VERSION } from '../../src/server/common/version.js';
 import { commit } from './commit.js';
-import { drawPlan } from './draw-plan.js';
+import { generatePlan } from './generate-plan.js';
 import { Counters, SOMETIMES, unseen } from './report/counters.js';
 import { shrink } from './shrink.js';
 import { simulate, type RunResult } from './simulation.js';
@@ -36,12 +36,12 @@ const SLOW_HEALING_MS = 5_000;
 /** Lines of a failing run that are shown. */
 const SHOWN_LINES = 80;
 
-function say(line: string): void {
+function printLine(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
 async function runOne(plan: Plan, options: Options): Promise<RunResult> {
-  const print = options.trace === true ? say : undefined;
+  const print = options.trace === true ? printLine : undefined;
   const result =
     options.record === undefined
       ? await simulate(plan, print)
@@ -52,7 +52,11 @@ async function runOne(plan: Plan, options: Options): Promise<RunResult> {
 }
 
 /** Runs a plan and hands over all that its nodes do, line by line, as "paxosd replay" reads it. */
-async function record(plan: Plan, write: (line: string) => void, print?: typeof say): Promise<RunResult> {
+async function record(
+  plan: Plan,
+  write: (line: string) => void,
+  print?: typeof printLine,
+): Promise<RunResult> {
   const writer = new RecordingWriter(write);
   const why = `seed ${plan.seed} of the simulator`;
   writer.begin({ release: VERSION, made: new Date().toISOString(), why, is_veiled: false });
@@ -61,7 +65,7 @@ async function record(plan: Plan, write: (line: string) => void, print?: typeof 
   return result;
 }
 
-async function recordInto(path: string, plan: Plan, print?: typeof say): Promise<RunResult> {
+async function recordInto(path: string, plan: Plan, print?: typeof printLine): Promise<RunResult> {
   const file = openSync(path, 'w');
   try {
     return await record(plan, (line) => writeSync(file, line), print);
@@ -76,7 +80,7 @@ async function open(plan: Plan): Promise<void> {
   const { failure } = await record(plan, (line) => lines.push(line));
   const at = failure === undefined ? undefined : 'end';
   const { url, close } = await serveLaboratory({ address: '127.0.0.1', port: '0' }, lines.join(''), at);
-  say(`what the nodes did is in the laboratory, at ${url} (Ctrl-C ends it)`);
+  printLine(`what the nodes did is in the laboratory, at ${url} (Ctrl-C ends it)`);
   await new Promise<unknown>((resolve) => process.once('SIGINT', resolve).once('SIGTERM', resolve));
   await close();
 }
@@ -84,27 +88,27 @@ async function open(plan: Plan): Promise<void> {
 /** Makes a failing run small, shows how it ends, and keeps its plan where it is asked to. Returns that plan. */
 async function explain(result: RunResult, options: Options): Promise<Plan> {
   const { seed } = result.plan;
-  say(`seed ${seed} fails: ${result.failure?.message ?? ''}`);
+  printLine(`seed ${seed} fails: ${result.failure?.message ?? ''}`);
   const small = options.shrink ? await shrink(result) : { plan: result.plan, result, tries: 0 };
-  if (options.trace !== true) for (const line of small.result.trace.slice(-SHOWN_LINES)) say(line);
+  if (options.trace !== true) for (const line of small.result.trace.slice(-SHOWN_LINES)) printLine(line);
   const { nodes, actions, duration_ms } = small.plan;
-  say(
+  printLine(
     `seed ${seed} after ${small.tries} tries to shrink it: ${nodes} nodes, ${actions.length} deeds, ` +
       `${duration_ms.toFixed(0)} ms: ${small.result.failure?.message ?? ''}`,
   );
   if (options.store === undefined) {
-    say(JSON.stringify(small.plan));
+    printLine(JSON.stringify(small.plan));
     return small.plan;
   }
   writeFileSync(options.store, `${JSON.stringify(small.plan, undefined, 2)}\n`);
-  say(`the plan is in ${options.store}`);
+  printLine(`the plan is in ${options.store}`);
   return small.plan;
 }
 
 /** The plans that are asked for: one from a file, or those of the seeds. */
 function* plansOf(options: Options, first: number, count: number): Generator<Plan> {
   if (options.plan !== undefined) yield JSON.parse(readFileSync(options.plan, 'utf8')) as Plan;
-  else for (let seed = first; seed < first + count; seed++) yield drawPlan(seed);
+  else for (let seed = first; seed < first + count; seed++) yield generatePlan(seed);
 }
 
 /** Says what the runs did; returns what they should have seen and didn't. */
@@ -114,13 +118,13 @@ function report(results: readonly RunResult[], counters: Counters, took_ms: numb
   const cpu_ms = (user + system) / 1000;
   const events = results.reduce((sum, { events: each }) => sum + each, 0);
   for (const [name, count] of [...counters.counts].sort(([a], [b]) => a.localeCompare(b))) {
-    say(`  ${String(count).padStart(10)}  ${name}`);
+    printLine(`  ${String(count).padStart(10)}  ${name}`);
   }
-  say('sometimes:');
-  for (const name of SOMETIMES) say(`  ${String(counters.get(name)).padStart(10)}  ${name}`);
+  printLine('sometimes:');
+  for (const name of SOMETIMES) printLine(`  ${String(counters.get(name)).padStart(10)}  ${name}`);
   const lacking = unseen(counters, results.length);
-  for (const name of lacking) say(`FAILED never seen: ${name}`);
-  say(
+  for (const name of lacking) printLine(`FAILED never seen: ${name}`);
+  printLine(
     `${results.length} seeds, ${(virtual_ms / 3_600_000).toFixed(2)} virtual hours, ${events} events in ` +
       `${(took_ms / 1000).toFixed(1)} s: ${(virtual_ms / took_ms).toFixed(0)} times real time; ` +
       `${(cpu_ms / 1000).toFixed(1)} s of processor time: ${(virtual_ms / cpu_ms).toFixed(0)} times, ` +
@@ -135,7 +139,7 @@ async function main(options: Options): Promise<void> {
   const count = isOne ? 1 : (options.seeds ?? 100);
   const heading = count === 1 ? `seed ${first}` : `seeds ${first} to ${first + count - 1}`;
   const version = commit();
-  say(`${heading} at commit ${version}`);
+  printLine(`${heading} at commit ${version}`);
   const began_ms = performance.now();
   const counters = new Counters();
   const results: RunResult[] = [];
@@ -143,15 +147,15 @@ async function main(options: Options): Promise<void> {
     const result = await runOne(plan, options);
     counters.merge(result.counters);
     if (result.healed_ms > SLOW_HEALING_MS)
-      say(`seed ${plan.seed} takes ${result.healed_ms.toFixed(0)} ms to have a leader`);
+      printLine(`seed ${plan.seed} takes ${result.healed_ms.toFixed(0)} ms to have a leader`);
     results.push(result);
     if (result.failure && options.bail) break;
-    if (count === 1) say(`hash ${result.hash}`);
+    if (count === 1) printLine(`hash ${result.hash}`);
   }
   const lacking = report(results, counters, performance.now() - began_ms);
   const failed = results.filter(({ failure }) => failure !== undefined);
-  for (const { plan, failure } of failed) say(`FAILED seed ${plan.seed}: ${failure?.message ?? ''}`);
-  say(`${heading} at commit ${version}: ${failed.length} failed`);
+  for (const { plan, failure } of failed) printLine(`FAILED seed ${plan.seed}: ${failure?.message ?? ''}`);
+  printLine(`${heading} at commit ${version}: ${failed.length} failed`);
   process.exitCode = failed.length > 0 || lacking.length > 0 ? 1 : 0;
 }
 

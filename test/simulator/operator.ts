@@ -7,12 +7,12 @@ import { Random } from './world/random.js';
 import type { World } from './world/world.js';
 
 /** So long the nodes get to find a way by themselves. */
-const PATIENCE_MS = 20_000;
+const TIMEOUT_MS = 20_000;
 
 const DOWN_MS = 100;
 
 /** So often somebody looks, on average, whether a value ends all programs. */
-const LOOK_MS = 1_000;
+const POLL_INTERVAL_MS = 1_000;
 
 /**
  * Helps where no version of the application can answer: all machines came back with a program that answers otherwise than clients were
@@ -32,7 +32,7 @@ export class Operator {
   start(nodes: readonly Node[]): void {
     const { plan, schedule } = this.world;
     if (plan.versions?.deadly_one_of === undefined) return;
-    schedule.after(this.#random.interval(LOOK_MS), () => {
+    schedule.after(this.#random.interval(POLL_INTERVAL_MS), () => {
       this.#passOver(nodes);
       this.start(nodes);
     });
@@ -90,7 +90,7 @@ export class Operator {
     const { version } = checker.model.answers;
     const leader = nodes.find(({ life }) => life?.state.proposer.reign !== undefined);
     const obstacle = leader?.life?.versioned?.versions.obstacle;
-    if (lacking_ms < PATIENCE_MS || leader === undefined || obstacle === undefined) return;
+    if (lacking_ms < TIMEOUT_MS || leader === undefined || obstacle === undefined) return;
     const { voters } = leader.life?.state.learner.membership ?? {};
     const here = nodes.filter(({ life, self }) => life !== undefined && voters?.includes(self) === true);
     if (here.some(({ life }) => life?.versioned && versionName(life.versioned.version) === version)) return;

@@ -1,12 +1,12 @@
 import { indexOf } from '../../src/core/types/membership.js';
 import type { StepRecorder } from '../../src/recording/step-recorder.js';
-import { Adversary } from './adversary.js';
+import { Nemesis } from './nemesis.js';
 import { Operator } from './operator.js';
 import { Alarms } from './checkers/alarms.js';
 import { Checker } from './checkers/checker.js';
 import { History } from './checkers/history.js';
 import { Node } from './node/node.js';
-import { writePrehistory } from './prehistory.js';
+import { writeInitialLog } from './initial-log.js';
 import { Counters } from './report/counters.js';
 import { SimulationFailure } from './report/failure.js';
 import { Trace } from './report/trace.js';
@@ -25,7 +25,7 @@ import { addresses, World } from './world/world.js';
 export const LIVENESS_LIMIT_MS = 60_000;
 
 /** How often it is looked whether it has. */
-const LIVENESS_LOOK_MS = 50;
+const LIVENESS_POLL_MS = 50;
 
 /** How long a whole cluster is watched: nothing may happen in it any more but heartbeats. */
 const QUIET_MS = 5_000;
@@ -62,7 +62,7 @@ class Simulation {
   readonly #history: History;
   readonly #intruder: Intruder;
   readonly #readers: readonly (Reader | Watcher)[];
-  readonly #adversary: Adversary;
+  readonly #nemesis: Nemesis;
   readonly #operator: Operator;
   #healed_ms = 0;
 
@@ -111,7 +111,7 @@ class Simulation {
         (_, i) => new Watcher(world, this.#history, i, behind + readers + i),
       ),
     ];
-    this.#adversary = new Adversary(world, this.#nodes);
+    this.#nemesis = new Nemesis(world, this.#nodes);
     this.#operator = new Operator(world);
   }
 
@@ -121,7 +121,7 @@ class Simulation {
     try {
       const first = this.#nodes.slice(0, this.plan.nodes);
       for (const node of first) await node.initialise();
-      if (this.plan.prehistory > 0) await writePrehistory(this.#world, first);
+      if (this.plan.prehistory > 0) await writeInitialLog(this.#world, first);
       await this.#safetyPhase();
       await this.#livenessPhase();
       this.#history.finish();
@@ -160,7 +160,7 @@ class Simulation {
     for (const client of this.#clients) client.start();
     this.#intruder.start();
     for (const reader of this.#readers) reader.start();
-    this.#adversary.start();
+    this.#nemesis.start();
     this.#operator.start(this.#nodes);
     await this.#advance(this.plan.duration_ms);
   }
@@ -171,18 +171,18 @@ class Simulation {
   async #livenessPhase(): Promise<void> {
     const { schedule, network, random, trace } = this.#world;
     const whole = this.#nodes.filter(({ damaged, refused }) => !damaged && !refused);
-    const living = random.whole(this.#adversary.leastLiving, whole.length);
+    const living = random.whole(this.#nemesis.leastLiving, whole.length);
     const majority = new Set(random.shuffle(whole).slice(0, living));
     trace.note('heal', [...majority].map(({ index }) => index).join(','));
     this.#world.calm = true;
     this.#world.clocks.clear();
     network.heal();
     for (const node of this.#nodes) if (!majority.has(node)) node.retire();
-    if (this.plan.older !== undefined) this.#adversary.update(1);
+    if (this.plan.older !== undefined) this.#nemesis.update(1);
     for (const node of majority) node.heal();
-    for (const client of this.#clients) client.calmDown();
-    this.#intruder.calmDown();
-    for (const reader of this.#readers) reader.calmDown();
+    for (const client of this.#clients) client.quiesce();
+    this.#intruder.quiesce();
+    for (const reader of this.#readers) reader.quiesce();
     const began_ms = schedule.now_ms;
     await this.#await(began_ms, () => this.#lacksLeader([...majority]));
     this.#healed_ms = schedule.now_ms - began_ms;
@@ -222,7 +222,7 @@ class Simulation {
   async #await(began_ms: number, lacks: () => string | undefined): Promise<void> {
     const { schedule } = this.#world;
     for (;;) {
-      await this.#advance(schedule.now_ms + LIVENESS_LOOK_MS);
+      await this.#advance(schedule.now_ms + LIVENESS_POLL_MS);
       const lack = lacks();
       if (lack === undefined) return;
       const since_ms = Math.max(began_ms, this.#operator.acted_ms);

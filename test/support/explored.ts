@@ -1,7 +1,7 @@
 import type { AgentState } from '../../src/core/state/state.js';
-import { PRESETS, type Bounds } from '../simulator/explorer/bounds.js';
-import { Explorer, type Result } from '../simulator/explorer/explorer.js';
-import { SHIPPED } from '../simulator/explorer/protocol.js';
+import { PRESETS, type Bounds } from '../simulator/model-checker/bounds.js';
+import { ModelChecker, type Result } from '../simulator/model-checker/model-checker.js';
+import { SHIPPED } from '../simulator/model-checker/protocol.js';
 
 type Agents = readonly AgentState[];
 
@@ -19,7 +19,7 @@ export function preset(name: string): Bounds {
 
 /** What the explorer finds behind these landmarks, each on a shortest way from the one before. */
 export function foundBehind(bounds: Bounds, landmarks: readonly Wanted[], protocol = SHIPPED): Result {
-  const explorer = new Explorer(bounds, 'full', protocol);
+  const explorer = new ModelChecker(bounds, 'full', protocol);
   for (const wanted of landmarks) explorer.goTo(wanted);
   return explorer.run({ max_states: MAX_STATES });
 }

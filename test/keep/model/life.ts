@@ -9,7 +9,7 @@ import {
 } from '../../../src/keep/primary/state-machine.js';
 import { mutants } from '../../../src/keep/common/mutants.js';
 import { MAX_WAITING_BYTES } from '../../../src/keep/primary/trips.js';
-import type { Appointment } from '../../simulator/world/schedule.js';
+import type { ScheduledEvent } from '../../simulator/world/schedule.js';
 import type { Copy } from './copy.js';
 import { writeChange, type Message } from './judge.js';
 import type { Log } from './log.js';
@@ -45,7 +45,7 @@ export class Life {
   session = 0;
   program: Program | undefined;
   #is_over = false;
-  readonly #timers = new Map<HolderTimer, Appointment>();
+  readonly #timers = new Map<HolderTimer, ScheduledEvent>();
   #waiting: Waiting[] = [];
   #waiting_bytes = 0;
   #said = 0;
@@ -108,7 +108,7 @@ export class Life {
   }
 
   /** Runs it after that time, if this life lasts. */
-  later(after_ms: number, run: () => void): Appointment {
+  later(after_ms: number, run: () => void): ScheduledEvent {
     return this.world.schedule.after(after_ms, () => {
       if (!this.#is_over) run();
     });

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { Decree } from '../../../src/core/types/decree.js';
 import { textOf } from '../../../src/core/types/value.js';
-import type { Wish } from './program.js';
+import type { AlarmRequest } from './program.js';
 
 interface Open {
   readonly key: string;
@@ -16,7 +16,7 @@ export class Alarms {
   /** By value. */
   readonly #open = new Map<string, Open>();
   /** Wishes of entries whose time isn't known yet, as nobody has logged any. */
-  #untimed: { readonly entry: number; readonly wishes: (time_ms: number) => readonly Wish[] }[] = [];
+  #untimed: { readonly entry: number; readonly wishes: (time_ms: number) => readonly AlarmRequest[] }[] = [];
   get open(): number {
     return this.#open.size;
   }
@@ -37,12 +37,12 @@ export class Alarms {
   }
 
   /** The program answers an entry, and wishes this if it is told that time. */
-  answer(entry: number, time_ms: number, wishes: (time_ms: number) => readonly Wish[]): void {
+  answer(entry: number, time_ms: number, wishes: (time_ms: number) => readonly AlarmRequest[]): void {
     if (time_ms === 0) this.#untimed.push({ entry, wishes });
     else this.#take(entry, wishes(time_ms));
   }
 
-  #take(entry: number, wishes: readonly Wish[]): void {
+  #take(entry: number, wishes: readonly AlarmRequest[]): void {
     for (const { value, at_ms } of wishes) {
       const hash = createHash('sha256').update(`\0${value}`).digest('hex');
       if (at_ms === undefined) this.#open.delete(value);

@@ -13,7 +13,7 @@ import type { AgentState } from '../../../src/core/state/state.js';
 import type { Counters } from '../report/counters.js';
 import { mustHold } from '../report/failure.js';
 import type { Trace } from '../report/trace.js';
-import { Tables, type Beginning } from './compaction.js';
+import { Tables, type JournalStart } from './compaction.js';
 import { LogModel } from './model.js';
 import type { Rules } from './program.js';
 import { Times } from './times.js';
@@ -28,7 +28,7 @@ interface Seen {
 }
 
 /** A node, as far as it has to be seen here. */
-export interface Watched {
+export interface CheckedNode {
   readonly index: number;
   /** What its core knows, while a process runs. */
   readonly state: AgentState | undefined;
@@ -36,7 +36,7 @@ export interface Watched {
 
 /** Watches over all nodes and their history: the invariants of faults.md, by their numbers. */
 export class Checker {
-  nodes: readonly Watched[] = [];
+  nodes: readonly CheckedNode[] = [];
   /** Which node runs the first release, if any does. */
   older = (): number | undefined => undefined;
   readonly votes: Votes;
@@ -131,7 +131,7 @@ export class Checker {
    * A journal was read back: nothing durable is missing but what was compacted; what was under way may have become
    * durable.
    */
-  onReadBack(node: number, records: readonly JournalRecord[], beginning: Beginning): void {
+  onReadBack(node: number, records: readonly JournalRecord[], beginning: JournalStart): void {
     const unknown = this.votes.disk(node).records.onReadBack(records, beginning);
     this.onDurable(node, unknown, beginning.first);
   }

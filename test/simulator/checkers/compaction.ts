@@ -6,13 +6,13 @@ import { LogModel } from './model.js';
 import type { Chosen } from './votes.js';
 
 /** Where a journal begins, and what it says of the records that are gone. */
-export interface Beginning {
+export interface JournalStart {
   readonly first: number;
   readonly before: JournalSummary;
 }
 
 /** The facts of the records that a journal has given up, worked out apart from it. */
-class Past {
+class CompactedSummary {
   used = -1;
   promised = -1;
   owner: number | undefined;
@@ -39,7 +39,7 @@ class Past {
 /** What became durable on a node's disk, record by record: a journal that was compacted gives back the end of it. */
 export class DurableRecords {
   #kept: JournalRecord[] = [];
-  #past = new Past();
+  #past = new CompactedSummary();
 
   constructor(private readonly node: number) {}
 
@@ -48,7 +48,7 @@ export class DurableRecords {
   }
 
   /** Holds what was read back against what was durable. Returns the records that nobody knew to be. */
-  onReadBack(records: readonly JournalRecord[], { first, before }: Beginning): readonly JournalRecord[] {
+  onReadBack(records: readonly JournalRecord[], { first, before }: JournalStart): readonly JournalRecord[] {
     const { node } = this;
     let isEnd = false;
     for (let given_up = 0; given_up <= this.#kept.length; given_up++) {

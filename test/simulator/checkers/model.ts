@@ -4,8 +4,8 @@ import { textOf } from '../../../src/core/types/value.js';
 import type { ApplicationEntry } from '../../../src/lab/generations.js';
 import { mustHold } from '../report/failure.js';
 import type { Alarms } from './alarms.js';
-import { ExpectedAnswers } from './expected-answers.js';
-import { wishesOf, type Rules } from './program.js';
+import { ExpectedResponses } from './expected-responses.js';
+import { alarmsOf, type Rules } from './program.js';
 
 /** What the log, as chosen, makes of an entry. */
 export interface Outcome {
@@ -29,7 +29,7 @@ export class LogModel {
   /** No session up to this is new any more. */
   #forgotten = 0;
   /** What the application makes of it. */
-  readonly answers: ExpectedAnswers;
+  readonly answers: ExpectedResponses;
   /** Absent: the application wishes nothing. */
   alarms: Alarms | undefined;
   /** Some node has compacted what is below this: of a request there it can't tell any more what was asked for. */
@@ -42,7 +42,7 @@ export class LogModel {
     private readonly has_app: boolean,
     rulesOf: (version: string | undefined) => Rules | undefined = () => undefined,
   ) {
-    this.answers = new ExpectedAnswers(rulesOf);
+    this.answers = new ExpectedResponses(rulesOf);
   }
 
   /** Entries folded: all that are chosen without a hole. */
@@ -104,7 +104,7 @@ export class LogModel {
     this.#outcomes.push({ executed, value });
     this.answers.add(executed ? value : undefined);
     const { draw } = this.answers;
-    if (executed) this.alarms?.answer(this.length - 1, time_ms, (told_ms) => wishesOf(draw, told_ms));
+    if (executed) this.alarms?.answer(this.length - 1, time_ms, (told_ms) => alarmsOf(draw, told_ms));
     const { version, skip } = app;
     if (version !== undefined) this.answers.change({ ...app, version });
     if (skip !== undefined) this.#passOver(skip);

@@ -9,7 +9,7 @@ export interface Rules {
 }
 
 /** The program wants to hear a value at a time; without one, not any more. */
-export interface Wish {
+export interface AlarmRequest {
   readonly value: string;
   readonly at_ms?: number;
 }
@@ -25,7 +25,7 @@ const SOONEST_MS = -300;
 const LATEST_MS = 3_000;
 
 /** What a program wishes whose state is this, if it is told that time. */
-export function wishesOf(state: number, time_ms: number): Wish[] {
+export function alarmsOf(state: number, time_ms: number): AlarmRequest[] {
   if (state % ONE_OF !== 0) return [];
   const value = `alarm ${Math.floor(state / ONE_OF) % ALARMS}`;
   const draw = Math.floor(state / (ONE_OF * ALARMS));
@@ -34,7 +34,7 @@ export function wishesOf(state: number, time_ms: number): Wish[] {
 }
 
 /** Whether a value ends every program that gets it. `one_of`: so often that happens; undefined: never. */
-export function isDeadly(value: string, one_of: number | undefined): boolean {
+export function isPoison(value: string, one_of: number | undefined): boolean {
   return one_of !== undefined && value !== '' && crc32(`deadly ${value}`) % one_of === 0;
 }
 

@@ -10,7 +10,7 @@ import type { History, Operation } from '../checkers/history.js';
 import { mustHold, SimulationFailure } from '../report/failure.js';
 import { FIRST_CLIENT_HOST, type StreamEnd } from '../world/network.js';
 import { Random } from '../world/random.js';
-import type { Appointment } from '../world/schedule.js';
+import type { ScheduledEvent } from '../world/schedule.js';
 import type { World } from '../world/world.js';
 
 const CONNECT_TIMEOUT_MS = 1000;
@@ -50,8 +50,8 @@ export class Client {
   readonly #again = new Map<number, string>();
   /** The entry of the latest first answer over this connection. */
   #last_entry = -1;
-  #patience: Appointment | undefined;
-  #thinking: Appointment | undefined;
+  #patience: ScheduledEvent | undefined;
+  #thinking: ScheduledEvent | undefined;
   /** Wants nothing new any more. */
   #quiet = false;
 
@@ -70,7 +70,7 @@ export class Client {
   }
 
   /** Asks nothing new from now on, and goes on until all it has asked is answered. */
-  calmDown(): void {
+  quiesce(): void {
     this.#quiet = true;
   }
 
@@ -111,7 +111,7 @@ export class Client {
       }
       const request = { ...NO_REQUEST, id: clientId(this.#session) };
       this.#say({ type: MessageType.ClientConnectRequest, request });
-      this.#beImpatient();
+      this.#restartTimeout();
     });
   }
 
@@ -142,7 +142,7 @@ export class Client {
   }
 
   /** Without a word from the node for so long, another one is tried. */
-  #beImpatient(): void {
+  #restartTimeout(): void {
     if (this.#patience) this.#patience.cancelled = true;
     const end = this.#end;
     this.#patience = this.world.schedule.after(this.world.plan.clients.patience_ms, () => {
@@ -219,13 +219,13 @@ export class Client {
     if (heeds && no < Number.MAX_SAFE_INTEGER) this.#next_no = Math.max(this.#next_no, no);
     this.#ready = true;
     for (const operation of this.#pending) this.#send(operation);
-    this.#beImpatient();
+    this.#restartTimeout();
     this.#goOn();
   }
 
   #onAnswer(no: number, id: number, entry: number, answer: string | undefined): void {
     mustHold(id === this.#session, '8 once', () => `session ${this.#session} gets an answer to ${id}`);
-    this.#beImpatient();
+    this.#restartTimeout();
     const again = this.#answered_by_no.get(no);
     if (again !== undefined) {
       const asked = this.#again.get(no) ?? again.value;
@@ -252,7 +252,7 @@ export class Client {
 
   /** An answer off the log. The node remembers nothing of it: to ask again would be another read. */
   #onRead(no: number, rests_on: number, answer: string): void {
-    this.#beImpatient();
+    this.#restartTimeout();
     const operation = this.#pending.find((one) => one.no === no);
     if (operation === undefined) return;
     mustHold(operation.read, '8 once', () => `${no} is answered like a read, and is none`);
@@ -388,7 +388,7 @@ export class Client {
     const operation = this.history.begin(this.index, this.#session, no, this.#drawValue(no), read);
     this.#pending.push(operation);
     this.#send(operation);
-    this.#beImpatient();
+    this.#restartTimeout();
   }
 
   /** A client that has forgotten what it used a number for may use it again: then the value tells the two apart. */

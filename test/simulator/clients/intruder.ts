@@ -36,7 +36,7 @@ export class Intruder {
   }
 
   /** Leaves for good. */
-  calmDown(): void {
+  quiesce(): void {
     this.#end?.close();
     this.#end = undefined;
   }

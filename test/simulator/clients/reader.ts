@@ -6,7 +6,7 @@ import type { History, Operation } from '../checkers/history.js';
 import { SimulationFailure } from '../report/failure.js';
 import type { Host, StreamEnd } from '../world/network.js';
 import type { World } from '../world/world.js';
-import { Visitor } from './visitor.js';
+import { SessionlessClient } from './sessionless-client.js';
 
 /** Reads over one connection before another node is asked. */
 const MOST_READS = 6;
@@ -15,7 +15,7 @@ const MOST_READS = 6;
  * A client that only reads, from any node, and needs no session for it. It may allow an age: then it may miss what was
  * answered to others within that.
  */
-export class Reader extends Visitor {
+export class Reader extends SessionlessClient {
   #no = 0;
   readonly #open = new Map<number, Operation>();
 

@@ -6,7 +6,7 @@ import type { History, Operation } from '../checkers/history.js';
 import { SimulationFailure } from '../report/failure.js';
 import type { Host, StreamEnd } from '../world/network.js';
 import type { World } from '../world/world.js';
-import { Visitor } from './visitor.js';
+import { SessionlessClient } from './sessionless-client.js';
 
 /** How long a watcher stays with one node, on average. */
 const MEAN_STAY_MS = 3000;
@@ -18,7 +18,7 @@ const QUESTIONS = 3;
  * A client that watches: it is told a new answer whenever there is one, and goes on at another node now and then. No answer may be
  * older than one that it has had.
  */
-export class Watcher extends Visitor {
+export class Watcher extends SessionlessClient {
   readonly #value: string;
   #no = 0;
   /** The read that the first answer of a node is to. */

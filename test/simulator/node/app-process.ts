@@ -13,7 +13,7 @@ import {
 } from '../../../src/net/log/app-stream.js';
 import { LogTime } from '../../../src/net/log/log-time.js';
 import type { PendingActions } from '../../../src/net/log/pending-actions.js';
-import { Program, wishesOf, type Rules } from '../checkers/program.js';
+import { Program, alarmsOf, type Rules } from '../checkers/program.js';
 import { mustHold, SimulationFailure } from '../report/failure.js';
 import type { Core, Process } from './process.js';
 import type { Records } from './records.js';
@@ -388,7 +388,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     ...verdicts: AnswerVerdict['verdict'][]
   ): void {
     const wishes = this.process.world.plan.time?.wishes === true && time_ms !== undefined;
-    const later = wishes ? wishesOf(this.#program.draw, time_ms) : [];
+    const later = wishes ? alarmsOf(this.#program.draw, time_ms) : [];
     const said = { type: MessageType.AppResponse, request, entry, value, ...(later.length > 0 && { later }) };
     const result = this.#stream?.check(said);
     mustHold(

@@ -8,7 +8,7 @@ import {
 } from '../../../src/server/app/runner/app-process.js';
 import type { Application } from '../../../src/server/app/application.js';
 import type { AppRunner } from '../../../src/server/app/application-options.js';
-import { isDeadly, type Rules } from '../checkers/program.js';
+import { isPoison, type Rules } from '../checkers/program.js';
 import { AppProcess, type AppHost } from './app-process.js';
 import type { Core, Process } from './process.js';
 import type { Records } from './records.js';
@@ -48,7 +48,7 @@ export class AppRun implements AppRunner {
         if (isNamed && this.core.state.learner.deciding === undefined) return false;
         return !application.waits && application.answers.difference === undefined;
       },
-      diesOf: (value) => isDeadly(value, deadly_one_of),
+      diesOf: (value) => isPoison(value, deadly_one_of),
       choose: saves ? chooseState : undefined,
       mayChooseAgain: () => true,
       onAttached: (first, reads) => callbacks.onAttached(first, reads),
@@ -86,8 +86,12 @@ export class AppRun implements AppRunner {
       unanswered: progress?.unanswered ?? 0,
       saves: progress !== undefined && this.program.saves,
       busy: app?.busy,
-      ...{ command: 'simulated', pid: undefined, restarts: 0, last_end: '' },
-      ...{ failing_entry: this.#failing_entry, hanging_entry: undefined },
+      command: 'simulated',
+      pid: undefined,
+      restarts: 0,
+      last_end: '',
+      failing_entry: this.#failing_entry,
+      hanging_entry: undefined,
     };
   }
 

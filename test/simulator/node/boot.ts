@@ -5,8 +5,8 @@ import { DEFAULT_TIMES, type AgentConfig, type AgentState } from '../../../src/c
 import type { NodeSnapshots } from '../../../src/server/snapshots/node-snapshots.js';
 import type { DiskSession } from '../world/disk-session.js';
 import type { Disk } from '../world/disk.js';
-import type { Life } from './life.js';
-import type { StoredAnswers } from './versioned-app.js';
+import type { Incarnation } from './incarnation.js';
+import type { StoredResponses } from './versioned-app.js';
 
 /** A process from its first file operation on. */
 export interface Boot {
@@ -16,10 +16,10 @@ export interface Boot {
   readonly again: AgentState;
   snapshots: NodeSnapshots | undefined;
   /** What clients were answered, where versions of the application take turns. */
-  answers: StoredAnswers | undefined;
+  answers: StoredResponses | undefined;
   /** What it has read back so far. */
   readonly records: JournalRecord[];
-  life: Life | undefined;
+  life: Incarnation | undefined;
   /** Whether the disk failed it. */
   faulty: boolean;
   /** The disk as it was found, to be recovered from once more. */

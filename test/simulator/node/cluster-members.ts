@@ -11,14 +11,14 @@ import {
   type PeerState,
   type ReportedState,
 } from '../../../src/server/members/peer-state.js';
-import type { Card } from '../world/network.js';
+import type { PeerGreeting } from '../world/network.js';
 import { REFUSED } from './releases.js';
 import type { Core, Process } from './process.js';
 
 /** A peer is there if it was heard within so many heartbeat intervals. */
 const PRESENT_BEATS = 2.5;
 
-interface Heard {
+interface LastGreeting {
   readonly at_ms: number;
   readonly behind: number;
   readonly journal: string;
@@ -34,7 +34,7 @@ export interface ChangingApp {
   heard(from: AgentIndex): void;
 }
 
-const NOTHING_TOLD: ReportedState = {
+const NOTHING_REPORTED: ReportedState = {
   release: 'simulated',
   unfit: undefined,
   version: undefined,
@@ -46,7 +46,7 @@ export class ClusterMembers {
   readonly #changes: MembershipChanges;
   readonly handover: Handover;
   readonly peers: Pick<Peers, 'peerState' | 'journalOf' | 'whyNotAll' | 'greetAll'>;
-  readonly #heard = new Map<AgentIndex, Heard>();
+  readonly #heard = new Map<AgentIndex, LastGreeting>();
 
   constructor(
     private readonly process: Process,
@@ -79,7 +79,12 @@ export class ClusterMembers {
     const noSubstitute = (): string | undefined => this.app()?.no_substitute;
     this.handover = new Handover({ state, peers, driver, after, noSubstitute, now_ms });
     this.#changes = new MembershipChanges({
-      ...{ state, peers, driver, after, now_ms, drawHex },
+      state,
+      peers,
+      driver,
+      after,
+      now_ms,
+      drawHex,
       journal: process.machine.journal,
       command: (words) => words,
       handOver: async () => !this.handover.is_under_way && (await this.handover.transfer(undefined)).ok,
@@ -100,7 +105,7 @@ export class ClusterMembers {
     const app = this.app();
     if (app !== undefined && app.peerState.next_version !== '') world.onTakeover(machine.index);
     const about = app && { app: { ...app.peerState, unfit: this.handover.unfit ?? '' } };
-    const card: Card = { committed, membership, journal: machine.journal, ...about };
+    const card: PeerGreeting = { committed, membership, journal: machine.journal, ...about };
     for (const [peer, listener] of network.machines.entries()) {
       if (peer === machine.index || network.isCut(machine.index, peer)) continue;
       schedule.after(network.delay_ms(), () => listener.meet(machine.self, card));
@@ -108,12 +113,12 @@ export class ClusterMembers {
   }
 
   /** Another node has said how it is. */
-  meet(from: AgentIndex, { committed, membership, journal, app }: Card): void {
+  meet(from: AgentIndex, { committed, membership, journal, app }: PeerGreeting): void {
     const { state, driver } = this.core;
     const known = Math.max(state.learner.committed, target(state));
     const behind = Math.max(0, known - committed);
     const told =
-      app === undefined ? NOTHING_TOLD : reportedBy({ release: 'simulated', committed, ...app }, behind);
+      app === undefined ? NOTHING_REPORTED : reportedBy({ release: 'simulated', committed, ...app }, behind);
     this.#heard.set(from, { at_ms: this.ports.clock.now_ms(), behind, journal, told });
     const isNews = membership.no > state.learner.membership.no;
     if (isNews && isRemoved(membership, state.config.self)) return this.process.machine.leave();
@@ -129,7 +134,7 @@ export class ClusterMembers {
     const heard = this.#heard.get(peer);
     const heard_ms_ago = heard && this.ports.clock.now_ms() - heard.at_ms;
     const is_present = (heard_ms_ago ?? Infinity) < PRESENT_BEATS * this.core.state.config.heartbeat_ms;
-    const { told = NOTHING_TOLD, behind } = heard ?? {};
+    const { told = NOTHING_REPORTED, behind } = heard ?? {};
     return { ...told, refusal: undefined, is_present, heard_ms_ago, behind };
   }
 

@@ -7,7 +7,7 @@ import { SimulationFailure } from '../report/failure.js';
 import type { StreamEnd } from '../world/network.js';
 import { LogServer } from './log-transfer.js';
 import type { Core, Process } from './process.js';
-import { Reception } from './reception.js';
+import { ReplyChecker } from './reply-checker.js';
 import type { Records } from './records.js';
 import type { ProcessSnapshots } from './snapshots.js';
 
@@ -16,7 +16,7 @@ const AT_ONCE_MS = 0.5;
 
 /** The streams of one process. A client or a peer says with its first message which it is. */
 export class Connections {
-  readonly clients: Reception;
+  readonly clients: ReplyChecker;
   readonly #input = new InputReader();
   readonly #ends = new Set<StreamEnd>();
   #accepted = 0;
@@ -30,7 +30,7 @@ export class Connections {
     private readonly records: Records,
     private readonly snapshots: ProcessSnapshots | undefined,
   ) {
-    this.clients = new Reception(process, (name, end) => this.#onClosed(name, end));
+    this.clients = new ReplyChecker(process, (name, end) => this.#onClosed(name, end));
   }
 
   accept(end: StreamEnd): void {

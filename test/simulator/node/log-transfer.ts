@@ -13,7 +13,7 @@ import { frameOf } from '../../../src/wire/bytes/frame.js';
 import { RawReader } from '../../../src/wire/bytes/raw-reader.js';
 import { mustHold, SimulationFailure } from '../report/failure.js';
 import type { StreamEnd } from '../world/network.js';
-import type { Appointment } from '../world/schedule.js';
+import type { ScheduledEvent } from '../world/schedule.js';
 import type { Process } from './process.js';
 import type { Records } from './records.js';
 
@@ -84,7 +84,7 @@ export class LogStream implements LogFetch {
   #next: Entry;
   #over = false;
   readonly #lines: RawReader<typeof MessageType.LogResponse>;
-  #timer: Appointment | undefined;
+  #timer: ScheduledEvent | undefined;
   /** What has arrived and wasn't read. */
   #held: string[] = [];
   #paused = false;

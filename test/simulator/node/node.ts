@@ -11,21 +11,21 @@ import { writeFully } from '../../../src/journal/storage.js';
 import type { LogFetch } from '../../../src/driver/ports.js';
 import type { FetchOptions } from '../../../src/net/log/fetch-log.js';
 import { snapshotsPath } from '../../../src/snapshots/files.js';
-import type { Watched } from '../checkers/checker.js';
-import type { Beginning } from '../checkers/compaction.js';
+import type { CheckedNode } from '../checkers/checker.js';
+import type { JournalStart } from '../checkers/compaction.js';
 import { mustHold } from '../report/failure.js';
-import { damage, damageSnapshot, harm, HARMS, mustBeBeginning, type Damage } from '../world/damage.js';
+import { damage, damageSnapshot, corrupt, CORRUPTIONS, mustBePrefix, type Damage } from '../world/damage.js';
 import { CALM_HOST, DiskSession, type DiskFault, type DiskHost } from '../world/disk-session.js';
 import { Disk, DIRECTORY } from '../world/disk.js';
-import type { Card, Listener, StreamEnd } from '../world/network.js';
+import type { PeerGreeting, Listener, StreamEnd } from '../world/network.js';
 import { Random } from '../world/random.js';
 import { addresses, type World } from '../world/world.js';
 import { newBoot, type Boot } from './boot.js';
-import { DiskTroubles } from './disk-troubles.js';
-import { Life } from './life.js';
+import { DiskFaults } from './disk-faults.js';
+import { Incarnation } from './incarnation.js';
 import type { Machine } from './process.js';
 import { openSnapshots } from './snapshots.js';
-import { openAnswers } from './versioned-app.js';
+import { openResponses } from './versioned-app.js';
 
 /** Large enough for any value that clients send here; seeds draw others. */
 const DEFAULT_SEGMENT_BYTES = 64 * 1024;
@@ -43,7 +43,7 @@ const COUNTED: Readonly<Record<string, string>> = {
 };
 
 /** A machine of the cluster: a disk that lasts, and one process after the other. */
-export class Node implements Listener, Machine, Watched {
+export class Node implements Listener, Machine, CheckedNode {
   readonly self: AgentIndex;
   /** What names it in messages between agents. */
   readonly address: Address;
@@ -52,8 +52,8 @@ export class Node implements Listener, Machine, Watched {
   readonly agents: readonly Address[];
   readonly disk: Disk;
   /** The process, once it has read its journal. */
-  life: Life | undefined;
-  readonly diskTroubles: DiskTroubles;
+  life: Incarnation | undefined;
+  readonly diskFaults: DiskFaults;
   /** Kept down for good. */
   retired = false;
   /** What was durable has been changed behind the node's back, and it hasn't started since. */
@@ -105,7 +105,7 @@ export class Node implements Listener, Machine, Watched {
     this.#identity = { self: this.place, agents: this.agents, journal: String(index).padStart(32, '0') };
     this.#segment_bytes = world.plan.segment_bytes ?? DEFAULT_SEGMENT_BYTES;
     this.disk = new Disk(this.#random);
-    this.diskTroubles = new DiskTroubles(world, this.#random);
+    this.diskFaults = new DiskFaults(world, this.#random);
     this.timerSpeed = 1 + this.#random.between(-world.plan.skew, world.plan.skew);
   }
 
@@ -198,7 +198,7 @@ export class Node implements Listener, Machine, Watched {
     }
     const { session, state } = boot;
     if (this.world.plan.versions !== undefined)
-      boot.answers = await openAnswers(session, state, () => undefined);
+      boot.answers = await openResponses(session, state, () => undefined);
     return this.#open(boot);
   }
 
@@ -245,7 +245,7 @@ export class Node implements Listener, Machine, Watched {
     world.enter(() => this.#begin(boot));
   }
 
-  #putTogether(boot: Boot, journal: Journal, beginning: Beginning): void {
+  #putTogether(boot: Boot, journal: Journal, beginning: JournalStart): void {
     // It died at the last file operation of its start.
     if (this.#boot !== boot) return;
     const { checker, counters, trace } = this.world;
@@ -254,7 +254,7 @@ export class Node implements Listener, Machine, Watched {
     checker.onReadBack(this.index, records, beginning);
     if (this.damaged) counters.add('damage without loss');
     this.damaged = false;
-    boot.life = new Life(this, journal, boot, (error) => this.#onDiskFailure(boot, error));
+    boot.life = new Incarnation(this, journal, boot, (error) => this.#onDiskFailure(boot, error));
     checker.onRecovered(this.index, boot.state, records, boot.again);
     counters.add('lives');
     if (beginning.first > 0) counters.add('lives that began with a snapshot');
@@ -290,8 +290,8 @@ export class Node implements Listener, Machine, Watched {
   /** Recovers once more, from a copy of the disk that may have lost its end, and perhaps after a crash again. */
   #probe(image: Disk, records: readonly JournalRecord[]): void {
     const { world } = this;
-    const how = this.#random.pick(HARMS);
-    harm(image, how, this.#random);
+    const how = this.#random.pick(CORRUPTIONS);
+    corrupt(image, how, this.#random);
     const first = newBoot(new DiskSession(image, CALM_HOST));
     const again = async (): Promise<void> => {
       await this.#open(first);
@@ -300,8 +300,8 @@ export class Node implements Listener, Machine, Watched {
       const second = newBoot(new DiskSession(image, CALM_HOST));
       await this.#open(second);
       world.enter(() => {
-        mustBeBeginning(first.records, records, how);
-        mustBeBeginning(second.records, first.records, 'none');
+        mustBePrefix(first.records, records, how);
+        mustBePrefix(second.records, first.records, 'none');
         world.counters.add(`recovered again: ${how}`);
       });
     };
@@ -361,7 +361,7 @@ export class Node implements Listener, Machine, Watched {
     boot.session.dead = true;
     this.#boot = undefined;
     this.life = undefined;
-    this.diskTroubles.abandon();
+    this.diskFaults.abandon();
     boot.life?.die(power);
     this.disk.crash(power);
   }
@@ -385,7 +385,7 @@ export class Node implements Listener, Machine, Watched {
   heal(): void {
     this.dies_after = undefined;
     if (this.#boot !== undefined) this.#boot.session.dies_after = undefined;
-    this.diskTroubles.heal();
+    this.diskFaults.heal();
     if (this.life === undefined) this.start();
     else this.life.heal();
   }
@@ -394,7 +394,7 @@ export class Node implements Listener, Machine, Watched {
 
   /** The next operation of that kind fails; the process stops, and is down for a while. */
   failDisk(fault: DiskFault, down_ms: number): void {
-    this.diskTroubles.fail(fault);
+    this.diskFaults.fail(fault);
     this.#fault_down_ms = down_ms;
   }
 
@@ -415,7 +415,7 @@ export class Node implements Listener, Machine, Watched {
   }
 
   #fails(kind: 'flush' | 'write'): DiskFault | undefined {
-    const fault = this.diskTroubles.fails(kind);
+    const fault = this.diskFaults.fails(kind);
     if (fault !== undefined && this.#boot !== undefined) this.#boot.faulty = true;
     return fault;
   }
@@ -434,7 +434,7 @@ export class Node implements Listener, Machine, Watched {
   /** Recovery takes no time; a process that runs waits for its disk. */
   #flush(over: () => void): void {
     if (this.life === undefined) over();
-    else this.diskTroubles.flush(over);
+    else this.diskFaults.flush(over);
   }
 
   #arrive(happens: () => void): void {
@@ -466,7 +466,7 @@ export class Node implements Listener, Machine, Watched {
     this.life?.receive(source, datagram);
   }
 
-  meet(from: AgentIndex, card: Card): void {
+  meet(from: AgentIndex, card: PeerGreeting): void {
     const { life } = this;
     life?.arrive(() => life.members?.meet(from, card));
   }

@@ -37,14 +37,14 @@ const COMPARE_MS = 200;
 const SEARCH_MS = 10;
 
 /** What a node has on its disk about answers, from one life to the next. */
-export interface StoredAnswers {
+export interface StoredResponses {
   readonly record: ResponseDigests;
   readonly note: ApplicationMetadata;
   readonly unanswered_index: UnansweredIndex;
 }
 
 /** Reads it before the journal, as a node does. */
-export async function openAnswers(storage: Storage, state: AgentState, log: Log): Promise<StoredAnswers> {
+export async function openResponses(storage: Storage, state: AgentState, log: Log): Promise<StoredResponses> {
   const note = await ApplicationMetadata.open(storage, DIRECTORY);
   const unanswered_index = new UnansweredIndex(state, note.silent_from);
   // It holds for as long as the node is off.
@@ -52,11 +52,11 @@ export async function openAnswers(storage: Storage, state: AgentState, log: Log)
   return { record: await ResponseDigests.open(storage, DIRECTORY, log), note, unanswered_index };
 }
 
-interface Surroundings {
+interface VersionedAppDeps {
   readonly core: Core;
   readonly records: Records;
   readonly journal: Journal;
-  readonly stored: StoredAnswers;
+  readonly stored: StoredResponses;
   readonly snapshots: NodeSnapshots;
   readonly members: ClusterMembers;
   readonly after: After;
@@ -79,7 +79,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
 
   constructor(
     private readonly process: Process,
-    private readonly around: Surroundings,
+    private readonly around: VersionedAppDeps,
   ) {
     const { core, records, stored, snapshots, after, log } = around;
     const { state } = core;
@@ -88,11 +88,17 @@ export class VersionedApp implements NodeApp, ChangingApp {
     const { rules, deadly_one_of } = world.plan.versions ?? {};
     const { request_timeout_ms: hang_ms, app_follows } = state.config;
     this.#run = new AppRun(process, core, records, {
-      ...{ rules: rules?.[this.version], deadly_one_of },
+      rules: rules?.[this.version],
+      deadly_one_of,
       saves: world.plan.snapshots !== undefined,
     });
     this.#application = new Application({
-      ...{ hang_ms, states: snapshots.states, told: stored.record, note: stored.note, log, after },
+      hang_ms,
+      states: snapshots.states,
+      told: stored.record,
+      note: stored.note,
+      log,
+      after,
       command: 'simulated',
       version: versionName(this.version),
       place: app_follows === true ? 'all' : 'leader',
@@ -107,8 +113,13 @@ export class VersionedApp implements NodeApp, ChangingApp {
   #newComparison(): Comparison {
     const { core, stored, snapshots } = this.around;
     return new Comparison({
-      ...{ state: core.state, here: this.process.machine.place, record: stored.record, keeper: this.#keeper },
-      ...{ app: this.#application, check: this.#application.answers, ask: this.#ask },
+      state: core.state,
+      here: this.process.machine.place,
+      record: stored.record,
+      keeper: this.#keeper,
+      app: this.#application,
+      check: this.#application.answers,
+      ask: this.#ask,
       newestState: () => snapshots.newest,
     });
   }
@@ -118,7 +129,15 @@ export class VersionedApp implements NodeApp, ChangingApp {
     const { state, driver } = core;
     const { peers, handover } = members;
     return new Versions({
-      ...{ state, driver, snapshots, peers, handover, after, now_ms, drawHex, log },
+      state,
+      driver,
+      snapshots,
+      peers,
+      handover,
+      after,
+      now_ms,
+      drawHex,
+      log,
       application: this.#application,
       unanswered_index: stored.unanswered_index,
       explain: () => Promise.resolve({}),
@@ -129,7 +148,13 @@ export class VersionedApp implements NodeApp, ChangingApp {
     const { core, stored, members, after, now_ms, drawHex } = this.around;
     const { state, driver } = core;
     return new Skips({
-      ...{ state, driver, application: this.#application, told: stored.record, after, now_ms, drawHex },
+      state,
+      driver,
+      application: this.#application,
+      told: stored.record,
+      after,
+      now_ms,
+      drawHex,
       peers: members.peers,
       hasGotPast: (member, entry) =>
         new Promise((resolve) => {

@@ -12,8 +12,8 @@ import type { Random } from './random.js';
 export type Damage = 'flip' | 'zero';
 
 /** What is done to a copy of a disk, to see that its recovery invents nothing, and ends. */
-export type Harm = 'none' | 'cut' | 'last sector';
-export const HARMS: readonly Harm[] = ['none', 'cut', 'cut', 'last sector'];
+export type Corruption = 'none' | 'cut' | 'last sector';
+export const CORRUPTIONS: readonly Corruption[] = ['none', 'cut', 'cut', 'last sector'];
 
 /** As far from the end as a cut goes: some records. */
 const CUT_BYTES = 400;
@@ -60,7 +60,7 @@ export function damageSnapshot(disk: Disk, first: number, random: Random): boole
 }
 
 /** The last segment loses its end: as a crash would leave it, were those bytes not durable. */
-export function harm(disk: Disk, how: Harm, random: Random): void {
+export function corrupt(disk: Disk, how: Corruption, random: Random): void {
   const last = writtenSegments(disk).at(-1);
   if (how === 'none' || last === undefined) return;
   const { file, end } = last;
@@ -70,15 +70,15 @@ export function harm(disk: Disk, how: Harm, random: Random): void {
 }
 
 /** Recovery of a harmed copy hands out a beginning of what was there; of an unharmed one, all of it. */
-export function mustBeBeginning(
+export function mustBePrefix(
   found: readonly JournalRecord[],
   all: readonly JournalRecord[],
-  how: Harm,
+  how: Corruption,
 ): void {
-  const isBeginning = found.every((record, i) => JSON.stringify(record) === JSON.stringify(all[i]));
+  const isPrefix = found.every((record, i) => JSON.stringify(record) === JSON.stringify(all[i]));
   const isEnough = how === 'none' ? found.length === all.length : found.length <= all.length;
   mustHold(
-    isBeginning && isEnough,
+    isPrefix && isEnough,
     '10 recovery',
     () => `${found.length} records of ${all.length} after ${how}`,
   );

@@ -15,7 +15,7 @@ export type Host = number;
 export const FIRST_CLIENT_HOST = 100;
 
 /** What a node says of itself to all others with each heartbeat interval. */
-export interface Card {
+export interface PeerGreeting {
   readonly committed: Entry;
   readonly membership: Membership;
   readonly journal: string;
@@ -31,7 +31,7 @@ export interface Listener {
   accept(end: StreamEnd): boolean;
   receive(source: Address, datagram: Buffer): void;
   /** Another machine's process says how it is. */
-  meet(from: AgentIndex, card: Card): void;
+  meet(from: AgentIndex, card: PeerGreeting): void;
   /** Another machine's process says what its clock shows. */
   hearClock(from: AgentIndex, told: Pick<Greeting, 'time_ms' | 'later'>): void;
   /** Digests of what its application has answered to so many entries; undefined: no process is there. */
@@ -147,7 +147,7 @@ function link(from: Host, to: Host): number {
   return from * 1024 + to;
 }
 
-type Parcel =
+type StreamItem =
   | { readonly kind: 'text'; readonly text: string }
   | { readonly kind: 'end' }
   | { readonly kind: 'close' };
@@ -161,7 +161,7 @@ export class StreamEnd {
   /** The connection is gone. Called once, and not at the end that closed it. */
   onClose: () => void = () => undefined;
   #open = true;
-  readonly #queue: { readonly at_ms: number; readonly parcel: Parcel }[] = [];
+  readonly #queue: { readonly at_ms: number; readonly parcel: StreamItem }[] = [];
   #pumping = false;
 
   constructor(
@@ -200,7 +200,7 @@ export class StreamEnd {
     if (!silent) this.#put({ kind: 'close' });
   }
 
-  #put(parcel: Parcel): void {
+  #put(parcel: StreamItem): void {
     const latest = this.#queue.at(-1)?.at_ms ?? 0;
     this.#queue.push({ at_ms: Math.max(latest, this.schedule.now_ms + this.network.delay_ms()), parcel });
     this.#pump();
@@ -224,7 +224,7 @@ export class StreamEnd {
     );
   }
 
-  private take(parcel: Parcel): void {
+  private take(parcel: StreamItem): void {
     if (!this.#open) return;
     switch (parcel.kind) {
       case 'text':

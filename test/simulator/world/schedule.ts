@@ -1,7 +1,7 @@
 import { Heap } from '../../../src/core/collections/heap.js';
 
 /** Something that will happen at a virtual time, unless it is cancelled before. */
-export interface Appointment {
+export interface ScheduledEvent {
   readonly at_ms: number;
   readonly order: number;
   cancelled: boolean;
@@ -14,9 +14,9 @@ export class Schedule {
   /** Appointments kept so far. */
   events = 0;
   #arranged = 0;
-  readonly #appointments = new Heap<Appointment>(isBefore);
+  readonly #appointments = new Heap<ScheduledEvent>(isBefore);
 
-  after(delay_ms: number, run: () => void): Appointment {
+  after(delay_ms: number, run: () => void): ScheduledEvent {
     const made = { at_ms: this.now_ms + delay_ms, order: this.#arranged++, cancelled: false, run };
     this.#appointments.push(made);
     return made;
@@ -40,6 +40,6 @@ export class Schedule {
   }
 }
 
-function isBefore(a: Appointment, b: Appointment): boolean {
+function isBefore(a: ScheduledEvent, b: ScheduledEvent): boolean {
   return a.at_ms < b.at_ms || (a.at_ms === b.at_ms && a.order < b.order);
 }

@@ -1,0 +1,145 @@
+import { expect } from 'chai';
+import { withMutant, type Mutant } from '../../../src/core/types/mutants.js';
+import { MessageType } from '../../../src/core/types/message.js';
+import type { Bounds } from '../../simulator/model-checker/bounds.js';
+import { ModelChecker } from '../../simulator/model-checker/model-checker.js';
+import { checkLiveness } from '../../simulator/model-checker/liveness.js';
+import { SHIPPED, type Protocol } from '../../simulator/model-checker/protocol.js';
+import { foundBehind, knows, leads, preset, type Wanted } from '../../support/explored.js';
+
+const hasReadOnce: Wanted = (agents) => {
+  const reads = agents[0]?.clients.reads;
+  return leads(agents, 0) && reads?.tickets === 1 && reads.probe === undefined;
+};
+
+/** Agent 0 leads, and knows what is chosen. */
+const CHOSEN: readonly Wanted[] = [(agents) => leads(agents, 0), (agents) => knows(agents, 0) === 1];
+/** Agent 1 comes to lead, and has something chosen, while agent 0 still believes that it leads. */
+const TAKING_OVER: readonly Wanted[] = [
+  (agents) => leads(agents, 0) && agents[1]?.proposer.candidate !== undefined,
+  (agents) => leads(agents, 0) && leads(agents, 1),
+  (agents) => leads(agents, 0) && knows(agents, 1) === 1,
+];
+/** Before that agent 0 has proposed a value of its own, which nobody else heard of. */
+const DEPOSED: readonly Wanted[] = [
+  (agents) => leads(agents, 0) && agents[0]?.acceptor.length === 1,
+  ...TAKING_OVER,
+];
+/** Agent 4 has heard nothing of that, and asks agent 0 on behalf of a read. */
+const ASKING_DEPOSED: readonly Wanted[] = [
+  ...TAKING_OVER,
+  (agents) => leads(agents, 0) && agents[4]?.clients.reads.waiting.length === 1,
+  (agents) => leads(agents, 0) && agents[4]?.clients.reads.question !== undefined,
+];
+const isCompacted =
+  (i: number): Wanted =>
+  (agents) =>
+    agents[i]?.learner.first === 1;
+
+/** Agent 0 has compacted what agent 1, which may stand next, has never heard of. */
+const hasCompactedAlone: Wanted = (agents) => isCompacted(0)(agents) && agents[1]?.acceptor.length === 0;
+
+describe('explorer: snapshots and reads', function () {
+  this.timeout(60_000);
+
+  it('reaches every state of two agents that compact, crash, and take over snapshots', () => {
+    const explorer = new ModelChecker(preset('snapshots-2-1-2-1'));
+    const { violation, complete, states, sometimes } = explorer.run();
+    expect(violation).to.equal(undefined);
+    expect([complete, states]).to.deep.equal([true, 4250]);
+    expect(sometimes.compacted).to.be.above(0);
+    expect(sometimes.installed).to.be.above(0);
+    const { stuck, tried } = checkLiveness(explorer, SHIPPED, { sample: 100 });
+    expect(stuck).to.deep.equal([]);
+    expect(tried).to.be.above(50);
+  });
+
+  it('reaches every state of two agents that answer reads', () => {
+    const { violation, complete, states, sometimes } = new ModelChecker(preset('reads-2-1-2')).run();
+    expect(violation).to.equal(undefined);
+    expect([complete, states]).to.deep.equal([true, 1765]);
+    expect(sometimes.read_answered).to.be.above(0);
+  });
+
+  for (const [name, count] of [
+    ['anywhere-2-1-1', 19_910],
+    ['anywhere-2-1-2', 5_987],
+  ] as const) {
+    it(`reaches every state of ${name}, in which agents answer reads that don't lead`, () => {
+      const { violation, complete, states, sometimes } = new ModelChecker(preset(name)).run();
+      expect(violation).to.equal(undefined);
+      expect([complete, states]).to.deep.equal([true, count]);
+      expect(sometimes.read_answered).to.be.above(0);
+    });
+  }
+
+  const UNTRUE = /a notice says that .* is chosen, which it is not/;
+  const BLIND = /answers a read from a state which holds 0 entries, though 1 were known chosen/;
+  const five = { ...preset('reads-3-1-2'), agents: 5 };
+  const MUTANTS: readonly [Mutant, Bounds, readonly Wanted[], RegExp][] = [
+    ['notice_after_foreign_learn', preset('learners-3-1-2'), DEPOSED, UNTRUE],
+    ['leader_installs', preset('snapshots-3-1-2'), [...DEPOSED, isCompacted(1)], UNTRUE],
+    [
+      'installed_before_base',
+      preset('snapshots-3-1-2-1'),
+      [...CHOSEN, isCompacted(0)],
+      /a committed entry is in the journal/,
+    ],
+    ['nack_confirms_probe', preset('reads-3-1-2'), TAKING_OVER, BLIND],
+    [
+      'inherited_not_awaited',
+      preset('reads-3-1-2'),
+      [...CHOSEN, (agents) => leads(agents, 1) && knows(agents, 1) === 0],
+      BLIND,
+    ],
+    ['read_before_applied', preset('reads-3-1-2'), CHOSEN, BLIND],
+    ['unconfirmed_read_answered', preset('reads-3-1-2'), TAKING_OVER, BLIND],
+    ['probe_number_reused', preset('reads-3-1-2'), [hasReadOnce, ...TAKING_OVER], BLIND],
+    // With three agents one vote of another suffices, and none has to be counted twice.
+    ['probe_votes_per_message', five, [(agents) => leads(agents, 0), ...TAKING_OVER], BLIND],
+    ['question_number_reused', preset('anywhere-2-1-1'), [], BLIND],
+    ['question_unprobed', { ...five, reads: 1, reads_anywhere: true }, ASKING_DEPOSED, BLIND],
+  ];
+  for (const [mutant, bounds, landmarks, what] of MUTANTS) {
+    it(`sees ${mutant.replaceAll('_', ' ')}`, () => {
+      const found = withMutant(mutant, () => foundBehind(bounds, landmarks));
+      expect(found.violation?.what).to.match(what);
+    });
+  }
+
+  it('sees that an agent reports nothing where it has given up its log', () => {
+    const blank: Protocol = {
+      ...SHIPPED,
+      step(agent, event) {
+        const effects = SHIPPED.step(agent, event);
+        if (event.type !== 'message' || event.message.type !== MessageType.Prepare) return effects;
+        const { entry } = event.message;
+        if (entry >= agent.learner.first) return effects;
+        return effects.map((effect) => {
+          if (effect.type !== 'send' || effect.message.type !== MessageType.Promise) return effect;
+          return { ...effect, message: { ...effect.message, entry, committed: entry } };
+        });
+      },
+    };
+    const result = foundBehind(
+      preset('snapshots-3-1-2'),
+      [(agents) => leads(agents, 0), hasCompactedAlone],
+      blank,
+    );
+    expect(result.violation?.what).to.match(/is proposed where .* is chosen/);
+  });
+
+  it('sees that a snapshot takes the place of what was accepted behind it', () => {
+    const forgetful: Protocol = {
+      ...SHIPPED,
+      step(agent, event) {
+        const effects = SHIPPED.step(agent, event);
+        const { accepted } = agent.acceptor;
+        if (event.type === 'installed') for (const entry of accepted.keys()) accepted.delete(entry);
+        return effects;
+      },
+    };
+    const result = new ModelChecker(preset('snapshots-2-2-2'), 'full', forgetful).run();
+    expect(result.violation?.what).to.match(/loses what it has accepted at entry 1/);
+  });
+});

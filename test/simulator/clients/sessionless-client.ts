@@ -1,0 +1,76 @@
+import type { Message } from '../../../src/core/types/message.js';
+import { decodeMessage } from '../../../src/wire/codec/codec.js';
+import { SimulationFailure } from '../report/failure.js';
+import type { Host, StreamEnd } from '../world/network.js';
+import { Random } from '../world/random.js';
+import type { World } from '../world/world.js';
+
+/** A client without a session, which asks one node after the other. */
+export abstract class SessionlessClient {
+  protected readonly random: Random;
+  #end: StreamEnd | undefined;
+
+  /** `name`: of its own, by which chance and trace know it. */
+  constructor(
+    protected readonly world: World,
+    private readonly name: string,
+    protected readonly index: number,
+    private readonly host: Host,
+  ) {
+    this.random = new Random(world.plan.seed, `${name} ${index}`);
+  }
+
+  /** Asks the node at the other end. Returns how long it stays there at most. */
+  protected abstract ask(end: StreamEnd): number;
+  /** It has left, and hears no answer any more. */
+  protected abstract forget(): void;
+  /** Returns whether it stays. */
+  protected abstract hear(message: Message, text: string): boolean;
+
+  start(): void {
+    const { plan, schedule } = this.world;
+    schedule.after(this.random.interval(plan.clients.think_ms), () => this.#visit());
+  }
+
+  /** Leaves for good. */
+  quiesce(): void {
+    this.#leave();
+  }
+
+  #leave(): void {
+    this.#end?.close();
+    this.#end = undefined;
+    this.forget();
+  }
+
+  #visit(): void {
+    const { network, schedule, calm, places } = this.world;
+    this.#leave();
+    if (calm) return;
+    const node = this.random.below(places.length);
+    if (network.isCut(this.host, node)) return this.start();
+    const [here, there] = network.connect(this.host, node);
+    this.#end = here;
+    here.onText = (text) => this.#onText(here, text);
+    here.onClose = () => this.#goOn(here);
+    schedule.after(network.delay_ms(), () => {
+      if (this.#end !== here) return;
+      if (network.machines[node]?.accept(there) !== true) return this.#goOn(here);
+      schedule.after(this.ask(here), () => this.#goOn(here));
+    });
+  }
+
+  #goOn(end: StreamEnd): void {
+    if (this.#end !== end) return;
+    this.#leave();
+    this.start();
+  }
+
+  #onText(end: StreamEnd, text: string): void {
+    if (this.#end !== end) return;
+    this.world.trace.note(`${this.name} hears`, this.index, text);
+    const decoded = decodeMessage(text);
+    if (!decoded.ok) throw new SimulationFailure('wire', `a node's answer can't be read: ${text}`);
+    if (!this.hear(decoded.message, text)) this.#goOn(end);
+  }
+}

@@ -1,0 +1,30 @@
+import type { Plan, TimedAction } from './world/plan.js';
+import type { Random } from './world/random.js';
+
+/** How often the application of a cluster that has one wants to be told the time. */
+const SHARE = 0.3;
+
+const MINUTE_MS = 60_000;
+const DAY_MS = 24 * 60 * MINUTE_MS;
+
+/** Drawn by itself. Wall clocks jump, those of a minority by up to a month, or all of them. */
+export function generateTime(random: Random, plan: Plan): Partial<Plan> {
+  const { has_app, nodes, older, strange_lists, spares, duration_ms, actions } = plan;
+  const isMixed = older !== undefined || actions.some(({ kind }) => kind === 'go-back');
+  if (!has_app || isMixed || strange_lists !== undefined || !random.chance(SHARE)) return {};
+  // Where voters change, nobody can say beforehand which clocks are a majority's.
+  const isSteady = spares === undefined && !actions.some(({ kind }) => kind === 'voters');
+  const is_right = isSteady && random.chance(0.7);
+  const order = random.shuffle(Array.from({ length: nodes }, (_, node) => node));
+  const wrong = is_right ? order.slice(0, (nodes - 1) >> 1) : order;
+  const jumps: TimedAction[] = [];
+  const mean_ms = random.spread(300, 10_000);
+  for (let at_ms = 0; wrong.length > 0 && at_ms < duration_ms; at_ms += random.interval(mean_ms)) {
+    const far_ms = random.chance(0.3) ? 0 : random.spread(500, 30 * DAY_MS);
+    const ahead_ms = Math.round(random.chance(0.5) ? far_ms : -far_ms);
+    jumps.push({ kind: 'clock', node: random.pick(wrong), ahead_ms, at_ms });
+  }
+  // What another version wishes, or an answer that comes before its turn, nobody can tell from the log.
+  const wishes = plan.versions === undefined && random.chance(0.8);
+  return { time: { is_right, wishes }, actions: [...actions, ...jumps], ...(wishes && { odd_answers: 0 }) };
+}

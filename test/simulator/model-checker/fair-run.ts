@@ -1,0 +1,234 @@
+import { NO_REQUEST } from '../../../src/core/types/decree.js';
+import type { Effect } from '../../../src/core/types/effect.js';
+import type { Event, TimerName } from '../../../src/core/types/event.js';
+import {
+  connectionId,
+  entry as entryOf,
+  requestNumber,
+  type AgentIndex,
+  type Entry,
+} from '../../../src/core/types/ids.js';
+import { isHandingOver, isVoter } from '../../../src/core/liveness/election.js';
+import { MessageType } from '../../../src/core/types/message.js';
+import type { Snapshot } from '../../../src/core/types/snapshot.js';
+import type { AgentState } from '../../../src/core/state/state.js';
+import { takeSnapshot } from './compaction.js';
+import type { Protocol } from './protocol.js';
+
+/** Time for a datagram to arrive, for records to be durable, and for a stream to begin. */
+const DELAY_MS = 1;
+/** Virtual time within which a leader must have come and a new value must be known chosen everywhere. */
+const TIMEOUT_MS = 60_000;
+/** The value that a client brings to every leader. */
+const WANTED = 'fair';
+
+type SendEffect = Effect & { type: 'send' };
+
+interface Member {
+  readonly state: AgentState;
+  readonly timers: Map<TimerName, ScheduledEvent>;
+  held: SendEffect[];
+  isFlushing: boolean;
+  asked_round: number;
+  /** Who has been heard, the last one first. */
+  heard: readonly AgentIndex[];
+  /** What others get of it whose entries it has compacted. */
+  readonly snapshot: Snapshot | undefined;
+}
+
+interface ScheduledEvent {
+  readonly at_ms: number;
+  readonly order: number;
+  readonly act: () => void;
+}
+
+/**
+ * From here on everybody is up, nothing is lost, disks and datagrams are fast and timers fire in their order: does a
+ * leader come, and does it get a new value chosen that everybody learns (spec.md, "Liveness")? What was on its way
+ * before is lost. The states are changed.
+ */
+export class FairRun {
+  readonly #members: Member[];
+  readonly #agenda: ScheduledEvent[] = [];
+  #now_ms = 0;
+  #order = 0;
+  #draws = 0;
+
+  constructor(
+    states: readonly AgentState[],
+    private readonly protocol: Protocol,
+  ) {
+    this.#members = states.map((state) => ({
+      state,
+      timers: new Map<TimerName, ScheduledEvent>(),
+      held: [],
+      isFlushing: false,
+      asked_round: -1,
+      heard: [],
+      snapshot: state.learner.first > 0 ? takeSnapshot(state) : undefined,
+    }));
+    for (const member of this.#members) this.#wakeUp(member);
+  }
+
+  /** Runs until it has come to pass: the virtual time that it took; or undefined if it never does. */
+  run(): number | undefined {
+    while (this.#now_ms < TIMEOUT_MS) {
+      const next = this.#agenda.shift();
+      if (next === undefined) return undefined;
+      this.#now_ms = next.at_ms;
+      next.act();
+      if (this.#isWell()) return this.#now_ms;
+    }
+    return undefined;
+  }
+
+  /** Who doesn't vote any more needn't know. */
+  #isWell(): boolean {
+    const memberships = this.#members.map(({ state }) => state.learner.membership);
+    const { voters } = memberships.reduce((a, b) => (b.generation > a.generation ? b : a));
+    return voters.every((voter) => {
+      const known = this.#members[voter]?.state.learner.chosen.values() ?? [];
+      return [...known].some(({ value }) => value === WANTED);
+    });
+  }
+
+  /** The timers that run at least in the part that an agent plays. */
+  #wakeUp(member: Member): void {
+    const { config, proposer, journal, clients } = member.state;
+    const set = (timer: TimerName, min_ms: number, max_ms = min_ms): void =>
+      this.#setTimer(member, timer, min_ms, max_ms);
+    if (journal.appended > journal.durable) this.#flushSoon(member);
+    if (proposer.candidate !== undefined) {
+      set('try', 2 * config.leader_timeout_ms);
+      set('prepare', config.retransmit_ms);
+    } else if (proposer.reign !== undefined) {
+      set('heartbeat', config.heartbeat_ms);
+      set('accept', config.retransmit_ms);
+      set('progress', config.leader_timeout_ms);
+      if (clients.ticking) set('requests', config.retransmit_ms);
+    } else set('election', 1, config.election_wait_ms);
+    const { probe, question } = clients.reads;
+    if (probe !== undefined || question !== undefined) set('probe', config.retransmit_ms);
+  }
+
+  #later(delay_ms: number, act: () => void): ScheduledEvent {
+    const one: ScheduledEvent = { at_ms: this.#now_ms + delay_ms, order: this.#order++, act };
+    const place = this.#agenda.findLastIndex((other) => other.at_ms <= one.at_ms);
+    this.#agenda.splice(place + 1, 0, one);
+    return one;
+  }
+
+  #setTimer(member: Member, timer: TimerName, min_ms: number, max_ms: number): void {
+    this.#clearTimer(member, timer);
+    const due_ms = min_ms + (max_ms - min_ms) * this.#draw();
+    const appointment = this.#later(due_ms, () => {
+      member.timers.delete(timer);
+      this.#step(member, { type: 'timer', timer });
+    });
+    member.timers.set(timer, appointment);
+  }
+
+  #clearTimer(member: Member, timer: TimerName): void {
+    const known = member.timers.get(timer);
+    if (known === undefined) return;
+    member.timers.delete(timer);
+    this.#agenda.splice(this.#agenda.indexOf(known), 1);
+  }
+
+  /** Waits are drawn from a fixed sequence, spread evenly over [0, 1): multiples of the golden ratio. */
+  #draw(): number {
+    return (this.#draws++ * 0.618033988749895) % 1;
+  }
+
+  #step(member: Member, event: Event): void {
+    const effects = this.protocol.step(member.state, event);
+    for (const effect of effects) this.#carryOut(member, effect);
+    const { reign } = member.state.proposer;
+    if (reign === undefined) return;
+    if (!isVoter(member.state) && !isHandingOver(member.state)) this.#handOver(member);
+    if (reign.round === member.asked_round) return;
+    member.asked_round = reign.round;
+    this.#later(DELAY_MS, () => this.#ask(member));
+  }
+
+  /** The server has whoever leads and was removed give way to a voter, whom it has just heard (src/server/members/changes.ts). */
+  #handOver(member: Member): void {
+    const { voters } = member.state.learner.membership;
+    const successor = member.heard.find((one) => voters.includes(one));
+    if (successor !== undefined) this.#step(member, { type: 'hand-over', successor });
+  }
+
+  #carryOut(member: Member, effect: Effect): void {
+    switch (effect.type) {
+      case 'persist':
+        return this.#flushSoon(member);
+      case 'send':
+        if (effect.after > member.state.journal.durable) member.held.push(effect);
+        else this.#send(member, effect);
+        return;
+      case 'set-timer':
+        return this.#setTimer(member, effect.timer, effect.min_ms, effect.max_ms);
+      case 'clear-timer':
+        return this.#clearTimer(member, effect.timer);
+      case 'fetch':
+        return this.#stream(member, effect.peer, effect.first);
+      default:
+        return;
+    }
+  }
+
+  #send(member: Member, { to, message }: SendEffect): void {
+    const receiver = this.#members[to];
+    const from = member.state.config.self;
+    if (receiver === undefined) return;
+    this.#later(DELAY_MS, () => {
+      receiver.heard = [from, ...receiver.heard.filter((one) => one !== from)];
+      this.#step(receiver, { type: 'message', from, message });
+    });
+  }
+
+  #flushSoon(member: Member): void {
+    if (member.isFlushing) return;
+    member.isFlushing = true;
+    this.#later(DELAY_MS, () => {
+      member.isFlushing = false;
+      const position = member.state.journal.appended;
+      const waiting = member.held;
+      member.held = [];
+      for (const effect of waiting) this.#send(member, effect);
+      this.#step(member, { type: 'durable', position });
+    });
+  }
+
+  #stream(member: Member, peer: AgentIndex, first: Entry): void {
+    this.#later(DELAY_MS, () => {
+      const source = this.#members[peer]?.state.learner;
+      const from = source !== undefined && first < source.first ? this.#install(member, peer) : first;
+      for (let e = from as number; source !== undefined && e < source.committed; e++) {
+        const decree = source.chosen.get(entryOf(e));
+        if (decree === undefined) break;
+        this.#step(member, { type: 'fetched', peer, entry: entryOf(e), decrees: [decree] });
+      }
+      this.#step(member, { type: 'fetch-ended', peer, reason: 'the stream is over' });
+    });
+  }
+
+  /** The peer has compacted what is wanted. Returns where its log goes on. */
+  #install(member: Member, peer: AgentIndex): Entry {
+    const snapshot = this.#members[peer]?.snapshot;
+    if (snapshot === undefined) return entryOf(0);
+    this.#step(member, { type: 'snapshot-offered', peer });
+    this.#step(member, { type: 'installed', snapshot });
+    return snapshot.entry;
+  }
+
+  /** A client comes to a new leader with a value. */
+  #ask(member: Member): void {
+    const connection = connectionId(1 + member.asked_round);
+    const hello = { type: MessageType.ClientConnectRequest, request: NO_REQUEST } as const;
+    const request = { ...NO_REQUEST, no: requestNumber(1) };
+    const ask = { type: MessageType.ClientRequest, request, entry: entryOf(0), value: WANTED } as const;
+    this.#step(member, { type: 'client', connection, message: hello });
+    this.#step(member, { type: 'client', connection, message: ask });
+  }
+}

@@ -1,0 +1,179 @@
+import { EntryMap } from '../../../src/core/collections/entry-map.js';
+import { entry as entryOf, position, type Entry, type Round } from '../../../src/core/types/ids.js';
+import type { RoundValue } from '../../../src/core/types/message.js';
+import { nextOwnRound } from '../../../src/core/types/round.js';
+import type { AgentState } from '../../../src/core/state/state.js';
+import type { Bounds } from './bounds.js';
+import { compactedKey } from './compaction.js';
+import { decreeKey } from './items.js';
+import { membersKey } from './members.js';
+import { readsKey, settleReads } from './reading.js';
+import { newResponses } from '../../../src/core/state/responses-state.js';
+import { newCatchup } from '../../../src/core/state/catchup-state.js';
+import { newClients } from '../../../src/core/state/clients-state.js';
+import { newElection } from '../../../src/core/state/election-state.js';
+import type { Candidate, LeaderState } from '../../../src/core/state/proposer-state.js';
+
+/** Progress ticks without progress at which a leader is about to give way (spec.md, "Liveness"). */
+const ABOUT_TO_STEP_DOWN = 2;
+
+/** The next round that an agent would stand at; none if it doesn't vote. */
+export function nextRound(agent: AgentState): Round {
+  const { voters } = agent.learner.membership;
+  const place = voters.indexOf(agent.config.self);
+  return place < 0 ? (Infinity as Round) : nextOwnRound(place, voters.length, highestRound(agent));
+}
+
+function highestRound({ seen, acceptor, proposer }: AgentState): Round {
+  return Math.max(seen, acceptor.promised.round, proposer.used) as Round;
+}
+
+/**
+ * Of the rounds seen an agent keeps the next own one that follows from them. Where voters come and go, which one that is may still
+ * change.
+ */
+function settleSeen(agent: AgentState, { rounds, voters }: Bounds): Round {
+  if (voters !== undefined) return highestRound(agent);
+  const { self, agents } = agent.config;
+  const beyond = nextOwnRound(self, agents.length, (rounds - 1) as Round);
+  return (Math.min(nextRound(agent), beyond) - 1) as Round;
+}
+
+/**
+ * Brings an agent, between two steps, into the one shape that stands for all that have the same future in the explorer.
+ *
+ * Time is any time: the live leader is forgotten at once, as if its timer had fired; a leader is always one tick short
+ * of giving way. Clients have gone, streams are closed: both come back as actions. With `sees_disk` false no crash is to come, and nobody asks what the journal says of
+ * the commit index.
+ */
+export function settle(agent: AgentState, bounds: Bounds, sees_disk: boolean): AgentState {
+  const { learner, acceptor, proposer, config, election } = agent;
+  const { notice } = learner;
+  const isNoticeSpent =
+    notice === undefined ||
+    notice.round < acceptor.promised.round ||
+    notice.committed <= learner.committed ||
+    !bounds.learners;
+  return {
+    config,
+    acceptor,
+    learner: {
+      ...learner,
+      recorded: sees_disk ? learner.recorded : learner.committed,
+      retained_length: 0,
+      notice: isNoticeSpent ? undefined : notice,
+    },
+    proposer: {
+      used: proposer.used,
+      candidate: proposer.candidate && settleCandidate(proposer.candidate),
+      reign: proposer.reign && settleReign(agent, proposer.reign, bounds),
+      own_votes: bounds.learners ? proposer.own_votes : [],
+    },
+    election: { ...newElection(), idle_ticks: ABOUT_TO_STEP_DOWN, renews: election.renews },
+    catchup: newCatchup(),
+    clients: bounds.reads
+      ? settleReads(agent.clients, proposer.reign !== undefined, bounds.reads_anywhere === true)
+      : newClients(newResponses(false)),
+    journal: agent.journal,
+    seen: settleSeen(agent, bounds),
+    loaded: undefined,
+    obstacle: agent.obstacle,
+    older: agent.older,
+  };
+}
+
+function settleCandidate(candidate: Candidate): Candidate {
+  return { ...candidate, progress: false };
+}
+
+/** What was inherited has been proposed at once, as there is room; below the gap only the learner's index matters. */
+function settleReign(agent: AgentState, reign: LeaderState, bounds: Bounds): LeaderState {
+  const { learner } = agent;
+  const in_flight: LeaderState['in_flight'] = new EntryMap();
+  for (const [entry, { decree, votes }] of reign.in_flight)
+    in_flight.set(entry, {
+      decree,
+      votes: bounds.learners ? votes : (0 as typeof votes),
+      ticks: 0,
+      large_length: 0,
+    });
+  let { next } = reign;
+  while (next < learner.committed || learner.chosen.has(next)) next = entryOf(next + 1);
+  // Reads wait until all that was inherited is known chosen.
+  const inherits = bounds.reads !== undefined && learner.committed < reign.gap + reign.inherited.length;
+  return {
+    round: reign.round,
+    electorate: reign.electorate,
+    gap: inherits || learner.committed < reign.gap ? reign.gap : entryOf(0),
+    inherited: inherits ? reign.inherited : [],
+    inherited_next: inherits ? reign.inherited.length : 0,
+    next,
+    in_flight,
+    large_length: 0,
+    issued: reign.issued,
+    configures: reign.configures,
+    gained: 0,
+  };
+}
+
+/** Counts journal positions from the last durable one on. */
+export function rebase(agent: AgentState): void {
+  const { journal, proposer } = agent;
+  const durable = journal.durable;
+  const { candidate } = proposer;
+  if (candidate?.own_promise !== undefined) {
+    candidate.own_promise = position(Math.max(0, candidate.own_promise - durable));
+  }
+  const votes = proposer.own_votes.map((vote) => ({ ...vote, position: position(vote.position - durable) }));
+  proposer.own_votes.splice(0, votes.length, ...votes);
+  journal.appended = position(journal.appended - durable);
+  journal.promised = position(Math.max(0, journal.promised - durable));
+  journal.durable = position(0);
+}
+
+/** A text that two settled agents share exactly if they are in the same state. */
+export function stateKey(agent: AgentState): string {
+  const { acceptor, learner, proposer, journal } = agent;
+  const { promised } = acceptor;
+  const parts: (string | number)[] = [
+    `${promised.round}/${promised.owner ?? ''}/${acceptor.length}`,
+    byEntry(acceptor.accepted, ({ round, owner, decree }) => `${round}/${owner}/${decreeKey(decree)}`),
+    `${learner.committed}/${learner.recorded}`,
+    compactedKey(learner) + byEntry(learner.chosen, decreeKey),
+    learner.notice === undefined
+      ? ''
+      : `${learner.notice.round}/${learner.notice.from}/${learner.notice.committed}`,
+    `${proposer.used}/${agent.seen}/${journal.appended - journal.durable}`,
+    candidateKey(proposer.candidate),
+    reignKey(proposer.reign),
+    proposer.own_votes.map((vote) => `${vote.position}/${vote.round}/${vote.entry}`).join(),
+  ];
+  return parts.join('|') + readsKey(agent) + membersKey(agent);
+}
+
+function byEntry<T>(map: Iterable<readonly [Entry, T]>, show: (value: T) => string): string {
+  const shown = [...map].sort(([a], [b]) => a - b).map(([entry, value]) => `${entry}:${show(value)}`);
+  return shown.join();
+}
+
+function roundValueKey({ round, value, request }: RoundValue): string {
+  return round < 0 ? '-' : `${round}/${decreeKey({ ...request, value })}`;
+}
+
+function candidateKey(candidate: Candidate | undefined): string {
+  if (candidate === undefined) return '';
+  const { round, first, reports, complete, against, own_promise } = candidate;
+  const shown = [...reports]
+    .sort(([a], [b]) => a - b)
+    .map(([who, { values, length, committed }]) => {
+      return `${who}(${byEntry(values, roundValueKey)};${length};${committed})`;
+    });
+  return `${round}/${first}/${complete}/${against}/${own_promise ?? ''}/${shown.join()}`;
+}
+
+function reignKey(reign: LeaderState | undefined): string {
+  if (reign === undefined) return '';
+  const { round, gap, next, in_flight, issued, inherited } = reign;
+  const flights = byEntry(in_flight, ({ decree, votes }) => `${decreeKey(decree)}/${votes}`);
+  return `${round}/${gap}+${inherited.length}/${next}/${issued}/${flights}`;
+}

@@ -1,0 +1,368 @@
+import { openReads } from '../../../src/core/clients/reads.js';
+import type { AppRead, Effect } from '../../../src/core/types/effect.js';
+import type { Event, TimerName } from '../../../src/core/types/event.js';
+import { connectionId, entry as entryOf, position, type AgentIndex } from '../../../src/core/types/ids.js';
+import { isLeadershipCheck, FIRST_CHECK_ENTRY } from '../../../src/core/types/limits.js';
+import { indexOf } from '../../../src/core/types/membership.js';
+import { MESSAGE_NAMES, MessageType, type PeerMessage } from '../../../src/core/types/message.js';
+import type { JournalRecord } from '../../../src/core/types/record.js';
+import type { Snapshot } from '../../../src/core/types/snapshot.js';
+import type { AgentState } from '../../../src/core/state/state.js';
+import { cloneAgent } from './clone.js';
+import { recoverAfterSnapshot, takeSnapshot, installationOf } from './compaction.js';
+import type { Core } from './cores.js';
+import type { ModelChecker, Move } from './model-checker.js';
+import { readPart, type Item } from './items.js';
+import type { Action } from './local.js';
+import { configOf, configurationOf } from './members.js';
+import type { Protocol } from './protocol.js';
+import { knownBefore, readEvent } from './reading.js';
+
+type SendEffect = Effect & { type: 'send' };
+
+interface Actor {
+  state: AgentState;
+  records: JournalRecord[];
+  disk: JournalRecord[];
+  /** What a recovery makes of what stands where those records were that are compacted. */
+  base: AgentState | undefined;
+  held: SendEffect[];
+  timers: Set<TimerName>;
+}
+
+interface Sent {
+  readonly from: AgentIndex;
+  readonly to: AgentIndex;
+  readonly message: PeerMessage;
+  name: string | undefined;
+}
+
+/** Firings of a timer after which whatever it is patient about has happened. */
+const MAX_FIRINGS = 12;
+
+/**
+ * Tells a path through the explorer as a scenario (test/scenarios): the commands that bring it about on agents whose
+ * timers run and whose disks are slow. It follows the path on agents of its own, to know what has to be said.
+ */
+export class ScenarioWriter {
+  readonly #lines: string[] = [];
+  readonly #actors: Actor[];
+  readonly #sent: Sent[] = [];
+  #names = 0;
+  #clients = 0;
+
+  constructor(
+    private readonly explorer: ModelChecker,
+    private readonly protocol: Protocol,
+  ) {
+    const { agents } = explorer.bounds;
+    this.#actors = Array.from({ length: agents }, (_unused, i) => ({
+      state: protocol.newAgent(configOf(i as AgentIndex, explorer.bounds)),
+      records: [],
+      disk: [],
+      base: undefined,
+      held: [],
+      timers: new Set(),
+    }));
+  }
+
+  write(title: string, moves: readonly Move[]): string {
+    const { voters } = this.explorer.bounds;
+    const some = voters?.[0] === undefined ? '' : ` voters=${voters[0].join()}`;
+    this.#say(`# ${title}`, '', `> cluster ${this.#actors.length}${some}`);
+    for (let i = 0; i < this.#actors.length; i++) this.#say(`> disk ${i} slow`);
+    this.#say('> start all');
+    for (const actor of this.#actors) this.#start(actor);
+    for (const move of moves) {
+      this.#say('');
+      try {
+        this.#move(move);
+      } catch (error) {
+        this.#say(`# Here it breaks: ${error instanceof Error ? error.message : String(error)}`);
+      }
+    }
+    this.#say('> state', '> chosen', '');
+    return this.#lines.join('\n');
+  }
+
+  #say(...lines: string[]): void {
+    this.#lines.push(...lines);
+  }
+
+  #start(actor: Actor): void {
+    this.#step(actor, { type: 'start' });
+    if (!this.explorer.bounds.reads) return;
+    this.#say(`> app ${actor.state.config.self} attach reads`);
+    this.#step(actor, { type: 'app-attached', first: entryOf(0), reads: true });
+  }
+
+  #actor(i: AgentIndex): Actor {
+    const actor = this.#actors[i];
+    if (actor === undefined) throw new RangeError(`there is no agent ${i}`);
+    return actor;
+  }
+
+  #step(actor: Actor, event: Event): void {
+    for (const effect of this.protocol.step(actor.state, event)) {
+      if (effect.type === 'persist') actor.records.push(effect.record);
+      else if (effect.type === 'set-timer') actor.timers.add(effect.timer);
+      else if (effect.type === 'clear-timer') actor.timers.delete(effect.timer);
+      else if (effect.type === 'send') {
+        if (effect.after > actor.state.journal.durable) actor.held.push(effect);
+        else this.#leave(actor, effect);
+      } else if (effect.type === 'read') this.#answer(actor, effect.reads);
+    }
+  }
+
+  #answer(actor: Actor, reads: readonly AppRead[]): void {
+    for (const read of reads) {
+      const { ticket } = read;
+      const value = String(knownBefore(read));
+      this.#say(`> app ${actor.state.config.self} answers read=${ticket} value=${value}`);
+      this.#step(actor, { type: 'read-answered', ticket, value });
+    }
+  }
+
+  #leave(actor: Actor, { to, message }: SendEffect): void {
+    this.#sent.push({ from: actor.state.config.self, to, message, name: undefined });
+  }
+
+  #move({ agent, action, core, durable }: Move): void {
+    const actor = this.#actor(agent);
+    this.#act(actor, action, this.explorer.cores.get(core));
+    const count = durable === 'all' ? actor.records.length : (durable ?? 0);
+    if (count > 0) this.#flush(actor, count);
+    this.#endTry(actor);
+  }
+
+  /** A try at a round out of bounds comes to nothing in the explorer. */
+  #endTry(actor: Actor): void {
+    const { candidate, reign } = actor.state.proposer;
+    const isBeyond = (candidate?.round ?? 0) >= this.explorer.bounds.rounds;
+    if (isBeyond && reign === undefined) this.#timer(actor, 'try');
+  }
+
+  #act(actor: Actor, action: Action, core: Core): void {
+    const { self } = actor.state.config;
+    switch (action.kind) {
+      case 'timer':
+        return this.#timer(actor, action.timer);
+      case 'silent-disk':
+        return this.#silentDisk(actor);
+      case 'client': {
+        const name = `c${++this.#clients}`;
+        this.#say(`> client ${name} ${self} connect`, `> client ${name} request no=1 value=v${self}`);
+        this.#say(`> client ${name} close`);
+        for (const event of this.explorer.clientEvents(self, connectionId(this.#clients)))
+          this.#step(actor, event);
+        return;
+      }
+      case 'flush':
+        return this.#flush(actor, recordsUpTo(core, action.count, actor.records));
+      case 'restart':
+        return this.#restart(actor);
+      case 'deliver':
+        return this.#deliver(actor, this.explorer.items.get(action.item), core);
+      case 'read':
+        return this.#read(actor, action.known);
+      case 'save':
+        this.#say(`> save ${self}`);
+        return this.#step(actor, { type: 'saving' });
+      case 'compact':
+        return this.#compact(actor);
+      case 'configure':
+        return this.#configure(actor, action.to);
+      case 'ask-again':
+        return this.#askAgain(actor, action);
+    }
+  }
+
+  #fire(actor: Actor, timer: TimerName): void {
+    this.#say(`> timer ${actor.state.config.self} ${timer}`);
+    actor.timers.delete(timer);
+    this.#step(actor, { type: 'timer', timer });
+  }
+
+  #fireUntil(actor: Actor, timer: TimerName, isDone: () => boolean): void {
+    for (let i = 0; i < MAX_FIRINGS && !isDone() && actor.timers.has(timer); i++) this.#fire(actor, timer);
+  }
+
+  #timer(actor: Actor, timer: TimerName): void {
+    const { proposer } = actor.state;
+    if (timer === 'try') return this.#fireUntil(actor, 'try', () => proposer.candidate === undefined);
+    if (timer === 'requests')
+      return this.#fireUntil(actor, timer, () => openReads(actor.state.clients.reads) === 0);
+    if (timer === 'progress') return this.#fireUntil(actor, 'progress', () => proposer.reign === undefined);
+    if (timer === 'election') this.#forgetLeader(actor);
+    this.#fire(actor, timer);
+  }
+
+  /** The explorer flushes early, and leaves it open how long that took. */
+  #silentDisk(actor: Actor): void {
+    const { proposer, journal, config } = actor.state;
+    this.#say(`> disk ${config.self} silent`);
+    journal.appended = position(journal.appended + 1);
+    for (let i = 0; i < MAX_FIRINGS && proposer.reign !== undefined; i++) {
+      actor.timers.delete('progress');
+      this.#step(actor, { type: 'timer', timer: 'progress' });
+    }
+    journal.appended = position(journal.appended - 1);
+  }
+
+  #forgetLeader(actor: Actor): void {
+    if (actor.timers.has('leader')) this.#fire(actor, 'leader');
+  }
+
+  #flush(actor: Actor, count: number): void {
+    this.#say(`> durable ${actor.state.config.self} ${count}`);
+    this.#reachDisk(actor, count);
+  }
+
+  #reachDisk(actor: Actor, count: number): void {
+    actor.disk.push(...actor.records.splice(0, count));
+    const durable = position(actor.state.journal.appended - actor.records.length);
+    const waiting = actor.held;
+    actor.held = waiting.filter(({ after }) => after > durable);
+    for (const effect of waiting) if (effect.after <= durable) this.#leave(actor, effect);
+    this.#step(actor, { type: 'durable', position: durable });
+  }
+
+  #restart(actor: Actor): void {
+    const { config } = actor.state;
+    this.#say(`> crash ${config.self}`, `> restart ${config.self}`);
+    actor.state = this.#recovered(actor);
+    actor.records = [];
+    actor.held = [];
+    actor.timers.clear();
+    this.#start(actor);
+  }
+
+  #recovered({ state, base, disk }: Actor): AgentState {
+    const back = base === undefined ? this.protocol.newAgent(state.config) : cloneAgent(base);
+    for (const record of disk) this.protocol.recover(back, record);
+    return back;
+  }
+
+  #configure(actor: Actor, to: number): void {
+    const configuration = configurationOf(actor.state, this.explorer.bounds.voters?.[to] ?? []);
+    const roles = ['voter', 'joining'].flatMap((role) => {
+      const some = configuration.list?.members.filter((member) => member.role === role).map(indexOf) ?? [];
+      return some.length === 0 ? [] : [`${role === 'voter' ? 'voters' : role}=${some.join()}`];
+    });
+    this.#say(`> members ${actor.state.config.self} ${roles.join(' ')}`);
+    this.#step(actor, { type: 'configure', configuration });
+  }
+
+  /** In the explorer an agent may ask anybody; here it has to hear first that this one leads. */
+  #askAgain(actor: Actor, { leader, gives_up }: Action & { kind: 'ask-again' }): void {
+    const { acceptor, config, clients } = actor.state;
+    const { reads } = clients;
+    const asked = reads.question;
+    const sign = this.#sent.find(({ from, to, message }) => {
+      const isSign = message.type === MessageType.Heartbeat && message.round >= acceptor.promised.round;
+      return from === leader && to === config.self && isSign;
+    });
+    if (sign !== undefined) this.#hand(actor, sign);
+    this.#fire(actor, 'probe');
+    if (gives_up) this.#fireUntil(actor, 'probe', () => reads.question !== asked);
+  }
+
+  #read(actor: Actor, known: number): void {
+    const { self } = actor.state.config;
+    const name = `c${++this.#clients}`;
+    const connection = connectionId(this.#clients);
+    if (actor.state.proposer.reign === undefined) this.#forgetLeader(actor);
+    this.#say(`> client ${name} ${self} read no=1 value=${known}`);
+    this.#step(actor, { ...readEvent(known), connection });
+  }
+
+  /** The command makes durable what has to be, as far as it isn't. */
+  #compact(actor: Actor): void {
+    this.#say(`> compact ${actor.state.config.self}`);
+    this.#step(actor, { type: 'saving' });
+    this.#reachDisk(actor, actor.records.length);
+    const snapshot = takeSnapshot(actor.state);
+    this.#step(actor, { type: 'compacted', first: snapshot.entry });
+    this.#beginBehind(actor, snapshot);
+  }
+
+  #beginBehind(actor: Actor, snapshot: Snapshot): void {
+    actor.base = recoverAfterSnapshot(this.protocol, this.#recovered(actor), snapshot);
+    actor.disk = [];
+  }
+
+  #takeOver(actor: Actor, { from, snapshot }: Item & { kind: 'snapshot' }, core: Core): void {
+    const { self } = actor.state.config;
+    const { events } = installationOf(core, snapshot);
+    if (actor.base?.learner.first !== snapshot.entry) {
+      this.#say(`> snapshot ${self} from ${from} ${snapshot.entry}`);
+      this.#beginBehind(actor, snapshot);
+    }
+    if (events.some(({ type }) => type === 'installed')) this.#say(`> install ${self}`);
+    for (const event of events) this.#step(actor, event);
+  }
+
+  #deliver(actor: Actor, item: Item, core: Core): void {
+    if (item.kind === 'snapshot') return this.#takeOver(actor, item, core);
+    if (item.kind === 'streamed') return this.#stream(actor, item);
+    if (item.kind !== 'message') return;
+    if (actor.state.proposer.reign === undefined) this.#forgetLeader(actor);
+    this.#hand(actor, this.#find(item));
+  }
+
+  #hand(actor: Actor, sent: Sent): void {
+    sent.name ??= this.#copy(sent);
+    this.#say(`> deliver ${sent.name}`);
+    this.#step(actor, { type: 'message', from: sent.from, message: sent.message });
+  }
+
+  /** The message that was sent, of which the item is the part that receivers read. */
+  #find(item: Item & { kind: 'message' }): Sent {
+    const wanted = JSON.stringify(item.message);
+    const sent = this.#sent.find(({ from, to, message }) => {
+      if (from !== item.from || to !== item.to) return false;
+      return JSON.stringify(readPart(this.#renumbered(message), this.explorer.bounds)) === wanted;
+    });
+    if (sent === undefined) throw new Error(`nobody has sent ${wanted}`);
+    return sent;
+  }
+
+  /** In the explorer each reign numbers its probes from 1 on; an agent goes on counting. */
+  #renumbered(message: PeerMessage): PeerMessage {
+    if (message.type === MessageType.Heartbeat || !isLeadershipCheck(message.entry)) return message;
+    const probes = this.#sent.flatMap(({ message: sent }) =>
+      sent.type === MessageType.Prepare && sent.round === message.round && isLeadershipCheck(sent.entry)
+        ? [sent.entry]
+        : [],
+    );
+    const nth = [...new Set(probes)].indexOf(message.entry) + 1;
+    return { ...message, entry: entryOf(FIRST_CHECK_ENTRY + nth) };
+  }
+
+  #copy({ from, to, message }: Sent): string {
+    const name = `m${++this.#names}`;
+    const shown = Object.entries(message)
+      .filter(([key, value]) => key !== 'type' && typeof value !== 'object' && value !== '')
+      .map(([key, value]) => `${key}=${String(value)}`);
+    this.#say(`> copy ${from}->${to} ${MESSAGE_NAMES[message.type] ?? ''} ${shown.join(' ')} as ${name}`);
+    return name;
+  }
+
+  #stream(actor: Actor, { from: peer, entry, decree }: Item & { kind: 'streamed' }): void {
+    const { catchup, config } = actor.state;
+    this.#say(`> stream ${config.self} from ${peer} ${entry}`);
+    catchup.source = peer;
+    this.#step(actor, { type: 'fetched', peer, entry, decrees: [decree] });
+  }
+}
+
+/**
+ * How many of an agent's records there are up to one that the explorer flushes. Where no crash is to come, it has none of
+ * the commit index.
+ */
+function recordsUpTo({ disk, pending }: Core, count: number, records: readonly JournalRecord[]): number {
+  const counts = ({ verdict }: JournalRecord): boolean => disk !== undefined || verdict !== 'committed';
+  const wanted = pending.slice(0, count).filter(counts).length;
+  const found = records.flatMap((record, i) => (counts(record) ? [i + 1] : []));
+  return found[wanted - 1] ?? count;
+}

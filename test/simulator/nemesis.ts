@@ -1,0 +1,210 @@
+import { agentIndex } from '../../src/core/types/ids.js';
+import { readIdentity } from '../../src/journal/identity.js';
+import { majorityOf } from './checkers/votes.js';
+import type { Node } from './node/node.js';
+import { hasChanged } from './node/releases.js';
+import { changeVersion } from './change-version.js';
+import { PacketFuzzer } from './packet-fuzzer.js';
+import type { Action, Target, TimedAction } from './world/plan.js';
+import { CALM_HOST, DiskSession } from './world/disk-session.js';
+import { DIRECTORY } from './world/disk.js';
+import { Random } from './world/random.js';
+import type { World } from './world/world.js';
+
+/** Does to the cluster what its plan says, until all is healed. */
+export class Nemesis {
+  readonly #fuzzer: PacketFuzzer;
+  /** Draws who dies while another version of the application takes over. */
+  readonly #takeovers: Random;
+
+  constructor(
+    private readonly world: World,
+    private readonly nodes: readonly Node[],
+  ) {
+    this.#takeovers = new Random(world.plan.seed, 'takeovers');
+    world.onTakeover = (node) => this.#disturb(node);
+    this.#fuzzer = new PacketFuzzer(world.agents, new Random(world.plan.seed, 'enemy'));
+  }
+
+  start(): void {
+    const { plan, schedule } = this.world;
+    for (const action of plan.actions) schedule.after(action.at_ms, () => this.#act(action));
+    if ((plan.hostile_ms ?? 0) > 0) this.#scheduleFuzzing();
+  }
+
+  #resolve(target: Target): number {
+    if (target !== 'leader') return target;
+    const leaders = this.nodes.filter((node) => node.life?.state.proposer.reign !== undefined);
+    return leaders.length > 0
+      ? this.world.random.pick(leaders).index
+      : this.world.random.below(this.nodes.length);
+  }
+
+  #act(action: TimedAction): void {
+    if (this.world.calm) return;
+    this.world.counters.add(`fault: ${action.kind}`);
+    if (action.kind === 'cut') return this.#cut(action);
+    if (action.kind === 'restart-all') {
+      this.world.trace.note('act', action.kind);
+      for (const node of this.nodes) {
+        const jitter_ms = this.world.random.between(0, 500);
+        if (node.life) node.crashFor(action.power, action.down_ms + jitter_ms);
+      }
+      return;
+    }
+    if (action.kind === 'update') return this.update(action.down_ms);
+    if (action.kind === 'version') return this.#changeVersion(action);
+    const node = this.nodes[this.#resolve(action.node)];
+    if (node === undefined) return;
+    this.world.trace.note('act', action.kind, node.index);
+    this.#actOn(node, action);
+  }
+
+  #actOn(node: Node, action: Exclude<Action, { kind: 'cut' | 'restart-all' | 'update' | 'version' }>): void {
+    const { life } = node;
+    const { schedule } = this.world;
+    switch (action.kind) {
+      case 'crash':
+        if (life) life.crash_after ??= { ...action };
+        return;
+      case 'pause':
+        if (life === undefined || life.paused) return;
+        life.pause();
+        schedule.after(action.for_ms, () => life.resume());
+        return;
+      case 'disk-hang':
+        return node.diskFaults.hang(action.for_ms);
+      case 'disk-slow':
+        return node.diskFaults.slow(action.for_ms);
+      case 'disk-fail':
+        return node.failDisk(action.fault ?? 'flush', action.down_ms);
+      case 'die-at-disk':
+        return node.dieAfter(action.calls, action.power, action.down_ms);
+      case 'damage':
+        if (this.#canLose(node)) node.damage(action.how, action.down_ms);
+        return;
+      case 'app-crash':
+        return life?.app?.crash();
+      case 'app-hang':
+        return life?.app?.hang(action.for_ms);
+      case 'app-slow':
+        return life?.app?.slow(action.for_ms);
+      case 'hand-over':
+        return life?.handOver(agentIndex(action.to), action.down_ms);
+      case 'voters':
+        return life?.changeVoter(agentIndex(action.voter));
+      case 'add':
+        return life?.members?.add(action.replaces);
+      case 'remove':
+        return life?.members?.remove(action.member);
+      case 'go-back':
+        return this.#goBack(node, action.down_ms);
+      case 'clock':
+        this.world.clocks.set(node.index, action.ahead_ms);
+        return;
+      case 'break-streams':
+        return life?.breakStreams();
+    }
+  }
+
+  /** Before the log names a version, any one answers: nobody had better change it then. */
+  #changeVersion({ node, version, how, down_ms }: Action & { kind: 'version' }): void {
+    const { checker, trace, random } = this.world;
+    if (checker.model.answers.version === undefined) return;
+    trace.note('act', 'version', node, version, how);
+    for (const one of this.nodes)
+      if (node === 'all') changeVersion(one, version, how, down_ms + random.between(0, 500));
+      else if (node === one.index) changeVersion(one, version, how, down_ms);
+  }
+
+  /**
+   * The first release refuses a journal that was compacted, or holds what it would misread; and before the cluster allows any of
+   * that, nothing is different for it. It would count by the members that the cluster began with.
+   */
+  #goBack(node: Node, down_ms: number): void {
+    const { world } = this;
+    const { life, disk, index } = node;
+    const mayGo = (): boolean => {
+      const states = world.checker.nodes.flatMap(({ state }) => state ?? []);
+      const isAgreed = life?.state.learner.configuration !== undefined;
+      return world.older === undefined && isAgreed && life === node.life && !states.some(hasChanged);
+    };
+    if (!mayGo()) return;
+    world.stir();
+    void readIdentity(DIRECTORY, new DiskSession(disk, CALM_HOST)).then(({ format }) =>
+      world.enter(() => {
+        if (format !== undefined || !mayGo()) return;
+        world.older = index;
+        world.counters.add('nodes that went back to the first release');
+        node.crashFor(false, down_ms);
+      }),
+    );
+  }
+
+  /** Another version of the application takes over: somebody may die in the midst of it. */
+  #disturb(leader: number): void {
+    const { plan, calm, counters, schedule } = this.world;
+    const random = this.#takeovers;
+    if (calm || !random.chance(plan.versions?.deaths ?? 0)) return;
+    const victim = random.chance(0.6) ? leader : random.below(this.nodes.length);
+    const isApp = random.chance(0.3);
+    const death = { effects: random.below(16), power: random.chance(0.4), down_ms: random.spread(10, 2_000) };
+    schedule.after(random.spread(0.1, 300), () => {
+      counters.add('fault: death in a takeover');
+      const { life } = this.nodes[victim] ?? {};
+      if (isApp) life?.app?.crash();
+      else if (life) life.crash_after ??= death;
+    });
+  }
+
+  /** Nobody runs the first release any more. */
+  update(down_ms: number): void {
+    const { older, trace } = this.world;
+    if (older === undefined) return;
+    trace.note('act', 'update', older);
+    this.world.older = undefined;
+    this.world.counters.add('nodes updated from the first release');
+    this.nodes[older]?.crashFor(false, down_ms);
+  }
+
+  /** Whether a majority is left when this node's journal can't be trusted. */
+  #canLose(node: Node): boolean {
+    const whole = this.nodes.filter((one) => one !== node && !one.damaged && !one.refused);
+    return !node.refused && whole.length >= this.leastLiving;
+  }
+
+  /** So many nodes make a quorum, also of those whose lists have addresses that don't exist. */
+  get leastLiving(): number {
+    // Between a change of the voters and the next reign, those of before are needed as well.
+    const { actions, spares } = this.world.plan;
+    if (spares !== undefined || actions.some(({ kind }) => kind === 'voters')) return this.nodes.length;
+    const longest = Math.max(...this.nodes.map(({ agents }) => agents.length));
+    return majorityOf(longest);
+  }
+
+  #cut({ cuts, for_ms }: Action & { kind: 'cut' }): void {
+    const { network, schedule, trace } = this.world;
+    const links = cuts
+      .map(([from, to]) => [this.#resolve(from), this.#resolve(to)] as const)
+      .filter(([from, to]) => from !== to);
+    trace.note('cut', links.map(([from, to]) => `${from}>${to}`).join(','));
+    for (const [from, to] of links) network.cut(from, to);
+    schedule.after(for_ms, () => {
+      if (this.world.calm) return;
+      trace.note('mend', links.map(([from, to]) => `${from}>${to}`).join(','));
+      for (const [from, to] of links) network.mend(from, to);
+    });
+  }
+
+  /** Somebody sends what no correct peer sent, again and again until all is healed. */
+  #scheduleFuzzing(): void {
+    const { schedule } = this.world;
+    schedule.after(this.#fuzzer.chance.interval(this.world.plan.hostile_ms ?? 0), () => {
+      if (this.world.calm) return;
+      const { life } = this.#fuzzer.chance.pick(this.nodes);
+      const packets = life && this.#fuzzer.generate(life.state);
+      if (packets !== undefined) life?.attack(packets);
+      this.#scheduleFuzzing();
+    });
+  }
+}

@@ -1,0 +1,489 @@
+import { indexOfAddress, type Address } from '../../../src/core/types/address.js';
+import { recover } from '../../../src/core/agent.js';
+import type { ConfigurationEntry } from '../../../src/core/types/configuration.js';
+import { indexOf, type Member } from '../../../src/core/types/membership.js';
+import type { Effect } from '../../../src/core/types/effect.js';
+import type { Event } from '../../../src/core/types/event.js';
+import type { AgentIndex, Position } from '../../../src/core/types/ids.js';
+import { InvariantError } from '../../../src/core/state/invariants.js';
+import { MESSAGE_NAMES } from '../../../src/core/types/message.js';
+import type { JournalRecord } from '../../../src/core/types/record.js';
+import type { Snapshot } from '../../../src/core/types/snapshot.js';
+import type { AgentState } from '../../../src/core/state/state.js';
+import { Driver, type DriverCallbacks } from '../../../src/driver/driver.js';
+import { LargeValueTransport } from '../../../src/driver/large-value-transport.js';
+import { Watches } from '../../../src/driver/watches.js';
+import type { LogFetch, SnapshotReceiver } from '../../../src/driver/ports.js';
+import type { Journal } from '../../../src/journal/journal.js';
+import type { Log } from '../../../src/journal/log.js';
+import type { FetchOptions } from '../../../src/net/log/fetch-log.js';
+import { nextConfiguration } from '../../../src/server/members/plan.js';
+import type { NodeSnapshots } from '../../../src/server/snapshots/node-snapshots.js';
+import { checkFuzzedPackets, stateText, type FuzzedPackets } from '../checkers/fuzzed-packets.js';
+import { mustHold, SimulationFailure } from '../report/failure.js';
+import type { StreamEnd } from '../world/network.js';
+import type { World } from '../world/world.js';
+import { Connections } from './connections.js';
+import { readDatagram, type Received } from './inbox.js';
+import { ClusterMembers } from './cluster-members.js';
+import { SimulatedPorts } from './ports.js';
+import { ProcessTime } from './process-time.js';
+import { SteadyApp, type NodeApp } from './node-app.js';
+import { Process, type Core, type Machine } from './process.js';
+import { Records } from './records.js';
+import { isForOlder, REFUSED } from './releases.js';
+import { ProcessSnapshots } from './snapshots.js';
+import { VersionedApp, type StoredResponses } from './versioned-app.js';
+
+/** Datagrams that a socket's buffer holds while the process doesn't read. */
+const RECEIVE_BUFFER_DATAGRAMS = 166;
+
+/** How often a peer is found connected when a large value is to be sent. */
+const CONNECTED = 0.7;
+
+/** What a process has found on its disk. */
+export interface Recovered {
+  /** An agent that begins where the journal does. */
+  readonly state: AgentState;
+  readonly records: readonly JournalRecord[];
+  readonly snapshots: NodeSnapshots | undefined;
+  readonly answers: StoredResponses | undefined;
+}
+
+/** One life of a process: the shipped core and driver, in a simulated world. All it knows dies with it. */
+export class Incarnation implements Core {
+  readonly state: AgentState;
+  readonly driver: Driver;
+  readonly watches: Watches;
+  /** It dies when it has carried out this many more effects. */
+  crash_after: { effects: number; readonly power: boolean; readonly down_ms: number } | undefined;
+  /** For how long it will be away when it has handed over; undefined: it stays. */
+  #departs_ms: number | undefined;
+  /** The process is about to end, and takes no message any more. */
+  #has_left = false;
+  /** Sees to members that come and go for good, where some do. */
+  readonly members: ClusterMembers | undefined;
+  readonly #process: Process;
+  #arrivedDatagrams = 0;
+  readonly #ports: SimulatedPorts;
+  readonly #records: Records;
+  readonly #connections: Connections;
+  readonly #way: LargeValueTransport;
+  readonly #snapshots: ProcessSnapshots | undefined;
+  readonly #app: NodeApp;
+  /** The same, where versions of the application take turns. */
+  readonly versioned: VersionedApp | undefined;
+  /** Where the application wants to be told the time. */
+  readonly time: ProcessTime | undefined;
+  /** What the core wants while that is checked. */
+  #wanted: Effect[] | undefined;
+
+  constructor(
+    private readonly machine: Machine,
+    journal: Journal,
+    { state, records, snapshots, answers }: Recovered,
+    private readonly onFailure: (error: Error) => void,
+  ) {
+    this.state = state;
+    this.#process = new Process(machine);
+    this.#records = new Records(this.#process, journal);
+    for (const record of records) {
+      this.#records.remember(record);
+      this.#guarded(() => recover(state, record));
+    }
+    this.#snapshots = snapshots && new ProcessSnapshots(this.#process, this, journal, snapshots);
+    this.#connections = new Connections(this.#process, this, this.#records, this.#snapshots);
+    this.#ports = new SimulatedPorts(this.#process, (end) => this.#connections.track(end));
+    const log: Log = (level, code) => this.#note(level, code);
+    if (machine.world.plan.time !== undefined)
+      this.time = new ProcessTime(this.#process, this, this.#ports, () => this.app);
+    this.driver = new Driver({
+      state,
+      journal: this.#records,
+      ports: this.#ports,
+      callbacks: this.#callbacks(),
+      transfer: snapshots?.transfer ?? NO_SNAPSHOTS,
+      step: (event) => this.#step(event),
+      ...(this.time && { ahead: this.time.keeper.ahead }),
+      log,
+      limited_log: log,
+      log_debug: false,
+    });
+    this.watches = this.#newWatches();
+    this.#way = this.#newWay();
+    const { spares, versions } = machine.world.plan;
+    if (spares !== undefined || versions !== undefined)
+      this.members = new ClusterMembers(
+        this.#process,
+        this,
+        this.#ports,
+        () => this.#drawHex(),
+        () => this.versioned,
+      );
+    if (answers !== undefined && snapshots !== undefined && this.members !== undefined)
+      this.versioned = this.#newVersionedApp(journal, answers, snapshots, this.members);
+    this.#app = this.versioned ?? new SteadyApp(this.#process, this, this.#records, this.#snapshots?.states);
+  }
+
+  #newVersionedApp(
+    journal: Journal,
+    stored: StoredResponses,
+    snapshots: NodeSnapshots,
+    members: ClusterMembers,
+  ): VersionedApp {
+    const { after, clock } = this.#ports;
+    return new VersionedApp(this.#process, {
+      core: this,
+      records: this.#records,
+      journal,
+      stored,
+      snapshots,
+      members,
+      after,
+      now_ms: clock.now_ms,
+      drawHex: () => this.#drawHex(),
+      log: (level, code, text) => {
+        this.#world.trace.note('application', this.machine.index, code, text);
+        this.#note(level, code);
+      },
+    });
+  }
+
+  #newWatches(): Watches {
+    const { state, driver } = this;
+    const { clock, after } = this.#ports;
+    return new Watches({
+      state,
+      driver,
+      clock,
+      after,
+      ask: (index, reads) => this.#app.read(index, reads),
+      onNote: (code) => this.#world.counters.add(`watches ended: ${code}`),
+    });
+  }
+
+  #newWay(): LargeValueTransport {
+    const { machine } = this;
+    const { agents, random } = machine.world;
+    return new LargeValueTransport({
+      state: this.state,
+      whyNotAll: () =>
+        machine.agents.length === agents.length && !this.#isMixed() ? undefined : 'not all members know this',
+      reaches: (peer) => peer !== machine.world.older && random.chance(CONNECTED),
+      drawConfiguration: () => this.#drawConfiguration(),
+      dispatch: (event) => this.driver.dispatch(event),
+      after: this.#ports.after,
+    });
+  }
+
+  /** Whether something has to wait as a node runs the first release. */
+  #isMixed(): boolean {
+    const { older, counters } = this.#world;
+    if (older !== undefined) counters.add(REFUSED);
+    return older !== undefined;
+  }
+
+  get #world(): World {
+    return this.machine.world;
+  }
+
+  /** What is to be done with snapshots before it takes part. */
+  async attach(): Promise<void> {
+    await this.#snapshots?.attach(this.#app);
+    this.versioned?.attach();
+  }
+
+  begin(): void {
+    this.driver.dispatch({ type: 'start' });
+    this.members?.beat();
+    this.time?.beat();
+    this.#app.begin();
+  }
+
+  die(power: boolean): void {
+    this.#process.dead = true;
+    this.driver.stop();
+    this.#way.stop();
+    this.time?.stop();
+    this.members?.stop();
+    this.#app.kill();
+    this.#connections.stop(power);
+  }
+
+  heal(): void {
+    this.crash_after = undefined;
+    if (this.paused) this.resume();
+    this.app?.heal();
+  }
+
+  /** Stops as at SIGTERM, as far as that has to do with versions of the application: then the process may end. */
+  async leave(): Promise<void> {
+    await this.members?.handover.beforeStop();
+    await this.versioned?.beforeStop();
+    this.driver.stop();
+    this.#has_left = true;
+    await this.versioned?.close();
+  }
+
+  get app(): NodeApp['program'] {
+    return this.#app.program;
+  }
+
+  /** The leader has another one take its place; with `down_ms` it stops then, as at SIGTERM, and is away for so long. */
+  handOver(successor: AgentIndex, down_ms?: number): void {
+    const { proposer, election } = this.state;
+    if (this.paused || proposer.reign === undefined || election.handover !== undefined) return;
+    this.#departs_ms = down_ms;
+    this.driver.dispatch({ type: 'hand-over', successor });
+  }
+
+  /** A leader has an agent vote that didn't, or the other way round. */
+  changeVoter(agent: AgentIndex): void {
+    const { proposer, learner, config } = this.state;
+    if (this.paused || proposer.reign === undefined || agent === config.self || this.#isMixed()) return;
+    const { next, members } = learner.membership;
+    const changed = members.map((member): Member => {
+      if (indexOf(member) !== agent) return member;
+      return { ...member, role: member.role === 'voter' ? 'learner' : 'voter' };
+    });
+    const configuration = { ...this.#drawConfiguration(), list: { next, members: changed } };
+    this.driver.dispatch({ type: 'configure', configuration });
+  }
+
+  #drawConfiguration(): ConfigurationEntry {
+    return nextConfiguration(this.state.learner, () => this.#drawHex());
+  }
+
+  #drawHex(): string {
+    return this.#world.random.below(2 ** 32).toString(16);
+  }
+
+  /* --- pauses ---------------------------------------------------------------------------------------------------- */
+
+  get paused(): boolean {
+    return this.#process.paused;
+  }
+
+  pause(): void {
+    this.#process.pause();
+    this.#world.trace.note('pause', this.machine.index);
+  }
+
+  resume(): void {
+    if (this.#process.dead || !this.paused) return;
+    const { random, plan, calm, trace } = this.#world;
+    this.#arrivedDatagrams = 0;
+    const timersFirst = !calm && random.chance(plan.timers_first);
+    trace.note('resume', this.machine.index, timersFirst);
+    this.#process.resume(timersFirst);
+  }
+
+  /* --- what arrives ---------------------------------------------------------------------------------------------- */
+
+  /** Something reaches the process: at once, or when it runs again. */
+  arrive(happens: () => void): void {
+    this.#process.arrive(happens);
+  }
+
+  /** A connection from a client or a peer. */
+  accept(end: StreamEnd): void {
+    this.#connections.accept(end);
+  }
+
+  /** Every connection of this process is torn. */
+  breakStreams(): void {
+    this.#connections.tear();
+  }
+
+  receive(source: Address, datagram: Buffer): void {
+    const { counters, trace } = this.#world;
+    if (this.paused && this.#arrivedDatagrams++ >= RECEIVE_BUFFER_DATAGRAMS) {
+      return counters.add('fault: receive buffer full');
+    }
+    this.arrive(() => {
+      const { from, messages, is_raw, dropped } = this.#read(source, datagram);
+      mustHold(dropped.length === 0, 'wire', () => `a peer's datagram is dropped: ${dropped.join()}`);
+      if (is_raw) counters.add('votes and proposals read as they came', messages.length);
+      const { older } = this.#world;
+      // As in a node: it speaks, and hasn't greeted before, or has now.
+      const isOlder = from === older;
+      if (isOlder !== (this.state.older?.includes(from) === true))
+        this.driver.dispatch({ type: 'older', members: isOlder ? [from] : [] });
+      this.driver.together(() => {
+        for (const { message, text } of messages) {
+          trace.note('deliver', from, this.machine.index, MESSAGE_NAMES[message.type], text);
+          if (older !== this.machine.index || isForOlder(this.state, message))
+            this.driver.receive(from, message);
+          else counters.add('votes without their values');
+        }
+      });
+    });
+  }
+
+  #read(source: Address, datagram: Buffer): Received {
+    return readDatagram(this.machine.agents, this.machine.self, source, datagram);
+  }
+
+  /** Something arrives that no correct peer sent. */
+  attack(packets: FuzzedPackets): void {
+    if (this.paused || this.#has_left) return;
+    this.#connections.settle();
+    const { kind, outcome, source, datagrams } = packets;
+    const { counters, trace } = this.#world;
+    const recorded = outcome !== 'answered';
+    const before = outcome === 'safe' ? '' : stateText(this.state, recorded);
+    trace.note('hostile', this.machine.index, kind, outcome);
+    counters.add(`hostile, ${outcome}: ${kind}`);
+    counters.add('hostile datagrams', datagrams.length);
+    const effects: Effect[] = [];
+    this.#wanted = effects;
+    for (const datagram of datagrams) {
+      const { from, messages } = this.#read(source, datagram);
+      mustHold(outcome !== 'refused' || messages.length === 0, '11 bad input', () => `${kind}: it is read`);
+      for (const { message } of messages) this.driver.dispatch({ type: 'message', from, message });
+    }
+    this.#wanted = undefined;
+    checkFuzzedPackets(packets, before, outcome === 'safe' ? '' : stateText(this.state, recorded), effects);
+  }
+
+  /* --- events and effects ---------------------------------------------------------------------------------------- */
+
+  /** What the core wants, one after the other, as long as the process lives. */
+  *#step(event: Event): Iterable<Effect> {
+    const { counters } = this.#world;
+    if (event.type === 'client' && event.fresh !== undefined) counters.add('reads of an older state');
+    const effects = this.#guarded(() => this.#world.step(this.state, event));
+    this.#wanted?.push(...effects);
+    this.#world.checker.afterStep(this.machine.index, this.state);
+    this.#records.forgetBelow(this.state.learner.first);
+    for (const effect of effects) {
+      if (effect.type === 'cancel-fetch') counters.add('catch-up finished');
+      yield effect;
+      if (this.#crashesNow()) return;
+    }
+  }
+
+  #guarded<T>(act: () => T): T {
+    try {
+      return act();
+    } catch (error) {
+      if (!(error instanceof InvariantError)) throw error;
+      throw new SimulationFailure(
+        `core: ${error.invariant}`,
+        `node ${this.machine.index}: ${JSON.stringify(error.details)}`,
+      );
+    }
+  }
+
+  #crashesNow(): boolean {
+    const { crash_after } = this;
+    if (crash_after === undefined || crash_after.effects-- > 0) return false;
+    // What was packed may have left already, or not.
+    if (this.#world.random.chance(0.5)) this.#ports.flush();
+    this.machine.crashFor(crash_after.power, crash_after.down_ms);
+    return true;
+  }
+
+  #callbacks(): DriverCallbacks {
+    const { trace, counters, checker } = this.#world;
+    const { index } = this.machine;
+    return {
+      onCommitted: () => {
+        this.#connections.wakeReaders();
+        this.#app.wake();
+        this.#snapshots?.look();
+      },
+      onReign: () => {
+        trace.note('reign', index, this.state.proposer.reign?.round);
+        counters.add('reigns');
+        checker.onReign(index, this.state);
+        this.#app.lead();
+      },
+      onAbdicate: (reason) => this.#onAbdicate(reason),
+      onFollow: (leader) => trace.note('follow', index, leader),
+      onFinished: () => this.versioned?.finished(),
+      onHandedOver: (leader) => this.#onHandedOver(leader),
+      onRead: (first, reads) => this.#app.read(first, reads),
+      onOpenWay: () => {
+        if (index !== this.#world.older) return this.#way.open();
+        this.driver.dispatch({ type: 'way', refusal: 'the first release knows no large values' });
+      },
+      onInstalled: (snapshot) => this.#onInstalled(snapshot),
+      onMembers: () => this.members?.look(),
+      onRemoved: () => this.machine.leave(),
+      onHandled: () => {
+        this.watches.look();
+        this.versioned?.handled();
+        this.time?.look();
+        this.#ports.flush();
+      },
+      onNote: () => undefined,
+      onFatal: (error) => this.#onFatal(error),
+    };
+  }
+
+  #onAbdicate(reason: string): void {
+    const { trace, counters } = this.#world;
+    trace.note('abdicate', this.machine.index, reason);
+    if (reason.includes('disk')) counters.add('step-down for a silent disk');
+    counters.add(`abdicated: ${reason}`);
+    this.#app.follow();
+  }
+
+  #onHandedOver(leader: AgentIndex | undefined): void {
+    const { trace, counters } = this.#world;
+    trace.note('handed-over', this.machine.index, leader);
+    counters.add(leader === this.machine.self ? 'leads handed over in vain' : 'leads handed over');
+    this.members?.onHandedOver(leader);
+    if (this.#departs_ms !== undefined)
+      this.crash_after ??= { effects: 0, power: false, down_ms: this.#departs_ms };
+  }
+
+  #onInstalled({ entry }: Snapshot): void {
+    const { trace, counters, checker } = this.#world;
+    trace.note('installed', this.machine.index, entry);
+    counters.add('snapshots taken over');
+    checker.onInstalled(this.machine.index, this.state);
+    this.#app.reload();
+  }
+
+  /** What a disk refuses ends the process, and what a checker finds ends the run. */
+  #onFatal(error: Error): void {
+    if ('code' in error) this.onFailure(error);
+    else this.#world.fail(error);
+  }
+
+  #note(level: string, code: string): void {
+    const { trace, counters } = this.#world;
+    if (level !== 'debug') trace.note('note', this.machine.index, code);
+    counters.add(code === 'leader-gone' ? 'leaders found gone' : `note: ${code}`);
+  }
+
+  /** A stream of its own, for shipped code that wants one. */
+  fetchLog({ peer, ...taker }: FetchOptions): LogFetch {
+    return this.#ports.fetchLog(indexOfAddress(this.#world.places, peer) as AgentIndex, taker);
+  }
+
+  /* --- what the journal says ------------------------------------------------------------------------------------- */
+
+  /** Everything up to `end` is on the disk. */
+  onDurable(end: Position): void {
+    this.#records.onDurable(end);
+    this.driver.durable(end);
+    if (!this.#process.dead) this.#snapshots?.durable(end);
+  }
+
+  onWriting(): void {
+    this.driver.writing();
+  }
+
+  mayBegin(): boolean {
+    return this.driver.mayBegin();
+  }
+}
+
+/** Where no application saves, there is nothing to take over. */
+const NO_SNAPSHOTS: SnapshotReceiver = {
+  ask: () => undefined,
+  take: () => Promise.reject(new Error('nothing was asked for')),
+};
