@@ -16,7 +16,7 @@ import { openJournal, type Journal } from '../journal/journal.js';
 import { identityPath } from '../journal/segment.js';
 import { disk, unreadable } from '../journal/storage.js';
 import { Snapshots } from '../snapshots/snapshots.js';
-import { removeIfEnded } from './broken-off.js';
+import { removeIfEnded } from './cleanup-on-signal.js';
 
 /** Unwritten bytes above which the caller must pause. */
 const MAX_WAITING_BYTES = 8 * 1024 * 1024;

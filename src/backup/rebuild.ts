@@ -18,7 +18,7 @@ import { disk } from '../journal/storage.js';
 import { needsKey, writeKeyMarker } from '../server/common/security.js';
 import { copySnapshotFiles, entryOfName } from '../snapshots/files.js';
 import { NewDirectory } from './new-directory.js';
-import type { Survivor } from './survivor.js';
+import type { Survivor } from './recovery-source.js';
 
 /** The log that can be reconstructed from the remaining data directories. */
 export interface Remains {

@@ -17,9 +17,9 @@ import { differenceAt } from '../server/app/divergence/response-check.js';
 import { AppProgram } from '../server/app/runner/app-program.js';
 import type { Comparisons } from '../server/app/divergence/standby.js';
 import { appPath, entryOfName, readVerifiedSnapshot } from '../snapshots/files.js';
-import { removeIfEnded } from './broken-off.js';
-import { Halfway, type SecondLife } from './second-life.js';
-import type { Survivor } from './survivor.js';
+import { removeIfEnded } from './cleanup-on-signal.js';
+import { Halfway, type SecondLife } from './snapshot-round-trip.js';
+import type { Survivor } from './recovery-source.js';
 
 /** The most entries by which one application may run ahead of the other. */
 const MAX_LEAD_ENTRIES = 4096;

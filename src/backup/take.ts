@@ -8,7 +8,7 @@ import { listOf } from '../server/common/member-lists.js';
 import { writeKeyMarker } from '../server/common/security.js';
 import { SnapshotTransfer } from '../server/snapshots/snapshot-transfer.js';
 import { NewDirectory } from './new-directory.js';
-import { readSurvivor } from './survivor.js';
+import { readSurvivor } from './recovery-source.js';
 
 /** The member from which a backup is taken. */
 export interface Source {

@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type * as rebuilding from '../../src/backup/rebuild.js';
-import { readSurvivor } from '../../src/backup/survivor.js';
+import { readSurvivor } from '../../src/backup/recovery-source.js';
 import { JournalSummaryBuilder } from '../../src/core/types/journal-summary.js';
 import { agentIndex, entry, round } from '../../src/core/types/ids.js';
 import { RECOVERED_ROUND_JUMP } from '../../src/core/types/limits.js';

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { newAgent, recover } from '../../src/core/agent.js';
 import { NewDirectory } from '../../src/backup/new-directory.js';
 import { predecessorsOf, rebuild, remainsOf, type Remains } from '../../src/backup/rebuild.js';
-import { readSurvivor, type Survivor } from '../../src/backup/survivor.js';
+import { readSurvivor, type Survivor } from '../../src/backup/recovery-source.js';
 import { install } from '../../src/core/safety/installation.js';
 import { decreeOfConfiguration } from '../../src/core/types/configuration.js';
 import type { Address } from '../../src/core/types/address.js';

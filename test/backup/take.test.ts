@@ -3,7 +3,7 @@ import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { readSurvivor } from '../../src/backup/survivor.js';
+import { readSurvivor } from '../../src/backup/recovery-source.js';
 import { takeBackup } from '../../src/backup/take.js';
 import { NO_REQUEST } from '../../src/core/types/decree.js';
 import { entry, round } from '../../src/core/types/ids.js';

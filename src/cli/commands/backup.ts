@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { readSurvivor } from '../../backup/survivor.js';
+import { readSurvivor } from '../../backup/recovery-source.js';
 import { takeBackup, type Source } from '../../backup/take.js';
 import { entry, round } from '../../core/types/ids.js';
 import { addressAt, indexOf, readMembership } from '../../core/types/membership.js';

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { existsSync } from 'node:fs';
 import { rebuild, remainsOf, type Remains } from '../../backup/rebuild.js';
-import { readSurvivor, type Survivor } from '../../backup/survivor.js';
+import { readSurvivor, type Survivor } from '../../backup/recovery-source.js';
 import { formatAddress, type Address } from '../../index.js';
 import { identityPath } from '../../journal/segment.js';
 import { ownCredentials } from '../../keys/credentials.js';

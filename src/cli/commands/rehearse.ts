@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { rehearse, type Rehearsal } from '../../backup/rehearsal.js';
-import { readSurvivor } from '../../backup/survivor.js';
+import { readSurvivor } from '../../backup/recovery-source.js';
 import type { Log } from '../../common/logging.js';
 import { describe, short } from '../../server/app/divergence/standby.js';
 import { standardError } from '../../server/common/output.js';
