@@ -10,7 +10,7 @@ const TRIES = 10;
  * Removes `path` if the command is interrupted, so that it neither wastes space nor blocks the next attempt.
  * Returns a function that cancels this.
  */
-export function removeIfEnded(path: string): () => void {
+export function removeOnSignal(path: string): () => void {
   const forget = (): void => {
     for (const signal of SIGNALS) process.removeListener(signal, end);
   };

@@ -16,15 +16,15 @@ import { openJournal, type Journal } from '../journal/journal.js';
 import { identityPath } from '../journal/segment.js';
 import { disk, unreadable } from '../journal/storage.js';
 import { Snapshots } from '../snapshots/snapshots.js';
-import { removeIfEnded } from './cleanup-on-signal.js';
+import { removeOnSignal } from './cleanup-on-signal.js';
 
 /** Unwritten bytes above which the caller must pause. */
 const MAX_WAITING_BYTES = 8 * 1024 * 1024;
 
 /** Interval between commit records. A reader of the journal holds entries in memory until it reaches one. */
-const NOTE_ENTRIES = 1024;
+const COMMIT_INTERVAL_ENTRIES = 1024;
 
-const silent = (): void => undefined;
+const ignore = (): void => undefined;
 
 /**
  * Builds a data directory from chosen entries. The directory gets its final name, or its identity file, only
@@ -34,8 +34,8 @@ export class NewDirectory {
   #journal: Journal | undefined;
   #failure: Error | undefined;
   #next = entryOf(0);
-  #onRoom: (() => void)[] = [];
-  readonly #stay: () => void;
+  #onDrain: (() => void)[] = [];
+  readonly #cancelCleanup: () => void;
 
   private constructor(
     readonly directory: string,
@@ -44,7 +44,7 @@ export class NewDirectory {
     private readonly source: AgentIndex,
     readonly snapshots: Snapshots,
   ) {
-    this.#stay = removeIfEnded(part);
+    this.#cancelCleanup = removeOnSignal(part);
   }
 
   /** Rejects unless the directory is empty or missing. `source` defaults to the new member itself. */
@@ -69,19 +69,19 @@ export class NewDirectory {
       storage: disk,
       directory: part,
       draw: () => randomBytes(4).toString('hex'),
-      log: silent,
+      log: ignore,
     });
     const made = new NewDirectory(path, part, source ?? membersOf(identity).self, snapshots);
     made.#journal = await openJournal({
       directory: part,
       agents: identity.agents,
-      onRecord: silent,
-      onDurable: () => made.#look(),
+      onRecord: ignore,
+      onDurable: () => made.#wakeWaiters(),
       onFailure: (error) => {
         made.#failure = error;
-        made.#look();
+        made.#wakeWaiters();
       },
-      log: silent,
+      log: ignore,
     });
     return made;
   }
@@ -96,9 +96,9 @@ export class NewDirectory {
     return this.#journal;
   }
 
-  #look(): void {
+  #wakeWaiters(): void {
     if (this.#failure === undefined && this.isFull) return;
-    for (const go of this.#onRoom.splice(0)) go();
+    for (const go of this.#onDrain.splice(0)) go();
   }
 
   /** Whether the caller must await `drained` before it appends more. */
@@ -106,24 +106,25 @@ export class NewDirectory {
     return (this.#journal?.waiting_bytes ?? 0) > MAX_WAITING_BYTES;
   }
 
-  async room(): Promise<void> {
-    if (this.isFull) await new Promise<void>((resolve) => this.#onRoom.push(resolve));
+  async drained(): Promise<void> {
+    if (this.isFull) await new Promise<void>((resolve) => this.#onDrain.push(resolve));
   }
 
   /**
    * Starts the log at `first`, after a snapshot that is already installed. `format` is the directory format
    * that the snapshot requires.
    */
-  async begin(first: Entry, format: number): Promise<void> {
+  async startAfterSnapshot(first: Entry, format: number): Promise<void> {
     await this.#log.compact(first, format);
     this.#next = first;
   }
 
-  put(decree: Decree): void {
+  append(decree: Decree): void {
     const entry = this.#next;
     this.#log.append({ verdict: 'learnt', entry, peer: this.source, decree });
     this.#next = entryOf(entry + 1);
-    if (this.#next % NOTE_ENTRIES === 0) this.#log.append({ verdict: 'committed', committed: this.#next });
+    if (this.#next % COMMIT_INTERVAL_ENTRIES === 0)
+      this.#log.append({ verdict: 'committed', committed: this.#next });
   }
 
   /** Commits all entries and closes the journal. `used` is the round that the new member treats as spent. */
@@ -136,9 +137,9 @@ export class NewDirectory {
   }
 
   /** Renames the staging directory, or moves its contents if the target already existed. */
-  async keep(): Promise<void> {
+  async publish(): Promise<void> {
     const { part, directory } = this;
-    this.#stay();
+    this.#cancelCleanup();
     if (dirname(part) === directory) {
       const [identity, temporary] = [identityPath(directory), identityPath(part)];
       for (const name of await readdir(part))
@@ -154,10 +155,10 @@ export class NewDirectory {
     }
   }
 
-  async giveUp(): Promise<void> {
-    await this.#journal?.close().catch(silent);
+  async discard(): Promise<void> {
+    await this.#journal?.close().catch(ignore);
     await rm(this.part, { recursive: true, force: true });
-    this.#stay();
+    this.#cancelCleanup();
   }
 }
 

@@ -18,12 +18,12 @@ import { disk } from '../journal/storage.js';
 import { needsKey, writeKeyMarker } from '../server/common/security.js';
 import { copySnapshotFiles, entryOfName } from '../snapshots/files.js';
 import { NewDirectory } from './new-directory.js';
-import type { Survivor } from './recovery-source.js';
+import type { RecoverySource } from './recovery-source.js';
 
 /** The log that can be reconstructed from the remaining data directories. */
-export interface Remains {
+export interface RecoveredLog {
   /** The source with the highest commit index. */
-  readonly best: Survivor;
+  readonly best: RecoverySource;
   /** That commit index. */
   readonly known: Entry;
   /** The decrees from `known` on, in log order; see `acceptedFrom`. */
@@ -40,19 +40,19 @@ export interface Remains {
 }
 
 /** Combines the sources without modifying them. Throws if they belong to different clusters. */
-export function remainsOf(survivors: readonly Survivor[]): Remains {
-  const [first, ...others] = survivors;
+export function recoverLog(sources: readonly RecoverySource[]): RecoveredLog {
+  const [first, ...others] = sources;
   if (first === undefined) throw new RangeError('there is nothing to recover from');
   for (const other of others) requireSameCluster(first, other);
-  const best = survivors.reduce((a, b) => (a.state.learner.committed >= b.state.learner.committed ? a : b));
+  const best = sources.reduce((a, b) => (a.state.learner.committed >= b.state.learner.committed ? a : b));
   const known = best.state.learner.committed;
-  const accepted = acceptedFrom(known, survivors);
-  const here = survivors
+  const accepted = acceptedFrom(known, sources);
+  const here = sources
     .filter(({ identity }) => identity.is_backup !== true)
     .map(({ state }) => state.config.self);
   const presentOf = (voters: readonly AgentIndex[]): AgentIndex[] =>
     voters.filter((voter) => here.includes(voter));
-  const electorates = electoratesOf(newestMembers(survivors), accepted);
+  const electorates = electoratesOf(newestMembers(sources), accepted);
   const isLacking = (voters: readonly AgentIndex[]): boolean =>
     presentOf(voters).length < quorumSize(voters.length);
   const lacking = electorates.find(isLacking);
@@ -82,9 +82,9 @@ function electoratesOf(known: Membership, accepted: readonly Decree[]): (readonl
   return electorates;
 }
 
-function requireSameCluster(one: Survivor, other: Survivor): void {
-  const agents = ({ identity }: Survivor): string => identity.agents.map(formatAddress).join(', ');
-  const name = ({ state }: Survivor): string | undefined => state.learner.configuration?.cluster;
+function requireSameCluster(one: RecoverySource, other: RecoverySource): void {
+  const agents = ({ identity }: RecoverySource): string => identity.agents.map(formatAddress).join(', ');
+  const name = ({ state }: RecoverySource): string | undefined => state.learner.configuration?.cluster;
   const differ =
     one.identity.cluster !== other.identity.cluster ||
     (name(one) !== undefined && name(other) !== undefined && name(one) !== name(other));
@@ -93,8 +93,8 @@ function requireSameCluster(one: Survivor, other: Survivor): void {
   throw new JournalError('foreign', text, other.directory);
 }
 
-function newestMembers(survivors: readonly Survivor[]): Membership {
-  const all = survivors.map(({ state }) => state.learner.membership);
+function newestMembers(sources: readonly RecoverySource[]): Membership {
+  const all = sources.map(({ state }) => state.learner.membership);
   return all.reduce((a, b) => (a.no >= b.no ? a : b));
 }
 
@@ -102,9 +102,9 @@ function newestMembers(survivors: readonly Survivor[]): Membership {
  * For each entry, takes the chosen decree if any source knows it, else the one accepted in the highest round,
  * else a no-op.
  */
-function acceptedFrom(first: Entry, survivors: readonly Survivor[]): Decree[] {
+function acceptedFrom(first: Entry, sources: readonly RecoverySource[]): Decree[] {
   const found: Decree[] = [];
-  const states = survivors.map(({ state }) => state);
+  const states = sources.map(({ state }) => state);
   const length = Math.max(...states.map(({ acceptor }) => acceptor.length));
   for (let at = first; at < length; at = entryOf(at + 1)) {
     const chosen = states.map(({ learner }) => learner.chosen.get(at)).find((decree) => decree !== undefined);
@@ -122,13 +122,13 @@ function acceptedFrom(first: Entry, survivors: readonly Survivor[]): Decree[] {
  * start without a key, so that a secured cluster is not restored open.
  */
 export async function rebuild(
-  survivors: readonly Survivor[],
+  sources: readonly RecoverySource[],
   self: Address,
   directory: string,
-  has_key = survivors.some((survivor) => needsKey(survivor.directory)),
+  has_key = sources.some((source) => needsKey(source.directory)),
 ): Promise<{ readonly member: number; readonly entries: Entry }> {
-  const { best, known, accepted } = remainsOf(survivors);
-  const membership = aloneAt(self, newestMembers(survivors), accepted);
+  const { best, known, accepted } = recoverLog(sources);
+  const membership = singleMembership(self, newestMembers(sources), accepted);
   const member = membership.next - 1;
   const { agents } = best.identity;
   const cluster = randomBytes(CLUSTER_NAME_BYTES).toString('hex');
@@ -141,19 +141,19 @@ export async function rebuild(
     for (const name of best.snapshots) await copySnapshotFiles(disk, best.directory, made.part, name);
     const { first, deciding, skips, time } = best.state.learner;
     const format = formatAfterSnapshot({ deciding, skips, ...(time && { time_ms: time.now_ms }) });
-    if (first > 0 && oldest !== undefined) await made.begin(entryOfName(oldest), format);
-    for await (const stretch of best.entries(made.next)) {
-      for (const { decree } of stretch) made.put(decree);
-      await made.room();
+    if (first > 0 && oldest !== undefined) await made.startAfterSnapshot(entryOfName(oldest), format);
+    for await (const batch of best.entries(made.next)) {
+      for (const { decree } of batch) made.append(decree);
+      await made.drained();
     }
     if (made.next < known) throw new Error(`entry ${made.next} is missing in ${best.directory}`);
-    for (const decree of accepted) made.put(decree);
-    await made.finish(roundBeyond(survivors));
+    for (const decree of accepted) made.append(decree);
+    await made.finish(freshRound(sources));
     if (has_key) await writeKeyMarker(made.part);
-    await made.keep();
+    await made.publish();
     return { member, entries: made.next };
   } catch (error) {
-    await made.giveUp();
+    await made.discard();
     throw error;
   }
 }
@@ -163,7 +163,7 @@ export async function rebuild(
  * new cluster.
  */
 export function predecessorsOf(
-  { identity, state }: Pick<Survivor, 'identity' | 'state'>,
+  { identity, state }: Pick<RecoverySource, 'identity' | 'state'>,
   entry: number,
 ): Predecessor[] {
   const { cluster } = state.learner.configuration ?? {};
@@ -174,8 +174,8 @@ export function predecessorsOf(
  * Returns a round above all spent rounds. It is random because session ids derive from rounds, and must
  * differ between rebuilds.
  */
-function roundBeyond(survivors: readonly Survivor[]): Round {
-  const spent = Math.max(...survivors.map(({ state }) => Math.max(state.seen, state.proposer.used)), 0);
+function freshRound(sources: readonly RecoverySource[]): Round {
+  const spent = Math.max(...sources.map(({ state }) => Math.max(state.seen, state.proposer.used)), 0);
   const room = Math.max(MAX_ROUND_JUMP - spent, RECOVERED_ROUND_JUMP);
   return roundOf(spent + RECOVERED_ROUND_JUMP + randomInt(Math.ceil(room * RECOVERED_ROUND_SHARE)));
 }
@@ -184,7 +184,7 @@ function roundBeyond(survivors: readonly Survivor[]): Round {
  * Returns a membership with one new voter, which supersedes every membership in the log. No log entry has its
  * number; see `isNext` in learner.ts.
  */
-function aloneAt(address: Address, before: Membership, accepted: readonly Decree[]): Membership {
+function singleMembership(address: Address, before: Membership, accepted: readonly Decree[]): Membership {
   const changes = accepted.flatMap((decree) => configurationOf(decree) ?? []);
   const id = Math.max(before.next, ...changes.map(({ list }) => list?.next ?? 0));
   const member = { id, address, journal: '', role: 'voter' } as const;

@@ -14,10 +14,10 @@ import { readRecords } from '../journal/recover.js';
 import { disk } from '../journal/storage.js';
 import { namesOfSnapshots, readVerifiedSnapshot } from '../snapshots/files.js';
 
-const STRETCH = { entries: 1024, bytes: 1024 * 1024 };
+const READ_BATCH = { entries: 1024, bytes: 1024 * 1024 };
 
 /** A read-only view of a data directory or a backup. */
-export interface Survivor {
+export interface RecoverySource {
   readonly directory: string;
   readonly identity: Identity;
   /** The state with which its node would start. */
@@ -32,10 +32,10 @@ export interface Survivor {
 }
 
 /** Reads and verifies a whole directory. Rejects if its node is running. */
-export async function readSurvivor(
+export async function readRecoverySource(
   directory: string,
   onProgress?: (done: number, total: number) => void,
-): Promise<Survivor> {
+): Promise<RecoverySource> {
   const identity = await readIdentity(directory);
   // No node uses a backup, and it may be on a read-only file system.
   const lock = identity.is_backup ? undefined : await lockDirectory(directory);
@@ -71,7 +71,7 @@ export async function readSurvivor(
     const onRecord = (record: Parameters<typeof recover>[1]): void => recover(state, record);
     await readRecords({ storage: disk, directory, identity, ...contents, onRecord, onProgress });
     const reader = new EntryReader(disk, directory, members, index, new Map());
-    const read: Survivor['read'] = (first, limit = STRETCH) => {
+    const read: RecoverySource['read'] = (first, limit = READ_BATCH) => {
       const left = state.learner.committed - first;
       return reader.readRange(first, { ...limit, entries: Math.min(limit.entries, left) });
     };
@@ -94,7 +94,7 @@ export async function readSurvivor(
 }
 
 async function* entries(
-  read: Survivor['read'],
+  read: RecoverySource['read'],
   first: Entry,
   end: Entry,
 ): AsyncGenerator<readonly StoredEntry[], void> {

@@ -17,15 +17,15 @@ import { differenceAt } from '../server/app/divergence/response-check.js';
 import { AppProgram } from '../server/app/runner/app-program.js';
 import type { Comparisons } from '../server/app/divergence/standby.js';
 import { appPath, entryOfName, readVerifiedSnapshot } from '../snapshots/files.js';
-import { removeIfEnded } from './cleanup-on-signal.js';
-import { Halfway, type SecondLife } from './snapshot-round-trip.js';
-import type { Survivor } from './recovery-source.js';
+import { removeOnSignal } from './cleanup-on-signal.js';
+import { SnapshotRoundTrip, type RoundTripResult } from './snapshot-round-trip.js';
+import type { RecoverySource } from './recovery-source.js';
 
 /** The most entries by which one application may run ahead of the other. */
 const MAX_LEAD_ENTRIES = 4096;
 
 export interface RehearsalOptions {
-  readonly backup: Survivor;
+  readonly backup: RecoverySource;
   /** The commands of the new and the current version. */
   readonly app: string;
   readonly against: string;
@@ -38,7 +38,7 @@ export interface Rehearsal extends Comparisons {
   /** The entry of the snapshot from which both versions started, or 0 without one. */
   readonly from: Entry;
   /** Absent if the new version does not save snapshots. */
-  readonly second_life?: SecondLife & { readonly asked?: string | undefined };
+  readonly round_trip?: RoundTripResult & { readonly asked?: string | undefined };
 }
 
 /**
@@ -58,13 +58,13 @@ export async function rehearse(options: RehearsalOptions): Promise<Rehearsal> {
   for (const program of programs) await program.check();
   const answers = new Answers(from);
   const folder = await mkdtemp(absolutePath(tmpdir(), 'paxosd-rehearse-'));
-  const stay = removeIfEnded(folder);
-  const halfway = new Halfway(join(folder, 'state'), from, last, state);
+  const cancelCleanup = removeOnSignal(folder);
+  const halfway = new SnapshotRoundTrip(join(folder, 'state'), from, last, state);
   try {
     await run(programs, options, { state, last, answers, halfway });
   } finally {
     await rm(folder, { recursive: true, force: true });
-    stay();
+    cancelCleanup();
   }
   const askedAt = async (entry: Entry): Promise<string | undefined> => {
     const [stored] = await backup.read(entry, { entries: 1, bytes: 1 });
@@ -72,8 +72,8 @@ export async function rehearse(options: RehearsalOptions): Promise<Rehearsal> {
   };
   const { compared, different, first } = answers;
   const { found } = halfway;
-  const second_life = found?.first ? { ...found, asked: await askedAt(found.first.entry) } : found;
-  const result = { from, compared, different, ...(second_life && { second_life }) };
+  const round_trip = found?.first ? { ...found, asked: await askedAt(found.first.entry) } : found;
+  const result = { from, compared, different, ...(round_trip && { round_trip }) };
   if (first === undefined) return result;
   const asked = await askedAt(first.entry);
   return { ...result, first: { ...differenceAt(first.entry, first.now), asked, told: first.before } };
@@ -83,7 +83,7 @@ export async function rehearse(options: RehearsalOptions): Promise<Rehearsal> {
  * Returns the oldest snapshot since the current version became active. Undefined means that both versions
  * replay the log from the start, as they would on a node.
  */
-async function stateIn({ directory, snapshots, state }: Survivor): Promise<LoadFile | undefined> {
+async function stateIn({ directory, snapshots, state }: RecoverySource): Promise<LoadFile | undefined> {
   const { first, deciding } = state.learner;
   const least = Math.max(first, deciding?.from ?? 0);
   if (least === 0) return undefined;
@@ -94,7 +94,7 @@ async function stateIn({ directory, snapshots, state }: Survivor): Promise<LoadF
 }
 
 /** Returns the last executed entry at or after `from`, if any. */
-function lastRequest({ state: { learner } }: Survivor, from: Entry): Entry | undefined {
+function lastRequest({ state: { learner } }: RecoverySource, from: Entry): Entry | undefined {
   for (let entry = learner.committed - 1; entry >= from; entry--)
     if (wasExecuted(learner, entryOf(entry))) return entryOf(entry);
   return undefined;
@@ -131,7 +131,7 @@ interface Part {
   readonly state: LoadFile | undefined;
   readonly last: Entry;
   readonly answers: Answers;
-  readonly halfway: Halfway;
+  readonly halfway: SnapshotRoundTrip;
 }
 
 interface ProcessPart {
@@ -153,12 +153,15 @@ function newProcess(
   const { flag = '--app' } = command;
   let timer: NodeJS.Timeout | undefined;
   const process = new AppProcess({
-    ...{ command, log, timing: { hang_ms }, source },
+    command,
+    log,
+    timing: { hang_ms },
+    source,
     chooseState: () => Promise.resolve(state),
     // An application with its own database must load the snapshot too.
     mustLoad: () => state !== undefined,
     callbacks: {
-      ...NOBODY,
+      ...NO_CLIENTS,
       onAttached,
       // No other timeout covers saving and loading.
       onBusy: (busy) => {
@@ -176,7 +179,7 @@ function newProcess(
       onAnswerTooLarge: (entry) => take(entry, 'an answer that is too large to be passed on'),
       onTrouble: (trouble) => {
         if (trouble.kind === 'answer-too-large') return;
-        fail(new Error(`${flag}: ${whyNot(trouble, process.status.last_end)}`));
+        fail(new Error(`${flag}: ${describeProblem(trouble, process.status.last_end)}`));
       },
     },
   });
@@ -191,7 +194,7 @@ async function run(
 ): Promise<void> {
   const { backup } = options;
   const began_ms = Date.now();
-  await untilOver((resolve, fail) => {
+  await runUntilDone((resolve, fail) => {
     const begin = (no: 0 | 1): AppProcess => {
       const other = no === 0 ? 1 : 0;
       const committed = (): Entry => entryOf(Math.min(last + 1, answers.done[other] + MAX_LEAD_ENTRIES));
@@ -214,7 +217,7 @@ async function run(
   });
   const { state: saved } = halfway;
   if (saved === undefined) return;
-  await untilOver((resolve, fail) => {
+  await runUntilDone((resolve, fail) => {
     const take = (entry: Entry, answer: string): void => {
       halfway.compare(entry, answer);
       if (entry === last) resolve();
@@ -227,7 +230,7 @@ async function run(
 /** Returns the hooks that make an application save a snapshot halfway, if it supports snapshots. */
 function savingHalfway(
   { source, fail }: Pick<ProcessPart, 'source' | 'fail'>,
-  halfway: Halfway,
+  halfway: SnapshotRoundTrip,
   process: () => AppProcess,
   onSaved: () => void,
 ): Pick<ProcessPart, 'source' | 'onAttached'> {
@@ -250,7 +253,7 @@ function savingHalfway(
 }
 
 /** Runs processes until `resolve` or `fail` is called, then stops them. */
-async function untilOver(
+async function runUntilDone(
   begin: (resolve: () => void, fail: (error: Error) => void) => readonly AppProcess[],
 ): Promise<void> {
   let processes: readonly AppProcess[] = [];
@@ -266,13 +269,13 @@ async function untilOver(
 }
 
 /** `end` describes the application's last exit. */
-function whyNot({ kind, text, entry }: AppProblem, end: string): string {
+function describeProblem({ kind, text, entry }: AppProblem, end: string): string {
   if (kind !== 'exited') return text;
   return `the program ${end}${entry === undefined ? '' : ` while entry ${entry.toLocaleString('en')} was unanswered`}`;
 }
 
 /** Presents the log of a backup as a node presents its log to the application. */
-function sourceOf(backup: Survivor, committed: () => Entry, began_ms: number): AppSource {
+function sourceOf(backup: RecoverySource, committed: () => Entry, began_ms: number): AppSource {
   const { learner } = backup.state;
   // The log may predate the cluster time. Both versions must still receive the same time.
   const time_ms = learner.time?.now_ms ?? began_ms;
@@ -291,7 +294,7 @@ function sourceOf(backup: Survivor, committed: () => Entry, began_ms: number): A
 const SESSION = clientId(1);
 
 /** A rehearsal has no clients and no reads. */
-const NOBODY: Omit<AppProcessCallbacks, 'onAnswer' | 'onAnswerTooLarge' | 'onTrouble'> = {
+const NO_CLIENTS: Omit<AppProcessCallbacks, 'onAnswer' | 'onAnswerTooLarge' | 'onTrouble'> = {
   onAttached: () => undefined,
   onDetached: () => undefined,
   onReadAnswered: () => undefined,

@@ -6,14 +6,14 @@ import type { LoadFile } from '../net/log/app-files.js';
 import { differenceAt, type Difference } from '../server/app/divergence/response-check.js';
 
 /** The result of saving an application's state and loading it into a new process. */
-export interface SecondLife {
+export interface RoundTripResult {
   /** The snapshot covers the entries below this one. */
   readonly at: Entry;
   /** The first entry to which the new process responds differently, if any. */
-  readonly first?: Lost;
+  readonly first?: Mismatch;
 }
 
-export interface Lost {
+export interface Mismatch {
   readonly entry: Entry;
   readonly without: string;
   readonly answer: string;
@@ -26,14 +26,14 @@ const MAX_COMPARED_ENTRIES = 100_000;
  * Takes a snapshot halfway through the log, and compares the responses of a process that loads it with those
  * of the original process.
  */
-export class Halfway {
+export class SnapshotRoundTrip {
   /** The snapshot covers the entries below this one. */
   readonly at: Entry;
   /** The responses of the original process. */
   readonly #answers = new Map<Entry, Difference>();
   #time_ms: number | undefined;
   #open: readonly PendingAction[] | undefined;
-  #first: Lost | undefined;
+  #first: Mismatch | undefined;
   is_saving = false;
 
   /**
@@ -85,7 +85,7 @@ export class Halfway {
   }
 
   /** Undefined if the application does not save snapshots. */
-  get found(): SecondLife | undefined {
+  get found(): RoundTripResult | undefined {
     return this.#open && { at: this.at, ...(this.#first && { first: this.#first }) };
   }
 }

@@ -8,7 +8,7 @@ import { listOf } from '../server/common/member-lists.js';
 import { writeKeyMarker } from '../server/common/security.js';
 import { SnapshotTransfer } from '../server/snapshots/snapshot-transfer.js';
 import { NewDirectory } from './new-directory.js';
-import { readSurvivor } from './recovery-source.js';
+import { readRecoverySource } from './recovery-source.js';
 
 /** The member from which a backup is taken. */
 export interface Source {
@@ -34,7 +34,7 @@ export interface Source {
   readonly is_all: boolean;
 }
 
-const silent = (): void => undefined;
+const ignore = (): void => undefined;
 
 /**
  * Copies the committed log of a running member into a new directory, and verifies the copy before it gets its
@@ -43,7 +43,7 @@ const silent = (): void => undefined;
 export async function takeBackup(
   source: Source,
   directory: string,
-  onProgress: (done: number, total: number) => void = silent,
+  onProgress: (done: number, total: number) => void = ignore,
 ): Promise<Entry> {
   const { address: self, agents, cluster, before = [], membership, member, is_all } = source;
   const joined = { id: membership.next, membership };
@@ -55,16 +55,16 @@ export async function takeBackup(
   try {
     if (source.committed > 0) await fill(made, source, onProgress);
     await made.finish(round(source.round));
-    const copy = await readSurvivor(made.part);
+    const copy = await readRecoverySource(made.part);
     await copy.close();
     const found = copy.state.learner.committed;
     if (found !== made.next) throw new Error(`of ${made.next} entries only ${found} can be read back`);
     // Credentials imply that the cluster has a key.
     if (source.credentials !== undefined) await writeKeyMarker(made.part);
-    await made.keep();
+    await made.publish();
     return found;
   } catch (error) {
-    await made.giveUp();
+    await made.discard();
     throw error;
   }
 }
@@ -78,7 +78,7 @@ async function fill(
   source: Source,
   onProgress: (done: number, total: number) => void,
 ): Promise<void> {
-  const transfer = new SnapshotTransfer(made.snapshots, silent);
+  const transfer = new SnapshotTransfer(made.snapshots, ignore);
   const reached = (): string => `${made.next} ${transfer.status?.bytes ?? 0}`;
   for (;;) {
     const before = reached();
@@ -117,13 +117,13 @@ function stream(
       members: listOf({ agents, ...source }),
       onEntry: (_entry, decree) => {
         try {
-          made.put(decree);
+          made.append(decree);
         } catch (error) {
           return fail(error);
         }
         if (isOver() || !made.isFull) return;
         fetch.pause();
-        made.room().then(() => fetch.resume(), fail);
+        made.drained().then(() => fetch.resume(), fail);
       },
       onEnded: (reason) => void taking.then(() => resolve(reason)),
       snapshots: {
@@ -133,7 +133,8 @@ function stream(
           taking = transfer
             .take(part)
             .then(async (snapshot) => {
-              if (snapshot !== undefined) await made.begin(snapshot.entry, formatAfterSnapshot(snapshot));
+              if (snapshot !== undefined)
+                await made.startAfterSnapshot(snapshot.entry, formatAfterSnapshot(snapshot));
               if (snapshot === undefined || !isOver()) fetch.resume();
             })
             .catch(fail);

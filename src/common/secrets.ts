@@ -10,6 +10,6 @@ export function withoutSecrets(text: string): string {
 }
 
 /** Whether the text contains a key or a token. */
-export function holdsSecret(text: string): boolean {
+export function containsSecret(text: string): boolean {
   return text.includes(`${KEY_MARK}.`) || text.includes(`${TOKEN_MARK}.`);
 }

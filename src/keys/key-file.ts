@@ -11,7 +11,7 @@ import {
   withRevoked,
   type Keyring,
 } from './keyring.js';
-import { holdsSecret } from '../common/secrets.js';
+import { containsSecret } from '../common/secrets.js';
 
 /** Enough for thousands of revoked names. It also avoids reading a large file that was named by mistake. */
 const MAX_FILE_BYTES = 64 * 1024;
@@ -147,7 +147,7 @@ async function replace(path: string, text: string): Promise<Keyring> {
 }
 
 function refuseSecret(path: string): void {
-  if (!holdsSecret(path)) return;
+  if (!containsSecret(path)) return;
   throw new KeyFileError(
     'a secret was given where a file is to be named, and every user of this machine can read command lines: ' +
       'exchange that key or revoke that token, and name the file',

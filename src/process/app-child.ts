@@ -14,9 +14,9 @@ const OUTPUT_DRAIN_MS = 1000;
  * Kills the remaining children when this process exits. They share one listener, because Node.js warns about
  * many.
  */
-const living = new Set<() => void>();
-const endAll = (): void => {
-  for (const end of living) end();
+const running = new Set<() => void>();
+const killAll = (): void => {
+  for (const end of running) end();
 };
 
 export interface AppChildOptions {
@@ -66,8 +66,8 @@ export class AppChild {
       return;
     }
     if (this.#process.pid !== undefined) this.#guard.watch(this.#process.pid, options.mark ?? '');
-    if (living.size === 0) process.once('exit', endAll);
-    living.add(this.#onOwnExit);
+    if (running.size === 0) process.once('exit', killAll);
+    running.add(this.#onOwnExit);
     this.#watch(this.#process);
   }
 
@@ -119,15 +119,15 @@ export class AppChild {
 
   #watch(child: ChildProcess): void {
     const { pipes } = this.#options;
-    const look = (): void => {
+    const finishIfDone = (): void => {
       // Descendants may exit during the grace period. The pipes close when the last one has exited.
       if (this.#reason !== undefined && (!this.#terminating || this.#killed || pipes.over)) this.#finish();
     };
-    pipes.show(child, look);
+    pipes.show(child, finishIfDone);
     child.once('exit', (code, signal) => {
       this.#code = code ?? undefined;
       this.#reason = signal === null ? `exited with code ${code ?? 0}` : `was ended by ${signal}`;
-      look();
+      finishIfDone();
     });
     child.on('error', (error) => {
       if (child.pid !== undefined) return;
@@ -142,8 +142,8 @@ export class AppChild {
     clearTimeout(this.#killTimer);
     this.#signal('SIGKILL');
     this.#guard.dismiss();
-    living.delete(this.#onOwnExit);
-    if (living.size === 0) process.removeListener('exit', endAll);
+    running.delete(this.#onOwnExit);
+    if (running.size === 0) process.removeListener('exit', killAll);
     // A descendant that left the group may keep the pipes open indefinitely.
     setTimeout(() => this.#options.pipes.cut(), OUTPUT_DRAIN_MS).unref();
     this.#options.onGone(this.#reason ?? 'ended', this.#code);

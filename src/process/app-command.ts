@@ -90,7 +90,7 @@ export async function findProgram(
  * Defaults for Python: unbuffered output appears immediately and is not lost at exit, and a fixed hash seed
  * gives sets the same order in every run.
  */
-const HELPFUL = { PYTHONUNBUFFERED: '1', PYTHONHASHSEED: '0' };
+const PYTHON_DEFAULTS = { PYTHONUNBUFFERED: '1', PYTHONHASHSEED: '0' };
 
 const OWN_SECRETS: ReadonlySet<string> = new Set(['PAXOSD_KEY_FILE', 'PAXOSD_CLIENT']);
 
@@ -107,7 +107,7 @@ export function childEnvironment(
   listener: Address,
 ): Record<string, string | undefined> {
   return {
-    ...HELPFUL,
+    ...PYTHON_DEFAULTS,
     ...inheritedEnvironment(options),
     PAXOS_ADDR: listener.address,
     PAXOS_PORT: listener.port,

@@ -14,7 +14,7 @@ const OUTPUT_LINES_PER_S = 100;
  * stream, so the application never blocks on its output, and counts suppressed lines. `call` names the call
  * if the process belongs to one.
  */
-export function showOutput(stream: Readable, name: 'stdout' | 'stderr', log: Log, call?: string): void {
+export function logOutput(stream: Readable, name: 'stdout' | 'stderr', log: Log, call?: string): void {
   const bucket = new TokenBucket({
     burst: BURST_OUTPUT_LINES,
     per_s: OUTPUT_LINES_PER_S,
@@ -39,7 +39,7 @@ export function showOutput(stream: Readable, name: 'stdout' | 'stderr', log: Log
     const text = printable(line.replaceAll('\t', '    '), MAX_OUTPUT_LINE_LENGTH);
     log('info', code, `${mark} | ${text}`, { stream: name });
   };
-  const lines = new LineCutter(MAX_OUTPUT_LINE_LENGTH, onLine);
+  const lines = new LineSplitter(MAX_OUTPUT_LINE_LENGTH, onLine);
   stream.setEncoding('utf8');
   stream.on('data', (chunk: string) => lines.push(chunk));
   // A broken pipe only ends the output; the exit of the process is reported elsewhere.
@@ -54,7 +54,7 @@ export function showOutput(stream: Readable, name: 'stdout' | 'stderr', log: Log
  * Splits text into lines. It keeps `max_length` + 1 characters of each, so that `printable` marks the
  * truncation.
  */
-class LineCutter {
+class LineSplitter {
   #line = '';
   readonly #max_length: number;
   readonly #onLine: (line: string) => void;

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { promisify } from 'node:util';
-import { showOutput } from './app-output.js';
+import { logOutput } from './app-output.js';
 import { errorCode } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
 
@@ -43,7 +43,7 @@ export class AppPipes {
   #open = 0;
 
   private constructor(log: Log, use: PipeUse, pipes: readonly Pipe[]) {
-    this.#use = { take: (stream, name) => showOutput(stream, name, log), ...use };
+    this.#use = { take: (stream, name) => logOutput(stream, name, log), ...use };
     this.#pipes = pipes;
   }
 

@@ -50,9 +50,9 @@ const SHELL_ENDINGS = new Set(['sh', 'bash', 'zsh', 'ksh', 'fish']);
 const NO_PROGRAM = /\.(?:db3?|sqlite3?|wal|log|out|pid|sock|lock|tmp|pyc|pem|key|crt|client)$/i;
 
 /** These names identify a virtual environment or a node's data directory. */
-const SIGNS_OF_OTHERS = new Set(['pyvenv.cfg', 'conda-meta', 'identity.json']);
+const FOREIGN_DIRECTORY_MARKERS = new Set(['pyvenv.cfg', 'conda-meta', 'identity.json']);
 
-const PASSED_OVER = new Set(['node_modules', '__pycache__']);
+const SKIPPED_DIRECTORIES = new Set(['node_modules', '__pycache__']);
 
 /** Magic numbers of executables and databases. */
 const HEADS = {
@@ -68,7 +68,7 @@ export interface ProgramFile {
 }
 
 /** The files behind a command argument that can affect the application's responses. */
-export interface Named {
+export interface ArgumentFiles {
   /** The path with symbolic links resolved. */
   readonly path: string;
   /**
@@ -80,7 +80,7 @@ export interface Named {
   /** True if an interpreter runs it; otherwise it may be a configuration file. */
   readonly is_program: boolean;
   /** Whether the scan exceeded a limit, so that `files` is incomplete. */
-  readonly is_cut: boolean;
+  readonly is_truncated: boolean;
 }
 
 /** Whether `name` is an interpreter such as `python3`. */
@@ -99,7 +99,7 @@ export function missingProgram([interpreter = '', file = '']: readonly string[])
  * Collects the files at `path` for a command that runs in `cwd`. Returns undefined if they do not identify a
  * program.
  */
-export async function namedBy(path: string, cwd: string): Promise<Named | undefined> {
+export async function filesOfArgument(path: string, cwd: string): Promise<ArgumentFiles | undefined> {
   try {
     const there = await realpath(path);
     const stats = await stat(there, { bigint: true });
@@ -112,26 +112,32 @@ export async function namedBy(path: string, cwd: string): Promise<Named | undefi
   }
 }
 
-async function folderAt(path: string, cwd: string): Promise<Named | undefined> {
+async function folderAt(path: string, cwd: string): Promise<ArgumentFiles | undefined> {
   // An application may write arbitrary files into its working directory.
   const isAround = !relative(path, cwd).startsWith('..');
   const files = await filesIn(path, (name) => (isAround ? isProgram(name, ENDINGS) : !NO_PROGRAM.test(name)));
-  if (files === undefined) return { path, word: '', files: [], is_program: false, is_cut: true };
+  if (files === undefined) return { path, word: '', files: [], is_program: false, is_truncated: true };
   // A directory without programs contains the application's data.
   if (!files.some(({ name }) => isProgram(name, ENDINGS))) return undefined;
-  return { path, word: '', files, is_program: true, is_cut: false };
+  return { path, word: '', files, is_program: true, is_truncated: false };
 }
 
-async function fileAt(path: string, file: ProgramFile): Promise<Named | undefined> {
+async function fileAt(path: string, file: ProgramFile): Promise<ArgumentFiles | undefined> {
   if (NO_PROGRAM.test(file.name)) return undefined;
-  const found = { path: file.path, word: basename(path), files: [file], is_program: false, is_cut: false };
+  const found = {
+    path: file.path,
+    word: basename(path),
+    files: [file],
+    is_program: false,
+    is_truncated: false,
+  };
   const endings = await kindOf(file);
   if (endings === 'binary' || endings === 'data') return undefined;
   if (endings === 'settings') return found;
   const folder = dirname(file.path);
   const files = await filesIn(folder, (name) => isProgram(name, endings));
   const others = (files ?? []).filter((other) => other.path !== file.path);
-  return { ...found, files: [file, ...others], is_program: true, is_cut: files === undefined };
+  return { ...found, files: [file, ...others], is_program: true, is_truncated: files === undefined };
 }
 
 function isProgram(name: string, endings: ReadonlySet<string>): boolean {
@@ -192,9 +198,9 @@ async function filesIn(
   for (const below of folders) {
     const found = await readdir(join(folder, below), { withFileTypes: true }).catch(() => []);
     let since_ms = performance.now();
-    if (below !== '' && found.some(({ name }) => SIGNS_OF_OTHERS.has(name))) continue;
+    if (below !== '' && found.some(({ name }) => FOREIGN_DIRECTORY_MARKERS.has(name))) continue;
     names += found.length;
-    const visible = found.filter(({ name }) => !name.startsWith('.') && !PASSED_OVER.has(name));
+    const visible = found.filter(({ name }) => !name.startsWith('.') && !SKIPPED_DIRECTORIES.has(name));
     const wanted = visible.filter((each) => !each.isDirectory() && isWanted(each.name));
     if (names > MAX_NAMES || files.length + wanted.length > MAX_FILES) return undefined;
     for (const each of visible.sort(byName)) {

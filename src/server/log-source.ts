@@ -1,7 +1,7 @@
 import { nameOf } from '../core/types/address.js';
 import type { Decree } from '../core/types/decree.js';
 import { entry as entryOf, NO_ROUND, type Entry } from '../core/types/ids.js';
-import { isPassedOver, wasExecuted } from '../core/safety/learner.js';
+import { isMarkedSkipped, wasExecuted } from '../core/safety/learner.js';
 import type { StoredEntry } from '../core/types/record.js';
 import { lookUpRequest } from '../core/collections/sessions.js';
 import type { AgentState } from '../core/state/state.js';
@@ -32,7 +32,7 @@ export function logSource(
     committed: () => learner.committed,
     isExecuted: (entry) => wasExecuted(learner, entry),
     isRemembered: (entry, decree) => isWanted(state, entry, decree),
-    isPassedOver: (entry) => isPassedOver(learner, entry),
+    isMarkedSkipped: (entry) => isMarkedSkipped(learner, entry),
     read: async (first, limit) => {
       const kept = fromMemory(state, first, limit);
       if (kept.length > 0) return kept;

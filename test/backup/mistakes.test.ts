@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type * as rebuilding from '../../src/backup/rebuild.js';
-import { readSurvivor } from '../../src/backup/recovery-source.js';
+import { readRecoverySource } from '../../src/backup/recovery-source.js';
 import { JournalSummaryBuilder } from '../../src/core/types/journal-summary.js';
 import { agentIndex, entry, round } from '../../src/core/types/ids.js';
 import { RECOVERED_ROUND_JUMP } from '../../src/core/types/limits.js';
@@ -54,18 +54,18 @@ let made = 0;
 async function beginsApart({ rebuild }: typeof rebuilding): Promise<void> {
   const directory = join(folder, String(made++));
   await initialise(directory, { self: SELF, agents: [SELF], segment_bytes: 4096 });
-  const survivor = await readSurvivor(directory);
+  const source = await readRecoverySource(directory);
   const rounds: number[] = [];
   try {
     for (let times = 0; times < 2; times++) {
       const next = join(folder, String(made++));
-      await rebuild([survivor], SELF, next);
-      const rebuilt = await readSurvivor(next);
+      await rebuild([source], SELF, next);
+      const rebuilt = await readRecoverySource(next);
       await rebuilt.close();
       rounds.push(rebuilt.state.proposer.used);
     }
   } finally {
-    await survivor.close();
+    await source.close();
   }
   for (const used of rounds) expect(used).to.be.above(RECOVERED_ROUND_JUMP);
   expect(rounds[0]).not.to.equal(rounds[1]);

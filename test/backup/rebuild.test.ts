@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { newAgent, recover } from '../../src/core/agent.js';
 import { NewDirectory } from '../../src/backup/new-directory.js';
-import { predecessorsOf, rebuild, remainsOf, type Remains } from '../../src/backup/rebuild.js';
-import { readSurvivor, type Survivor } from '../../src/backup/recovery-source.js';
+import { predecessorsOf, rebuild, recoverLog, type RecoveredLog } from '../../src/backup/rebuild.js';
+import { readRecoverySource, type RecoverySource } from '../../src/backup/recovery-source.js';
 import { install } from '../../src/core/safety/installation.js';
 import { decreeOfConfiguration } from '../../src/core/types/configuration.js';
 import type { Address } from '../../src/core/types/address.js';
@@ -22,12 +22,12 @@ const MEMBERS = firstMembers(addresses(3)).members;
 const FOURTH: Member = { id: 4, address: addresses(4)[3]!, journal: '', role: 'voter' };
 
 /** What is left of a cluster of three that had begun to give a fourth its vote, where these agents' directories are there. */
-function left(...present: number[]): Remains {
-  return remainsOf(present.map((self) => survivor(self)));
+function left(...present: number[]): RecoveredLog {
+  return recoverLog(present.map((self) => source(self)));
 }
 
 /** `cluster`: of one that was rebuilt. */
-function survivor(self: number, cluster?: string): Survivor {
+function source(self: number, cluster?: string): RecoverySource {
   const list = { next: 5, members: [...MEMBERS, FOURTH] };
   const decree = decreeOfConfiguration({ no: 1, cluster: 'c', format: 2, list });
   const state = newAgent({ ...config(self, 3), cluster });
@@ -62,7 +62,7 @@ describe('what is left of a cluster whose voters were about to change', () => {
 
 describe('a cluster that was rebuilt', () => {
   it('keeps its name, whatever the log or a snapshot says of the older one', () => {
-    const { state } = survivor(0, 'new');
+    const { state } = source(0, 'new');
     recover(state, { verdict: 'committed', committed: entry(1) });
     expect(state.learner).to.include({ committed: 1 });
     expect(state.learner.configuration).to.deep.equal({ cluster: 'new', format: 2 });
@@ -73,15 +73,15 @@ describe('a cluster that was rebuilt', () => {
   });
 
   it('knows whose log it goes on with, and up to where', () => {
-    const one = survivor(0);
+    const one = source(0);
     recover(one.state, { verdict: 'committed', committed: entry(1) });
     expect(predecessorsOf(one, 1)).to.eql([{ cluster: 'c', entry: 1 }]);
-    const again = { ...survivor(0, 'new'), identity: { ...one.identity, before: predecessorsOf(one, 1) } };
+    const again = { ...source(0, 'new'), identity: { ...one.identity, before: predecessorsOf(one, 1) } };
     expect(predecessorsOf(again, 5)).to.eql([
       { cluster: 'c', entry: 1 },
       { cluster: 'new', entry: 5 },
     ]);
-    expect(predecessorsOf(survivor(0), 1)).to.eql([]);
+    expect(predecessorsOf(source(0), 1)).to.eql([]);
   });
 
   it('gives other session ids than any other one, also where both have come to the same round', () => {
@@ -99,11 +99,9 @@ describe('a cluster that was rebuilt', () => {
   });
 
   it('is recovered from directories of its own only', () => {
-    expect(() => remainsOf([survivor(0, 'new'), survivor(1)])).to.throw(
-      'd0 and d1 are of different clusters',
-    );
-    expect(() => remainsOf([survivor(0, 'new'), survivor(1, 'other')])).to.throw('different clusters');
-    expect(remainsOf([survivor(0, 'new'), survivor(1, 'new'), survivor(2, 'new')]).is_all).to.equal(true);
+    expect(() => recoverLog([source(0, 'new'), source(1)])).to.throw('d0 and d1 are of different clusters');
+    expect(() => recoverLog([source(0, 'new'), source(1, 'other')])).to.throw('different clusters');
+    expect(recoverLog([source(0, 'new'), source(1, 'new'), source(2, 'new')]).is_all).to.equal(true);
   });
 
   it('is made in an empty directory, where a disk may be mounted, and beside nothing but what a new disk has', async () => {
@@ -114,7 +112,7 @@ describe('a cluster that was rebuilt', () => {
       await initialise(old, { self, agents: [self], segment_bytes: 4096 });
       await mkdir(join(mounted, 'lost+found'), { recursive: true });
       const { ino } = await stat(mounted);
-      const one = await readSurvivor(old);
+      const one = await readRecoverySource(old);
       try {
         const beside = join(mounted, 'mounted.part');
         await mkdir(join(beside, 'journal'), { recursive: true });
@@ -133,7 +131,7 @@ describe('a cluster that was rebuilt', () => {
       expect((await stat(mounted)).ino).to.equal(ino);
       expect(await readdir(folder)).to.have.members(['old', 'mounted']);
       expect(await readdir(mounted)).to.have.members(['identity.json', 'journal', 'lost+found', 'needs-key']);
-      await (await readSurvivor(mounted)).close();
+      await (await readRecoverySource(mounted)).close();
     } finally {
       await rm(folder, { recursive: true });
     }
@@ -172,9 +170,9 @@ describe('a cluster that was rebuilt', () => {
       const configuration = { cluster: 'c'.repeat(32), format: 3 };
       const about = { entry: entry(5), configuration, floor: 0, sessions: [], answers: [] };
       await snapshots.finish(draft, { ...about, time_ms: 1_000 });
-      await made.begin(entry(5), 3);
+      await made.startAfterSnapshot(entry(5), 3);
       await made.finish();
-      const one = await readSurvivor(part);
+      const one = await readRecoverySource(part);
       await rebuild([one], self, join(folder, 'new'));
       await one.close();
       expect(await readIdentity(join(folder, 'new'))).to.include({ format: 3 });

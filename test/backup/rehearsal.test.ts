@@ -3,8 +3,8 @@ import { mkdtemp, mkdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { rehearse, type Rehearsal } from '../../src/backup/rehearsal.js';
-import { Halfway } from '../../src/backup/snapshot-round-trip.js';
-import type { Survivor } from '../../src/backup/recovery-source.js';
+import { SnapshotRoundTrip } from '../../src/backup/snapshot-round-trip.js';
+import type { RecoverySource } from '../../src/backup/recovery-source.js';
 import { newAgent, recover, restore } from '../../src/core/agent.js';
 import { decreeOf, type Decree } from '../../src/core/types/decree.js';
 import { JournalSummaryBuilder } from '../../src/core/types/journal-summary.js';
@@ -50,7 +50,7 @@ async function program(name: string, text: string): Promise<string> {
 }
 
 /** A backup with these requests; if its log begins with a later entry, behind a state in which so many were counted. */
-async function backup(values: readonly (string | Decree)[], first = 0, counted = 0): Promise<Survivor> {
+async function backup(values: readonly (string | Decree)[], first = 0, counted = 0): Promise<RecoverySource> {
   const directory = await mkdtemp(join(folder, 'backup-'));
   const state = newAgent(config(0, 1));
   const snapshots: string[] = [];
@@ -76,7 +76,7 @@ async function backup(values: readonly (string | Decree)[], first = 0, counted =
     return { ...at, decree };
   });
   recover(state, { verdict: 'committed', committed: entry(first + values.length) });
-  const read: Survivor['read'] = (from, limit) =>
+  const read: RecoverySource['read'] = (from, limit) =>
     Promise.resolve(stored.slice(from - first, from - first + (limit?.entries ?? stored.length)));
   const identity = { self: addresses(1)[0]!, agents: addresses(1), journal: 'j', cluster: 'c' };
   const entries = async function* () {
@@ -85,8 +85,8 @@ async function backup(values: readonly (string | Decree)[], first = 0, counted =
   return { directory, identity, state, snapshots, read, entries, close: async () => {} };
 }
 
-async function rehearsed(survivor: Survivor, app: string, against: string): Promise<Rehearsal> {
-  return rehearse({ backup: survivor, app, against, timeout_ms: 10_000, log: () => undefined });
+async function rehearsed(source: RecoverySource, app: string, against: string): Promise<Rehearsal> {
+  return rehearse({ backup: source, app, against, timeout_ms: 10_000, log: () => undefined });
 }
 
 describe('a rehearsal', function () {
@@ -108,7 +108,7 @@ describe('a rehearsal', function () {
 
   it('begins with the state that a cut log leaves behind', async () => {
     const found = await rehearsed(await backup(['x', 'y'], 50, 7), old, old);
-    expect(found).to.deep.equal({ from: 50, compared: 2, different: 0, second_life: { at: 51 } });
+    expect(found).to.deep.equal({ from: 50, compared: 2, different: 0, round_trip: { at: 51 } });
     const other = await rehearsed(await backup(['x', 'y'], 50, 7), renamed, old);
     expect(other.first).to.include({ entry: 50, asked: 'x', told: 'many 8', answer: 'lots 8' });
   });
@@ -117,15 +117,15 @@ describe('a rehearsal', function () {
     const forgetful = await program('forgetful', counter(1, 'many', 'Math.min(count, 1)'));
     const found = await rehearsed(await backup(['a', 'b', 'c', 'd', 'e', 'f']), forgetful, old);
     expect(found).to.deep.include({ compared: 6, different: 0 });
-    expect(found.second_life).to.deep.equal({
+    expect(found.round_trip).to.deep.equal({
       ...{ at: 3, asked: 'd' },
       first: { entry: 3, without: 'many 4', answer: 'few' },
     });
   });
 
   it('keeps a bounded number of answers for the fresh process, however long the log is', () => {
-    expect(new Halfway('state', entry(10), entry(20), undefined).at).to.equal(15);
-    expect(new Halfway('state', entry(10), entry(99_999_999), undefined).at).to.equal(99_900_000);
+    expect(new SnapshotRoundTrip('state', entry(10), entry(20), undefined).at).to.equal(15);
+    expect(new SnapshotRoundTrip('state', entry(10), entry(99_999_999), undefined).at).to.equal(99_900_000);
   });
 
   it('tells programs the time of the log, and has them hear what they have wished', async () => {

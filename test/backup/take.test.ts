@@ -3,7 +3,7 @@ import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { readSurvivor } from '../../src/backup/recovery-source.js';
+import { readRecoverySource } from '../../src/backup/recovery-source.js';
 import { takeBackup } from '../../src/backup/take.js';
 import { NO_REQUEST } from '../../src/core/types/decree.js';
 import { entry, round } from '../../src/core/types/ids.js';
@@ -74,7 +74,7 @@ describe('taking a backup', () => {
       const copy = join(folder, 'copy');
       expect(await takeBackup(source, copy)).to.equal(9);
       expect(asked).to.deep.equal([0, 3, 3, 6]);
-      const backup = await readSurvivor(copy);
+      const backup = await readRecoverySource(copy);
       const held = await backup.read(AT);
       expect(held.map(({ decree: { value } }) => textOf(value))).to.deep.equal(
         [5, 6, 7, 8].map((n) => `value ${n}`),

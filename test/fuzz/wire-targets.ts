@@ -2,7 +2,7 @@ import { PassThrough } from 'node:stream';
 import { splitDatagram } from '../../src/wire/bytes/datagram.js';
 import { textsOf } from '../support/datagram.js';
 import { LineReader, type Framed } from '../support/framing.js';
-import { showOutput } from '../../src/process/app-output.js';
+import { logOutput } from '../../src/process/app-output.js';
 import { SeededRandom } from '../support/random.js';
 import { seedsFor } from './corpus.js';
 import { mutateBytes, smallerBytes } from './mutate.js';
@@ -102,7 +102,7 @@ export const output: Target = {
   async run(bytes) {
     const source = new PassThrough();
     const lines: string[] = [];
-    showOutput(source, 'stdout', (_level, _code, text) => lines.push(text));
+    logOutput(source, 'stdout', (_level, _code, text) => lines.push(text));
     const closed = new Promise((resolve) => source.once('close', resolve));
     for (let at = 0; at < bytes.length; at += MAX_CHUNK_BYTES) {
       source.write(bytes.subarray(at, at + MAX_CHUNK_BYTES));

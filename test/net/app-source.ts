@@ -84,7 +84,7 @@ export class MemoryLog implements AppSource {
     return !this.skipped.has(at);
   }
 
-  isPassedOver(at: Entry): boolean {
+  isMarkedSkipped(at: Entry): boolean {
     return this.passed_over.has(at);
   }
 

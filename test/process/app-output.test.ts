@@ -3,12 +3,12 @@ import { once } from 'node:events';
 
 import { expect } from 'chai';
 
-import { showOutput } from '../../src/process/app-output.js';
+import { logOutput } from '../../src/process/app-output.js';
 
 async function shown(...chunks: (string | Buffer)[]): Promise<string[]> {
   const stream = new PassThrough();
   const lines: string[] = [];
-  showOutput(stream, 'stdout', (_level, _code, text) => lines.push(text));
+  logOutput(stream, 'stdout', (_level, _code, text) => lines.push(text));
   const closed = once(stream, 'close');
   for (const chunk of chunks) stream.write(chunk);
   stream.end();

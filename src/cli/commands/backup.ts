@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { readSurvivor } from '../../backup/recovery-source.js';
+import { readRecoverySource } from '../../backup/recovery-source.js';
 import { takeBackup, type Source } from '../../backup/take.js';
 import { entry, round } from '../../core/types/ids.js';
 import { addressAt, indexOf, readMembership } from '../../core/types/membership.js';
@@ -28,7 +28,7 @@ Exit codes: 0 whole, 1 failed or damaged, 2 wrong usage.`;
 const DEFAULT_TIMEOUT_MS = 2_000;
 
 /** The polling interval while a leader is being elected. */
-const LOOK_MS = 250;
+const POLL_INTERVAL_MS = 250;
 
 interface BackupFlags extends AsFlag {
   readonly acceptLoss?: number;
@@ -72,7 +72,7 @@ export function addBackup(program: Command): void {
 }
 
 async function checked(directory: string): Promise<string> {
-  const copy = await readSurvivor(directory);
+  const copy = await readRecoverySource(directory);
   await copy.close();
   const { state, identity } = copy;
   if (identity.is_backup !== true)
@@ -91,7 +91,7 @@ async function sourceAt(
 ): Promise<Source> {
   const node = ask?.at(-1) ?? DEFAULT_NODE;
   const { own, newest, why } = await leadersLog(node, timeout_ms, credentials);
-  if (newest === undefined && acceptLoss !== own.committed) throw new CommandFailure(outlook(own, why));
+  if (newest === undefined && acceptLoss !== own.committed) throw new CommandFailure(lossWarning(own, why));
   const membership = readMembership(own.membership);
   if (membership === undefined)
     throw new CommandFailure(`${formatAddress(node)} runs a release that this one doesn't understand`);
@@ -140,7 +140,7 @@ async function leadersLog(
       }
     }
     if (performance.now() >= end_ms) return { own, why };
-    await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+    await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS));
   }
 }
 
@@ -159,7 +159,7 @@ async function leads(
 }
 
 /** Describes the possible loss in a backup without a leader, and how to accept it. */
-function outlook({ committed }: LogDescription, why: string): string {
+function lossWarning({ committed }: LogDescription, why: string): string {
   return (
     `only a leader knows all that was answered, and ${why}: a copy of this member may lack answers.\n` +
     `  entries below ${committed.toLocaleString('en')}: known chosen, and copied\n` +

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { existsSync } from 'node:fs';
-import { rebuild, remainsOf, type Remains } from '../../backup/rebuild.js';
-import { readSurvivor, type Survivor } from '../../backup/recovery-source.js';
+import { rebuild, recoverLog, type RecoveredLog } from '../../backup/rebuild.js';
+import { readRecoverySource, type RecoverySource } from '../../backup/recovery-source.js';
 import { formatAddress, type Address } from '../../index.js';
 import { identityPath } from '../../journal/segment.js';
 import { ownCredentials } from '../../keys/credentials.js';
@@ -17,14 +17,14 @@ import { print } from '../terminal/print.js';
 import { commandLine, ownCommand } from '../terminal/shell.js';
 import { runningMembers } from './running-members.js';
 
-const AFTERWARDS = `
+const NEXT_STEPS = `
 It is a cluster of one member, with the sessions and answers of the old one. Start it, and add the others with "paxosd add".
 Nothing that is left of the old cluster takes part in it.`;
 
 const RESTORE_EXAMPLES = `
 Examples:
   paxosd restore backup-monday --listen 10.0.0.1:7001 --data-dir /var/lib/paxosd
-${AFTERWARDS}
+${NEXT_STEPS}
 Exit codes: 0 made, 1 failed, 2 wrong usage.`;
 
 const RECOVER_EXAMPLES = `
@@ -35,7 +35,7 @@ Examples:
 For the day on which a majority of the machines is gone for good. Stop what is left, and copy its data directories to one machine:
 the more there are, the less can be missing. If that may be anything, the command says what, and does nothing until it is told to.
 The directories stay as they are.
-${AFTERWARDS}
+${NEXT_STEPS}
 Exit codes: 0 made, 1 failed or not done, 2 wrong usage.`;
 
 /** The placeholder in the printed command if the cluster needs a key and `--key` was not given. */
@@ -59,8 +59,8 @@ export function addRebuilding(program: Command): void {
     .argument('<backup>', 'what "paxosd backup" has made');
   withFlags(restore, RESTORE_EXAMPLES).action(async (backup: string, flags: RebuildFlags) => {
     requireDirectory(backup, 'no backup', '"paxosd backup" makes one of a running cluster');
-    await withSurvivors([backup], (survivors) => {
-      if (survivors[0]?.identity.is_backup === true) return make(survivors, flags);
+    await withSources([backup], (sources) => {
+      if (sources[0]?.identity.is_backup === true) return make(sources, flags);
       throw new CommandFailure(
         `${backup} is a member's data directory, and no backup; see "paxosd recover --help"`,
       );
@@ -85,10 +85,11 @@ export function addRebuilding(program: Command): void {
         "no member's data directory",
         'name those that the nodes were started with',
       );
-    await withSurvivors(directories, (survivors) => {
-      const remains = remainsOf(survivors);
-      if (!remains.is_all && flags.acceptLoss !== remains.known) throw new CommandFailure(outlook(remains));
-      return make(survivors, flags);
+    await withSources(directories, (sources) => {
+      const recovered = recoverLog(sources);
+      if (!recovered.is_all && flags.acceptLoss !== recovered.known)
+        throw new CommandFailure(lossWarning(recovered));
+      return make(sources, flags);
     });
   });
 }
@@ -109,32 +110,32 @@ export function requireDirectory(path: string, what: string, advice: string): vo
   throw new CommandFailure(`${why}; ${advice}`);
 }
 
-async function withSurvivors(
+async function withSources(
   directories: readonly string[],
-  use: (survivors: readonly Survivor[]) => Promise<void>,
+  use: (sources: readonly RecoverySource[]) => Promise<void>,
 ): Promise<void> {
-  const survivors: Survivor[] = [];
+  const sources: RecoverySource[] = [];
   try {
-    for (const directory of directories) survivors.push(await readSurvivor(directory));
-    await use(survivors);
+    for (const directory of directories) sources.push(await readRecoverySource(directory));
+    await use(sources);
   } finally {
-    for (const survivor of survivors) await survivor.close();
+    for (const source of sources) await source.close();
   }
 }
 
 async function make(
-  survivors: readonly Survivor[],
+  sources: readonly RecoverySource[],
   { listen, dataDir, key, insecure, ignoreRunningMembers }: RebuildFlags,
 ): Promise<void> {
   reachableMembers(listen, []);
   const keyring = key === undefined ? undefined : await readKeyring(key);
   if (ignoreRunningMembers !== true) {
-    const memberships = survivors.map(({ state }) => state.learner.membership);
+    const memberships = sources.map(({ state }) => state.learner.membership);
     const running = await runningMembers(listen, memberships, keyring && ownCredentials(keyring));
     if (running.length > 0) throw new CommandFailure(splitWarning(listen, running));
   }
-  const had_key = survivors.some(({ directory }) => needsKey(directory));
-  const { member, entries } = await rebuild(survivors, listen, dataDir, had_key || key !== undefined);
+  const had_key = sources.some(({ directory }) => needsKey(directory));
+  const { member, entries } = await rebuild(sources, listen, dataDir, had_key || key !== undefined);
   const secured = had_key || key !== undefined ? ['--key', key ?? UNKNOWN_KEY] : [];
   const next = commandLine([...ownCommand(), 'start', '--data-dir', dataDir, ...secured]);
   if (secured.length === 0 && insecure === undefined && !isLoopback(listen))
@@ -148,7 +149,7 @@ async function make(
 }
 
 /** Describes the possible loss, and how to accept it. */
-function outlook({ known, accepted, voters, present }: Remains): string {
+function lossWarning({ known, accepted, voters, present }: RecoveredLog): string {
   const missing = voters.filter((voter) => !present.includes(voter));
   const end = known + accepted.length;
   const here =

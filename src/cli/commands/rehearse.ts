@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { rehearse, type Rehearsal } from '../../backup/rehearsal.js';
-import { readSurvivor } from '../../backup/recovery-source.js';
+import { readRecoverySource } from '../../backup/recovery-source.js';
 import type { Log } from '../../common/logging.js';
 import { describe, short } from '../../server/app/divergence/standby.js';
 import { standardError } from '../../server/common/output.js';
@@ -42,11 +42,11 @@ export function addRehearse(program: Command): void {
     .addHelpText('after', EXAMPLES)
     .action(async (directory: string, { app, against, timeoutMs: timeout_ms }: RehearseFlags) => {
       requireDirectory(directory, 'no backup', '"paxosd backup" makes one of a running cluster');
-      const backup = await readSurvivor(directory);
+      const backup = await readRecoverySource(directory);
       try {
         const found = await rehearse({ backup, app, against, timeout_ms, log });
         print(textOf(found, against, app));
-        if (found.different > 0 || found.second_life?.first) process.exitCode = Exit.Failed;
+        if (found.different > 0 || found.round_trip?.first) process.exitCode = Exit.Failed;
       } finally {
         await backup.close();
       }
@@ -63,12 +63,12 @@ function textOf(found: Rehearsal, against: string, app: string): string {
   const beginning =
     from === 0 ? '' : `Both programs began with the state of entry ${from.toLocaleString('en')}.\n`;
   if (compared === 0) return `${beginning}The backup has no requests behind that.\n`;
-  return `${beginning}"${app}" ${describe(found, against, app)}\n${textOfSecondLife(found, app)}`;
+  return `${beginning}"${app}" ${describe(found, against, app)}\n${formatRoundTrip(found, app)}`;
 }
 
 /** Describes a failed snapshot round trip. */
-function textOfSecondLife({ second_life }: Rehearsal, app: string): string {
-  const { at = 0, first, asked = '' } = second_life ?? {};
+function formatRoundTrip({ round_trip }: Rehearsal, app: string): string {
+  const { at = 0, first, asked = '' } = round_trip ?? {};
   if (first === undefined) return '';
   const { entry, without, answer } = first;
   return (

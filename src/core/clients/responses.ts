@@ -6,9 +6,9 @@ import {
   chosenDecree,
   isCommitted,
   isCompacted,
-  isPassedOver,
+  isMarkedSkipped,
   mustBeLoaded,
-  type Folded,
+  type AppliedEntry,
 } from '../safety/learner.js';
 import { MAX_REQUESTS_PER_CLIENT } from '../types/limits.js';
 import { MessageType, type ClientRequest } from '../types/message.js';
@@ -103,7 +103,8 @@ export function respondToDuplicate(
   entry: Entry,
 ): void {
   // A skipped entry had no effect, whichever value the request carries.
-  if (isPassedOver(agent.learner, entry)) return failSkipped(agent, out, connection, requestOf(asked), entry);
+  if (isMarkedSkipped(agent.learner, entry))
+    return failSkipped(agent, out, connection, requestOf(asked), entry);
   if (isCompacted(agent, entry)) return respondFromCache(agent, out, connection, requestOf(asked), entry);
   if (mustBeLoaded(agent, entry)) {
     const value = textOf(asked.value);
@@ -245,7 +246,7 @@ export function respondTooEarly(agent: ResponseContext, out: Outbox): void {
 }
 
 /** Handles an applied entry. Its waiters get a response now, or keep waiting for the application. */
-export function onApplied(agent: ResponseContext, out: Outbox, folded: Folded): void {
+export function onApplied(agent: ResponseContext, out: Outbox, folded: AppliedEntry): void {
   const { entry, decree, verdict } = folded;
   const { answers } = agent.clients;
   const all = answers.waiters.get(entry);
@@ -285,7 +286,7 @@ export function onApplied(agent: ResponseContext, out: Outbox, folded: Folded): 
 function matchesWaiter(
   agent: ResponseContext,
   out: Outbox,
-  folded: Folded,
+  folded: AppliedEntry,
   { connection, asked }: Waiter,
 ): boolean {
   const { entry, decree, verdict } = folded;

@@ -2,7 +2,7 @@ import { isFull, keep, type Acceptance } from '../collections/acceptances.js';
 import { decreeOf, sameDecree, type Decree } from '../types/decree.js';
 import { entry as entryOf, NO_ROUND, type AgentIndex, type Entry, type Round } from '../types/ids.js';
 import { assertInvariant } from '../state/invariants.js';
-import { chosenDecree, isCompacted, isKnownChosen, learnChosen, markIfNoticed } from './learner.js';
+import { chosenDecree, isCompacted, isKnownChosen, learnChosen, markIfNotified } from './learner.js';
 import { ACCEPT_WINDOW_ENTRIES, isLeadershipCheck, MAX_PROMISE_BYTES, promiseCost } from '../types/limits.js';
 import { MessageType, type AcceptRequest, type Prepare, type RoundValue } from '../types/message.js';
 import { mutants } from '../types/mutants.js';
@@ -244,7 +244,7 @@ export function recordAcceptance(
   const { promised } = agent.acceptor;
   keepAcceptance(agent, entry, record);
   if (agent.acceptor.promised !== promised) agent.journal.promised = at;
-  markIfNoticed(agent, entry);
+  markIfNotified(agent, entry);
   if (mutants.commit_at_acceptor) learnChosen(agent.learner, entry, decree);
   return at;
 }

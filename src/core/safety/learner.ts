@@ -14,7 +14,7 @@ import type { AgentState } from '../state/state.js';
 import type { LearnerState, Notice } from '../state/learner-state.js';
 
 /** The result of applying an entry. */
-export interface Folded {
+export interface AppliedEntry {
   readonly entry: Entry;
   readonly decree: Decree;
   /**
@@ -56,7 +56,7 @@ export function wasExecuted(learner: LearnerState, entry: Entry): boolean {
 }
 
 /** Whether the log marks an entry as skipped because it crashes the application. */
-export function isPassedOver({ skips }: Pick<LearnerState, 'skips'>, entry: Entry): boolean {
+export function isMarkedSkipped({ skips }: Pick<LearnerState, 'skips'>, entry: Entry): boolean {
   return skips.some((skip) => skip.entry === entry);
 }
 
@@ -90,10 +90,10 @@ export function onNotice(agent: Learning, out: Outbox, notice: Notice): void {
   const { learner } = agent;
   const before = learner.notice;
   if (before !== undefined && outranks(before.round, notice.round)) return;
-  const goesOn = before?.round === notice.round && before.from === notice.from;
-  if (goesOn && notice.committed <= before.committed) return;
+  const isSameLeader = before?.round === notice.round && before.from === notice.from;
+  if (isSameLeader && notice.committed <= before.committed) return;
   learner.notice = notice;
-  markAccepted(agent, goesOn ? before.committed : learner.committed);
+  markAccepted(agent, isSameLeader ? before.committed : learner.committed);
 }
 
 /** Applies the commit notification to the accepted entries from `first` up to its index. */
@@ -104,53 +104,53 @@ function markAccepted(agent: Learning, first: Entry): void {
   const end = Math.min(learner.notice.committed, acceptor.length);
   if (end - start > acceptor.accepted.size) {
     for (const entry of acceptor.accepted.keys())
-      if (entry >= start && entry < end) markIfNoticed(agent, entry);
+      if (entry >= start && entry < end) markIfNotified(agent, entry);
   } else {
-    for (let entry = start; entry < end; entry++) markIfNoticed(agent, entryOf(entry));
+    for (let entry = start; entry < end; entry++) markIfNotified(agent, entryOf(entry));
   }
 }
 
 /**
  * Marks an accepted entry as chosen if the commit notification covers it and has the same round and owner.
  */
-export function markIfNoticed(agent: Learning, entry: Entry): void {
+export function markIfNotified(agent: Learning, entry: Entry): void {
   const { learner, acceptor } = agent;
   const { notice } = learner;
   if (notice === undefined || entry >= notice.committed || entry < learner.retained) return;
   const acceptance = acceptor.accepted.get(entry);
   if (acceptance === undefined) return;
-  const isOfNotice = acceptance.round === notice.round && acceptance.owner === notice.from;
-  if (!isOfNotice && !mutants.notice_of_any_round) return;
+  const isCovered = acceptance.round === notice.round && acceptance.owner === notice.from;
+  if (!isCovered && !mutants.notice_of_any_round) return;
   learnChosen(learner, entry, acceptance.decree);
 }
 
 /** Advances the commit index over consecutive chosen entries, and applies each. */
-export function advance(learner: LearnerState): Folded[] {
-  const folded: Folded[] = [];
+export function advance(learner: LearnerState): AppliedEntry[] {
+  const applied: AppliedEntry[] = [];
   for (;;) {
     const entry = learner.committed;
     const decree = learner.chosen.get(entry);
-    if (decree === undefined) return folded;
-    folded.push({ entry, decree, verdict: fold(learner, entry, decree) });
+    if (decree === undefined) return applied;
+    applied.push({ entry, decree, verdict: applyEntry(learner, entry, decree) });
     learner.committed = entryOf(entry + 1);
     learner.retained_length += decree.value.length;
   }
 }
 
-function fold(learner: LearnerState, entry: Entry, decree: Decree): Folded['verdict'] {
+function applyEntry(learner: LearnerState, entry: Entry, decree: Decree): AppliedEntry['verdict'] {
   const verdict = isNoOp(decree)
     ? ({ kind: 'no-op' } as const)
     : applyRequest(learner.sessions, decree.id, decree.no, entry);
   if (verdict.kind !== 'new') {
     learner.skipped.add(entry);
-    foldConfiguration(learner, entry, decree);
-    foldTime(learner, decree);
+    applyConfiguration(learner, entry, decree);
+    applyTime(learner, decree);
   }
   return verdict;
 }
 
 /** The cluster time is monotonic, even if a later entry has an earlier time. */
-function foldTime(learner: LearnerState, decree: Decree): void {
+function applyTime(learner: LearnerState, decree: Decree): void {
   const own = systemEntryOf(decree);
   if (own === undefined) return;
   const { time_ms, calls_from } = own;
@@ -160,11 +160,11 @@ function foldTime(learner: LearnerState, decree: Decree): void {
 }
 
 /** Applies a configuration entry. Of several entries with the same number, only the first takes effect. */
-function foldConfiguration(learner: LearnerState, entry: Entry, decree: Decree): void {
-  const said = configurationOf(decree);
+function applyConfiguration(learner: LearnerState, entry: Entry, decree: Decree): void {
+  const configuration = configurationOf(decree);
   const { membership, configured } = learner;
-  if (said === undefined) return;
-  const { no, list, app, skip, cluster, format } = said;
+  if (configuration === undefined) return;
+  const { no, list, app, skip, cluster, format } = configuration;
   const isRival = no === configured && mutants.last_change_counts;
   if (isRival || isNext(learner, no)) {
     // An added member starts with a later membership, but still needs the other fields of earlier entries.
@@ -177,7 +177,7 @@ function foldConfiguration(learner: LearnerState, entry: Entry, decree: Decree):
     if (no >= membership.no) learner.is_membership_ahead = false;
     if (app !== undefined) learner.deciding = { ...app, at: entry };
     else if (mutants.members_forget_version) learner.deciding = undefined;
-    if (skip !== undefined) passOver(learner, skip, entry);
+    if (skip !== undefined) markSkipped(learner, skip, entry);
   }
   if (no <= learner.membership.no) learner.configuration ??= { cluster, format };
 }
@@ -196,8 +196,8 @@ function isNext({ configured, membership }: LearnerState, no: number): boolean {
  * Records that the entry `at` marks `skip` as skipped. This is permanent, because applications have continued
  * without it.
  */
-function passOver(learner: LearnerState, skip: Entry, at: Entry): void {
-  if (skip >= at || isPassedOver(learner, skip)) return;
+function markSkipped(learner: LearnerState, skip: Entry, at: Entry): void {
+  if (skip >= at || isMarkedSkipped(learner, skip)) return;
   learner.skips = [...learner.skips, { entry: skip, at }];
   if (skip >= learner.first) learner.skipped.add(skip);
 }

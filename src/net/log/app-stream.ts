@@ -33,7 +33,7 @@ export interface AppSource {
    */
   isRemembered(entry: Entry, decree: Decree): boolean;
   /** Whether the log marks this entry as skipped because it crashes the application. By default none is. */
-  isPassedOver?(entry: Entry): boolean;
+  isMarkedSkipped?(entry: Entry): boolean;
   /**
    * Reads consecutive entries starting at `first`: at least one, and further ones within `limit`. Rejects if
    * the journal cannot be read.
@@ -82,7 +82,7 @@ export interface Suspects {
   readonly end: Entry;
 }
 
-type StreamSource = Pick<AppSource, 'isExecuted' | 'isRemembered' | 'isPassedOver'>;
+type StreamSource = Pick<AppSource, 'isExecuted' | 'isRemembered' | 'isMarkedSkipped'>;
 
 /** The parts of a system or configuration entry that concern the application. */
 interface OfAgents {
@@ -226,7 +226,7 @@ export class AppStream {
   #offerOwn(entry: Entry, own: SystemEntry): LogResponse | undefined {
     this.#time?.pass(own);
     const heard = this.#time && this.wishes.hear(own, this.#time.entry_ms);
-    if (heard === undefined || this.#source.isPassedOver?.(entry) === true) {
+    if (heard === undefined || this.#source.isMarkedSkipped?.(entry) === true) {
       this.#remember(entry, 'gap');
       return undefined;
     }

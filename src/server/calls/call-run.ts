@@ -6,7 +6,7 @@ import type { Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import { MAX_VALUE_COST } from '../../core/types/limits.js';
 import { AppChild, STOP_GRACE_MS } from '../../process/app-child.js';
-import { showOutput } from '../../process/app-output.js';
+import { logOutput } from '../../process/app-output.js';
 import { AppPipes } from '../../process/app-pipes.js';
 import { errorCode } from '../../common/errors.js';
 import { printable, type Log } from '../../common/logging.js';
@@ -155,7 +155,7 @@ export class CallRun {
       this.#open--;
       this.#finishIfDone();
     });
-    if (name === 'stderr' && !program.is_post) return showOutput(stream, name, log, program.name);
+    if (name === 'stderr' && !program.is_post) return logOutput(stream, name, log, program.name);
     stream.on('error', () => undefined);
     stream.on('data', (part: Uint8Array) => {
       if (name === 'stderr') {

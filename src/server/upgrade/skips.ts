@@ -1,5 +1,5 @@
 import { hasExecuted } from '../../core/clients/responses.js';
-import { isPassedOver } from '../../core/safety/learner.js';
+import { isMarkedSkipped } from '../../core/safety/learner.js';
 import type { AgentState } from '../../core/state/state.js';
 import { VERSIONS_FORMAT } from '../../core/types/configuration.js';
 import type { Event } from '../../core/types/event.js';
@@ -52,7 +52,7 @@ export class Skips {
    */
   async skip(entry: Entry): Promise<{ readonly entry: Entry } | string | undefined> {
     const { state, application } = this.#options;
-    if (isPassedOver(state.learner, entry)) return { entry };
+    if (isMarkedSkipped(state.learner, entry)) return { entry };
     const refusal = this.#whyNot(entry);
     if (refusal !== undefined) return refusal;
     this.#isBusy = true;
@@ -112,7 +112,7 @@ export class Skips {
       const configuration = { ...nextConfiguration(learner, drawHex), format: VERSIONS_FORMAT, skip };
       driver.dispatch({ type: 'configure', configuration });
       await this.#pause();
-      if (isPassedOver(learner, skip)) return { entry: skip };
+      if (isMarkedSkipped(learner, skip)) return { entry: skip };
     }
     if (proposer.reign?.round !== round) return undefined;
     return 'timed out, and the skip may still be applied; try again';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { isPassedOver } from '../../../src/core/safety/learner.js';
+import { isMarkedSkipped } from '../../../src/core/safety/learner.js';
 import type { Event } from '../../../src/core/types/event.js';
 import { entry } from '../../../src/core/types/ids.js';
 import { MessageType } from '../../../src/core/types/message.js';
@@ -57,7 +57,7 @@ async function skip(about: Circumstances = {}): Promise<{ answer: unknown; steps
     now_ms: () => now_ms,
   });
   const answer = await skips.skip(entry(0));
-  return { answer, steps, done: isPassedOver(one.state.learner, entry(0)) };
+  return { answer, steps, done: isMarkedSkipped(one.state.learner, entry(0)) };
 }
 
 describe('an entry that an operator wants passed over', () => {

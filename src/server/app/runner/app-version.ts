@@ -5,9 +5,9 @@ import { printable } from '../../../common/logging.js';
 import { findProgram, type CommandOptions } from '../../../process/app-command.js';
 import {
   isInterpreter,
-  namedBy,
+  filesOfArgument,
   SHELL,
-  type Named,
+  type ArgumentFiles,
   type ProgramFile,
 } from '../../../process/program-files.js';
 import { splitWords } from '../../../process/shell-words.js';
@@ -78,7 +78,7 @@ export class AppVersions {
     const own = await this.#own();
     const ours = own.get(await this.#programOf(words, () => true));
     if (ours !== undefined) return { version: ours };
-    const named: Named[] = [];
+    const named: ArgumentFiles[] = [];
     const shown: string[] = [];
     for (const word of words) shown.push(await this.#read(word, named));
     for (const { path } of named) {
@@ -91,7 +91,7 @@ export class AppVersions {
     const files = [...named.flatMap((each) => each.files), ...binary];
     const is_known = binary.length > 0 || named.some((each) => each.is_program);
     // A large directory next to a recognized program is assumed to hold data.
-    const cut = named.find((each) => each.is_cut && (each.is_program || !is_known));
+    const cut = named.find((each) => each.is_truncated && (each.is_program || !is_known));
     const note = cut === undefined ? (is_known ? undefined : NO_FILE) : tooMuch(cut);
     return { version: await this.#sum(shown, files), ...(note !== undefined && { note }) };
   }
@@ -128,7 +128,7 @@ export class AppVersions {
    * Adds the files that a word refers to to `named`. Returns the part of the word that contributes to the
    * version.
    */
-  async #read(word: string, named: Named[]): Promise<string> {
+  async #read(word: string, named: ArgumentFiles[]): Promise<string> {
     const path = word
       .replace(
         /\$(?:\{(\w+)\}|(\w+))/g,
@@ -137,7 +137,7 @@ export class AppVersions {
       .replace(/^~(?=\/)/, this.#options.env['HOME'] ?? '~')
       // A Java class path uses a trailing asterisk for all archives in a directory.
       .replace(/\/\*$/, '');
-    const found = path === '' ? undefined : await namedBy(resolve(this.#cwd, path), this.#cwd);
+    const found = path === '' ? undefined : await filesOfArgument(resolve(this.#cwd, path), this.#cwd);
     if (found !== undefined) {
       named.push(found);
       return found.word;
@@ -169,7 +169,7 @@ const VERSION_ADVICE = 'set --app-version for each version of the program';
 
 const NO_FILE = `--app does not refer to a program file, so a new version cannot be detected; ${VERSION_ADVICE}`;
 
-function tooMuch({ path }: Named): string {
+function tooMuch({ path }: ArgumentFiles): string {
   return (
     `--app: too many files near ${printable(path)} to scan for ` +
     `changes; ${VERSION_ADVICE}, or move it to its own directory`
