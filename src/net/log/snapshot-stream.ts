@@ -6,46 +6,49 @@ import { MessageType, type ClientApp, type ErrorMessage } from '../../core/types
 import type { StreamSink } from './log-stream.js';
 import type { CatchUpThrottle } from './catch-up-throttle.js';
 
-/** What a snapshot consists of, in the order in which it is sent: the node's part, and the application's. */
+/** The files of a snapshot in transfer order: the node's state, then the application's. */
 export const SNAPSHOT_FILES = ['node', 'app'] as const;
 export type SnapshotFile = (typeof SNAPSHOT_FILES)[number];
 
-/** Asks for whatever snapshot the peer has, if it needs one to answer. */
+/** Accepts any snapshot if the requested entries are compacted. */
 export const ANY_SNAPSHOT = 'any';
 
-/** Asks for a snapshot, and for nothing behind it: of the named entry at least. */
+/** Requests only a snapshot, reaching at least the given entry, without the log after it. */
 export const NEWEST_SNAPSHOT = 'newest';
 
-/** A snapshot that stays readable until it is closed, whatever becomes of its files. */
+/** A snapshot that stays readable until closed, even if its files are deleted. */
 export interface OpenSnapshot {
   readonly name: string;
   readonly entry: Entry;
-  /** The next part from `offset` on; empty behind its end. */
+  /** Reads the chunk at `offset`; empty at the end of the file. */
   read(file: SnapshotFile, offset: number): Promise<Buffer>;
-  /** May be called more than once. */
+  /** Idempotent. */
   close(): Promise<void>;
 }
 
-/** Each timer takes a millisecond at least, and a state that clients wait for has many parts. */
+/**
+ * Avoids a timer when possible: each takes at least 1 ms, and clients may be waiting for a snapshot of many
+ * chunks.
+ */
 const restFor = async (ms: number): Promise<void> => (ms > 0 ? setTimeout(ms) : setImmediate());
 
-/** What a part counts as in entries of the log, for its pace. */
+/** Converts chunk sizes to entries for the throttle. */
 const BYTES_PER_ENTRY = 256;
 
 export interface SnapshotStreamOptions {
   readonly snapshot: OpenSnapshot;
   readonly sink: StreamSink;
-  /** How much of the application's file the reader has already: then it has the node's part, too. */
+  /** Resume offset in the application's file. If it is positive, the reader already has the node's file. */
   readonly offset: number;
   readonly pace?: CatchUpThrottle | undefined;
-  /** Lets others have their turn for a while; a simulator has its own. */
+  /** Yields between chunks. The simulator replaces it. */
   readonly rest?: (ms: number) => Promise<void>;
-  /** All of it was sent: the log follows from its entry on. */
+  /** The transfer is complete; the log continues at the snapshot's entry. */
   readonly onSent: () => void;
   readonly onFailed: (reason: string) => void;
 }
 
-/** Sends a snapshot, one part after the other, as fast as the reader takes it and the pace allows (spec.md, "Snapshots"). */
+/** Sends a snapshot in chunks, subject to backpressure and the throttle (spec.md, "Snapshots"). */
 export class SnapshotStream {
   readonly #options: SnapshotStreamOptions;
   #stopped = false;
@@ -57,10 +60,10 @@ export class SnapshotStream {
     });
   }
 
-  /** Nothing is sent after this. */
+  /** Stops the transfer; nothing more is sent. */
   stop(): void {
     this.#stopped = true;
-    // Who is gone never takes what it was to take, and `run` waits for that for ever.
+    // Close here, because `#run` may wait forever for a disconnected reader to drain.
     void this.#options.snapshot.close();
   }
 
@@ -75,7 +78,7 @@ export class SnapshotStream {
     if (!this.#stopped) onSent();
   }
 
-  /** An empty part says that this was all of a file. */
+  /** Sends one file. An empty chunk marks its end. */
   async #send(file: SnapshotFile, first: number): Promise<void> {
     const { snapshot, sink, pace, rest = restFor } = this.#options;
     const { name, entry } = snapshot;
@@ -90,18 +93,20 @@ export class SnapshotStream {
       offset += bytes.length;
       const read = { entries: bytes.length / BYTES_PER_ENTRY, bytes: bytes.length };
       const wait_ms = pace?.wait_ms(read, Infinity) ?? 0;
-      // In another turn, so that a reader far behind leaves turns to everybody else.
+      // Yield to the event loop, so that the transfer does not starve other work.
       await rest(wait_ms);
     }
   }
 
-  /** In a method, as the compiler takes a field for unchanged across an await. */
+  /** A method, because the compiler would narrow the field across an await. */
   #hasStopped(): boolean {
     return this.#stopped;
   }
 }
 
-/** Answers somebody who wants what isn't in the log any more, or a snapshot that isn't here. `first`: where the log begins. */
+/**
+ * Builds the error for compacted entries or an unavailable snapshot. `first` is the first entry of the log.
+ */
 export function refusalOf({ request, entry, snapshot }: ClientApp, first: Entry): ErrorMessage {
   const text =
     snapshot === NEWEST_SNAPSHOT
