@@ -16,7 +16,7 @@ const QUICK = ['--heartbeat-ms', '50', '--leader-timeout-ms', '300', '--segment-
 
 /** As nodes with a key say it to whom they don't know. */
 const WHO =
-  'not-allowed: this node wants a token: {"type":11,"token":"pxt1…"}; "paxosd key client" makes one';
+  'not-allowed: this node requires a token: {"type":11,"token":"pxt1…"}; "paxosd key client" creates one';
 
 describe('paxosd --as', function () {
   this.timeout(90_000);
@@ -90,7 +90,7 @@ describe('paxosd --as', function () {
     const reader = ['--as', await fileOf('read')];
     const refused = await say(run('done', String(base), ...reader));
     expect(refused.code).to.equal(1);
-    expect(refused.stderr).to.include('this needs role operate');
+    expect(refused.stderr).to.include('this request requires role operate');
     expect((await say(run('members', String(base)))).stderr).to.include(
       'specify a credentials file: --as FILE',
     );

@@ -17,7 +17,7 @@ const ANSWER = '{"ok":true,"value":"v"}';
 
 /** As nodes with a key say it to whom they don't know. */
 const WHO =
-  'not-allowed: this node wants a token: {"type":11,"token":"pxt1…"}; "paxosd key client" makes one';
+  'not-allowed: this node requires a token: {"type":11,"token":"pxt1…"}; "paxosd key client" creates one';
 
 /** Where Debian keeps the certificates that a machine trusts. */
 const BUNDLE = '/etc/ssl/certs/ca-certificates.crt';

@@ -148,7 +148,7 @@ describe('integration: snapshots on their way to a node that was away', function
       const peer = await all.connect(node);
       peer.send({ type: 13, request: { noset: true } });
       const refusal = await peer.next();
-      expect(refusal.error).to.match(/^compacted: entry 0 is in a snapshot only/);
+      expect(refusal.error).to.match(/^compacted: entry 0 is compacted/);
       expect(refusal.entry).to.equal((await node.status())!.snapshots!.log_from);
 
       await node.kill();

@@ -242,7 +242,7 @@ describe('net, an application that is told the time and hears later (spec.md, "A
     expect(program.open).to.have.length(MAX_SCHEDULED_ACTIONS);
     expect(program.told[0]).to.equal('0 too large');
     expect(program.troubles).to.deep.equal([
-      'what the application has answered to entry 0 wishes for 257 things, and may wish for 256: none of that counts',
+      "the application's response to entry 0 requests 257 alarms and calls; the limit is 256; the response is discarded",
     ]);
   });
 
@@ -272,7 +272,7 @@ describe('net, an application that is told the time and hears later (spec.md, "A
     program = new Program(new MemoryLog().add('x'), { later: false });
     await program.sent();
     program.answer({ later: [{ value: 'a', at_ms: 5 }] });
-    expect(program.troubles[0]).to.include('counts for nothing: only an application that says "later"');
+    expect(program.troubles[0]).to.include(': the application did not set "later"');
     expect(program.told).to.deep.equal(['0  0']);
     program.readers.stop();
     program = new Program(new MemoryLog().add('x'), { entry: entry(1) });

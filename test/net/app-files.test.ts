@@ -68,7 +68,7 @@ describe('net, the files of an application’s state (spec.md, "Snapshots")', ()
 
   it('takes nothing for done that was not asked for', () => {
     const files = new AppFiles();
-    expect(files.answered(done({ save: '/s' }))).to.include("wasn't told");
-    expect(files.answered(done({ load: '/s' }))).to.include("wasn't told");
+    expect(files.answered(done({ save: '/s' }))).to.include('not requested');
+    expect(files.answered(done({ load: '/s' }))).to.include('not requested');
   });
 });

@@ -146,7 +146,7 @@ describe('who reads the log on a port (spec.md, "Applications")', () => {
     log.time = time;
     const [named, app] = [new Connection(1), new Connection(2)];
     readers.handle(named, { ...clientApp(1), later: true });
-    expect(named.refusals[0]?.text).to.include("can't name the entry that it begins with");
+    expect(named.refusals[0]?.text).to.include('cannot resume from an entry');
     expect(troubles.map(({ kind }) => kind)).to.deep.equal(['refused']);
     readers.handle(app, { ...clientApp(), later: true, reads: true });
     readers.read(entry(3), [{ ticket: readTicket(1), request: NO_REQUEST, value: 'get x' }]);
@@ -241,7 +241,7 @@ describe('who reads the log on a port (spec.md, "Applications")', () => {
     expect(follower.refusals[0]!.request).to.equal(request);
     expect(stranger.refusals.map(({ code }) => code)).to.deep.equal(['not-allowed']);
     expect(app.refusals.map(({ text }) => text)).to.deep.equal([
-      'this connection streams the log already; open another one for another stream',
+      'this connection is already streaming the log; open another connection for a second stream',
     ]);
     expect(heard).to.deep.equal(['attached from 0']);
     expect(troubles).to.deep.equal([]);
@@ -303,7 +303,7 @@ describe('who reads the log on a port (spec.md, "Applications")', () => {
     expect(troubles).to.deep.equal([
       {
         kind: 'refused',
-        text: "the application sent what can't be taken (malformed): value must be a string, got 42",
+        text: "the application sent an invalid message (malformed): value must be a string, got 42",
       },
     ]);
     readers.refused(app.id, 'malformed', 'said while no answer was due');
@@ -360,7 +360,7 @@ describe('who reads the log on a port (spec.md, "Applications")', () => {
     expect(readers.size).to.equal(0);
     expect(heard).to.deep.equal(['attached from 0', 'detached at nothing']);
     expect(troubles).to.deep.equal([
-      { kind: 'read-failed', text: "the log can't be streamed to reader 1: EIO" },
+      { kind: 'read-failed', text: "cannot stream the log to reader 1: EIO" },
     ]);
   });
 

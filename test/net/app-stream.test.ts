@@ -18,14 +18,14 @@ describe('the stream of an application (spec.md, "Applications")', () => {
   it('sends every client entry once, in order, from the entry asked for', () => {
     const log = new MemoryLog().add('a', 'b', 'c');
     const stream = new AppStream(entry(1), log);
-    expect(() => stream.offer(log.stored(0))).to.throw('entry 0 offered in the place of 1');
+    expect(() => stream.offer(log.stored(0))).to.throw('entry 0 offered instead of 1');
     expect(stream.offer(log.stored(1))).to.deep.equal({
       type: MessageType.LogResponse,
       request: { id: 65537, no: 2, noset: false },
       entry: 1,
       value: 'b',
     });
-    expect(() => stream.offer(log.stored(1))).to.throw('in the place of 2');
+    expect(() => stream.offer(log.stored(1))).to.throw('instead of 2');
     expect(stream.offer(log.stored(2))?.value).to.equal('c');
     expect(stream.next).to.equal(3);
     expect(stream.unanswered).to.equal(2);
@@ -99,7 +99,7 @@ describe('the stream of an application (spec.md, "Applications")', () => {
     const early = stream.check(answer(1));
     expect(early).to.deep.equal({
       verdict: 'out-of-order',
-      text: 'entry 1 was answered before entry 0; answers must come in order',
+      text: 'entry 1 was answered before entry 0; responses must be in order',
     });
     expect(stream.check(answer(1))).to.deep.include({ verdict: 'twice' });
     expect(stream.check(answer(0))).to.deep.include({ verdict: 'answered' });
@@ -108,7 +108,7 @@ describe('the stream of an application (spec.md, "Applications")', () => {
     expect(stream.check(answer(2))).to.deep.include({ verdict: 'answered' });
     expect(stream.check(answer(3))).to.deep.equal({
       verdict: 'never-sent',
-      text: 'entry 3 was not sent; this stream began at entry 0 and goes on at 3',
+      text: 'entry 3 was not sent; this stream began at entry 0 and continues at 3',
     });
     stream.offer(log.stored(3));
     stream.forfeit();
@@ -130,7 +130,7 @@ describe('the stream of an application (spec.md, "Applications")', () => {
     expect(stream.check(answer(1, other))).to.deep.include({ verdict: 'answered' });
   });
 
-  it('holds no more than its window unanswered, and forgets what is long past', () => {
+  it('holds no more than its window unanswered, and forgets what is too old', () => {
     const log = new MemoryLog();
     const stream = new AppStream(entry(0), log);
     for (let at = 0; at < MAX_UNANSWERED_ENTRIES; at++) {
@@ -138,13 +138,13 @@ describe('the stream of an application (spec.md, "Applications")', () => {
       stream.offer(log.add('v').stored(at));
     }
     expect(stream.full).to.equal(true);
-    expect(() => stream.offer(log.add('v').stored(MAX_UNANSWERED_ENTRIES))).to.throw('256 answers awaited');
+    expect(() => stream.offer(log.add('v').stored(MAX_UNANSWERED_ENTRIES))).to.throw('256 responses outstanding');
     for (let at = MAX_UNANSWERED_ENTRIES; at < 3000; at++) {
       expect(stream.check(answer(at - MAX_UNANSWERED_ENTRIES)).verdict).to.equal('answered');
       stream.offer(log.add('v').stored(at));
     }
     expect(stream.check(answer(2700)).verdict).to.equal('twice');
-    expect(stream.check(answer(5))).to.deep.equal({ verdict: 'not-awaited', text: 'entry 5 is long past' });
+    expect(stream.check(answer(5))).to.deep.equal({ verdict: 'not-awaited', text: 'entry 5 is too old' });
   });
 
   it('never counts an answer twice, before its turn or unsent, whatever is answered', () => {

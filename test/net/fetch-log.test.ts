@@ -189,7 +189,7 @@ describe('net: fetching the log of a peer', () => {
     for (const second of [0, 2]) {
       const address = await impostor((self) => `${said(self, 0)}\n${said(self, second)}\n`);
       const { entries, ends } = fetch(address);
-      expect(await ends.next()).to.equal(`the peer sent entry ${second} where 1 was due`);
+      expect(await ends.next()).to.equal(`the peer sent entry ${second} instead of 1`);
       expect(entries.all.map((fetched) => fetched.entry)).to.deep.equal([0]);
     }
   });
@@ -197,9 +197,9 @@ describe('net: fetching the log of a peer', () => {
   it('ends when somebody else answers, or something else comes', async () => {
     const other = { address: LOOPBACK, port: '9' };
     const cases: [string | ((self: Address) => string), RegExp][] = [
-      [`${said(other, 0)}\n`, /^127\.0\.0\.1:9 answers where/],
-      ['nonsense\n', /^the peer sent what can't be read \(malformed/],
-      ['{"type":8,"request":{}}\n', /^the peer sent ClientResponse where LogResponse was due$/],
+      [`${said(other, 0)}\n`, /^the response came from 127\.0\.0\.1:9 instead of/],
+      ['nonsense\n', /^the peer sent an invalid message \(malformed/],
+      ['{"type":8,"request":{}}\n', /^the peer sent ClientResponse instead of LogResponse$/],
       [`{"type":12,"value":"${'x'.repeat(1_100_000)}`, /line-too-long/],
     ];
     for (const [answer, reason] of cases) {
@@ -222,12 +222,12 @@ describe('net: fetching the log of a peer', () => {
     await entries.take(3);
     stream.pause();
     const another = fetch(address, { idle_timeout_ms });
-    expect(await another.ends.next()).to.equal('nothing came for 80 ms');
+    expect(await another.ends.next()).to.equal('no data for 80 ms');
     const third = fetch(address, { idle_timeout_ms });
     await third.ends.next();
     expect(ends.all).to.be.empty;
     stream.resume();
-    expect(await ends.next()).to.equal('nothing came for 80 ms');
+    expect(await ends.next()).to.equal('no data for 80 ms');
   });
 
   it('holds a fast peer back while it is paused, and then gets everything', async () => {

@@ -197,7 +197,7 @@ describe('a port with a key', () => {
     guard.look();
     expect(await agent.lines.next())
       .to.have.property('error')
-      .that.matches(/doesn't count any more$/);
+      .that.matches(/is no longer valid$/);
     await agent.closed;
   });
 
@@ -209,16 +209,16 @@ describe('a port with a key', () => {
     expect(await peer.ask(log)).to.include({ value: 'heard' });
     expect(await peer.ask(QUERY))
       .to.have.property('error')
-      .that.matches(/wants a token/);
+      .that.matches(/requires a token/);
     const secure = await call.tls(listener.address, guard);
     expect(await secure.ask(log))
       .to.have.property('error')
-      .that.matches(/wants a token/);
+      .that.matches(/requires a token/);
     const other = await open({}, { reserved });
     const early = await call.plain(other.listener.address);
     expect(await early.ask(log))
       .to.have.property('error')
-      .that.matches(/wants a token/);
+      .that.matches(/requires a token/);
   });
 
   it('lets strangers say little before they show a token, and a long first message with one', async () => {
@@ -229,10 +229,10 @@ describe('a port with a key', () => {
     const stranger = await call.tls(listener.address, guard);
     expect(await stranger.ask(long))
       .to.have.property('error')
-      .that.matches(/wants a token/);
+      .that.matches(/requires a token/);
     expect(await stranger.ask(QUERY))
       .to.have.property('error')
-      .that.matches(/^not-allowed: no token came/);
+      .that.matches(/^not-allowed: no token in the first/);
     await stranger.closed;
   });
 
@@ -290,7 +290,7 @@ describe('a port with a key', () => {
     expect(await client.ask(QUERY)).to.include({ value: 'heard' });
     expect(await client.ask({ type: 11 }))
       .to.have.property('error')
-      .that.matches(/^not-allowed: without a token one may read; this needs role write/);
+      .that.matches(/^not-allowed: clients without a token may read; this request requires role write/);
     expect(await client.ask({ type: 11, token: tokenFor(guard, 'write') })).to.include({ value: 'heard' });
   });
 
@@ -300,7 +300,7 @@ describe('a port with a key', () => {
     expect(await client.ask({ ...QUERY, token: tokenFor(guard, 'write') })).to.include({ value: 'heard' });
     expect(await client.ask({ type: 11 }))
       .to.have.property('error')
-      .that.matches(/^not-allowed: this log belongs to a program that is kept/);
+      .that.matches(/^not-allowed: this cluster replicates a program/);
     const operator = await call.tls(listener.address, guard);
     expect(await operator.ask({ type: 11, token: tokenFor(guard, 'operate') })).to.include({
       value: 'heard',

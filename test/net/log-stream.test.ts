@@ -256,9 +256,9 @@ describe('streaming the log', () => {
     await gives([0, 2]);
     await gives([1]);
     expect(reasons.slice(1)).to.deep.equal([
-      'the journal gave no entry 0',
-      'the journal gave entry 2 in the place of 1',
-      'the journal gave entry 1 in the place of 0',
+      'the journal returned no entry 0',
+      'the journal returned entry 2 instead of 1',
+      'the journal returned entry 1 instead of 0',
     ]);
   });
 });

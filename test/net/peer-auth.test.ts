@@ -104,7 +104,7 @@ describe('trust between agents', () => {
         return member.trust.refusalOf(member.other);
       });
       expect(told).to.equal(
-        `member ${other} doesn't know the key ${keyring.keys[0].name} of this node (member ${self}): ` +
+        `member ${other} does not have the key ${keyring.keys[0].name} of this node (member ${self}): ` +
           'their key files differ, or they belong to different clusters',
       );
     }

@@ -239,7 +239,7 @@ class UdpAgentSocket implements AgentSocket {
     this.#offerTicket(peer, now_ms);
     if (peer.hearing.silent || !peer.largeOut.isOverdue(now_ms)) return false;
     const [there, here] = [peer.address, this.#self].map(formatAddress);
-    const text = `${there} opens no TCP connection to ${here}: no large value gets there until TCP is let through`;
+    const text = `${there} has not opened a TCP connection to ${here}: large values cannot be replicated to it; allow TCP between the nodes`;
     this.#log('warn', 'no-connection', text);
     return false;
   }
@@ -317,7 +317,7 @@ class UdpAgentSocket implements AgentSocket {
   #unsealed(why: SealRefusal, from: string): void {
     // Expected after a restart, which loses all seals. A new seal is negotiated immediately.
     if (why === 'unknown-seal') return this.#options.onDropped(`datagram-${why}`);
-    this.#dropped(`datagram-${why}`, `dropped a datagram of ${from}, as its seal is no good (${why})`);
+    this.#dropped(`datagram-${why}`, `dropped a datagram from ${from}: invalid seal (${why})`);
   }
 
   /** Handles a peer's messages, received as a datagram or in datagram format over TCP. */
@@ -343,7 +343,10 @@ class UdpAgentSocket implements AgentSocket {
     // No warning for a removed member that has not learnt of its removal, or a new one that is not yet known
     // here.
     if (this.#outsiders.take(bytes, source)) return this.#options.onDropped('datagram-stranger');
-    this.#dropped('datagram-stranger', `dropped a datagram of ${from}, which is no agent of this cluster`);
+    this.#dropped(
+      'datagram-stranger',
+      `dropped a datagram from ${from}: the sender is not a member of this cluster`,
+    );
   }
 
   #deliver(peer: Peer, message: Message): void {
@@ -357,7 +360,10 @@ class UdpAgentSocket implements AgentSocket {
     } else {
       const name = MESSAGE_NAMES[message.type] ?? 'a message';
       const from = formatAddress(peer.address);
-      this.#dropped('datagram-not-allowed', `dropped ${name} of ${from}: agents don't say it to each other`);
+      this.#dropped(
+        'datagram-not-allowed',
+        `dropped ${name} from ${from}: this type is not allowed between agents`,
+      );
     }
   }
 
@@ -466,7 +472,7 @@ class UdpAgentSocket implements AgentSocket {
 
   #queueFull({ address }: Peer): void {
     const where = formatAddress(address);
-    this.#dropped('send-queue-full', `the system takes no more for ${where}: dropping what is new`);
+    this.#dropped('send-queue-full', `the send queue for ${where} is full; dropping new messages`);
   }
 
   #sendFailed({ address, port }: Lane, error: Error): void {

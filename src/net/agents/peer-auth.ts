@@ -124,7 +124,9 @@ export class PeerAuth {
     if (lacks === undefined) return undefined;
     const others = [...this.#peers].filter(([other]) => other !== index);
     return unknownKey({
-      ...{ self: this.#options.self, peer: index, key_name: lacks },
+      self: this.#options.self,
+      peer: index,
+      key_name: lacks,
       knowing: others.filter(([, { seals }]) => seals.key_name !== undefined).map(([other]) => other),
       lacking: others.filter(([, peer]) => peer.lacks !== undefined).map(([other]) => other),
     });
@@ -277,11 +279,7 @@ export class PeerAuth {
       peer.lacks = this.#keyring.keys[0].name;
       this.#options.log('warn', 'no-seal', this.refusalOf(to) ?? '');
     } else if (this.#options.now_ms() - peer.knocked_ms < FORGOTTEN_MS)
-      this.#options.log(
-        'warn',
-        'no-seal',
-        `${name} sends datagrams, but no TCP connection gets there: ${why}`,
-      );
+      this.#options.log('warn', 'no-seal', `${name} sends datagrams but is unreachable over TCP: ${why}`);
   }
 
   #hold(socket: Socket): void {
@@ -311,11 +309,11 @@ export interface UnknownKey {
  */
 export function unknownKey({ self, peer, key_name, knowing, lacking }: UnknownKey): string {
   const [here, there] = [`this node (member ${nameOf(self)})`, `member ${nameOf(peer)}`];
-  const what = `${there} doesn't know the key ${key_name} of ${here}`;
+  const what = `${there} does not have the key ${key_name} of ${here}`;
   const list = (agents: readonly AgentIndex[]): string =>
     new Intl.ListFormat('en-GB').format(agents.map((agent) => `member ${nameOf(agent)}`));
   if (knowing.length > 0)
-    return `${what}, which ${list(knowing)} ${knowing.length === 1 ? 'knows' : 'know'}: copy the key file of ${here} to ${there}`;
+    return `${what}, which ${list(knowing)} ${knowing.length === 1 ? 'has' : 'have'}: copy the key file of ${here} to ${there}`;
   if (lacking.length > 0)
     return `${what}, and neither ${lacking.length === 1 ? 'does' : 'do'} ${list(lacking)}: copy their key file to ${here}`;
   return `${what}: their key files differ, or they belong to different clusters`;

@@ -37,7 +37,7 @@ export class PeerReader {
     const datagram = splitDatagram(bytes);
     if (datagram.ok) return this.#decode(datagram);
     const from = formatAddress(this.#peer);
-    this.#dropped('datagram-malformed', `dropped a datagram of ${from}: ${datagram.reason}`);
+    this.#dropped('datagram-malformed', `dropped a datagram from ${from}: ${datagram.reason}`);
     return undefined;
   }
 
@@ -48,11 +48,14 @@ export class PeerReader {
       const decoded = decodeMessage(text, bounds[i], bounds[i + 1]);
       if (!decoded.ok) {
         const from = formatAddress(this.#peer);
-        this.#dropped('datagram-malformed', `dropped a message of ${from}: ${decoded.code}: ${decoded.text}`);
+        this.#dropped(
+          'datagram-malformed',
+          `dropped a message from ${from}: ${decoded.code}: ${decoded.text}`,
+        );
       } else if (decoded.from === undefined || !sameAddress(decoded.from, this.#peer)) {
-        const claim = decoded.from === undefined ? 'nobody' : formatAddress(decoded.from);
+        const claim = decoded.from === undefined ? 'no address' : formatAddress(decoded.from);
         const from = formatAddress(this.#peer);
-        this.#dropped('datagram-forged', `dropped a datagram of ${from} that names ${claim} as its sender`);
+        this.#dropped('datagram-forged', `dropped a datagram from ${from} that names ${claim} as its sender`);
         return undefined;
       } else messages.push(decoded.message);
     }

@@ -116,7 +116,7 @@ export class PeerResolver {
 
   #found(named: Named, found: readonly string[], hint: string | undefined): void {
     if (found.length === 0)
-      return this.#notFound(named, 'it has no address that can be reached from where this node listens');
+      return this.#notFound(named, "none of its addresses is reachable from this node's listen address");
     named.is_unknown = false;
     // Rotate through multiple addresses.
     const next = found[(found.indexOf(named.at ?? '') + 1) % found.length];
@@ -130,7 +130,7 @@ export class PeerResolver {
     // The address was reassigned, so its previous user is no longer there.
     for (const other of before) other.at = undefined;
     named.at = at;
-    const text = `${formatAddress(named.address)} is at ${at ?? ''}`;
+    const text = `${formatAddress(named.address)} resolves to ${at ?? ''}`;
     this.#options.log('info', 'member-found', text);
     if ([...this.#named.values()].includes(named)) this.#options.onMoved();
   }
@@ -138,7 +138,7 @@ export class PeerResolver {
   #notFound(named: Named, why: string): void {
     if (named.is_unknown) return;
     named.is_unknown = true;
-    const text = `${named.address.address} is not known here (${why}); it is looked up again until it is`;
+    const text = `cannot resolve ${named.address.address} (${why}); retrying`;
     this.#options.log('warn', 'member-unknown', text);
   }
 }
@@ -177,6 +177,9 @@ export async function numericAddress(
   if (isNumeric(address)) return address;
   const found = await find(address.address);
   const [host] = found.filter((one) => !isLinkLocal(one)).sort((a, b) => likes(b) - likes(a));
-  if (host === undefined) throw new Error(`${found.join(', ') || 'nothing'} counts on one network only`);
+  if (host === undefined)
+    throw new Error(
+      `no usable address; link-local addresses are not supported (found: ${found.join(', ') || 'none'})`,
+    );
   return { ...address, address: host };
 }

@@ -40,8 +40,8 @@ export function checkSendBuffer(socket: Socket, members: number, log: Log): void
   log(
     'warn',
     'small-send-buffer',
-    `the system gives ${bytes} bytes for what waits to be sent, where a cluster of ${members} should have ` +
-      `${enough_bytes}, lest machines that are off hold up the others: sysctl -w net.core.wmem_max=${enough_bytes / 2}`,
+    `the UDP send buffer has ${bytes} bytes, but a cluster of ${members} needs ` +
+      `${enough_bytes} so that offline members cannot block the others; run: sysctl -w net.core.wmem_max=${enough_bytes / 2}`,
     { bytes, enough_bytes },
   );
 }

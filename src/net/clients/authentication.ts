@@ -62,7 +62,7 @@ export class Authentication {
       onConnection: (incoming) => this.#onConnection(incoming),
       onAgent: (incoming, agent) => this.#onAgent(incoming, agent),
       onPutOut: (why) => {
-        log('debug', `stranger-${why}`, 'a client has connected and not shown who it is');
+        log('debug', `stranger-${why}`, 'closed a connection that did not authenticate');
         onRefused(PUT_OUT[why]);
       },
     });

@@ -292,7 +292,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
   refuse(code: ErrorCode, text: string, request: Request = NO_REQUEST): void {
     if (this.#state !== 'open') return;
     this.#context.handlers.settle?.();
-    this.#context.log('debug', `client-${code}`, `refused input of ${this.remote}: ${text}`);
+    this.#context.log('debug', `client-${code}`, `rejected input from ${this.remote}: ${text}`);
     this.send({ type: MessageType.Error, error: errorText(code, text), request, entry: entry(0) });
     this.#context.handlers.onRefused(code, this, text);
   }
@@ -326,7 +326,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
       this.#context.log(
         'debug',
         'connection-error',
-        `the connection of ${this.remote} broke (${errorCode(error)})`,
+        `the connection from ${this.remote} failed (${errorCode(error)})`,
       );
     });
     this.#socket.once('close', () => this.#closed());
@@ -360,7 +360,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
   }
 
   endSlowText(timeout_ms: number): void {
-    this.refuse('idle', `a text of this length has to come within ${timeout_ms} ms; connect again`);
+    this.refuse('idle', `a large message must arrive within ${timeout_ms} ms; reconnect`);
     this.close();
   }
 
@@ -476,14 +476,14 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
       case MessageType.AcceptRequest:
       case MessageType.Accepted:
       case MessageType.Heartbeat:
-        this.#refuseType(message, 'agents say it to each other, over UDP');
+        this.#refuseType(message, 'it is only sent between agents, over UDP');
         return;
       case MessageType.ClientResponse:
       case MessageType.ClientRedirect:
       case MessageType.ClientConn:
       case MessageType.LogResponse:
       case MessageType.Error:
-        this.#refuseType(message, 'only a node says it');
+        this.#refuseType(message, 'it is only sent by nodes');
         return;
     }
   }
@@ -528,7 +528,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
 
   #cutSlowReader(): void {
     const buffered_bytes = this.buffered_bytes;
-    const text = `${this.remote} does not read its answers; closing it with ${buffered_bytes} bytes unsent`;
+    const text = `${this.remote} is not reading its responses; closing the connection with ${buffered_bytes} bytes unsent`;
     this.#context.log('warn', 'slow-reader', text, { remote: this.remote, buffered_bytes });
     this.#state = 'closing';
     this.#dropInput();
@@ -552,7 +552,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
       this.#watchIdle(left_ms);
       return;
     }
-    this.refuse('idle', `no complete line for ${limits.idle_ms} ms and nothing outstanding; connect again`);
+    this.refuse('idle', `no complete line for ${limits.idle_ms} ms and no pending request; reconnect`);
     this.close();
   }
 

@@ -267,7 +267,7 @@ class Listener implements ClientListener {
     this.#log(
       'warn',
       'accept-failed',
-      `could not accept a connection (${errorCode(error)}): too few file descriptors? Raise the limit (ulimit -n)`,
+      `could not accept a connection (${errorCode(error)}); the file descriptor limit (ulimit -n) may be too low`,
     );
   }
 
@@ -367,14 +367,14 @@ class Listener implements ClientListener {
     this.#turned_away.add(connection);
     connection.refuse(
       'too-many-connections',
-      `all ${max_connections} places are taken; close connections that aren't needed, or ask another node`,
+      `all ${max_connections} connection slots are in use; close unused connections or use another node`,
     );
     connection.close();
   }
 
   #logFull(remote: string): void {
     const { max_connections } = this.#limits;
-    const text = `turned ${remote} away: all ${max_connections} places for connections are taken`;
+    const text = `rejected a connection from ${remote}: all ${max_connections} connection slots are in use`;
     this.#log('warn', 'too-many-connections', text, { remote, max_connections });
   }
 

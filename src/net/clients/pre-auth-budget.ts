@@ -8,7 +8,7 @@ const TEXT_BYTES = 256;
 const SHARED_BYTES = 16 * 1024 * 1024;
 
 /** Error text for a connection that exceeded its budget. */
-export const TOKEN_TOO_LATE = `no token came in the first ${OWN_BYTES} bytes; connect again, and show it in a short first message`;
+export const TOKEN_TOO_LATE = `no token in the first ${OWN_BYTES} bytes; reconnect and send it in a short first message`;
 
 /** Bounds the input buffered for all unauthenticated connections. */
 export class PreAuthBudget {

@@ -36,15 +36,15 @@ function isForPeers(message: Message): boolean {
 }
 
 /** Error text for a remote plaintext connection. Clients detect it by the word "TLS". */
-export const OVER_TLS = 'from other machines this node is spoken to over TLS';
+export const OVER_TLS = 'this node requires TLS for connections from other machines';
 
-const HOW_TO_SHOW = '{"type":11,"token":"pxt1…"}; "paxosd key client" makes one';
+const HOW_TO_SHOW = '{"type":11,"token":"pxt1…"}; "paxosd key client" creates one';
 
 /** The permissions of each role, as worded in errors. */
 const MAY: Readonly<Record<Role, string>> = {
   read: 'read',
   write: 'read and write',
-  app: 'read and be the application',
+  app: 'read and act as the application',
   operate: 'do everything',
 };
 
@@ -103,7 +103,7 @@ export class Access {
       const refusal =
         this.#token === undefined
           ? this.show(shown)
-          : 'another token was shown on this connection; connect again to show this one';
+          : 'this connection already uses another token; reconnect to use this one';
       if (refusal !== undefined) return { text: refusal, is_final: false };
     }
     const end = this.whyOver();
@@ -140,7 +140,7 @@ export class Access {
   #whyNoAgent({ keys }: AuthConfig['keyring']): string | undefined {
     const name = this.#agent_key;
     if (name === undefined || keys.some((key) => key.name === name)) return undefined;
-    return `the key ${name}, by which this agent was known, doesn't count any more`;
+    return `the key ${name}, which authenticated this agent, is no longer valid`;
   }
 
   #whyNot(message: Message): string | undefined {
@@ -149,12 +149,12 @@ export class Access {
       return undefined;
     }
     if (isForAgents(message))
-      return this.agent === undefined ? 'only agents that have proved to be some may say this' : undefined;
+      return this.agent === undefined ? 'only authenticated agents may send this message' : undefined;
     const needed = roleFor(message);
     const why = needed === undefined ? undefined : this.whyNotAs(needed);
     if (why !== undefined || needed !== 'write' || !this.#guard.members_write || holds(this.role, 'operate'))
       return why;
-    return 'this log belongs to a program that is kept: only the nodes write to it; use another cluster for other values';
+    return 'this cluster replicates a program (--keep), so only its nodes may write to the log; use another cluster for other values';
   }
 
   /** Returns the reason if the client lacks the role. */
@@ -162,8 +162,8 @@ export class Access {
     const { role } = this;
     if (holds(role, needed)) return undefined;
     if (this.#token !== undefined)
-      return `"${this.#token.name}" may ${MAY[this.#token.role]}; this needs role ${needed}`;
-    if (role === undefined) return `this node wants a token: ${HOW_TO_SHOW}`;
-    return `without a token one may ${MAY[role]}; this needs role ${needed}: ${HOW_TO_SHOW}`;
+      return `"${this.#token.name}" may ${MAY[this.#token.role]}; this request requires role ${needed}`;
+    if (role === undefined) return `this node requires a token: ${HOW_TO_SHOW}`;
+    return `clients without a token may ${MAY[role]}; this request requires role ${needed}: ${HOW_TO_SHOW}`;
   }
 }

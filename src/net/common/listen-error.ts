@@ -17,31 +17,31 @@ function advice(code: string, address: Address): string {
   switch (code) {
     case 'EADDRINUSE':
       return (
-        `another process uses port ${address.port} there (EADDRINUSE). If it is an earlier run of this node, ` +
-        'end it first; otherwise free the port, or set the cluster up on another one'
+        `another process uses port ${address.port} (EADDRINUSE). If it is an earlier run of this node, ` +
+        'stop it first; otherwise free the port, or configure the cluster with another one'
       );
     case 'EADDRNOTAVAIL':
       return (
         `this machine has no network interface with the address ${address.address} (EADDRNOTAVAIL). ` +
-        `Run the node on the machine that has it, or say where it is to listen: --listen 0.0.0.0:${address.port} takes all ` +
-        'addresses of this machine. If others are to find it elsewhere from now on, tell the cluster: "paxosd move"'
+        `Run the node on the machine that has it, or change the listen address: --listen 0.0.0.0:${address.port} uses all ` +
+        'addresses of this machine. If the address of the member has changed, also run "paxosd move"'
       );
     case 'EINVAL':
       return (
-        `the system can't use ${address.address} (EINVAL). An address that begins with fe80 counts on one network only: ` +
-        'name another one of this machine'
+        `${address.address} is not a valid listen address (EINVAL). Link-local addresses (fe80) are not supported: ` +
+        'use another address of this machine'
       );
     case 'EACCES':
     case 'EPERM':
       return (
-        `the system does not permit it (${code}). Ports below 1024 need privileges: ` +
+        `permission denied (${code}). Ports below 1024 need privileges: ` +
         'use a port of 1024 or above, or give the process the right to bind low ports'
       );
     case 'EMFILE':
     case 'ENFILE':
-      return `no file descriptor is left (${code}). Raise the limit (ulimit -n), or end what holds them`;
+      return `no file descriptor is left (${code}). Raise the limit (ulimit -n), or stop the processes that hold them`;
     default:
-      return `the system refused (${code})`;
+      return `bind failed (${code})`;
   }
 }
 

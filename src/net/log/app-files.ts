@@ -51,7 +51,8 @@ export class AppFiles {
    * that point; rejects if the snapshot is not written.
    */
   save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
-    if (this.#save !== undefined) return Promise.reject(new Error('it is writing its state already'));
+    if (this.#save !== undefined)
+      return Promise.reject(new Error('the application is already saving a snapshot'));
     return new Promise((resolve, reject) => {
       this.#save = { entry, file, sent: false, open: [], resolve, reject };
     });
@@ -74,7 +75,7 @@ export class AppFiles {
       return message(save.entry, { save: save.file });
     }
     this.#save = undefined;
-    save.reject(new Error(`it had been sent entry ${next - 1} already`));
+    save.reject(new Error(`the application has already received entry ${next - 1}`));
     return undefined;
   }
 
@@ -87,16 +88,17 @@ export class AppFiles {
     const save = this.#save;
     if (saved !== undefined) {
       if (save?.sent !== true || save.file !== saved)
-        return `the application wasn't told to save its state in ${saved}`;
+        return `the application acknowledged a save that was not requested: ${saved}`;
       this.#save = undefined;
       this.onBusy(false);
       if (reason === '') save.resolve(save.open);
-      else save.reject(new Error(`the application says: ${reason}`));
+      else save.reject(new Error(`the application reported: ${reason}`));
       return undefined;
     }
     const loading = this.#loading;
-    if (loading?.file !== loaded) return `the application wasn't told to load its state from ${loaded ?? ''}`;
-    if (reason !== '') return `the application can't load its state from ${loading?.file ?? ''}: ${reason}`;
+    if (loading?.file !== loaded)
+      return `the application acknowledged a load that was not requested: ${loaded ?? ''}`;
+    if (reason !== '') return `the application cannot load its state from ${loading?.file ?? ''}: ${reason}`;
     this.#loading = undefined;
     this.onBusy(false);
     return undefined;
@@ -104,7 +106,7 @@ export class AppFiles {
 
   /** Handles a disconnect. Returns the snapshot that was being loaded, if any. */
   end(): LoadFile | undefined {
-    this.#save?.reject(new Error('the application has ended'));
+    this.#save?.reject(new Error('the application disconnected'));
     this.#save = undefined;
     return this.#loading;
   }

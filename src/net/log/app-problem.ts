@@ -26,5 +26,5 @@ export interface AppProblem {
 
 /** Describes rejected input from the application. */
 export function refusal(code: ClientRefusal, why: string): AppProblem {
-  return { kind: 'refused', text: `the application sent what can't be taken (${code}): ${why}` };
+  return { kind: 'refused', text: `the application sent an invalid message (${code}): ${why}` };
 }

@@ -105,7 +105,7 @@ export class LogReaders {
    * rejects if the snapshot is not written.
    */
   save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
-    if (this.#app === undefined) return Promise.reject(new Error('no application is there'));
+    if (this.#app === undefined) return Promise.reject(new Error('no application is connected'));
     const saved = this.#app.files.save(entry, file);
     this.#wakeReader(this.#app.id);
     return saved;
@@ -164,7 +164,8 @@ export class LogReaders {
 
   #open(connection: ReaderConnection, message: ClientApp): void {
     if (this.#readers.has(connection.id) || this.#choosing === connection.id) {
-      const text = 'this connection streams the log already; open another one for another stream';
+      const text =
+        'this connection is already streaming the log; open another connection for a second stream';
       connection.refuse('not-allowed', text, message.request);
       return;
     }
@@ -205,7 +206,7 @@ export class LogReaders {
       if (this.#choosing === connection.id) this.#begin(connection, message, true, state);
     } catch (error) {
       if (this.#choosing !== connection.id) return;
-      const text = `could not be given what it begins with: ${error instanceof Error ? error.message : String(error)}`;
+      const text = `could not be given its initial snapshot: ${error instanceof Error ? error.message : String(error)}`;
       this.#options.callbacks.onTrouble({ kind: 'state-file', text: `the application ${text}`, cause: text });
       connection.close();
     } finally {
@@ -230,9 +231,9 @@ export class LogReaders {
 
   #reportStateless(first: Entry): void {
     const text =
-      `the application wants the log from entry ${first} on, which begins with ${this.#options.source.first()}: ` +
-      'only one that can load its state can begin here';
-    const cause = `has no state to begin with, and the log begins with entry ${this.#options.source.first()}`;
+      `the application requested the log from entry ${first}, but the log starts at entry ${this.#options.source.first()}: ` +
+      'it must support loading a snapshot';
+    const cause = `has no snapshot to load, and the log starts at entry ${this.#options.source.first()}`;
     this.#options.callbacks.onTrouble({ kind: 'state-file', text, cause });
   }
 
@@ -277,8 +278,7 @@ export class LogReaders {
   /** Rejects resuming from an entry, because the alarms and calls of the previous run are unknown here. */
   #refuseState(connection: ReaderConnection, message: ClientApp): void {
     const text =
-      'an application that says "later" can\'t name the entry that it begins with: have it save and load its state, or begin with ' +
-      'entry 0';
+      'an application that sets "later" cannot resume from an entry: implement save and load, or start at entry 0';
     connection.refuse('not-allowed', text, message.request);
     this.#options.callbacks.onTrouble({ kind: 'refused', text, cause: `was refused: ${text}` });
   }
@@ -332,7 +332,7 @@ export class LogReaders {
   }
 
   #onReadFailed(connection: ReaderConnection, reason: string): void {
-    const text = `the log can't be streamed to ${connection.remote}: ${reason}`;
+    const text = `cannot stream the log to ${connection.remote}: ${reason}`;
     this.#options.callbacks.onTrouble({ kind: 'read-failed', text });
     connection.close();
     this.closed(connection.id);
@@ -341,7 +341,7 @@ export class LogReaders {
   #answer(connection: ReaderConnection, message: AppResponse): void {
     const app = this.#app;
     if (app?.id !== connection.id) {
-      const text = 'only the registered application answers; this connection is not it';
+      const text = 'only the registered application may send responses; this connection is not registered';
       connection.refuse('not-allowed', text, message.request);
       return;
     }

@@ -94,7 +94,7 @@ export class AppReads {
 /** Describes a response that matches no read. */
 export function whyNoRead({ entry, request }: AppResponse): string {
   return (
-    `the application's answer is ignored: no read with entry ${entry} and request id ${request.id}, ` +
-    `no ${request.no} waits for one; all three are repeated as they were sent, and answers come in order`
+    `the application's response is ignored: no read with entry ${entry} and request id ${request.id}, ` +
+    `no ${request.no} is pending; a response must repeat all three fields, and responses must be in order`
   );
 }

@@ -203,8 +203,8 @@ export class AppStream {
    */
   offer(stored: StoredEntry): LogResponse | undefined {
     const { entry, decree } = stored;
-    if (entry !== this.#next) throw new Error(`entry ${entry} offered in the place of ${this.#next}`);
-    if (this.full) throw new Error(`entry ${entry} offered with ${this.unanswered} answers awaited`);
+    if (entry !== this.#next) throw new Error(`entry ${entry} offered instead of ${this.#next}`);
+    if (this.full) throw new Error(`entry ${entry} offered with ${this.unanswered} responses outstanding`);
     this.#next = toEntry(entry + 1);
     const { own, void_from } = this.#read(stored);
     if (own !== undefined) return this.#offerOwn(entry, own);
@@ -262,7 +262,7 @@ export class AppStream {
     this.#remember(entry, 'ignored');
     return {
       verdict: 'out-of-order',
-      text: `entry ${entry} was answered before entry ${this.firstUnanswered ?? 0}; answers must come in order`,
+      text: `entry ${entry} was answered before entry ${this.firstUnanswered ?? 0}; responses must be in order`,
     };
   }
 
@@ -270,7 +270,7 @@ export class AppStream {
     const { entry } = response;
     const text = validateActions(response);
     if (text !== undefined)
-      return { verdict: 'refused', text: `what the application has answered to entry ${entry} ${text}` };
+      return { verdict: 'refused', text: `the application's response to entry ${entry} ${text}` };
     const { later = [], call = [] } = response;
     this.wishes.answered(entry, { later, call: this.#time?.mayCall(entry) === true ? call : [] });
     return { verdict: 'answered' };
@@ -297,17 +297,17 @@ export class AppStream {
       case 'silent':
         return {
           verdict: 'not-awaited',
-          text: `entry ${entry} was sent with noset, which asks for no answer`,
+          text: `entry ${entry} was sent with noset, which requests no response`,
         };
       case 'gap':
         return { verdict: 'never-sent', text: `entry ${entry} holds nothing to execute and was not sent` };
       case undefined:
         if (entry >= this.#first && entry < this.#next) {
-          return { verdict: 'not-awaited', text: `entry ${entry} is long past` };
+          return { verdict: 'not-awaited', text: `entry ${entry} is too old` };
         }
         return {
           verdict: 'never-sent',
-          text: `entry ${entry} was not sent; this stream began at entry ${this.#first} and goes on at ${this.#next}`,
+          text: `entry ${entry} was not sent; this stream began at entry ${this.#first} and continues at ${this.#next}`,
         };
     }
   }

@@ -187,7 +187,7 @@ class Fetch implements LogFetch {
         ...tokenOf(credentials),
       };
       this.#socket.write(`${encodeMessage(hello, signatureOf(here))}\n`);
-      this.#wait(this.#options.idle_timeout_ms ?? IDLE_TIMEOUT_MS, 'nothing came');
+      this.#wait(this.#options.idle_timeout_ms ?? IDLE_TIMEOUT_MS, 'no data');
     });
     this.#socket.once('end', () => {
       this.#input_over = true;
@@ -246,13 +246,13 @@ class Fetch implements LogFetch {
 
   #receive(decoded: Decoded): void {
     if (!decoded.ok) {
-      this.#end(`the peer sent what can't be read (${decoded.code}: ${decoded.text})`);
+      this.#end(`the peer sent an invalid message (${decoded.code}: ${decoded.text})`);
       return;
     }
     const { peer, name = peer } = this.#options;
     const { from = peer } = decoded;
     if (!sameAddress(from, peer) && !sameAddress(from, name))
-      this.#end(`${formatAddress(from)} answers where ${formatAddress(peer)} should`);
+      this.#end(`the response came from ${formatAddress(from)} instead of ${formatAddress(peer)}`);
     else this.#handle(decoded.message);
   }
 
@@ -263,14 +263,14 @@ class Fetch implements LogFetch {
       this.#take(message.entry, decreeOf(message.request, message.value));
     else if (message.type === MessageType.Error) this.#end(`the peer refused (${message.error})`);
     else if (message.type !== MessageType.Empty)
-      this.#end(`the peer sent ${MESSAGE_NAMES[message.type] ?? 'a message'} where LogResponse was due`);
+      this.#end(`the peer sent ${MESSAGE_NAMES[message.type] ?? 'a message'} instead of LogResponse`);
   }
 
   #takePart({ entry: at, value, file, offset = 0 }: LogResponse, snapshot: string): void {
     const { snapshots } = this.#options;
     const known = SNAPSHOT_FILES.find((name) => name === file);
     if (snapshots === undefined || known === undefined || at < this.#options.first)
-      return this.#end(`the peer sent a part of a snapshot that is of no use (${snapshot})`);
+      return this.#end(`the peer sent an unexpected snapshot chunk (${snapshot})`);
     const bytes = Buffer.from(textOf(value), 'base64');
     if (known === 'app' && bytes.length === 0) this.#next = at;
     snapshots.onPart({ snapshot, entry: at, file: known, offset, bytes });
@@ -278,7 +278,7 @@ class Fetch implements LogFetch {
 
   #take(at: Entry, decree: Decree): void {
     if (at !== this.#next) {
-      this.#end(`the peer sent entry ${at} where ${this.#next} was due`);
+      this.#end(`the peer sent entry ${at} instead of ${this.#next}`);
       return;
     }
     this.#next = entry(at + 1);

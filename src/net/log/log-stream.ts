@@ -213,7 +213,7 @@ export class LogStream {
     if (this.#stopped) return;
     for (const [i, stored] of batch.entries()) {
       if (stored.entry === this.#next + i) continue;
-      this.#fail(`the journal gave entry ${stored.entry} in the place of ${this.#next + i}`);
+      this.#fail(`the journal returned entry ${stored.entry} instead of ${this.#next + i}`);
       return;
     }
     this.#batch = batch;
@@ -224,7 +224,7 @@ export class LogStream {
 
   #onRead(read: ReadBatch): void {
     if (read.entries === 0) {
-      this.#fail(`the journal gave no entry ${this.#next}`);
+      this.#fail(`the journal returned no entry ${this.#next}`);
       return;
     }
     // Yield to the event loop between batches, so that a lagging reader does not starve other work.

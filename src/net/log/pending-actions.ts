@@ -139,7 +139,9 @@ export class PendingActions {
     if (outcome === undefined && !isDue) return undefined;
     this.#close(of);
     return {
-      ...{ value: wish.value, called: wish.name, outcome: outcome ?? 'unknown' },
+      value: wish.value,
+      called: wish.name,
+      outcome: outcome ?? 'unknown',
       ...(answer !== undefined && { answer }),
     };
   }
@@ -225,10 +227,10 @@ export function countActions({ later = [], call = [] }: RequestedActions): numbe
 export function validateActions(wishing: RequestedActions): string | undefined {
   const count = countActions(wishing);
   if (count > MAX_SCHEDULED_ACTIONS)
-    return `wishes for ${count} things, and may wish for ${MAX_SCHEDULED_ACTIONS}`;
+    return `requests ${count} alarms and calls; the limit is ${MAX_SCHEDULED_ACTIONS}`;
   const { later = [], call = [] } = wishing;
   const isTooLarge = [...later, ...call].some(({ value }) => !fitsLog(value));
-  return isTooLarge ? 'wishes for something whose value is too large' : undefined;
+  return isTooLarge ? 'requests an alarm or call whose value is too large' : undefined;
 }
 
 /** Returns an order-independent digest of the requested actions, or 0 if there are none. */

@@ -68,8 +68,7 @@ export interface RegisteredAppOptions {
 }
 
 /** Hint for a common mistake: a JSON encoder that capitalizes field names. */
-const WITHOUT_TYPE =
-  'an object without "type", which says nothing (names are in small letters: type, entry, value)';
+const WITHOUT_TYPE = 'an object without "type" is ignored (field names are lowercase: type, entry, value)';
 
 /** The registered application: tracks the messages sent to it and validates its responses. */
 export class RegisteredApp {
@@ -179,7 +178,7 @@ export class RegisteredApp {
     if (text === undefined) return true;
     // An application cannot continue after a failed load.
     const isLost = this.files.busy === 'loading';
-    const cause = isLost ? { cause: `can't load its state: ${textOf(message.value)}` } : {};
+    const cause = isLost ? { cause: `cannot load its state: ${textOf(message.value)}` } : {};
     this.#options.callbacks.onTrouble({ kind: 'state-file', text, ...cause });
     return !isLost;
   }
@@ -194,10 +193,10 @@ export class RegisteredApp {
     else if (result.verdict === 'refused') {
       // The entry was executed but has no response, identically on every node.
       callbacks.onAnswerTooLarge(entry);
-      callbacks.onTrouble({ kind: 'refused', text: `${result.text}: none of that counts`, entry });
+      callbacks.onTrouble({ kind: 'refused', text: `${result.text}; the response is discarded`, entry });
     } else {
-      const hint = this.#reads.unanswered > 0 ? '; the answer to a read says "read":true' : '';
-      const text = `the application's answer is ignored: ${result.text}${hint}`;
+      const hint = this.#reads.unanswered > 0 ? '; the response to a read must include "read":true' : '';
+      const text = `the application's response is ignored: ${result.text}${hint}`;
       return callbacks.onTrouble({ kind: result.verdict, text, entry });
     }
     this.#onProgress();
@@ -217,12 +216,12 @@ export class RegisteredApp {
     // Before the time was logged, responses could not request actions, so only their values are compared.
     if (this.#time?.mayCall(message.entry) === false) return 0;
     if (this.wishes.is_heard) return digestOfActions(message);
-    this.#reportVain(message, 'only an application that says "later" in its ClientApp hears something later');
+    this.#reportVain(message, 'the application did not set "later" in its ClientApp');
     return 0;
   }
 
   #reportVain({ entry }: AppResponse, why: string): void {
-    const text = `what the application wishes in an answer for entry ${entry} counts for nothing: ${why}`;
+    const text = `ignoring the alarms and calls in the response to entry ${entry}: ${why}`;
     this.#options.callbacks.onTrouble({ kind: 'refused', text, entry });
   }
 
@@ -232,7 +231,7 @@ export class RegisteredApp {
       const trouble = { kind: 'never-sent', text: whyNoRead(message), entry: message.entry } as const;
       return this.#options.callbacks.onTrouble(trouble);
     }
-    if (countActions(message) > 0) this.#reportVain(message, 'a read changes nothing');
+    if (countActions(message) > 0) this.#reportVain(message, 'a read cannot have side effects');
     this.#passOn(read, fitsLog(message.value) ? message.value : undefined);
     this.#onProgress();
   }
@@ -242,7 +241,7 @@ export class RegisteredApp {
   }
 
   #answerTooLarge(entry: Entry): void {
-    const text = `the application's answer for entry ${entry} is too large to be passed on; its client is told`;
+    const text = `the application's response to entry ${entry} is too large; its client receives an error`;
     this.#options.callbacks.onAnswerTooLarge(entry);
     this.#options.callbacks.onTrouble({ kind: 'answer-too-large', text, entry });
   }
@@ -278,7 +277,7 @@ export class RegisteredApp {
   #reportHanging(entry: Entry): void {
     this.#hanging = entry;
     const { hang_ms = APP_HANG_MS } = this.#options;
-    const instead = this.#fault === undefined ? '' : `; what it sent instead can't be taken: ${this.#fault}`;
+    const instead = this.#fault === undefined ? '' : `; it sent an invalid message instead: ${this.#fault}`;
     const text = `the application has not answered entry ${entry} for ${hang_ms} ms or more${instead}`;
     this.#options.callbacks.onTrouble({ kind: 'hanging', text, entry });
   }

@@ -111,6 +111,6 @@ export function refusalOf({ request, entry, snapshot }: ClientApp, first: Entry)
   const text =
     snapshot === NEWEST_SNAPSHOT
       ? `this node has no snapshot of entry ${entry} or later`
-      : `entry ${entry} is in a snapshot only; the log of this node begins with entry ${first}`;
+      : `entry ${entry} is compacted; the log of this node starts at entry ${first}`;
   return { type: MessageType.Error, error: errorText('compacted', text), request, entry: first };
 }

@@ -26,7 +26,7 @@ describe('server, where a node listens that goes by a name', () => {
     expect(refusal)
       .to.be.instanceOf(Error)
       .with.property('message')
-      .that.includes('fe80::1 counts on one network only')
+      .that.includes('link-local addresses are not supported (found: fe80::1)')
       .and.includes('--listen 0.0.0.0:7');
   });
 });

@@ -93,7 +93,7 @@ describe('server: status over HTTP, with a key', () => {
     const callBack = fromAfar();
     try {
       expect(await get('/healthz', 'plain')).to.have.property('code', 200);
-      const error = 'from other machines this node is spoken to over TLS';
+      const error = 'this node requires TLS for connections from other machines';
       expect(await get('/status', 'plain', tokenFor(guard, 'read'))).to.eql({ code: 403, body: { error } });
       expect(await get('/status', 'tls', tokenFor(guard, 'read'))).to.have.property('code', 200);
     } finally {

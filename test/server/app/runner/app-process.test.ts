@@ -289,7 +289,7 @@ describe('the life of an application (spec.md, "Applications")', () => {
     ['latin-1', 'invalid UTF-8'],
     [
       'capital',
-      'an object without "type", which says nothing (names are in small letters: type, entry, value)',
+      'an object without "type" is ignored (field names are lowercase: type, entry, value)',
     ],
   ] as const) {
     it(`says what is wrong with an answer (${value}), and takes the next one`, async () => {
@@ -297,11 +297,11 @@ describe('the life of an application (spec.md, "Applications")', () => {
       await harness.until(() => harness.kinds().includes('hanging 1'));
       if (value !== 'capital')
         expect(harness.lines).to.include(
-          `app-refused: the application sent what can't be taken (malformed): ${why}`,
+          `app-refused: the application sent an invalid message (malformed): ${why}`,
         );
       const hanging = harness.troubles.find(({ kind, entry }) => kind === 'hanging' && entry === 1);
       expect(hanging?.text)
-        .to.match(/ ms or more; what it sent instead can't be taken: /)
+        .to.match(/ ms or more; it sent an invalid message instead: /)
         .and.include(why);
       harness.add('c');
       await harness.hears('2 = right');
