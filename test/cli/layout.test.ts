@@ -183,7 +183,7 @@ describe('words of the cluster command', () => {
   });
 
   it('say how a node ended', () => {
-    const end = { code: null, signal: null, had_started: true, lived_ms: 1, pid: 1 };
+    const end = { code: null, signal: null, had_started: true, uptime_ms: 1, pid: 1 };
     expect(describeExit({ ...end, signal: 'SIGKILL' })).to.equal('was killed by SIGKILL');
     expect(describeExit({ ...end, code: 0 })).to.equal('stopped');
     expect(describeExit({ ...end, code: 1 })).to.include('failed (exit code 1)');

@@ -65,7 +65,10 @@ describe('integration: another version of an application', function () {
     // The new version goes on from what the old one has saved, and doesn't answer these requests again.
     await readiness(first, undefined);
     await restart(first, withLimit(1000, 'cannot-load'));
-    await readiness(first, /the application cannot load its state|is reloading its snapshot|has been started/);
+    await readiness(
+      first,
+      /the application cannot load its state|is reloading its snapshot|has been started/,
+    );
     await restart(first, withLimit(1000, 'saves'));
     await readiness(first, undefined);
     expect(await deposits(all, 'bob 2000')).to.deep.equal(['bob has 2000']);

@@ -303,7 +303,7 @@ describe('who reads the log on a port (spec.md, "Applications")', () => {
     expect(troubles).to.deep.equal([
       {
         kind: 'refused',
-        text: "the application sent an invalid message (malformed): value must be a string, got 42",
+        text: 'the application sent an invalid message (malformed): value must be a string, got 42',
       },
     ]);
     readers.refused(app.id, 'malformed', 'said while no answer was due');
@@ -359,9 +359,7 @@ describe('who reads the log on a port (spec.md, "Applications")', () => {
     expect(app.closed).to.equal(true);
     expect(readers.size).to.equal(0);
     expect(heard).to.deep.equal(['attached from 0', 'detached at nothing']);
-    expect(troubles).to.deep.equal([
-      { kind: 'read-failed', text: "cannot stream the log to reader 1: EIO" },
-    ]);
+    expect(troubles).to.deep.equal([{ kind: 'read-failed', text: 'cannot stream the log to reader 1: EIO' }]);
   });
 
   it('holds a bounded buffer for one that never reads, and serves the others (spec.md, "Limits")', async () => {

@@ -138,7 +138,9 @@ describe('the stream of an application (spec.md, "Applications")', () => {
       stream.offer(log.add('v').stored(at));
     }
     expect(stream.full).to.equal(true);
-    expect(() => stream.offer(log.add('v').stored(MAX_UNANSWERED_ENTRIES))).to.throw('256 responses outstanding');
+    expect(() => stream.offer(log.add('v').stored(MAX_UNANSWERED_ENTRIES))).to.throw(
+      '256 responses outstanding',
+    );
     for (let at = MAX_UNANSWERED_ENTRIES; at < 3000; at++) {
       expect(stream.check(answer(at - MAX_UNANSWERED_ENTRIES)).verdict).to.equal('answered');
       stream.offer(log.add('v').stored(at));

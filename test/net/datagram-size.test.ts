@@ -38,7 +38,7 @@ describe('net: how large datagrams are', () => {
     }
 
     vote(entry: number): void {
-      this.#size.hears(accepted(entry, 1, x), this.#clock.time_ms);
+      this.#size.onReceived(accepted(entry, 1, x), this.#clock.time_ms);
     }
 
     sayAgain(entry: number): void {
@@ -122,7 +122,7 @@ describe('net: how large datagrams are', () => {
       size.sent(bytes, now_ms);
       // The oldest of each group; the last one, which is the one that is watched, is not among them.
       size.alone(acceptRequest(entry - 150, 1, x), now_ms);
-      size.hears(accepted(entry - 300, 1, x), now_ms);
+      size.onReceived(accepted(entry - 300, 1, x), now_ms);
     }
   });
 
@@ -183,7 +183,7 @@ describe('net: how large datagrams are', () => {
     expect(size.isSuspect(vote, 0), 'an answer is as large as what it answers').to.equal(false);
     size.packed(acceptRequest(7, 1, x));
     size.sent(COALESCED_BYTES, 0);
-    size.hears(accepted(7, 1, x), 5);
+    size.onReceived(accepted(7, 1, x), 5);
     expect(size.isSuspect(proposal, 10_004)).to.equal(false);
     expect(size.isSuspect(proposal, 10_005)).to.equal(true);
   });

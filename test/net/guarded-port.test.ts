@@ -377,7 +377,9 @@ const MISTAKES: Readonly<Record<string, Mistake>> = {
   },
   strangers_take_places: {
     guard: guards.silentStrangers,
-    changes: [['    this.#strangers.add(connection);\n', '    know();\n    seat(connection, false);\n']],
+    changes: [
+      ['    this.#unauthenticated.add(connection);\n', '    know();\n    seat(connection, false);\n'],
+    ],
   },
   revoked_stays: {
     guard: guards.revokedMeanwhile,

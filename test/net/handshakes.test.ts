@@ -43,22 +43,22 @@ describe('what strangers may say', () => {
   it('is a little by itself, and a long text while there is room for all', () => {
     const room = new PreAuthBudget();
     const shares = Array.from({ length: 17 }, () => new PreAuthShare(room));
-    expect(shares.map((share) => share.holds(MIB))).to.eql([...Array<true>(16).fill(true), false]);
+    expect(shares.map((share) => share.chargePartial(MIB))).to.eql([...Array<true>(16).fill(true), false]);
     const [first, last] = [shares[0]!, shares[16]!];
-    expect(last.holds(4_096)).to.equal(true);
-    expect(first.holds(MIB + 1)).to.equal(false);
+    expect(last.chargePartial(4_096)).to.equal(true);
+    expect(first.chargePartial(MIB + 1)).to.equal(false);
     first.end();
     first.end();
-    expect(last.holds(MIB)).to.equal(true);
-    expect(first.holds(MIB)).to.equal(false);
+    expect(last.chargePartial(MIB)).to.equal(true);
+    expect(first.chargePartial(MIB)).to.equal(false);
   });
 
   it('ends behind one long text, or some short ones', () => {
     const room = new PreAuthBudget();
     const long = new PreAuthShare(room);
-    expect([long.hears(MIB), long.hears(1)]).to.eql([true, false]);
+    expect([long.chargeMessage(MIB), long.chargeMessage(1)]).to.eql([true, false]);
     const short = new PreAuthShare(room);
-    const heard = Array.from({ length: 20 }, () => short.hears(10));
+    const heard = Array.from({ length: 20 }, () => short.chargeMessage(10));
     expect(heard.indexOf(false)).to.equal(16);
   });
 });

@@ -2,7 +2,11 @@ import { expect } from 'chai';
 
 import { entry } from '../../src/core/types/ids.js';
 import type { SystemEntry } from '../../src/core/types/system-entry.js';
-import { PendingActions, type Heard, type RequestedActions } from '../../src/net/log/pending-actions.js';
+import {
+  PendingActions,
+  type ActionEvent,
+  type RequestedActions,
+} from '../../src/net/log/pending-actions.js';
 
 /** An entry of the log: a request whose answer wishes something, or what a leader has logged. */
 type Step = { readonly wishing: RequestedActions } | { readonly own: SystemEntry };
@@ -39,7 +43,7 @@ interface Place {
   readonly heard: readonly (string | undefined)[];
 }
 
-function textOf(heard: Heard | undefined): string | undefined {
+function textOf(heard: ActionEvent | undefined): string | undefined {
   return heard && `${heard.called ?? ''} ${heard.value} ${heard.outcome ?? ''}`;
 }
 
@@ -57,7 +61,7 @@ function live(
       return undefined;
     }
     time_ms = Math.max(time_ms, step.own.time_ms);
-    return textOf(wishes.hear(step.own, time_ms));
+    return textOf(wishes.applySystemEntry(step.own, time_ms));
   });
   return { heard, wishes };
 }

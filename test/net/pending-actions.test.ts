@@ -29,10 +29,10 @@ describe('what a program has wished (spec.md, "Alarms")', () => {
     const wishes = new PendingActions();
     wishes.answered(entry(0), { later: [{ value: 'a', at_ms: 5 }] });
     const [of] = keysOf(wishes);
-    expect(wishes.hear({ time_ms: 4, of }, 4)).to.equal(undefined);
+    expect(wishes.applySystemEntry({ time_ms: 4, of }, 4)).to.equal(undefined);
     // A clock that was put back: the log is further.
-    expect(wishes.hear({ time_ms: 4, of }, 5)).to.deep.equal({ value: 'a' });
-    expect(wishes.hear({ time_ms: 5, of }, 5)).to.equal(undefined);
+    expect(wishes.applySystemEntry({ time_ms: 4, of }, 5)).to.deep.equal({ value: 'a' });
+    expect(wishes.applySystemEntry({ time_ms: 5, of }, 5)).to.equal(undefined);
     expect(wishes.open).to.be.empty;
     expect(wishes.next_ms).to.equal(undefined);
   });
@@ -42,12 +42,12 @@ describe('what a program has wished (spec.md, "Alarms")', () => {
     wishes.answered(entry(0), { later: [{ value: 'a', at_ms: 5 }] });
     const [first] = keysOf(wishes);
     wishes.answered(entry(1), { later: [{ value: 'a', at_ms: 9 }] });
-    expect(wishes.hear({ time_ms: 9, of: first }, 9)).to.equal(undefined);
+    expect(wishes.applySystemEntry({ time_ms: 9, of: first }, 9)).to.equal(undefined);
     expect(wishes.alarms).to.equal(1);
     expect(wishes.next_ms).to.equal(9);
     const [second] = keysOf(wishes);
     wishes.answered(entry(2), { later: [{ value: 'a' }, { value: 'unknown' }] });
-    expect(wishes.hear({ time_ms: 9, of: second }, 9)).to.equal(undefined);
+    expect(wishes.applySystemEntry({ time_ms: 9, of: second }, 9)).to.equal(undefined);
     expect(wishes.alarms).to.equal(0);
   });
 
@@ -58,16 +58,16 @@ describe('what a program has wished (spec.md, "Alarms")', () => {
     wishes.answered(entry(1), { call: [call], later: [{ value: '17', at_ms: 7 }] });
     const [timed, alarm, patient] = keysOf(wishes);
     expect(wishes.alarms).to.equal(1);
-    expect(wishes.hear({ time_ms: 9, of: patient }, 9)).to.equal(undefined);
-    expect(wishes.hear({ time_ms: 9, of: alarm, outcome: 'done' }, 9)).to.equal(undefined);
-    expect(wishes.hear({ time_ms: 9, of: timed }, 9)).to.deep.equal({
+    expect(wishes.applySystemEntry({ time_ms: 9, of: patient }, 9)).to.equal(undefined);
+    expect(wishes.applySystemEntry({ time_ms: 9, of: alarm, outcome: 'done' }, 9)).to.equal(undefined);
+    expect(wishes.applySystemEntry({ time_ms: 9, of: timed }, 9)).to.deep.equal({
       ...{ value: '17', called: 'pay', outcome: 'unknown' },
     });
     const done = { time_ms: 9, of: patient, outcome: 'done', answer: 'ch_1' } as const;
-    expect(wishes.hear(done, 9)).to.deep.equal({
+    expect(wishes.applySystemEntry(done, 9)).to.deep.equal({
       ...{ value: '17', called: 'pay', outcome: 'done', answer: 'ch_1' },
     });
-    expect(wishes.hear(done, 9)).to.equal(undefined);
+    expect(wishes.applySystemEntry(done, 9)).to.equal(undefined);
     expect(keysOf(wishes)).to.deep.equal([alarm]);
   });
 
@@ -75,7 +75,8 @@ describe('what a program has wished (spec.md, "Alarms")', () => {
     const wishes = new PendingActions();
     wishes.answered(entry(0), { call: [{ name: 'pay', value: '17', until_ms: 5 }] });
     const [of = ''] = keysOf(wishes);
-    for (const begins of [7, 9]) expect(wishes.hear({ time_ms: 1, of, begins }, 1)).to.equal(undefined);
+    for (const begins of [7, 9])
+      expect(wishes.applySystemEntry({ time_ms: 1, of, begins }, 1)).to.equal(undefined);
     expect(wishes.open.get(of)).to.include({ begun: 7, until_ms: 5 });
     expect(wishes.due(5, 9).due).to.deep.equal([wishes.open.get(of)]);
   });

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 
-import { Lane, SendQueue, type Outlet } from '../../src/net/agents/send-queue.js';
+import { Lane, SendQueue, type DatagramSocket } from '../../src/net/agents/send-queue.js';
 
 describe('net: datagrams that the system does not take', () => {
   /** A socket that takes as much as it is told to; what it was given beyond that waits in it. */
-  class Valve implements Outlet {
+  class Valve implements DatagramSocket {
     readonly sent: string[] = [];
     room = 0;
     #kept: (() => void)[] = [];

@@ -16,7 +16,7 @@ describe('net, a turn of the loop shared by connections', () => {
   it('tells at its end whoever asked, in order, and once', async () => {
     const told: string[] = [];
     const turn = new Tick(() => 0);
-    const listener = (name: string): { turnEnded(): void } => ({ turnEnded: () => told.push(name) });
+    const listener = (name: string): { onTickEnd(): void } => ({ onTickEnd: () => told.push(name) });
     turn.atEnd(listener('a'));
     turn.atEnd(listener('b'));
     expect(told).to.eql([]);
@@ -29,7 +29,7 @@ describe('net, a turn of the loop shared by connections', () => {
     let told = 0;
     const turn = new Tick(() => 0);
     const again = {
-      turnEnded(): void {
+      onTickEnd(): void {
         if (++told < 3) turn.atEnd(this);
       },
     };

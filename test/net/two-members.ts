@@ -3,7 +3,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { agentIndex, type AgentIndex } from '../../src/core/types/ids.js';
 import { answerAgent } from '../../src/keys/handshake.js';
 import type { Keyring } from '../../src/keys/keyring.js';
-import { PeerAuth, type Covered } from '../../src/net/agents/peer-auth.js';
+import { PeerAuth, type SealedDatagram } from '../../src/net/agents/peer-auth.js';
 import { onFirstByte } from '../../src/net/common/first-byte.js';
 import { LOOPBACK } from '../support/cluster-ports.js';
 import { eventually } from '../support/process.js';
@@ -67,11 +67,11 @@ export class Member {
     await once(this.#server, 'close');
   }
 
-  say(text: string): Covered | undefined {
+  say(text: string): SealedDatagram | undefined {
     return this.trust.cover(this.other, Buffer.from(text));
   }
 
-  hear(datagram: Covered | undefined): string {
+  hear(datagram: SealedDatagram | undefined): string {
     if (datagram === undefined) return 'nothing';
     const bytes = Buffer.isBuffer(datagram) ? datagram : Buffer.concat(datagram);
     return this.trust.open(this.other, bytes).toString();

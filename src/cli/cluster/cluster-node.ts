@@ -15,7 +15,7 @@ export interface NodeExit {
   readonly error?: Error;
   /** Whether the node had started listening. */
   readonly had_started: boolean;
-  readonly lived_ms: number;
+  readonly uptime_ms: number;
   readonly pid: number | undefined;
 }
 
@@ -80,11 +80,11 @@ export class ClusterNode {
     const end = (code: number | null, signal: NodeJS.Signals | null, error?: Error): void => {
       if (this.#child !== child) return;
       this.#child = undefined;
-      const lived_ms = performance.now() - born_ms;
+      const uptime_ms = performance.now() - born_ms;
       const { pid } = child;
       const had_started = this.#has_started;
       this.#has_started = false;
-      this.#options.onEnded({ code, signal, had_started, lived_ms, pid, ...(error && { error }) });
+      this.#options.onEnded({ code, signal, had_started, uptime_ms, pid, ...(error && { error }) });
     };
     child.once('close', end);
     // Without a pid, spawning failed. Later errors concern a signal or the IPC channel and are not an exit.

@@ -29,21 +29,21 @@ export interface ClusterOptions {
   readonly argsOf: (plan: NodePlan) => string[];
   /** Additional arguments that apply only under the cluster command. */
   readonly extra_args: readonly string[];
-  readonly spoken: ClusterEndpoints;
+  readonly endpoints: ClusterEndpoints;
   readonly restart: boolean;
   /** Receives the nodes' log lines, each prefixed with the node's port. */
   readonly onLogLine: (line: string) => void;
   /** Receives a node's progress; undefined means that its task has finished. */
   readonly onProgress: (plan: NodePlan, progress: Progress | undefined) => void;
   /** Prints a message for the user. */
-  readonly say: (line: string) => void;
+  readonly announce: (line: string) => void;
 }
 
 interface Member {
   readonly node: ClusterNode;
   readonly args: readonly string[];
   /** Number of launches, including the current one. */
-  lives: number;
+  launches: number;
   restart_ms: number;
   restart_timer?: NodeJS.Timeout | undefined;
 }
@@ -70,7 +70,7 @@ export class Cluster {
         onLine: (line) => options.onLogLine(`${plan.address.port.padStart(width)} | ${line}`),
         onEnded: (end) => this.#onEnded(member, end),
       });
-      const member: Member = { node, args, lives: 0, restart_ms: RESTART_MIN_MS };
+      const member: Member = { node, args, launches: 0, restart_ms: RESTART_MIN_MS };
       return member;
     });
   }
@@ -103,9 +103,9 @@ export class Cluster {
 
   #launch(member: Member): void {
     member.restart_timer = undefined;
-    member.lives++;
+    member.launches++;
     member.node.launch();
-    if (member.node.pid !== undefined) this.#options.say(nodeLine(member.node.plan, member.node.pid));
+    if (member.node.pid !== undefined) this.#options.announce(nodeLine(member.node.plan, member.node.pid));
   }
 
   #onReport(node: ClusterNode, report: NodeReport): void {
@@ -123,7 +123,7 @@ export class Cluster {
     const named = this.#nodeAt(leader);
     if (named?.isAlive && named !== node) return;
     this.#leader = leader;
-    this.#options.say(leaderLine(leader, named?.pid));
+    this.#options.announce(leaderLine(leader, named?.pid));
   }
 
   /** Prints the next steps once, when a leader exists and every running node is listening. */
@@ -132,8 +132,9 @@ export class Cluster {
     const are_ready = this.#members.every(({ node }) => node.hasStarted || !node.isAlive);
     if (this.#has_explained || this.#is_stopping || address === undefined || !are_ready) return;
     this.#has_explained = true;
-    const { say, plans, spoken } = this.#options;
-    for (const line of nextSteps(plans, { address, pid: this.#nodeAt(address)?.pid }, spoken)) say(line);
+    const { announce, plans, endpoints } = this.#options;
+    for (const line of nextSteps(plans, { address, pid: this.#nodeAt(address)?.pid }, endpoints))
+      announce(line);
   }
 
   #nodeAt(address: string): ClusterNode | undefined {
@@ -154,31 +155,33 @@ export class Cluster {
     // SIGTERM may arrive before the node has installed its handler.
     if (end.code === 0 || end.signal === 'SIGTERM') return;
     this.#exit = Exit.Failed;
-    this.#options.say(`${describeNode(node, end)} ${describeExit(end)}.`);
+    this.#options.announce(`${describeNode(node, end)} ${describeExit(end)}.`);
   }
 
   /** Reports a node's exit, then restarts the node or stops the cluster if necessary. */
   #report(member: Member, end: NodeExit): void {
-    const { say, restart } = this.#options;
+    const { announce, restart } = this.#options;
     const { node, args } = member;
-    say(`${describeNode(node, end)} ${describeExit(end)}.`);
+    announce(`${describeNode(node, end)} ${describeExit(end)}.`);
     if (end.code !== 0) this.#exit = Exit.Failed;
     const refused = !end.had_started && end.signal === null && end.code !== 0;
     // A removed member exits with `Exit.Refused`; the remaining nodes keep running.
-    if (refused && member.lives === 1 && end.code !== Exit.Refused) {
-      say('The cluster could not be started; stopping the other nodes. Fix the error above and try again.');
+    if (refused && member.launches === 1 && end.code !== Exit.Refused) {
+      announce(
+        'The cluster could not be started; stopping the other nodes. Fix the error above and try again.',
+      );
       return this.stop(Exit.Failed);
     }
     if (restart && end.code !== 0 && !isPermanent(end.code)) return this.#restartLater(member, end);
     if (end.code !== Exit.Refused)
-      say(`To restart it, run in another terminal:\n  ${manualStartCommand(args)}`);
+      announce(`To restart it, run in another terminal:\n  ${manualStartCommand(args)}`);
   }
 
-  #restartLater(member: Member, { lived_ms, had_started }: NodeExit): void {
-    if (had_started && lived_ms >= STEADY_MS) member.restart_ms = RESTART_MIN_MS;
+  #restartLater(member: Member, { uptime_ms, had_started }: NodeExit): void {
+    if (had_started && uptime_ms >= STEADY_MS) member.restart_ms = RESTART_MIN_MS;
     const wait_ms = member.restart_ms;
     member.restart_ms = Math.min(wait_ms * 2, RESTART_MAX_MS);
-    this.#options.say(`Restarting ${formatAddress(member.node.plan.address)} in ${wait_ms} ms.`);
+    this.#options.announce(`Restarting ${formatAddress(member.node.plan.address)} in ${wait_ms} ms.`);
     member.restart_timer = setTimeout(() => this.#launch(member), wait_ms);
   }
 
@@ -187,7 +190,7 @@ export class Cluster {
       ({ node, restart_timer }) => !node.isAlive && (this.#is_stopping || restart_timer === undefined),
     );
     if (!is_over) return;
-    if (!this.#is_stopping) this.#options.say('All nodes have exited.');
+    if (!this.#is_stopping) this.#options.announce('All nodes have exited.');
     this.#onAllEnded(this.#exit);
   }
 }

@@ -40,7 +40,7 @@ const MAX_SECONDS = 86_400;
 /** Responses during warm-up (connection setup, JIT compilation) are not measured. */
 const WARM_UP_MS = 1_000;
 
-const TELL_EVERY_MS = 1_000;
+const PROGRESS_INTERVAL_MS = 1_000;
 
 const MAX_VALUE_BYTES = maxValueBytes(`bench-${MAX_CLIENTS}`);
 
@@ -86,13 +86,13 @@ async function bench(servers: readonly Address[], flags: BenchFlags): Promise<Ex
   const credentials = await readCredentials(flags.as);
   if (flags.reads) await putAll(plan, credentials);
   const load = new Load(plan, credentials);
-  const teller = isatty(2) ? tellProgress(load) : undefined;
+  const stopProgress = isatty(2) ? showProgress(load) : undefined;
   try {
     const result = await load.run();
     print(flags.json ? asJson(plan, result) : asText(plan, result));
     return result.answered > 0 ? Exit.Ok : Exit.Failed;
   } finally {
-    teller?.();
+    stopProgress?.();
   }
 }
 
@@ -103,7 +103,7 @@ async function putAll(plan: LoadPlan, credentials: Credentials | undefined): Pro
 }
 
 /** Redraws a progress line periodically. Returns a function that stops and clears it. */
-function tellProgress(load: Load): () => void {
+function showProgress(load: Load): () => void {
   let before = load.sample();
   const timer = setInterval(() => {
     const now = load.sample();
@@ -112,7 +112,7 @@ function tellProgress(load: Load): () => void {
     standardError.write(
       `\r${Math.round(rate)} responses/s, ${now.answered} total, ${now.refused} refused\x1b[K`,
     );
-  }, TELL_EVERY_MS);
+  }, PROGRESS_INTERVAL_MS);
   return () => {
     clearInterval(timer);
     standardError.write('\r\x1b[K');

@@ -66,8 +66,8 @@ export function addMemberChanges(program: Command): void {
     .argument('<host:port>', 'address of the new node', addressOf('add'))
     .option('--learner', 'add a non-voting member');
   withFlags(add, ADD_EXAMPLES).action(async (address: Address, flags: ChangeFlags) => {
-    const wish = `add ${formatAddress(address)}${flags.learner ? ' learner' : ''}`;
-    await change(wish, flags, (member, { node, is_here, secured }) =>
+    const request = `add ${formatAddress(address)}${flags.learner ? ' learner' : ''}`;
+    await change(request, flags, (member, { node, is_here, secured }) =>
       is_here
         ? `member ${member} is already a learner and becomes a voter once it has caught up\n`
         : joining(member, address, node, secured),
@@ -93,8 +93,8 @@ export function addMemberChanges(program: Command): void {
     .argument('<host:port>', 'address of the new node; may equal the old address', addressOf('replace'));
   withFlags(replace, REPLACE_EXAMPLES).action(
     async (member: number | Address, address: Address, flags: ChangeFlags) => {
-      const wish = `replace ${nameOf(member)} ${formatAddress(address)}`;
-      await change(wish, flags, (id, { node, secured }) => joining(id, address, node, secured));
+      const request = `replace ${nameOf(member)} ${formatAddress(address)}`;
+      await change(request, flags, (id, { node, secured }) => joining(id, address, node, secured));
     },
   );
   const move = program
@@ -105,8 +105,8 @@ export function addMemberChanges(program: Command): void {
     .argument('<host:port>', 'new address', addressOf('move'));
   withFlags(move, MOVE_EXAMPLES).action(
     async (member: number | Address, address: Address, flags: ChangeFlags) => {
-      const wish = `move ${nameOf(member)} ${formatAddress(address)}`;
-      await change(wish, flags, (id) => moved(id, address));
+      const request = `move ${nameOf(member)} ${formatAddress(address)}`;
+      await change(request, flags, (id) => moved(id, address));
     },
   );
 }
@@ -133,12 +133,12 @@ interface Changed {
 }
 
 async function change(
-  wish: string,
+  request: string,
   { ask, json, timeoutMs, as }: ChangeFlags,
   describe: (member: number, changed: Changed) => string,
 ): Promise<void> {
   const credentials = await readCredentials(as);
-  const answer = await requestMembers(ask?.at(-1), wish, timeoutMs, credentials);
+  const answer = await requestMembers(ask?.at(-1), request, timeoutMs, credentials);
   if (answer.ok) {
     const { member, is_here = false } = JSON.parse(answer.value) as { member: number; is_here?: true };
     const secured = credentials === undefined ? [] : ['--key', 'cluster.key'];
@@ -146,7 +146,7 @@ async function change(
       print(`${JSON.stringify({ member })}\n`);
       return;
     }
-    const node = await knownPlaceOf(answer.node, credentials);
+    const node = await advertisedAddressOf(answer.node, credentials);
     print(describe(member, { node, is_here, secured }));
     return;
   }
@@ -155,7 +155,7 @@ async function change(
 }
 
 /** Returns the advertised address of a node that may have been contacted over loopback. */
-async function knownPlaceOf(node: Address, credentials: Credentials | undefined): Promise<Address> {
+async function advertisedAddressOf(node: Address, credentials: Credentials | undefined): Promise<Address> {
   const answer = await requestMembers(node, 'list', DEFAULT_TIMEOUT_MS, credentials);
   if (!answer.ok) return node;
   const { self, members } = JSON.parse(answer.value) as MemberList;

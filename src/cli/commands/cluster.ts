@@ -90,9 +90,9 @@ async function runCluster(flags: ClusterFlags): Promise<Exit> {
     print(`Created the cluster key: ${flags.key}\n`);
   }
   const bar = new ClusterBar(standardError, columnsOfTerminal);
-  const say = (line: string): void => bar.aside(() => print(`${line}\n`));
+  const announce = (line: string): void => bar.aside(() => print(`${line}\n`));
   const how = await prepareDirectories(flags.dataDir, plans);
-  say(
+  announce(
     `${how === 'found' ? 'Found' : 'Created'} the data directories of ${plans.length} nodes in ${flags.dataDir}.`,
   );
   const format = flags.logFormat ?? (isatty(2) ? 'pretty' : 'json');
@@ -100,16 +100,16 @@ async function runCluster(flags: ClusterFlags): Promise<Exit> {
     plans,
     argsOf: (plan) => startArguments(plan, plans.indexOf(plan), flags),
     extra_args: ['--log-format', format, ...(canDraw() ? ['--report-progress'] : [])],
-    spoken: { app: flags.app, fronts: plans.flatMap((_, i) => frontsOf(flags, i).slice(0, 1)) },
+    endpoints: { app: flags.app, fronts: plans.flatMap((_, i) => frontsOf(flags, i).slice(0, 1)) },
     restart: flags.restart === true,
     onLogLine: (line) => standardError.write(`${line}\n`),
     onProgress: ({ address }, progress) => bar.set(address.port, progress),
-    say,
+    announce,
   });
-  ignoreOtherSignals(say);
+  ignoreOtherSignals(announce);
   onStopSignals(
     (signal) => {
-      say(`${signal}: stopping all nodes.`);
+      announce(`${signal}: stopping all nodes.`);
       cluster.stop();
     },
     () => {

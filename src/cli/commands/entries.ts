@@ -87,11 +87,11 @@ function withFlags(command: Command, examples: string): Command {
 }
 
 async function decide(
-  wish: string,
+  request: string,
   { ask, timeoutMs, as }: EntryFlags,
   describe: (answer: unknown) => string,
 ): Promise<void> {
-  const answer = await requestMembers(ask?.at(-1), wish, timeoutMs, await readCredentials(as));
+  const answer = await requestMembers(ask?.at(-1), request, timeoutMs, await readCredentials(as));
   if (answer.ok) {
     print(`${describe(JSON.parse(answer.value))}\n`);
     return;

@@ -36,14 +36,14 @@ export function fetchText(
   return new Promise((resolve, reject) => {
     const signal = AbortSignal.timeout(timeout_ms);
     const url = `http://${formatAddress({ address, port })}${path}`;
-    const way =
+    const transport =
       credentials === undefined
         ? { agent: false as const }
         : {
             createConnection: () => credentials.connect({ host: address, port: Number(port) }),
             headers: { authorization: `Bearer ${credentials.token}` },
           };
-    const request = get(url, { ...way, signal }, (response) => {
+    const request = get(url, { ...transport, signal }, (response) => {
       const parts: string[] = [];
       let length = 0;
       response.setEncoding('utf8');
@@ -66,8 +66,8 @@ export function fetchText(
 
 /** Extracts the message from a node's JSON error response. */
 export function errorIn(body: string): string {
-  const said = JSON.parse(body) as { readonly error?: unknown } | null;
-  return typeof said?.error === 'string' ? said.error : body;
+  const parsed = JSON.parse(body) as { readonly error?: unknown } | null;
+  return typeof parsed?.error === 'string' ? parsed.error : body;
 }
 
 /** Formats a `fetchText` error with its remedy. */

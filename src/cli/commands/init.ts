@@ -89,7 +89,7 @@ export function addInit(program: Command): void {
         const joined = await invitation(self, member, shown, flags.as);
         await initialise(dataDir, { self, listen, ...joined });
         return print(
-          whatNext(
+          nextSteps(
             flags,
             `the cluster of ${formatAddress(member)}, as member ${joined.joined.id}`,
             'Add the start flags of the other members, such as --app, or --run, --keep and --front.\n',
@@ -99,7 +99,7 @@ export function addInit(program: Command): void {
       const agents = reachableMembers(self, peers, flags.address === undefined ? '--listen' : '--address');
       await initialise(dataDir, { self, listen, agents });
       const cluster = agents.length === 1 ? 'a single-node cluster' : `a cluster of ${agents.length}`;
-      print(whatNext(flags, cluster, agents.length === 2 ? `${TWO_MEMBERS}\n` : ''));
+      print(nextSteps(flags, cluster, agents.length === 2 ? `${TWO_MEMBERS}\n` : ''));
     });
 }
 
@@ -124,18 +124,18 @@ async function invitation(
 ): Promise<Pick<InitialiseOptions, 'agents' | 'cluster' | 'before'> & { readonly joined: Joined }> {
   const answer = await requestMembers(member, `join ${formatAddress(self)}`, JOIN_TIMEOUT_MS, credentials);
   if (!answer.ok) throw new CommandFailure(asTyped(answer.error, as));
-  const said = JSON.parse(answer.value) as Invitation;
-  const membership = readMembership(said.membership);
+  const response = JSON.parse(answer.value) as Invitation;
+  const membership = readMembership(response.membership);
   if (membership === undefined)
     throw new CommandFailure(
       `${formatAddress(member)} runs an incompatible release: cannot parse its membership`,
     );
-  const agents = said.agents.map((agent) => parseAddress(agent, '--join'));
-  const { cluster, before = [] } = said;
-  return { agents, cluster, before, joined: { id: said.id, membership } };
+  const agents = response.agents.map((agent) => parseAddress(agent, '--join'));
+  const { cluster, before = [] } = response;
+  return { agents, cluster, before, joined: { id: response.id, membership } };
 }
 
-function whatNext(
+function nextSteps(
   { listen, address = listen, dataDir, key, insecure }: InitFlags,
   cluster: string,
   note = '',

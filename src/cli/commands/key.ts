@@ -90,7 +90,7 @@ function addClient(key: Command): void {
     .option(
       '--ends <date>',
       'expiry date of the token in UTC, such as 2030-12-31 (default: no expiry)',
-      dayToCome,
+      futureDate,
     )
     .requiredOption('--key <file>', KEY_FILE)
     .option(
@@ -133,7 +133,7 @@ function describe(file: string, { keys, revoked }: Keyring): string {
   return `${lines.join('\n')}\n`;
 }
 
-function dayToCome(text: string): number {
+function futureDate(text: string): number {
   const day_ms = /^\d{4}-\d\d-\d\d$/.test(text) ? Date.parse(text) : Number.NaN;
   const isDay = !Number.isNaN(day_ms) && new Date(day_ms).toISOString().startsWith(text);
   if (isDay && day_ms > Date.now()) return day_ms / 1000;

@@ -58,10 +58,10 @@ export async function requestMembers(
   credentials?: Credentials,
 ): Promise<MembersResponse> {
   const [first, ...others] = node === undefined ? defaultNodes() : [node];
-  const answer = await askVia(first, members, timeout_ms, credentials);
+  const answer = await requestVia(first, members, timeout_ms, credentials);
   for (const other of others) {
     if (answer.ok || answer.is_absent !== true) break;
-    const next = await askVia(other, members, timeout_ms, credentials);
+    const next = await requestVia(other, members, timeout_ms, credentials);
     if (next.ok || next.is_absent !== true) return next;
   }
   if (node !== undefined || answer.ok || answer.is_absent !== true) return answer;
@@ -72,7 +72,7 @@ export async function requestMembers(
   };
 }
 
-async function askVia(
+async function requestVia(
   node: Address,
   members: string,
   timeout_ms: number,
@@ -80,7 +80,7 @@ async function askVia(
 ): Promise<MembersResponse> {
   let target = node;
   for (let redirects = 0; redirects <= MAX_REDIRECTS; redirects++) {
-    const answer = await askOnce(target, members, timeout_ms, credentials);
+    const answer = await requestOnce(target, members, timeout_ms, credentials);
     if (typeof answer === 'string') {
       const error = `${formatAddress(target)}: ${answer}`;
       return { ok: false, error, ...(answer.startsWith(ABSENT) && target === node && { is_absent: true }) };
@@ -104,7 +104,7 @@ async function askVia(
 }
 
 /** Resolves with the first message received, or with an error text. */
-function askOnce(
+function requestOnce(
   node: Address,
   members: string,
   timeout_ms: number,

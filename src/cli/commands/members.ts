@@ -25,10 +25,10 @@ Exit codes: 0 the node responded, 1 it did not.`;
 const DEFAULT_TIMEOUT_MS = 2_000;
 
 /** Poll interval of `--wait`. */
-const LOOK_MS = 250;
+const POLL_MS = 250;
 
 /** After this delay `--wait` prints why it is waiting, since the change may need operator action. */
-const PATIENCE_MS = 2_000;
+const REPORT_AFTER_MS = 2_000;
 
 /** Poll interval of `--watch`. */
 const WATCH_MS = 1_000;
@@ -80,12 +80,12 @@ export function addMembers(program: Command): void {
         shown = text;
       } else if (list !== undefined && (!wait || (list.change ?? null) === null))
         return print(json ? `${JSON.stringify(list, undefined, 2)}\n` : text);
-      else if (list !== undefined && performance.now() - began_ms > PATIENCE_MS) {
+      else if (list !== undefined && performance.now() - began_ms > REPORT_AFTER_MS) {
         const why = waitingFor(list);
         if (why !== shown) standardError.write(`paxosd: ${asTyped(why, as)}\n`);
         shown = why;
       }
-      await new Promise((resolve) => setTimeout(resolve, watch ? WATCH_MS : LOOK_MS));
+      await new Promise((resolve) => setTimeout(resolve, watch ? WATCH_MS : POLL_MS));
     }
   });
 }

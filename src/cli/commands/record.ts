@@ -26,7 +26,7 @@ The flight recorder covers the last few minutes, or seconds under full load. "pa
 Exit codes: 0 written, 1 failed, 2 usage error.`;
 
 /** The first node's HTTP address under `paxosd cluster`. */
-const USUAL_HTTP: Address = { address: '127.0.0.1', port: '8001' };
+const DEFAULT_HTTP: Address = { address: '127.0.0.1', port: '8001' };
 
 const DEFAULT_TIMEOUT_MS = 60_000;
 
@@ -55,10 +55,10 @@ export function addRecord(program: Command): void {
   addAs(record).action(async (targets: readonly Address[] | undefined, flags: RecordFlags) => {
     const { from, out, withoutValues, timeoutMs, as } = flags;
     if (out !== undefined) await requireReplaceable(out);
-    const node = targets?.at(-1) ?? USUAL_HTTP;
+    const node = targets?.at(-1) ?? DEFAULT_HTTP;
     const recording =
       from === undefined
-        ? readRecording(await askRecording(node, timeoutMs, await readCredentials(as)))
+        ? readRecording(await fetchRecording(node, timeoutMs, await readCredentials(as)))
         : (await openRecording(from)).recording;
     const written = writeRecording(recording, withoutValues === true ? newRedaction() : undefined);
     const path = out ?? newName(recording);
@@ -74,7 +74,7 @@ async function requireReplaceable(path: string): Promise<void> {
   throw new OptionError(`--out: ${path} is not a regular file and cannot be replaced; choose another path`);
 }
 
-async function askRecording(
+async function fetchRecording(
   node: Address,
   timeout_ms: number,
   credentials: Credentials | undefined,

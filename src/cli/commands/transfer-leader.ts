@@ -50,8 +50,8 @@ export function addTransferLeader(program: Command): void {
     async (member: number | Address | undefined, { ask, timeoutMs, as }: TransferFlags) => {
       const name = typeof member === 'object' ? formatAddress(member) : member;
       const node = ask?.at(-1) ?? (typeof member === 'object' ? member : undefined);
-      const wish = name === undefined ? 'transfer-leader' : `transfer-leader ${name}`;
-      const answer = await requestMembers(node, wish, timeoutMs, await readCredentials(as));
+      const request = name === undefined ? 'transfer-leader' : `transfer-leader ${name}`;
+      const answer = await requestMembers(node, request, timeoutMs, await readCredentials(as));
       if (answer.ok) {
         const { leader } = JSON.parse(answer.value) as { readonly leader: number };
         return print(`member ${leader} leads\n`);

@@ -141,11 +141,11 @@ export class Load {
     const { servers, clients } = this.#plan;
     return new LoadError(
       `only ${this.#opened} of ${clients} sessions could be opened at ${servers.map(addressName).join(', ')}; check that these ` +
-        `are client addresses, that there is a leader, and that --max-connections is high enough${this.#told()}`,
+        `are client addresses, that there is a leader, and that --max-connections is high enough${this.#notesText()}`,
     );
   }
 
-  #told(): string {
+  #notesText(): string {
     const notes = Object.entries(this.#notes).map(([name, count]) => `${name} ${count}×`);
     return notes.length === 0 ? '' : ` (seen: ${notes.join(', ')})`;
   }
@@ -228,10 +228,10 @@ export class Load {
       this.#measured++;
       this.#latency.record(now_ms - due_ms);
     }
-    if (this.#marks.length > 0) this.#tellMarks(client, now_ms);
+    if (this.#marks.length > 0) this.#resolveMarks(client, now_ms);
   }
 
-  #tellMarks(client: LoadClient, now_ms: number): void {
+  #resolveMarks(client: LoadClient, now_ms: number): void {
     const reached = this.#marks.filter(({ at_ms }) => client.connected_ms > at_ms);
     this.#marks = this.#marks.filter((mark) => !reached.includes(mark));
     for (const { resolve } of reached) resolve(now_ms);

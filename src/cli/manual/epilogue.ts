@@ -8,7 +8,7 @@ export function epilogueOf(program: Command, path: readonly string[]): string {
     if (inner === undefined) throw new Error(`there is no command ${path.join(' ')}`);
     command = inner;
   }
-  let said = '';
-  command.configureOutput({ writeOut: (text) => (said += text) }).outputHelp();
-  return said.slice(command.helpInformation().length);
+  let output = '';
+  command.configureOutput({ writeOut: (text) => (output += text) }).outputHelp();
+  return output.slice(command.helpInformation().length);
 }

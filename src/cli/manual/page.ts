@@ -21,7 +21,7 @@ export function manualPage(program: Outline, epilogueOf: Epilogues, version: str
     '.SH COMMANDS',
     ...commandsIn(program).flatMap((each) => commandLines(each, epilogueOf)),
     '.SH EXAMPLES',
-    ...asItIs(epilogueOf([])).slice(1),
+    ...preformatted(epilogueOf([])).slice(1),
     '.SH SEE ALSO',
     text('README.md, docs/how-to/deploy.md and docs/how-to/security.md, in the package directory'),
   ];
@@ -35,7 +35,7 @@ function commandLines(outline: Outline, epilogueOf: Epilogues): string[] {
     text(outline.description || outline.summary),
     ...itemsOf(outline),
     ...commandsIn(outline).flatMap((each) => commandLines(each, epilogueOf)),
-    ...asItIs(epilogueOf(outline.path)),
+    ...preformatted(epilogueOf(outline.path)),
   ];
 }
 
@@ -54,7 +54,7 @@ function itemsOf({ places, flags }: Outline): string[] {
 }
 
 /** Formats a preformatted block, such as examples. */
-function asItIs(block: string): string[] {
+function preformatted(block: string): string[] {
   if (block.trim() === '') return [];
   return ['.PP', '.nf', ...block.trim().split('\n').map(text), '.fi'];
 }

@@ -10,7 +10,7 @@ export const Exit = {
   /** The command cannot run on this machine; retrying does not help. */
   Refused: 3,
   /** The command succeeded, but its output could not be written. */
-  Unsaid: 6,
+  OutputFailed: 6,
   /**
    * A service permanently rejected the request. This is EX_DATAERR, by which call commands report a
    * rejection.

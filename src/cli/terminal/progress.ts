@@ -10,8 +10,8 @@ const LOGGED_AFTER_MS = 2_000;
 const LINE_EVERY_MS = 10_000;
 
 /** Poll intervals while a task is running and while the node is idle. */
-const LOOK_MS = 250;
-const IDLE_LOOK_MS = 1_000;
+const POLL_MS = 250;
+const IDLE_POLL_MS = 1_000;
 
 /** An output for task progress. */
 export interface Display {
@@ -45,15 +45,15 @@ export class ProgressWatch {
   }
 
   /** Polls for the current task until `stop` is called. */
-  follow(look: () => Task | undefined): void {
+  follow(poll: () => Task | undefined): void {
     const again = (): void => {
       if (this.#is_over) return;
       this.#timer = setTimeout(
         () => {
-          this.update(look());
+          this.update(poll());
           again();
         },
-        this.#progress === undefined ? IDLE_LOOK_MS : LOOK_MS,
+        this.#progress === undefined ? IDLE_POLL_MS : POLL_MS,
       ).unref();
     };
     again();

@@ -5,14 +5,14 @@ import type { Log } from '../../index.js';
  * Forwards each input line to systemd-notify, because Node.js cannot open the Unix datagram socket that
  * systemd listens on. An idle shell costs little and avoids forking the node for each notification.
  */
-const MESSENGER = `command -v systemd-notify >/dev/null || exit 127
+const NOTIFY_SCRIPT = `command -v systemd-notify >/dev/null || exit 127
 while read -r states; do systemd-notify $states; done`;
 
 /** Watchdog notifications per watchdog timeout. */
-const SIGNS_PER_LIMIT = 3;
+const PINGS_PER_TIMEOUT = 3;
 
 /** Notification interval if no watchdog is configured. */
-const SIGN_MS = 10_000;
+const PING_MS = 10_000;
 
 /** Reports the state of a `Type=notify` service to systemd. */
 export interface ServiceManager {
@@ -31,32 +31,32 @@ export function serviceManager(log: Log, env: NodeJS.ProcessEnv = process.env): 
   delete env['WATCHDOG_USEC'];
   delete env['WATCHDOG_PID'];
   if (NOTIFY_SOCKET === undefined) return undefined;
-  const messenger = spawn('/bin/sh', ['-c', MESSENGER], {
+  const notifier = spawn('/bin/sh', ['-c', NOTIFY_SCRIPT], {
     env: { PATH: env['PATH'], NOTIFY_SOCKET },
     stdio: ['pipe', 'ignore', 'ignore'],
   });
   const complain = (why: string): void => log('warn', 'service-manager', `cannot notify systemd: ${why}`);
-  messenger.once('error', (error) => complain(error.message));
-  messenger.once('exit', (code) => {
+  notifier.once('error', (error) => complain(error.message));
+  notifier.once('exit', (code) => {
     if (code === 127) complain('systemd-notify not found; use Type=exec without WatchdogSec in the unit');
   });
-  messenger.stdin.on('error', () => undefined);
+  notifier.stdin.on('error', () => undefined);
   // The shell exits with this process and must not keep it alive.
-  messenger.unref();
+  notifier.unref();
   const limit_ms = WATCHDOG_PID === `${process.pid}` ? Number(WATCHDOG_USEC ?? 0) / 1000 : 0;
   // systemd before 246 drops a notification whose sender has already exited, as systemd-notify may have. Each
   // watchdog notification therefore repeats the state; duplicates are ignored.
   let state = 'READY=1';
-  const say = (states: string): unknown => messenger.stdin.writable && messenger.stdin.write(`${states}\n`);
+  const notify = (states: string): unknown => notifier.stdin.writable && notifier.stdin.write(`${states}\n`);
   return {
     started: () => {
-      say(state);
-      const sign_ms = limit_ms > 0 ? limit_ms / SIGNS_PER_LIMIT : SIGN_MS;
-      setInterval(() => say(`${state} WATCHDOG=1`), sign_ms).unref();
+      notify(state);
+      const ping_ms = limit_ms > 0 ? limit_ms / PINGS_PER_TIMEOUT : PING_MS;
+      setInterval(() => notify(`${state} WATCHDOG=1`), ping_ms).unref();
     },
     stops: () => {
       state = 'STOPPING=1';
-      say(state);
+      notify(state);
     },
   };
 }

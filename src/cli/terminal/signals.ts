@@ -6,7 +6,7 @@ import { is_on_terminal } from './terminal.js';
  * One Ctrl-C may arrive twice, from the terminal and forwarded by npm. Only a signal after this interval
  * counts as a second request.
  */
-const SAME_WISH_MS = 500;
+const DUPLICATE_SIGNAL_MS = 500;
 
 export interface SignalSource {
   on(signal: NodeJS.Signals, handle: (signal: string) => void): unknown;
@@ -28,7 +28,7 @@ export function onStopSignals(
     if (first_ms === undefined) {
       first_ms = now_ms();
       stop(signal);
-    } else if (now_ms() - first_ms > SAME_WISH_MS) force();
+    } else if (now_ms() - first_ms > DUPLICATE_SIGNAL_MS) force();
   };
   source.on('SIGINT', handle);
   source.on('SIGTERM', handle);
@@ -41,12 +41,12 @@ export function onStopSignals(
  * Node.js would exit or open a debugger port. Each signal is reported through `report`.
  */
 export function ignoreOtherSignals(
-  tell: (text: string) => void,
+  report: (text: string) => void,
   source: SignalSource = process,
   has_terminal = is_on_terminal,
 ): void {
   const handle = (signal: string): void =>
-    tell(`${signal}: ignored; there is no configuration to reload and no log file to reopen`);
+    report(`${signal}: ignored; there is no configuration to reload and no log file to reopen`);
   source.on('SIGUSR1', handle);
   source.on('SIGUSR2', handle);
   if (!has_terminal) source.on('SIGHUP', handle);

@@ -32,7 +32,7 @@ export function statusText(nodes: readonly AgentStatus[]): string {
   const kept = nodes.flatMap(keptRow);
   if (kept.length > 0) tables.push(table([KEPT_HEADINGS, ...kept]));
   if (peers.length > 0) tables.push(table([PEER_HEADINGS, ...peers]));
-  for (const lines of [nodes.flatMap(troublesOf), versionsOf(nodes), laterOf(nodes)])
+  for (const lines of [nodes.flatMap(problemsOf), versionsOf(nodes), pendingActionsOf(nodes)])
     if (lines.length > 0) tables.push(lines.map((line) => `${printable(line, MAX_LINE_LENGTH)}\n`).join(''));
   return tables.join('\n');
 }
@@ -45,7 +45,7 @@ function versionsOf(nodes: readonly AgentStatus[]): string[] {
 }
 
 /** Returns the pending alarms and outbound calls, which the leader reports. */
-function laterOf(nodes: readonly AgentStatus[]): string[] {
+function pendingActionsOf(nodes: readonly AgentStatus[]): string[] {
   return nodes.flatMap(({ alarms = NO_ALARMS, calls }) => {
     const parts = [alarmsText(alarms, Date.now()), callsText(calls?.open ?? [])].filter(
       (text) => text !== '',
@@ -55,7 +55,7 @@ function laterOf(nodes: readonly AgentStatus[]): string[] {
 }
 
 /** Lists why a node is not ready, the members it rejects, its current task, and other warnings. */
-function troublesOf(node: AgentStatus): string[] {
+function problemsOf(node: AgentStatus): string[] {
   const { address, reason, peers, kept } = node;
   const refused = peers.flatMap((peer) =>
     peer.refused ? [`${address} rejects a member: ${peer.refused}`] : [],
@@ -67,12 +67,12 @@ function troublesOf(node: AgentStatus): string[] {
     ...refused,
     ...busy,
     ...(kept?.unkept ?? []).map((line) => `${address}: ${line}`),
-    ...opennessOf(node),
+    ...securityWarningsOf(node),
   ];
 }
 
 /** Lists security warnings: unauthenticated or unencrypted access, and use of an old key. */
-function opennessOf({ address, security }: AgentStatus): string[] {
+function securityWarningsOf({ address, security }: AgentStatus): string[] {
   if (security === undefined) return [];
   const { key, is_open, unsealed, keys, plain, anonymous } = security;
   const advice = 'create one with "paxosd key new", or suppress this warning with --insecure';

@@ -136,7 +136,7 @@ class UdpAgentSocket implements AgentSocket {
   readonly #writer: MessageWriter;
   readonly #log: Log;
   readonly #now_ms: () => number;
-  readonly #together: Batch;
+  readonly #batch: Batch;
   readonly #socket: Socket;
   readonly #queue: SendQueue;
   readonly #peers: PeerTable;
@@ -144,9 +144,9 @@ class UdpAgentSocket implements AgentSocket {
   /** Maximum datagram payload. */
   readonly #max_bytes: number;
   readonly #joiner = new DatagramJoiner();
-  readonly #outsiders: UnknownSenders;
+  readonly #unknown_senders: UnknownSenders;
   #encoded: Sized | undefined;
-  #turn_end: NodeJS.Immediate | undefined;
+  #tick_end: NodeJS.Immediate | undefined;
   #received = 0;
   #state: 'binding' | 'bound' | 'closed' = 'binding';
 
@@ -158,9 +158,9 @@ class UdpAgentSocket implements AgentSocket {
     this.#name = nameOf(options.agents, options.self);
     this.#writer = new MessageWriter(this.#name);
     this.#now_ms = options.now_ms ?? (() => performance.now());
-    this.#together = options.together ?? unbatched;
+    this.#batch = options.together ?? unbatched;
     this.#log = limitedLog(options.log, this.#now_ms);
-    this.#outsiders = new UnknownSenders(options.onStranger ?? (() => false), this.#now_ms);
+    this.#unknown_senders = new UnknownSenders(options.onStranger ?? (() => false), this.#now_ms);
     const empty = encodeMessage({ type: MessageType.Empty }, this.#name);
     this.#probe = `${empty}\n${empty}`;
     this.#max_bytes = MAX_DATAGRAM_BYTES - (options.trust === undefined ? 0 : SEAL_BYTES);
@@ -224,10 +224,10 @@ class UdpAgentSocket implements AgentSocket {
     if (this.#state !== 'bound') return false;
     const hello = Buffer.from(`${encodeMessage({ type: MessageType.Empty }, this.#name)}\n`);
     return this.#peers.all.some(
-      ({ index, address, largeOut }) =>
+      ({ index, address, largeSender }) =>
         (end.agent === undefined
           ? end.remote.startsWith(formatAddress({ ...address, port: '' }))
-          : end.agent === String(index + 1)) && largeOut.redeem(end, ticket, hello, this.#now_ms()),
+          : end.agent === String(index + 1)) && largeSender.redeem(end, ticket, hello, this.#now_ms()),
     );
   }
 
@@ -235,9 +235,9 @@ class UdpAgentSocket implements AgentSocket {
     const peer = this.#peers.find(to);
     const now_ms = this.#now_ms();
     if (peer === undefined) return false;
-    if (peer.largeOut.isOpen(now_ms)) return true;
+    if (peer.largeSender.isOpen(now_ms)) return true;
     this.#offerTicket(peer, now_ms);
-    if (peer.hearing.silent || !peer.largeOut.isOverdue(now_ms)) return false;
+    if (peer.throttle.silent || !peer.largeSender.isOverdue(now_ms)) return false;
     const [there, here] = [peer.address, this.#self].map(formatAddress);
     const text = `${there} has not opened a TCP connection to ${here}: large values cannot be replicated to it; allow TCP between the nodes`;
     this.#log('warn', 'no-connection', text);
@@ -253,11 +253,11 @@ class UdpAgentSocket implements AgentSocket {
     }
     // Large messages are retransmitted often and are expensive to encode, so skip one that is still in
     // flight.
-    if (alone && peer.largeOut.isUnderWay(message, this.#now_ms())) return;
+    if (alone && peer.largeSender.isInFlight(message, this.#now_ms())) return;
     const encoded = this.#encode(message);
     if (encoded.size_bytes > this.#max_bytes) return this.#sendLarge(peer, encoded);
     const urgent = isUrgent(message);
-    if (!urgent && !peer.hearing.admits(encoded.size_bytes)) {
+    if (!urgent && !peer.throttle.admits(encoded.size_bytes)) {
       this.#options.onDropped('peer-silent');
       return;
     }
@@ -266,7 +266,7 @@ class UdpAgentSocket implements AgentSocket {
     if (alone && peer.size.isSuspect(message, this.#now_ms())) peer.tries_large = false;
     // A Heartbeat to another machine is sent separately: in a group sent over TCP it would queue behind large
     // messages.
-    if (alone || !peer.coalesces || (urgent && !peer.isNear)) {
+    if (alone || !peer.coalesces || (urgent && !peer.isLocal)) {
       // Flush earlier messages first to preserve order.
       this.#flushPeer(peer);
       this.#carry(peer, joined([encoded.encoded]), urgent, alone);
@@ -305,7 +305,7 @@ class UdpAgentSocket implements AgentSocket {
     if (this.#state !== 'bound') return;
     const peer = this.#peers.at(source);
     if (peer === undefined) {
-      this.#receiveStranger(bytes, { address: plainHost(source.address), port: String(source.port) });
+      this.#receiveUnknown(bytes, { address: plainHost(source.address), port: String(source.port) });
       return;
     }
     const text = this.#options.trust?.open(peer.index, bytes) ?? bytes;
@@ -323,26 +323,26 @@ class UdpAgentSocket implements AgentSocket {
   /** Handles a peer's messages, received as a datagram or in datagram format over TCP. */
   #receiveFrom(peer: Peer, bytes: Buffer): void {
     const now_ms = this.#now_ms();
-    peer.hearing.heard(now_ms);
+    peer.throttle.heard(now_ms);
     const messages = peer.reader.read(bytes);
     if (messages === undefined) return;
     if (messages.length > 1) peer.evidence.heard(now_ms);
-    this.#together(() => {
+    this.#batch(() => {
       for (const message of messages) {
-        peer.size.hears(message, now_ms);
+        peer.size.onReceived(message, now_ms);
         this.#deliver(peer, message);
       }
     });
   }
 
   /** Handles a datagram from an unknown address. Only a greeting is processed. */
-  #receiveStranger(datagram: Buffer, source: Address): void {
+  #receiveUnknown(datagram: Buffer, source: Address): void {
     const from = formatAddress(source);
     const bytes = this.#options.trust?.openAny(datagram) ?? datagram;
     if (typeof bytes === 'string') return this.#unsealed(bytes, from);
     // No warning for a removed member that has not learnt of its removal, or a new one that is not yet known
     // here.
-    if (this.#outsiders.take(bytes, source)) return this.#options.onDropped('datagram-stranger');
+    if (this.#unknown_senders.take(bytes, source)) return this.#options.onDropped('datagram-stranger');
     this.#dropped(
       'datagram-stranger',
       `dropped a datagram from ${from}: the sender is not a member of this cluster`,
@@ -356,7 +356,7 @@ class UdpAgentSocket implements AgentSocket {
     else if (message.type === MessageType.Done) this.#options.onDone(peer.index);
     else if (message.type === MessageType.Empty) {
       if (message.greeting !== undefined) this.#options.onGreeting?.(peer.index, message.greeting);
-      if (message.ticket !== undefined) peer.largeIn.take(message.ticket);
+      if (message.ticket !== undefined) peer.largeReceiver.take(message.ticket);
     } else {
       const name = MESSAGE_NAMES[message.type] ?? 'a message';
       const from = formatAddress(peer.address);
@@ -378,10 +378,10 @@ class UdpAgentSocket implements AgentSocket {
 
   /** Sends a message that exceeds a datagram over TCP, or drops it if there is no connection. */
   #sendLarge(peer: Peer, { message, encoded }: Sized): void {
-    this.#turn_end ??= setImmediate(() => this.flush());
+    this.#tick_end ??= setImmediate(() => this.flush());
     if (!this.reaches(peer.index)) return this.#options.onDropped('no-connection');
     const now_ms = this.#now_ms();
-    if (!peer.largeOut.sendLarge(message, this.#joiner.join([encoded]), now_ms)) this.#queueFull(peer);
+    if (!peer.largeSender.sendLarge(message, this.#joiner.join([encoded]), now_ms)) this.#queueFull(peer);
   }
 
   #touch(peer: Peer, message: PeerMessage): void {
@@ -389,20 +389,20 @@ class UdpAgentSocket implements AgentSocket {
       const now_ms = this.#now_ms();
       peer.touched = true;
       peer.coalesces = peer.evidence.understood(now_ms);
-      const hasStream = !peer.isNear && peer.largeOut.isOpen(now_ms);
+      const hasStream = !peer.isLocal && peer.largeSender.isOpen(now_ms);
       const bytes = hasStream ? WIDE_BYTES : peer.size.bytes(message, now_ms);
       peer.tries_large = bytes > FRAME_BYTES;
       peer.packer.resize(bytes);
     }
     // An immediate runs after all datagrams of one poll phase, so the replies to a burst are coalesced; a
     // microtask would run after each datagram. It adds no latency, because the loop does not sleep first.
-    this.#turn_end ??= setImmediate(() => this.flush());
+    this.#tick_end ??= setImmediate(() => this.flush());
   }
 
   flush(): void {
     // An early flush makes the scheduled one unnecessary.
-    clearImmediate(this.#turn_end);
-    this.#turn_end = undefined;
+    clearImmediate(this.#tick_end);
+    this.#tick_end = undefined;
     if (this.#state !== 'bound') return;
     for (const peer of this.#peers.all) {
       if (!peer.touched) continue;
@@ -439,10 +439,10 @@ class UdpAgentSocket implements AgentSocket {
    * is local and large datagrams work (spec.md, "Large messages"). Returns whether UDP was used.
    */
   #carry(peer: Peer, bytes: Buffer, urgent: boolean, isAgain: boolean): boolean {
-    if (bytes.length > FRAME_BYTES && !(peer.isNear && peer.tries_large)) {
+    if (bytes.length > FRAME_BYTES && !(peer.isLocal && peer.tries_large)) {
       const now_ms = this.#now_ms();
-      if (peer.largeOut.isOpen(now_ms)) {
-        if (!peer.largeOut.send(bytes, isAgain, now_ms)) this.#queueFull(peer);
+      if (peer.largeSender.isOpen(now_ms)) {
+        if (!peer.largeSender.send(bytes, isAgain, now_ms)) this.#queueFull(peer);
         return false;
       }
       this.#offerTicket(peer, now_ms);
@@ -452,7 +452,7 @@ class UdpAgentSocket implements AgentSocket {
   }
 
   #offerTicket(peer: Peer, now_ms: number): void {
-    const ticket = peer.largeOut.offer(now_ms);
+    const ticket = peer.largeSender.offer(now_ms);
     if (ticket === undefined) return;
     const text = encodeMessage({ type: MessageType.Empty, ticket }, this.#name);
     this.#transmit(peer, Buffer.from(text), true);

@@ -17,13 +17,13 @@ const SIZES = [FRAME_BYTES, COALESCED_BYTES, WIDE_BYTES] as const;
  * Time to wait for the acknowledgement of a large datagram before a retransmission counts as a failure, and
  * the duration of the fallback. It exceeds two retransmission ticks to allow for slow paths and disks.
  */
-const LATELY_MS = 400;
+const ACK_WAIT_MS = 400;
 
 /** Time at one size before the next is tried. */
-const FIRST_CALM_MS = 2_000;
+const MIN_BACKOFF_MS = 2_000;
 
 /** Maximum backoff for a size that has failed. */
-const MAX_CALM_MS = 256_000;
+const MAX_BACKOFF_MS = 256_000;
 
 /** A later failure is not attributed to size: the reassembly buffer has reached its steady state by then. */
 const PROVEN_MS = 60_000;
@@ -42,9 +42,9 @@ export class DatagramSize {
   #used = false;
   /** Per size: the earliest time of the next attempt, and the last backoff. */
   readonly #from_ms = SIZES.map(() => -Infinity);
-  readonly #calm_ms = SIZES.map(() => FIRST_CALM_MS);
+  readonly #backoff_ms = SIZES.map(() => MIN_BACKOFF_MS);
   /** Per size: when a datagram last arrived that exceeded all smaller sizes. */
-  readonly #came_ms = SIZES.map(() => -Infinity);
+  readonly #received_ms = SIZES.map(() => -Infinity);
   /** The last entry proposed in the datagram being built. */
   #proposed = NONE;
   /** The entry whose vote would acknowledge a large datagram, and when that datagram was sent. */
@@ -71,7 +71,7 @@ export class DatagramSize {
     if (proposed === NONE || bytes <= FRAME_BYTES) return;
     this.#unproven_ms ??= now_ms;
     // A single vote may be lost or omitted, so track a newer entry after a while.
-    if (this.#tried === NONE || now_ms - this.#tried_ms >= LATELY_MS) {
+    if (this.#tried === NONE || now_ms - this.#tried_ms >= ACK_WAIT_MS) {
       this.#tried = proposed;
       this.#tried_ms = now_ms;
     }
@@ -83,11 +83,11 @@ export class DatagramSize {
   /** Records a datagram from the peer. */
   received(bytes: number, now_ms: number): void {
     for (let level = 1; level < SIZES.length && bytes > (SIZES[level - 1] ?? 0); level++)
-      this.#came_ms[level] = now_ms;
+      this.#received_ms[level] = now_ms;
   }
 
   /** Records a message from the peer. */
-  hears(message: Message, now_ms: number): void {
+  onReceived(message: Message, now_ms: number): void {
     // A vote for a range names its last entry, which is the tracked one.
     if (message.type !== MessageType.Accepted || message.entry !== this.#tried) return;
     this.#tried = NONE;
@@ -105,16 +105,16 @@ export class DatagramSize {
     if (message.type !== MessageType.AcceptRequest) return;
     // Its vote could now acknowledge the retransmission instead.
     if (message.entry === this.#tried) this.#tried = NONE;
-    if (this.#unproven_ms !== undefined && now_ms - this.#unproven_ms >= LATELY_MS) this.#fail(now_ms);
+    if (this.#unproven_ms !== undefined && now_ms - this.#unproven_ms >= ACK_WAIT_MS) this.#fail(now_ms);
   }
 
   #fail(now_ms: number): void {
     const failed = this.#level;
-    if (failed > 0 && now_ms - this.#since_ms >= PROVEN_MS) this.#calm_ms.fill(FIRST_CALM_MS);
+    if (failed > 0 && now_ms - this.#since_ms >= PROVEN_MS) this.#backoff_ms.fill(MIN_BACKOFF_MS);
     else if (failed > 0) {
-      const calm_ms = Math.min(2 * (this.#calm_ms[failed] ?? 0), MAX_CALM_MS);
-      this.#calm_ms[failed] = calm_ms;
-      this.#from_ms[failed] = now_ms + calm_ms;
+      const backoff_ms = Math.min(2 * (this.#backoff_ms[failed] ?? 0), MAX_BACKOFF_MS);
+      this.#backoff_ms[failed] = backoff_ms;
+      this.#from_ms[failed] = now_ms + backoff_ms;
     }
     this.#enter(0, now_ms);
     this.#unproven_ms = undefined;
@@ -130,18 +130,20 @@ export class DatagramSize {
   /** Returns the size limit for a datagram that starts with this message. */
   bytes({ type }: PeerMessage, now_ms: number): number {
     const isAnswer = type === MessageType.Accepted || type === MessageType.Promise;
-    return SIZES[isAnswer ? this.#cameLately(now_ms) : this.#tryNext(now_ms)] ?? FRAME_BYTES;
+    return SIZES[isAnswer ? this.#recentlyReceivedLevel(now_ms) : this.#tryNext(now_ms)] ?? FRAME_BYTES;
   }
 
   #tryNext(now_ms: number): number {
     const next = this.#level + 1;
-    const stay_ms = this.#level === 0 ? LATELY_MS : FIRST_CALM_MS;
+    const stay_ms = this.#level === 0 ? ACK_WAIT_MS : MIN_BACKOFF_MS;
     if (next < SIZES.length && now_ms >= Math.max(this.#from_ms[next] ?? 0, this.#since_ms + stay_ms))
       this.#enter(next, now_ms);
     return this.#level;
   }
 
-  #cameLately(now_ms: number): number {
-    return this.#came_ms.findLastIndex((came_ms, level) => level === 0 || now_ms - came_ms < LATELY_MS);
+  #recentlyReceivedLevel(now_ms: number): number {
+    return this.#received_ms.findLastIndex(
+      (received_ms, level) => level === 0 || now_ms - received_ms < ACK_WAIT_MS,
+    );
   }
 }

@@ -77,8 +77,8 @@ class Stream {
   readonly #socket: Socket;
   readonly #hello: string;
   /** Chunks of an incomplete line. */
-  #begun: Buffer[] = [];
-  #begun_bytes = 0;
+  #partial: Buffer[] = [];
+  #partial_bytes = 0;
   #proven = false;
   #timer: NodeJS.Timeout | undefined;
 
@@ -117,26 +117,26 @@ class Stream {
       this.#socket.write(this.#hello);
     }, PROOF_DELAY_MS);
     const end = chunk.lastIndexOf(NEWLINE);
-    if (end >= 0) this.#handOn(this.#complete(chunk.subarray(0, end)));
+    if (end >= 0) this.#deliver(this.#complete(chunk.subarray(0, end)));
     if (end < chunk.length - 1) this.#begin(chunk.subarray(end + 1));
   }
 
   #complete(rest: Buffer): Buffer {
-    if (this.#begun_bytes === 0) return rest;
-    const lines = Buffer.concat([...this.#begun, rest]);
-    this.#begun = [];
-    this.#begun_bytes = 0;
+    if (this.#partial_bytes === 0) return rest;
+    const lines = Buffer.concat([...this.#partial, rest]);
+    this.#partial = [];
+    this.#partial_bytes = 0;
     return lines;
   }
 
   #begin(bytes: Buffer): void {
-    this.#begun.push(bytes);
-    this.#begun_bytes += bytes.length;
-    if (this.#begun_bytes > MAX_MESSAGE_BYTES) this.end();
+    this.#partial.push(bytes);
+    this.#partial_bytes += bytes.length;
+    if (this.#partial_bytes > MAX_MESSAGE_BYTES) this.end();
   }
 
   /** Delivers lines in datagram-sized groups, because a retained message keeps its entire group in memory. */
-  #handOn(lines: Buffer): void {
+  #deliver(lines: Buffer): void {
     for (let start = 0; start < lines.length;) {
       const end = endOfPiece(lines, start);
       if (end > start) this.#options.onMessages(lines.subarray(start, end));

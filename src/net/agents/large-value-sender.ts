@@ -14,7 +14,7 @@ const MAX_WAITING_BYTES = 4 * 1024 * 1024;
  * Retransmissions are skipped while this much is in flight. TCP loses nothing, so the original is probably
  * still queued and a copy would only add delay.
  */
-const MAX_UNDER_WAY_BYTES = 256 * 1024;
+const MAX_IN_FLIGHT_BYTES = 256 * 1024;
 
 /**
  * Timeout for an acknowledgement of written data. Reconnecting is faster than waiting for a connection that a
@@ -23,7 +23,7 @@ const MAX_UNDER_WAY_BYTES = 256 * 1024;
 const PROOF_TIMEOUT_MS = 1_500;
 
 /** Time without a connection from the peer before a warning is logged. */
-const CONNECT_PATIENCE_MS = 3_000;
+const CONNECT_WARNING_MS = 3_000;
 
 /**
  * After this long without activity, everything is assumed delivered. It exceeds the acknowledgement interval.
@@ -56,7 +56,7 @@ export interface StreamEnd {
  * proves that it owns its address, and presents the ticket on a TCP connection that it opens.
  */
 export class LargeValueSender {
-  #ticket = drawTicket();
+  #ticket = newTicket();
   #offered_ms = -Infinity;
   #end: StreamEnd | undefined;
   /** When the oldest unacknowledged data was written. */
@@ -73,7 +73,7 @@ export class LargeValueSender {
   offer(now_ms: number): string | undefined {
     const pause_ms = now_ms - this.#offered_ms;
     if (pause_ms < OFFER_INTERVAL_MS) return undefined;
-    if (pause_ms >= CONNECT_PATIENCE_MS) this.#wanted_ms = now_ms;
+    if (pause_ms >= CONNECT_WARNING_MS) this.#wanted_ms = now_ms;
     this.#offered_ms = now_ms;
     return this.#ticket;
   }
@@ -107,11 +107,11 @@ export class LargeValueSender {
 
   /** Whether the peer has failed to connect despite continuous offers. */
   isOverdue(now_ms: number): boolean {
-    return this.#end === undefined && now_ms - this.#wanted_ms >= CONNECT_PATIENCE_MS;
+    return this.#end === undefined && now_ms - this.#wanted_ms >= CONNECT_WARNING_MS;
   }
 
   /** Whether `sendLarge` has written this message and it is probably still in flight. */
-  isUnderWay(message: PeerMessage, now_ms: number): boolean {
+  isInFlight(message: PeerMessage, now_ms: number): boolean {
     const written_ms = this.#known.get(nameOf(message));
     const isQuiet = this.#unproven_ms === undefined && now_ms - this.#active_ms >= QUIET_MS;
     return written_ms !== undefined && !isQuiet && now_ms - written_ms < REPEAT_MS;
@@ -132,12 +132,12 @@ export class LargeValueSender {
    * Writes a datagram's content, except for a retransmission under backlog. Returns false if the output
    * buffer is full.
    */
-  send(datagram: Buffer, isAgain: boolean, now_ms: number): boolean {
+  send(datagram: Buffer, isRetransmission: boolean, now_ms: number): boolean {
     const end = this.#end;
     const bytes = datagram.length + 1;
     if (end === undefined) return false;
-    const under_way_bytes = Math.max(end.buffered_bytes, this.#unproven_bytes);
-    if (isAgain && under_way_bytes >= MAX_UNDER_WAY_BYTES) return true;
+    const in_flight_bytes = Math.max(end.buffered_bytes, this.#unproven_bytes);
+    if (isRetransmission && in_flight_bytes >= MAX_IN_FLIGHT_BYTES) return true;
     if (end.buffered_bytes + bytes > MAX_WAITING_BYTES || bytes > end.room_bytes) return false;
     this.#unproven_ms ??= now_ms;
     this.#unproven_bytes += bytes;
@@ -152,7 +152,7 @@ export class LargeValueSender {
     this.#unproven_ms = undefined;
     this.#unproven_bytes = 0;
     this.#known.clear();
-    this.#ticket = drawTicket();
+    this.#ticket = newTicket();
     this.#offered_ms = -Infinity;
   }
 }
@@ -162,6 +162,6 @@ function nameOf(message: PeerMessage): string {
   return `${message.type} ${'entry' in message ? message.entry : 0} ${message.round}`;
 }
 
-function drawTicket(): string {
+function newTicket(): string {
   return randomBytes(16).toString('hex');
 }

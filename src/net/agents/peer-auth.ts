@@ -16,14 +16,14 @@ import { connectFrom } from '../common/hosts.js';
 import { limitedLog, type Log } from '../../common/logging.js';
 
 /** Retry interval for seal negotiation, and the longer one used while peers may still lack a key. */
-const AGAIN_AFTER_MS = 1_000;
-const SELDOM_MS = 10_000;
+const RETRY_MS = 1_000;
+const SLOW_RETRY_MS = 10_000;
 
 /**
  * A peer with a seal sends continuously. Plaintext after this long without a sealed datagram means that it
  * has no key.
  */
-const FORGOTTEN_MS = 3_000;
+const SEAL_EXPIRY_MS = 3_000;
 
 /** Timeout for the other side to confirm a new seal. */
 const ANSWER_TIMEOUT_MS = 5_000;
@@ -56,7 +56,7 @@ interface Peer {
 }
 
 /** A datagram ready for the socket, possibly in several buffers. */
-export type Covered = Buffer | readonly Buffer[];
+export type SealedDatagram = Buffer | readonly Buffer[];
 
 /**
  * Authenticates agents in a cluster with a key (spec.md, "Agent authentication"). Datagrams are sealed, and
@@ -135,7 +135,7 @@ export class PeerAuth {
   /**
    * Seals a datagram. Without a seal, starts a negotiation and returns undefined unless plaintext is allowed.
    */
-  cover(to: AgentIndex, datagram: Buffer): Covered | undefined {
+  cover(to: AgentIndex, datagram: Buffer): SealedDatagram | undefined {
     const sealed = this.#peer(to).seals.seal(datagram);
     if (sealed !== undefined) return sealed;
     this.#call(to);
@@ -151,7 +151,7 @@ export class PeerAuth {
     else if (opened === 'unknown-seal') {
       peer.knocked_ms = now_ms;
       this.#call(from);
-    } else if (opened === 'unsealed' && this.#options.plain && now_ms - peer.opened_ms > FORGOTTEN_MS) {
+    } else if (opened === 'unsealed' && this.#options.plain && now_ms - peer.opened_ms > SEAL_EXPIRY_MS) {
       // The peer was restarted without the key.
       peer.seals = new PeerSeals();
       return datagram;
@@ -183,7 +183,7 @@ export class PeerAuth {
       if (seals.key_name === undefined || silent.includes(index)) this.#call(index);
       else if (this.#options.self < index && now_ms >= peer.renew_ms) {
         if (!seals.isDue(now_ms) && seals.key_name === newest.name) continue;
-        peer.renew_ms = now_ms + SELDOM_MS;
+        peer.renew_ms = now_ms + SLOW_RETRY_MS;
         this.#call(index, newest);
       }
     }
@@ -226,7 +226,7 @@ export class PeerAuth {
     const now_ms = this.#options.now_ms();
     if (place === undefined || peer.is_calling || now_ms < peer.due_ms || this.#stopped) return;
     peer.is_calling = true;
-    peer.due_ms = now_ms + AGAIN_AFTER_MS;
+    peer.due_ms = now_ms + RETRY_MS;
     this.#agree(to, peer, place, key ?? this.#keyFor(peer))
       .catch((error: unknown) => {
         if (key === undefined) this.#failed(to, peer, error);
@@ -270,7 +270,7 @@ export class PeerAuth {
       // Try the remaining keys without delay.
       if (peer.key % this.#keyring.keys.length !== 0) peer.due_ms = 0;
     }
-    if (this.#options.plain) peer.due_ms = this.#options.now_ms() + SELDOM_MS;
+    if (this.#options.plain) peer.due_ms = this.#options.now_ms() + SLOW_RETRY_MS;
     const why = error instanceof Error ? error.message : String(error);
     const name = `member ${to + 1}`;
     // While plaintext is allowed, a peer that is down or has no key is expected.
@@ -278,7 +278,7 @@ export class PeerAuth {
     if (error instanceof HandshakeError && error.code === 'unknown') {
       peer.lacks = this.#keyring.keys[0].name;
       this.#options.log('warn', 'no-seal', this.refusalOf(to) ?? '');
-    } else if (this.#options.now_ms() - peer.knocked_ms < FORGOTTEN_MS)
+    } else if (this.#options.now_ms() - peer.knocked_ms < SEAL_EXPIRY_MS)
       this.#options.log('warn', 'no-seal', `${name} sends datagrams but is unreachable over TCP: ${why}`);
   }
 

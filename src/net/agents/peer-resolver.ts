@@ -8,8 +8,8 @@ import type { Log } from '../../common/logging.js';
 import type { Route } from './peer-table.js';
 
 /** Bounds of the exponential backoff between lookups of an unresponsive member. */
-const AGAIN_AFTER_MS = 1_000;
-const MAX_AGAIN_AFTER_MS = 30_000;
+const MIN_BACKOFF_MS = 1_000;
+const MAX_BACKOFF_MS = 30_000;
 
 /** Resolves a host name to all its addresses. Rejects if there are none. */
 export type Lookup = (host: string) => Promise<readonly string[]>;
@@ -25,17 +25,17 @@ export interface PeerResolverOptions {
 }
 
 /** A member that is addressed by host name. */
-interface Named {
+interface NamedMember {
   readonly address: Address;
   /** The last resolved address. */
   at: string | undefined;
   /** Time of the last lookup, earliest time of the next, and the current backoff. */
-  looked_ms: number;
+  lookup_ms: number;
   due_ms: number;
   pause_ms: number;
   /** The member responded recently, which confirms its address. */
-  is_heard: boolean;
-  is_looking: boolean;
+  is_responsive: boolean;
+  is_resolving: boolean;
   /** The last lookup failed. */
   is_unknown: boolean;
 }
@@ -48,7 +48,7 @@ export class PeerResolver {
   readonly #options: PeerResolverOptions;
   readonly #lookup: Lookup;
   #routes: readonly Route[] = [];
-  #named = new Map<AgentIndex, Named>();
+  #named = new Map<AgentIndex, NamedMember>();
 
   constructor(options: PeerResolverOptions) {
     this.#options = options;
@@ -81,8 +81,8 @@ export class PeerResolver {
   /** Looks up the unresponsive members again and marks all others as responsive. */
   seek(silent: readonly AgentIndex[]): void {
     for (const [index, named] of this.#named) {
-      named.is_heard = !silent.includes(index);
-      if (named.is_heard) named.pause_ms = AGAIN_AFTER_MS;
+      named.is_responsive = !silent.includes(index);
+      if (named.is_responsive) named.pause_ms = MIN_BACKOFF_MS;
       else void this.#seek(named);
     }
   }
@@ -94,27 +94,27 @@ export class PeerResolver {
     const named = this.#named.get(index);
     if (named === undefined || named.at === address) return;
     // The claim is new information, so shorten the backoff.
-    named.due_ms = Math.min(named.due_ms, named.looked_ms + AGAIN_AFTER_MS);
+    named.due_ms = Math.min(named.due_ms, named.lookup_ms + MIN_BACKOFF_MS);
     void this.#seek(named, address);
   }
 
-  async #seek(named: Named, hint?: string): Promise<void> {
+  async #seek(named: NamedMember, hint?: string): Promise<void> {
     const now_ms = this.#options.now_ms();
-    if (named.is_looking || now_ms < named.due_ms) return;
-    named.is_looking = true;
-    named.looked_ms = now_ms;
+    if (named.is_resolving || now_ms < named.due_ms) return;
+    named.is_resolving = true;
+    named.lookup_ms = now_ms;
     named.due_ms = now_ms + named.pause_ms;
-    named.pause_ms = Math.min(2 * named.pause_ms, MAX_AGAIN_AFTER_MS);
+    named.pause_ms = Math.min(2 * named.pause_ms, MAX_BACKOFF_MS);
     try {
       const found = await this.#lookup(named.address.address);
       this.#found(named, reachable(this.#options.here, found), hint);
     } catch (error) {
       this.#notFound(named, error instanceof Error ? errorCode(error) : String(error));
     }
-    named.is_looking = false;
+    named.is_resolving = false;
   }
 
-  #found(named: Named, found: readonly string[], hint: string | undefined): void {
+  #found(named: NamedMember, found: readonly string[], hint: string | undefined): void {
     if (found.length === 0)
       return this.#notFound(named, "none of its addresses is reachable from this node's listen address");
     named.is_unknown = false;
@@ -126,7 +126,7 @@ export class PeerResolver {
       (other) => other !== named && other.at === at && other.address.port === named.address.port,
     );
     // A stale DNS record may point to an address that another member now uses.
-    if (before.some(({ is_heard }) => is_heard)) return;
+    if (before.some(({ is_responsive }) => is_responsive)) return;
     // The address was reassigned, so its previous user is no longer there.
     for (const other of before) other.at = undefined;
     named.at = at;
@@ -135,7 +135,7 @@ export class PeerResolver {
     if ([...this.#named.values()].includes(named)) this.#options.onMoved();
   }
 
-  #notFound(named: Named, why: string): void {
+  #notFound(named: NamedMember, why: string): void {
     if (named.is_unknown) return;
     named.is_unknown = true;
     const text = `cannot resolve ${named.address.address} (${why}); retrying`;
@@ -143,15 +143,15 @@ export class PeerResolver {
   }
 }
 
-function newlyNamed(address: Address): Named {
+function newlyNamed(address: Address): NamedMember {
   return {
     address,
     at: undefined,
-    looked_ms: -Infinity,
+    lookup_ms: -Infinity,
     due_ms: 0,
-    pause_ms: AGAIN_AFTER_MS,
-    is_heard: false,
-    is_looking: false,
+    pause_ms: MIN_BACKOFF_MS,
+    is_responsive: false,
+    is_resolving: false,
     is_unknown: false,
   };
 }
@@ -166,17 +166,17 @@ async function systemLookup(host: string): Promise<readonly string[]> {
 }
 
 /**
- * Resolves a listen address, choosing the result that `likes` ranks highest, or else the first. Rejects if
+ * Resolves a listen address, choosing the result that `rank` ranks highest, or else the first. Rejects if
  * the name has no usable address.
  */
 export async function numericAddress(
   address: Address,
   find: Lookup | undefined = systemLookup,
-  likes: (host: string) => number = () => 0,
+  rank: (host: string) => number = () => 0,
 ): Promise<Address> {
   if (isNumeric(address)) return address;
   const found = await find(address.address);
-  const [host] = found.filter((one) => !isLinkLocal(one)).sort((a, b) => likes(b) - likes(a));
+  const [host] = found.filter((one) => !isLinkLocal(one)).sort((a, b) => rank(b) - rank(a));
   if (host === undefined)
     throw new Error(
       `no usable address; link-local addresses are not supported (found: ${found.join(', ') || 'none'})`,

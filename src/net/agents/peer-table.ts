@@ -48,16 +48,16 @@ export class PeerTable {
     this.#peers = [...kept, ...fresh].sort((a, b) => a.index - b.index);
   }
 
-  #leave({ lane, largeIn, largeOut }: Peer): void {
-    largeIn.close();
-    largeOut.close();
+  #leave({ lane, largeReceiver, largeSender }: Peer): void {
+    largeReceiver.close();
+    largeSender.close();
     this.queue.remove(lane);
   }
 
   close(): void {
-    for (const { largeIn, largeOut } of this.#peers) {
-      largeIn.close();
-      largeOut.close();
+    for (const { largeReceiver, largeSender } of this.#peers) {
+      largeReceiver.close();
+      largeSender.close();
     }
   }
 }

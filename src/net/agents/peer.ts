@@ -27,12 +27,12 @@ export interface Peer {
   readonly evidence: CoalescingEvidence;
   readonly size: DatagramSize;
   readonly nacks: TokenBucket;
-  readonly hearing: UnreachablePeerThrottle;
+  readonly throttle: UnreachablePeerThrottle;
   readonly lane: Lane;
   /** The peer is on this machine, where datagrams are normally not fragmented. */
-  readonly isNear: boolean;
-  readonly largeIn: LargeValueReceiver;
-  readonly largeOut: LargeValueSender;
+  readonly isLocal: boolean;
+  readonly largeReceiver: LargeValueReceiver;
+  readonly largeSender: LargeValueSender;
   /** The queued output includes an urgent message. */
   urgent: boolean;
   /** A message was sent to the peer in this tick. */
@@ -64,23 +64,23 @@ export interface PeerOptions {
 /** Creates the initial state of a peer. */
 export function newPeer(options: PeerOptions): Peer {
   const { self, index, address, trust, now_ms } = options;
-  const hearing = new UnreachablePeerThrottle(options.share_bytes, now_ms);
+  const throttle = new UnreachablePeerThrottle(options.share_bytes, now_ms);
   const peer: Peer = {
     index,
     address,
-    hearing,
+    throttle,
     lane: new Lane(
       { ...address, address: hostFor(self, address.address) },
-      () => !hearing.silent,
+      () => !throttle.silent,
       trust && ((datagram) => trust.cover(index, datagram)),
     ),
-    isNear: address.address === self.address || isLoopback(address),
-    largeIn: new LargeValueReceiver({
+    isLocal: address.address === self.address || isLoopback(address),
+    largeReceiver: new LargeValueReceiver({
       self,
       peer: address,
       onMessages: (bytes) => options.onLarge(peer, bytes),
     }),
-    largeOut: new LargeValueSender(),
+    largeSender: new LargeValueSender(),
     packer: new DatagramPacker(undefined, options.joiner),
     reader: new PeerReader(options.name, options.onUnread),
     evidence: new CoalescingEvidence(),

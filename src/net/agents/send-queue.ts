@@ -1,4 +1,4 @@
-import type { Covered } from './peer-auth.js';
+import type { SealedDatagram } from './peer-auth.js';
 
 /**
  * Limit for datagrams queued while the kernel buffer is full, divided equally among destinations. Beyond it,
@@ -9,7 +9,7 @@ const MAX_WAITING_BYTES = 8 * 1024 * 1024;
 /** Additional allowance for urgent datagrams. Without Heartbeats, a busy leader would be deposed. */
 const MAX_URGENT_BYTES = 64 * 1024;
 
-type Cover = (datagram: Buffer) => Covered | undefined;
+type Cover = (datagram: Buffer) => SealedDatagram | undefined;
 
 /** A destination and its queued datagrams. */
 export class Lane {
@@ -36,14 +36,14 @@ export class Lane {
 }
 
 /** The part of a UDP socket that the queue uses. */
-export interface Outlet {
+export interface DatagramSocket {
   /** Number of datagrams not yet accepted by the kernel. */
   getSendQueueCount(): number;
-  send(bytes: Covered, port: number, address: string, done: (error: Error | null) => void): void;
+  send(bytes: SealedDatagram, port: number, address: string, done: (error: Error | null) => void): void;
 }
 
 export interface SendQueueOptions {
-  readonly socket: Outlet;
+  readonly socket: DatagramSocket;
   /** The kernel rejected a datagram. */
   readonly onError: (lane: Lane, error: Error) => void;
 }
@@ -54,7 +54,7 @@ export interface SendQueueOptions {
  * others.
  */
 export class SendQueue {
-  readonly #socket: Outlet;
+  readonly #socket: DatagramSocket;
   readonly #onError: SendQueueOptions['onError'];
   readonly #lanes: Lane[] = [];
   #waiting = 0;
@@ -83,7 +83,7 @@ export class SendQueue {
   /** Sends or queues a datagram. Returns false if the destination's queue is full. */
   send(lane: Lane, bytes: Buffer, urgent: boolean): boolean {
     if (this.#waiting === 0 && this.#isTaking()) {
-      this.#hand(lane, bytes);
+      this.#transmit(lane, bytes);
       return true;
     }
     const max_bytes = MAX_WAITING_BYTES / this.#lanes.length + (urgent ? MAX_URGENT_BYTES : 0);
@@ -100,24 +100,24 @@ export class SendQueue {
   }
 
   /** Seals as late as possible, since some queued datagrams are never sent. */
-  #hand(lane: Lane, datagram: Buffer): void {
+  #transmit(lane: Lane, datagram: Buffer): void {
     const bytes = lane.cover(datagram);
     if (bytes === undefined) return;
     this.#socket.send(bytes, lane.port, lane.address, (error) => {
       if (error !== null) this.#onError(lane, error);
-      if (this.#waiting > 0) this.#goOn();
+      if (this.#waiting > 0) this.#sendQueued();
     });
   }
 
   /** Sends queued datagrams round-robin until the kernel buffer is full. */
-  #goOn(): void {
+  #sendQueued(): void {
     while (this.#waiting > 0 && this.#isTaking()) {
       const lane = this.#lanes[this.#turn++ % this.#lanes.length];
       const next = lane?.waiting.shift();
       if (lane === undefined || next === undefined) continue;
       this.#waiting--;
       lane.waiting_bytes -= next.bytes.length;
-      if (next.urgent || lane.isOpen()) this.#hand(lane, next.bytes);
+      if (next.urgent || lane.isOpen()) this.#transmit(lane, next.bytes);
     }
   }
 }

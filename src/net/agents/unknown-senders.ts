@@ -4,8 +4,8 @@ import { decodeMessage } from '../../wire/codec/codec.js';
 import { TokenBucket } from '../../common/token-bucket.js';
 
 /** Rate and size limits for datagrams from unknown senders. A legitimate one sends a greeting per second. */
-const STRANGER_RATE = { burst: 10, per_s: 10 };
-const MAX_STRANGER_BYTES = 2_048;
+const UNKNOWN_SENDER_RATE = { burst: 10, per_s: 10 };
+const MAX_GREETING_BYTES = 2_048;
 
 /** Number of recognized senders to remember: the maximum cluster size. */
 const MAX_FORMER = 31;
@@ -21,14 +21,14 @@ export type OnUnknownSender = (from: UnknownSender, greeting: Greeting) => boole
 
 /** Reads datagrams from addresses outside the member list. Everything but greetings is ignored. */
 export class UnknownSenders {
-  readonly #onStranger: OnUnknownSender;
+  readonly #onGreeting: OnUnknownSender;
   readonly #rate: TokenBucket;
   /** Source addresses of joining members, and of removed ones that have not learnt of their removal. */
   readonly #ours = new Set<string>();
 
-  constructor(onStranger: OnUnknownSender, now_ms: () => number) {
-    this.#onStranger = onStranger;
-    this.#rate = new TokenBucket({ ...STRANGER_RATE, now_ms });
+  constructor(onGreeting: OnUnknownSender, now_ms: () => number) {
+    this.#onGreeting = onGreeting;
+    this.#rate = new TokenBucket({ ...UNKNOWN_SENDER_RATE, now_ms });
   }
 
   /** Returns whether the sender belongs to this cluster, in which case no warning is needed. */
@@ -42,13 +42,13 @@ export class UnknownSenders {
 
   /** Returns the handler's result, or undefined if the datagram is not a valid greeting. */
   #introduced(bytes: Buffer, source: Address): boolean | undefined {
-    if (bytes.length > MAX_STRANGER_BYTES || !this.#rate.take()) return undefined;
+    if (bytes.length > MAX_GREETING_BYTES || !this.#rate.take()) return undefined;
     const decoded = decodeMessage(bytes.toString('utf8'));
     if (!decoded.ok || decoded.message.type !== MessageType.Empty) return undefined;
     const { greeting } = decoded.message;
     const { from: name } = decoded;
     const isItsOwn = name !== undefined && (sameAddress(name, source) || isNameOfId(name));
     if (greeting === undefined || !isItsOwn) return undefined;
-    return this.#onStranger({ name, address: source }, greeting);
+    return this.#onGreeting({ name, address: source }, greeting);
   }
 }

@@ -4,14 +4,14 @@ import { unbatched, type Batch } from '../common/batch.js';
  * Input budget per tick, including the overhead per message: about 600 small requests or four of the largest.
  * It delays heartbeats and peer traffic by a few milliseconds at most, regardless of client load.
  */
-const TURN_BYTES = 256 * 1024;
+const TICK_BYTES = 256 * 1024;
 
 /**
  * Input budget of a tick in which a connection was accepted: about five small requests. Node.js accepts one
  * connection per tick, and after a failover all clients reconnect together. With full-length ticks, the last
  * of a thousand would wait for seconds.
  */
-const CROWDED_TURN_BYTES = 2 * 1024;
+const ACCEPT_TICK_BYTES = 2 * 1024;
 
 /** Fixed cost of handling a message, expressed in bytes. */
 const TEXT_OVERHEAD_BYTES = 256;
@@ -54,17 +54,17 @@ export interface AdmissionControlOptions<Source> {
  */
 export class AdmissionControl<Source extends InputSource> {
   readonly #options: AdmissionControlOptions<Source>;
-  readonly #together: Batch;
+  readonly #batch: Batch;
   /** In round-robin order. */
   readonly #queue = new Set<Source>();
-  #left_bytes = TURN_BYTES;
+  #left_bytes = TICK_BYTES;
   #scheduled = false;
   #full = false;
   #isCrowded = false;
 
   constructor(options: AdmissionControlOptions<Source>) {
     this.#options = options;
-    this.#together = options.together ?? unbatched;
+    this.#batch = options.together ?? unbatched;
   }
 
   /** Number of waiting sources. */
@@ -80,14 +80,14 @@ export class AdmissionControl<Source extends InputSource> {
   /** Signals that a source has messages. */
   offer(source: Source): void {
     const isFirst = !this.#scheduled;
-    this.#scheduleTurn();
+    this.#scheduleTick();
     if (this.#queue.has(source)) return;
     // Later input of this tick is handled as one batch at its end, which is cheaper than a core step for
     // each.
     const mustWait = !(isFirst && this.#queue.size === 0) && !this.#options.isExempt(source);
     if (mustWait) this.#queue.add(source);
     else
-      this.#together(() => {
+      this.#batch(() => {
         if (!this.#serve(source, Infinity)) this.#queue.add(source);
       });
   }
@@ -99,7 +99,7 @@ export class AdmissionControl<Source extends InputSource> {
 
   /** Resumes input if possible. Call when requests complete or the disk catches up. */
   wake(): void {
-    if (this.#queue.size > 0 && !this.#isFull()) this.#scheduleTurn();
+    if (this.#queue.size > 0 && !this.#isFull()) this.#scheduleTick();
   }
 
   #isFull(): boolean {
@@ -109,31 +109,31 @@ export class AdmissionControl<Source extends InputSource> {
     return this.#full;
   }
 
-  #scheduleTurn(): void {
+  #scheduleTick(): void {
     if (this.#scheduled) return;
     this.#scheduled = true;
     setImmediate(() => {
       this.#scheduled = false;
-      this.#together(() => this.#turn());
+      this.#batch(() => this.#runTick());
     });
   }
 
-  #turn(): void {
-    this.#left_bytes = this.#isCrowded ? CROWDED_TURN_BYTES : TURN_BYTES;
+  #runTick(): void {
+    this.#left_bytes = this.#isCrowded ? ACCEPT_TICK_BYTES : TICK_BYTES;
     this.#isCrowded = false;
-    let goesOn = this.#queue.size > 0;
-    while (goesOn) {
-      goesOn = false;
+    let hasProgress = this.#queue.size > 0;
+    while (hasProgress) {
+      hasProgress = false;
       for (const source of [...this.#queue]) {
         const before = source.waiting;
         const isDone = this.#serve(source, SHARE_TEXTS);
         if (source.waiting === before && !isDone) continue; // it keeps its place
-        goesOn = true;
+        hasProgress = true;
         if (this.#queue.delete(source) && !isDone) this.#queue.add(source);
       }
-      goesOn &&= this.#queue.size > 0;
+      hasProgress &&= this.#queue.size > 0;
     }
-    if (this.#queue.size > 0 && !this.#isFull()) this.#scheduleTurn();
+    if (this.#queue.size > 0 && !this.#isFull()) this.#scheduleTick();
   }
 
   /** Handles as many of a source's messages as allowed. Returns true if none remains. */

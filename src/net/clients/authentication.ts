@@ -16,7 +16,7 @@ import { PreAuthBudget, PreAuthShare } from './pre-auth-budget.js';
 export interface ConnectionAcceptor {
   readonly connect: (
     socket: Socket,
-    known: Pick<ConnectionContext, 'access' | 'stranger' | 'welcome'>,
+    known: Pick<ConnectionContext, 'access' | 'pre_auth' | 'welcome'>,
   ) => ClientConnection;
   /**
    * Assigns a slot to an authenticated client. On false, none was free and the client has received an error.
@@ -39,7 +39,7 @@ export interface AuthenticationOptions extends ConnectionAcceptor {
 const MAX_HOSTS = 16;
 
 /** The code that is counted when an unauthenticated connection is evicted. */
-const PUT_OUT: Readonly<Record<EvictionReason | 'no-agent', ClientRefusal>> = {
+const EVICTION_CODES: Readonly<Record<EvictionReason | 'no-agent', ClientRefusal>> = {
   silent: 'idle',
   crowded: 'too-many-connections',
   'no-agent': 'not-allowed',
@@ -48,39 +48,39 @@ const PUT_OUT: Readonly<Record<EvictionReason | 'no-agent', ClientRefusal>> = {
 /** Tracks connections until they authenticate, and periodically revalidates their credentials. */
 export class Authentication {
   readonly #options: AuthenticationOptions;
-  readonly #entrance: AuthListener;
-  readonly #strangers = new Set<ClientConnection>();
-  readonly #room = new PreAuthBudget();
-  readonly #endLooking: () => void;
+  readonly #listener: AuthListener;
+  readonly #unauthenticated = new Set<ClientConnection>();
+  readonly #budget = new PreAuthBudget();
+  readonly #stopRechecking: () => void;
 
   constructor(options: AuthenticationOptions) {
     const { guard, max_strangers, log, onRefused } = options;
     this.#options = options;
-    this.#entrance = new AuthListener({
+    this.#listener = new AuthListener({
       guard,
       max_strangers,
       onConnection: (incoming) => this.#onConnection(incoming),
       onAgent: (incoming, agent) => this.#onAgent(incoming, agent),
       onPutOut: (why) => {
         log('debug', `stranger-${why}`, 'closed a connection that did not authenticate');
-        onRefused(PUT_OUT[why]);
+        onRefused(EVICTION_CODES[why]);
       },
     });
-    this.#endLooking = (guard.every ?? everyTenSeconds)(() => this.recheck());
+    this.#stopRechecking = (guard.every ?? everyTenSeconds)(() => this.recheck());
   }
 
   /** Connections that have not authenticated yet. */
   get strangers(): ReadonlySet<ClientConnection> {
-    return this.#strangers;
+    return this.#unauthenticated;
   }
 
   enter(socket: Socket): void {
-    this.#entrance.enter(socket);
+    this.#listener.enter(socket);
   }
 
   /** Forgets a closed connection. */
   leave(connection: ClientConnection): void {
-    this.#strangers.delete(connection);
+    this.#unauthenticated.delete(connection);
   }
 
   get speakers(): ConnectionCounts {
@@ -95,7 +95,7 @@ export class Authentication {
       if (is_plain) plain.add(hostOf(remote));
     }
     return {
-      strangers: this.#entrance.strangers,
+      strangers: this.#listener.strangers,
       keys: Object.fromEntries(keys),
       plain: [...plain].slice(0, MAX_HOSTS),
       anonymous: [...anonymous].slice(0, MAX_HOSTS),
@@ -109,8 +109,8 @@ export class Authentication {
 
   /** Stops accepting connections. The listener closes those that have a slot. */
   close(): void {
-    this.#endLooking();
-    this.#entrance.close();
+    this.#stopRechecking();
+    this.#listener.close();
   }
 
   #onConnection({ socket, is_plain, know }: IncomingConnection): void {
@@ -121,14 +121,14 @@ export class Authentication {
     const access = new Access(guard, { is_plain, may_be_peer });
     const connection = connect(socket, {
       access,
-      stranger: new PreAuthShare(this.#room),
+      pre_auth: new PreAuthShare(this.#budget),
       welcome: (one) => {
         know();
-        this.#strangers.delete(one);
+        this.#unauthenticated.delete(one);
         return seat(one, access.isPeer);
       },
     });
-    this.#strangers.add(connection);
+    this.#unauthenticated.add(connection);
     if (!isFar || guard.plain === 'all') return;
     connection.refuse('not-allowed', OVER_TLS);
     connection.close();

@@ -96,7 +96,7 @@ export interface ConnectionContext {
   /** The client's permissions; absent if the node has no key. */
   readonly access?: Access;
   /** Input budget before authentication; absent if the client is authenticated or need not be. */
-  readonly stranger?: PreAuthShare;
+  readonly pre_auth?: PreAuthShare;
   /** Called once after authentication to claim a slot. On false, the client has already received an error. */
   readonly welcome?: (connection: ClientConnection) => boolean;
 }
@@ -143,7 +143,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
   readonly #context: ConnectionContext;
   #state: 'open' | 'closing' | 'closed' = 'open';
   #admit: ConnectionContext['admit'];
-  #stranger: PreAuthShare | undefined;
+  #pre_auth: PreAuthShare | undefined;
   #ended = false;
   #fresh = true;
   /** The socket has ended; buffered messages may remain. */
@@ -164,7 +164,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     this.#socket = socket;
     this.#context = context;
     this.#admit = context.admit;
-    this.#stranger = context.stranger;
+    this.#pre_auth = context.pre_auth;
     this.id = context.id;
     this.remote = remoteOf(socket);
     this.is_local = isLocal(socket);
@@ -197,7 +197,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
 
   /** Whether the client is authenticated or need not be. */
   get isKnown(): boolean {
-    return this.#stranger === undefined;
+    return this.#pre_auth === undefined;
   }
 
   /** Whether messages are still received and sent. */
@@ -236,7 +236,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     this.#pending.push(encoded);
     this.#pending_bytes += least_bytes;
     if (this.#pending_bytes >= WRITE_NOW_BYTES) this.flush();
-    else this.#leaveSoon();
+    else this.#scheduleFlush();
     return this.writable;
   }
 
@@ -300,7 +300,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
   /** Calls back once when the output has drained, unless the connection closes first. */
   onDrain(listener: () => void): void {
     this.#drain_listeners.push(listener);
-    if (this.buffered_bytes <= DRAINED_AT_BYTES) setImmediate(() => this.#tellDrained());
+    if (this.buffered_bytes <= DRAINED_AT_BYTES) setImmediate(() => this.#notifyDrained());
   }
 
   /** Flushes queued output and closes. Further input is discarded. */
@@ -335,7 +335,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
       this.#offer();
       this.#held_up = this.#state === 'open' && !context.large_texts.mayReadOn(this);
       if (this.#held_up) this.#socket.pause();
-      if (this.#stranger !== undefined) this.#boundStranger(this.#stranger);
+      if (this.#pre_auth !== undefined) this.#limitPreAuthInput(this.#pre_auth);
     });
     this.#socket.once('end', () => {
       this.#input_over = true;
@@ -380,7 +380,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     if (taken === undefined) return 0;
     this.#fresh = false;
     if (this.waiting === 0 && !this.#held_up && this.#socket.isPaused()) this.#socket.resume();
-    if (this.#stranger?.hears(taken.length) === false) this.#endStranger();
+    if (this.#pre_auth?.chargeMessage(taken.length) === false) this.#rejectOverBudget();
     else this.#receive(taken.decoded);
     if (this.#input.isForeign) this.close();
     if (this.waiting === 0 && this.#input_over) this.#inputEnded();
@@ -388,12 +388,12 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
   }
 
   /** Before authentication, pauses while messages are waiting and charges partial ones to the budget. */
-  #boundStranger(stranger: PreAuthShare): void {
+  #limitPreAuthInput(pre_auth: PreAuthShare): void {
     if (this.waiting > 0) this.#socket.pause();
-    else if (!stranger.holds(this.unfinished_bytes)) this.#endStranger();
+    else if (!pre_auth.chargePartial(this.unfinished_bytes)) this.#rejectOverBudget();
   }
 
-  #endStranger(): void {
+  #rejectOverBudget(): void {
     this.refuse('not-allowed', TOKEN_TOO_LATE);
     this.close();
   }
@@ -416,27 +416,27 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     this.#active_ms = this.#context.turn.now_ms();
     if (!this.#admitted(decoded.ok ? decoded.message : undefined)) return;
     if (!decoded.ok) this.refuse(decoded.code, decoded.text, decoded.request);
-    else if (this.#mayHear(decoded.message)) this.#route(decoded.message);
+    else if (this.#authorize(decoded.message)) this.#route(decoded.message);
   }
 
   /** Authorizes a message if the node has a key. A denied message has no effect. */
-  #mayHear(message: Message): boolean {
+  #authorize(message: Message): boolean {
     const { access, welcome } = this.#context;
     if (access === undefined) return true;
-    const objection = access.objectionTo(message);
-    if (this.#stranger !== undefined && access.isKnown) {
-      this.#endStrangeness();
+    const denial = access.objectionTo(message);
+    if (this.#pre_auth !== undefined && access.isKnown) {
+      this.#releasePreAuthShare();
       if (welcome?.(this) === false) return false;
     }
-    if (objection === undefined) return this.isKnown;
-    this.refuse('not-allowed', objection.text, requestOf(message));
-    if (objection.is_final) this.close();
+    if (denial === undefined) return this.isKnown;
+    this.refuse('not-allowed', denial.text, requestOf(message));
+    if (denial.is_final) this.close();
     return false;
   }
 
-  #endStrangeness(): void {
-    this.#stranger?.end();
-    this.#stranger = undefined;
+  #releasePreAuthShare(): void {
+    this.#pre_auth?.end();
+    this.#pre_auth = undefined;
   }
 
   /** Closes the connection with an error if its token has expired or was revoked, or its key was removed. */
@@ -500,13 +500,13 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     if (this.#admitted(undefined)) this.#context.handlers.onEnded(this);
   }
 
-  #leaveSoon(): void {
+  #scheduleFlush(): void {
     if (this.#awaits_end) return;
     this.#awaits_end = true;
     this.#context.turn.atEnd(this);
   }
 
-  turnEnded(): void {
+  onTickEnd(): void {
     this.#awaits_end = false;
     this.flush();
   }
@@ -516,10 +516,10 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
     this.#written_bytes -= bytes;
     this.#context.budget.release(bytes);
     this.#active_ms = this.#context.now_ms();
-    this.#tellDrained();
+    this.#notifyDrained();
   }
 
-  #tellDrained(): void {
+  #notifyDrained(): void {
     if (this.#state !== 'open' || this.buffered_bytes > DRAINED_AT_BYTES) return;
     const listeners = this.#drain_listeners;
     this.#drain_listeners = [];
@@ -563,7 +563,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
 
   #closed(): void {
     this.#state = 'closed';
-    this.#stranger?.end();
+    this.#pre_auth?.end();
     clearTimeout(this.#timer);
     this.#context.budget.leave(this.buffered_bytes);
     this.#pending = [];

@@ -49,7 +49,7 @@ const MAX_ON_PROBATION = 32;
 /**
  * Rejected connections that receive an error and a graceful close. Any beyond this are closed immediately.
  */
-const MAX_TURNED_AWAY = 64;
+const MAX_REJECTED = 64;
 
 /** Listen backlog. The kernel may lower it. */
 const BACKLOG = 1024;
@@ -86,7 +86,7 @@ export function newConnectionId(): ConnectionId {
  * A `peer` connection carries large messages to an agent. There is one per agent, and it does not count
  * toward the limit.
  */
-type Place = 'ordinary' | 'reserved' | 'peer';
+type SlotKind = 'ordinary' | 'reserved' | 'peer';
 
 class Listener implements ClientListener {
   readonly #options: ListenerOptions;
@@ -96,17 +96,17 @@ class Listener implements ClientListener {
   readonly #now_ms: () => number;
   readonly #server: Server;
   readonly #budget: OutputBudget;
-  readonly #turn: Tick;
-  readonly #intake: AdmissionControl<ClientConnection>;
+  readonly #tick: Tick;
+  readonly #admission: AdmissionControl<ClientConnection>;
   readonly #large_texts: LargeMessageLimiter<ClientConnection>;
   readonly #kept = new Slab();
-  readonly #room = new WriteBuffer();
+  readonly #write_buffer = new WriteBuffer();
   /** Admitted connections and their slot kinds. */
-  readonly #places = new Map<ClientConnection, Place>();
-  readonly #taken: Record<Place, number> = { ordinary: 0, reserved: 0, peer: 0 };
+  readonly #slots = new Map<ClientConnection, SlotKind>();
+  readonly #taken: Record<SlotKind, number> = { ordinary: 0, reserved: 0, peer: 0 };
   /** Candidates for a reserved slot, oldest first. */
   readonly #probation = new Set<ClientConnection>();
-  readonly #turned_away = new Set<ClientConnection>();
+  readonly #rejected = new Set<ClientConnection>();
   /** Size limits of the two sets above. */
   readonly #passing: { readonly on_probation: number; readonly turned_away: number };
   /** Undefined if the node has no key. */
@@ -122,15 +122,15 @@ class Listener implements ClientListener {
     const { max_strangers = Infinity } = this.#limits;
     this.#passing = {
       on_probation: Math.min(MAX_ON_PROBATION, Math.ceil(max_strangers / 3)),
-      turned_away: Math.min(MAX_TURNED_AWAY, Math.floor((2 * max_strangers) / 3)),
+      turned_away: Math.min(MAX_REJECTED, Math.floor((2 * max_strangers) / 3)),
     };
     this.#reserved = { places: 0, addresses: new Set() };
     this.reserve(options.reserved?.addresses ?? [], options.reserved?.places ?? 0);
     this.#now_ms = options.now_ms ?? (() => performance.now());
     this.#log = limitedLog(options.log, this.#now_ms);
     this.#budget = new OutputBudget(this.#limits.max_total_buffered_bytes);
-    this.#turn = new Tick(this.#now_ms);
-    this.#intake = new AdmissionControl({
+    this.#tick = new Tick(this.#now_ms);
+    this.#admission = new AdmissionControl({
       openRequests: () => options.intake?.openRequests() ?? 0,
       isHeldUp: () => options.intake?.isHeldUp?.() === true,
       // A connection's first message is always handled: it may be a catch-up request or Done.
@@ -146,7 +146,7 @@ class Listener implements ClientListener {
     this.#large_texts = new LargeMessageLimiter(
       (connection) => !connection.isKnown || options.intake?.isExempt(connection) !== false,
     );
-    this.#authentication = options.guard && new Authentication(this.#reception(options.guard));
+    this.#authentication = options.guard && new Authentication(this.#authenticationOptions(options.guard));
     this.#address = options.address;
     this.#writer = this.#newWriter(options.address);
     this.#server = createServer(
@@ -155,24 +155,24 @@ class Listener implements ClientListener {
     );
   }
 
-  #reception(guard: AuthConfig): AuthenticationOptions {
+  #authenticationOptions(guard: AuthConfig): AuthenticationOptions {
     const { max_connections, max_strangers = max_connections } = this.#limits;
     return {
       guard,
       max_strangers,
       log: this.#log,
       connect: (socket, known) => this.#connect(socket, () => undefined, known),
-      seat: (connection, isPeer) => this.#seatKnown(connection, isPeer),
+      seat: (connection, isPeer) => this.#assignAuthenticatedSlot(connection, isPeer),
       isPeerHost: (host) => this.#reserved.addresses.has(host),
       onRefused: (code) => this.#options.onRefused(code),
-      seated: () => this.#places.keys(),
+      seated: () => this.#slots.keys(),
     };
   }
 
   /** Assigns a slot after authentication. Agents use ordinary slots only when the reserved ones are taken. */
-  #seatKnown(connection: ClientConnection, isPeer: boolean): boolean {
-    if (isPeer && this.#taken.reserved < this.#reserved.places) this.#seat(connection, 'reserved');
-    else if (this.#ordinaryLeft() > 0) this.#seat(connection, 'ordinary');
+  #assignAuthenticatedSlot(connection: ClientConnection, isPeer: boolean): boolean {
+    if (isPeer && this.#taken.reserved < this.#reserved.places) this.#assignSlot(connection, 'reserved');
+    else if (this.#ordinaryLeft() > 0) this.#assignSlot(connection, 'ordinary');
     else {
       this.#refuse(connection);
       return false;
@@ -211,7 +211,7 @@ class Listener implements ClientListener {
 
   wake(): void {
     this.#large_texts.wake();
-    this.#intake.wake();
+    this.#admission.wake();
   }
 
   async listen(): Promise<void> {
@@ -248,18 +248,18 @@ class Listener implements ClientListener {
   async #closeAll(grace_ms: number): Promise<void> {
     const server_closed = new Promise<void>((resolve) => this.#server.close(() => resolve()));
     this.#authentication?.close();
-    const impatience = setTimeout(() => {
-      for (const connection of this.#everyone()) connection.destroy();
+    const deadline = setTimeout(() => {
+      for (const connection of this.#allConnections()) connection.destroy();
     }, grace_ms);
-    for (const connection of this.#everyone()) connection.close();
-    if (this.#everyone().length > 0) await new Promise<void>((resolve) => (this.#onAllGone = resolve));
-    clearTimeout(impatience);
+    for (const connection of this.#allConnections()) connection.close();
+    if (this.#allConnections().length > 0) await new Promise<void>((resolve) => (this.#onAllGone = resolve));
+    clearTimeout(deadline);
     await server_closed;
   }
 
-  #everyone(): ClientConnection[] {
+  #allConnections(): ClientConnection[] {
     const strangers = this.#authentication?.strangers ?? [];
-    return [...this.#places.keys(), ...this.#probation, ...this.#turned_away, ...strangers];
+    return [...this.#slots.keys(), ...this.#probation, ...this.#rejected, ...strangers];
   }
 
   /** Usually caused by the file descriptor limit. Existing connections are unaffected. */
@@ -272,7 +272,7 @@ class Listener implements ClientListener {
   }
 
   #accept(socket: Socket): void {
-    this.#intake.newcomer();
+    this.#admission.newcomer();
     // A socket has no remote address if the client disconnected before it was accepted.
     if (socket.remoteAddress === undefined || this.#closing !== undefined) {
       socket.on('error', () => undefined);
@@ -282,7 +282,7 @@ class Listener implements ClientListener {
     if (this.#authentication !== undefined) this.#authentication.enter(socket);
     else if (this.#ordinaryLeft() > 0) this.#admitOrdinary(socket);
     else if (this.#mayAskForReserved(plainHost(socket.remoteAddress))) this.#putOnProbation(socket);
-    else this.#turnAway(socket);
+    else this.#rejectSocket(socket);
   }
 
   #mayAskForReserved(remote_address: string): boolean {
@@ -290,34 +290,34 @@ class Listener implements ClientListener {
   }
 
   #admitOrdinary(socket: Socket): void {
-    this.#seat(
+    this.#assignSlot(
       this.#connect(socket, () => undefined),
       'ordinary',
     );
   }
 
-  #seat(connection: ClientConnection, place: Place): void {
-    this.#unseat(connection);
-    this.#places.set(connection, place);
+  #assignSlot(connection: ClientConnection, place: SlotKind): void {
+    this.#freeSlot(connection);
+    this.#slots.set(connection, place);
     this.#taken[place]++;
   }
 
   /** Frees a connection's slot. Returns false if it had none. */
-  #unseat(connection: ClientConnection): boolean {
-    const place = this.#places.get(connection);
+  #freeSlot(connection: ClientConnection): boolean {
+    const place = this.#slots.get(connection);
     if (place === undefined) return false;
-    this.#places.delete(connection);
+    this.#slots.delete(connection);
     this.#taken[place]--;
     return true;
   }
 
   #isPeer(connection: ClientConnection): boolean {
-    return this.#places.get(connection) === 'peer';
+    return this.#slots.get(connection) === 'peer';
   }
 
   #onTicket(connection: ClientConnection, ticket: string): void {
     if (this.#options.redeem?.(connection, ticket) !== true) connection.close();
-    else if (!this.#isPeer(connection)) this.#seat(connection, 'peer');
+    else if (!this.#isPeer(connection)) this.#assignSlot(connection, 'peer');
   }
 
   #putOnProbation(socket: Socket): void {
@@ -339,7 +339,7 @@ class Listener implements ClientListener {
         return false;
       }
       this.#probation.delete(connection);
-      this.#seat(connection, 'reserved');
+      this.#assignSlot(connection, 'reserved');
       return true;
     };
     const connection = this.#connect(socket, () => clearTimeout(timer), { admit });
@@ -351,7 +351,7 @@ class Listener implements ClientListener {
     this.#refuse(connection);
   }
 
-  #turnAway(socket: Socket): void {
+  #rejectSocket(socket: Socket): void {
     this.#refuse(this.#connect(socket, () => undefined));
   }
 
@@ -359,12 +359,12 @@ class Listener implements ClientListener {
   #refuse(connection: ClientConnection): void {
     this.#logFull(connection.remote);
     const { max_connections } = this.#limits;
-    if (this.#turned_away.size >= this.#passing.turned_away) {
+    if (this.#rejected.size >= this.#passing.turned_away) {
       this.#options.onRefused('too-many-connections');
       connection.destroy();
       return;
     }
-    this.#turned_away.add(connection);
+    this.#rejected.add(connection);
     connection.refuse(
       'too-many-connections',
       `all ${max_connections} connection slots are in use; close unused connections or use another node`,
@@ -381,7 +381,7 @@ class Listener implements ClientListener {
   #connect(
     socket: Socket,
     onGone: () => void,
-    more: Pick<ConnectionContext, 'admit' | 'access' | 'stranger' | 'welcome'> = {},
+    more: Pick<ConnectionContext, 'admit' | 'access' | 'pre_auth' | 'welcome'> = {},
   ): ClientConnection {
     const options = this.#options;
     const handlers: ConnectionHandlers = {
@@ -408,11 +408,11 @@ class Listener implements ClientListener {
       allowed: options.allowed ?? CLIENT_TYPES,
       handlers,
       budget: this.#budget,
-      intake: this.#intake,
+      intake: this.#admission,
       large_texts: this.#large_texts,
       kept: this.#kept,
-      room: this.#room,
-      turn: this.#turn,
+      room: this.#write_buffer,
+      turn: this.#tick,
       log: this.#log,
       now_ms: this.#now_ms,
       ...more,
@@ -421,9 +421,9 @@ class Listener implements ClientListener {
 
   #leave(connection: ClientConnection): void {
     this.#probation.delete(connection);
-    this.#turned_away.delete(connection);
+    this.#rejected.delete(connection);
     this.#authentication?.leave(connection);
-    if (this.#unseat(connection)) this.#options.onClosed(connection);
-    if (this.#onAllGone !== undefined && this.#everyone().length === 0) this.#onAllGone();
+    if (this.#freeSlot(connection)) this.#options.onClosed(connection);
+    if (this.#onAllGone !== undefined && this.#allConnections().length === 0) this.#onAllGone();
   }
 }

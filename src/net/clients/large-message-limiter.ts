@@ -2,7 +2,7 @@
 export const LARGE_MESSAGE_BYTES = 128 * 1024;
 
 /** Number of connections that may have a large message incomplete or unanswered: about 20 MB in total. */
-const PLACES = 16;
+const SLOTS = 16;
 
 /** Time to receive a large message. A slow link delivers a megabyte in this time. */
 const TIMEOUT_MS = 30_000;
@@ -26,7 +26,7 @@ export interface TextSource {
  */
 export class LargeMessageLimiter<Source extends TextSource> {
   /** Slot holders and their timeouts. The timeout is undefined once the message is complete. */
-  readonly #places = new Map<Source, NodeJS.Timeout | undefined>();
+  readonly #slots = new Map<Source, NodeJS.Timeout | undefined>();
   /** In arrival order. */
   readonly #waiting = new Set<Source>();
   readonly #isExempt: (source: Source) => boolean;
@@ -38,43 +38,43 @@ export class LargeMessageLimiter<Source extends TextSource> {
 
   /** Call after receiving data. On false, the source must pause until `readOn` is called. */
   mayReadOn(source: Source): boolean {
-    const timer = this.#places.get(source);
+    const timer = this.#slots.get(source);
     if (source.unfinished_bytes <= LARGE_MESSAGE_BYTES) {
       if (timer !== undefined) {
         clearTimeout(timer);
-        this.#places.set(source, undefined);
+        this.#slots.set(source, undefined);
       }
       return true;
     }
     if (timer !== undefined || this.#isExempt(source)) return true;
     this.#waiting.add(source);
-    this.#seat();
+    this.#assignSlots();
     return !this.#waiting.has(source);
   }
 
   /** Frees the slots of completed requests and reassigns them. */
   wake(): void {
-    if (this.#places.size + this.#waiting.size === 0) return;
-    for (const [source, timer] of this.#places)
-      if (timer === undefined && !source.isAwaited) this.#places.delete(source);
-    for (const source of this.#seat()) source.readOn();
+    if (this.#slots.size + this.#waiting.size === 0) return;
+    for (const [source, timer] of this.#slots)
+      if (timer === undefined && !source.isAwaited) this.#slots.delete(source);
+    for (const source of this.#assignSlots()) source.readOn();
   }
 
   /** Forgets a closed connection. */
   leave(source: Source): void {
-    clearTimeout(this.#places.get(source));
+    clearTimeout(this.#slots.get(source));
     this.#waiting.delete(source);
-    if (this.#places.delete(source)) this.wake();
+    if (this.#slots.delete(source)) this.wake();
   }
 
   /** Grants free slots to waiting sources, at most one each, and returns those sources. */
-  #seat(): Source[] {
+  #assignSlots(): Source[] {
     const seated: Source[] = [];
     for (const source of this.#waiting) {
-      if (this.#places.size >= PLACES) break;
-      if (this.#places.has(source)) continue;
+      if (this.#slots.size >= SLOTS) break;
+      if (this.#slots.has(source)) continue;
       this.#waiting.delete(source);
-      this.#places.set(
+      this.#slots.set(
         source,
         setTimeout(() => source.endSlowText(TIMEOUT_MS), TIMEOUT_MS),
       );

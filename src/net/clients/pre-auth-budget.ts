@@ -24,31 +24,31 @@ export class PreAuthBudget {
 
 /** One connection's use of the budget. */
 export class PreAuthShare {
-  readonly #room: PreAuthBudget;
-  #heard_bytes = 0;
+  readonly #budget: PreAuthBudget;
+  #received_bytes = 0;
   #taken_bytes = 0;
 
-  constructor(room: PreAuthBudget) {
-    this.#room = room;
+  constructor(budget: PreAuthBudget) {
+    this.#budget = budget;
   }
 
   /** Charges a complete message. Returns false if the allowance was already exhausted. */
-  hears(length: number): boolean {
-    const isEnough = this.#heard_bytes > OWN_BYTES;
-    this.#heard_bytes += length + TEXT_BYTES;
+  chargeMessage(length: number): boolean {
+    const isEnough = this.#received_bytes > OWN_BYTES;
+    this.#received_bytes += length + TEXT_BYTES;
     return !isEnough;
   }
 
   /** Records the size of an incomplete message. Returns false if the shared budget is exhausted. */
-  holds(bytes: number): boolean {
+  chargePartial(bytes: number): boolean {
     const taken_bytes = bytes > OWN_BYTES ? bytes : 0;
-    const isThere = this.#room.take(taken_bytes - this.#taken_bytes);
+    const isThere = this.#budget.take(taken_bytes - this.#taken_bytes);
     if (isThere) this.#taken_bytes = taken_bytes;
     return isThere;
   }
 
   /** Releases the share after authentication or disconnect. */
   end(): void {
-    this.holds(0);
+    this.chargePartial(0);
   }
 }

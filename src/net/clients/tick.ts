@@ -1,6 +1,6 @@
 /** Receives a callback at the end of a tick. */
 export interface TickListener {
-  turnEnded(): void;
+  onTickEnd(): void;
 }
 
 /**
@@ -12,7 +12,7 @@ export class Tick {
   readonly #clock_ms: () => number;
   #now_ms: number | undefined;
   #listeners: TickListener[] = [];
-  #under_way = false;
+  #is_active = false;
 
   /** The clock must be monotonic. */
   constructor(clock_ms: () => number) {
@@ -32,8 +32,8 @@ export class Tick {
   }
 
   #begin(): void {
-    if (this.#under_way) return;
-    this.#under_way = true;
+    if (this.#is_active) return;
+    this.#is_active = true;
     // A microtask would run after each chunk, but a tick reads chunks from many connections.
     setImmediate(() => this.#end());
   }
@@ -42,7 +42,7 @@ export class Tick {
     const listeners = this.#listeners;
     this.#listeners = [];
     this.#now_ms = undefined;
-    this.#under_way = false;
-    for (const listener of listeners) listener.turnEnded();
+    this.#is_active = false;
+    for (const listener of listeners) listener.onTickEnd();
   }
 }

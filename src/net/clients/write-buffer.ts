@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import { linesOf, type Encoded } from '../../wire/bytes/message-writer.js';
 
 /** Size of the shared buffer, which a slow reader may keep alive. Larger output gets its own allocation. */
-const ROOM_BYTES = 64 * 1024;
+const BUFFER_BYTES = 64 * 1024;
 
 /**
  * Reusable memory for outgoing lines. The kernel nearly always accepts a write immediately, so the next write
@@ -16,9 +16,9 @@ export class WriteBuffer {
   /** Encodes messages as lines. The result is valid until the next call. */
   lines(pieces: readonly Encoded[]): Buffer {
     return linesOf(pieces, (size) => {
-      if (size > ROOM_BYTES) return Buffer.allocUnsafe(size);
+      if (size > BUFFER_BYTES) return Buffer.allocUnsafe(size);
       if (this.#used + size > this.#bytes.length) {
-        this.#bytes = Buffer.allocUnsafeSlow(ROOM_BYTES);
+        this.#bytes = Buffer.allocUnsafeSlow(BUFFER_BYTES);
         this.#used = 0;
       }
       return this.#bytes.subarray(this.#used, this.#used + size);

@@ -38,10 +38,10 @@ function isForPeers(message: Message): boolean {
 /** Error text for a remote plaintext connection. Clients detect it by the word "TLS". */
 export const OVER_TLS = 'this node requires TLS for connections from other machines';
 
-const HOW_TO_SHOW = '{"type":11,"token":"pxt1…"}; "paxosd key client" creates one';
+const TOKEN_HINT = '{"type":11,"token":"pxt1…"}; "paxosd key client" creates one';
 
 /** The permissions of each role, as worded in errors. */
-const MAY: Readonly<Record<Role, string>> = {
+const PERMISSIONS: Readonly<Record<Role, string>> = {
   read: 'read',
   write: 'read and write',
   app: 'read and act as the application',
@@ -52,7 +52,7 @@ const MAY: Readonly<Record<Role, string>> = {
 export class Access {
   /** The remote member's name, if it has authenticated as an agent. */
   readonly agent: string | undefined;
-  readonly #guard: AuthConfig;
+  readonly #config: AuthConfig;
   /** Whether the connection is unencrypted. */
   readonly is_plain: boolean;
   readonly #agent_key: string | undefined;
@@ -69,7 +69,7 @@ export class Access {
     this.is_plain = is_plain;
     this.#may_be_peer = may_be_peer;
     this.#is_peer = agent !== undefined;
-    this.#guard = guard;
+    this.#config = guard;
     this.#keyring = guard.keyring;
     this.agent = agent?.name;
     this.#agent_key = agent?.key_name;
@@ -87,7 +87,7 @@ export class Access {
   }
 
   get role(): Role | undefined {
-    return this.agent === undefined ? (this.#token?.role ?? this.#guard.anonymous) : 'operate';
+    return this.agent === undefined ? (this.#token?.role ?? this.#config.anonymous) : 'operate';
   }
 
   /** The key that signed the client's token or authenticated the agent. */
@@ -116,8 +116,8 @@ export class Access {
 
   /** Validates and adopts a token. On failure, returns the reason and keeps the previous token. */
   show(text: string): string | undefined {
-    const { keyring } = this.#guard;
-    const read = readToken(keyring, text, timeOf(this.#guard));
+    const { keyring } = this.#config;
+    const read = readToken(keyring, text, timeOf(this.#config));
     if (!read.ok) return read.text;
     this.#keyring = keyring;
     this.#token = read.token;
@@ -128,11 +128,11 @@ export class Access {
 
   /** Returns the reason if the client's token or the agent's key is no longer valid. */
   whyOver(): string | undefined {
-    const { keyring } = this.#guard;
+    const { keyring } = this.#config;
     const token = this.#token;
     const ends = token !== undefined && token.ends_s !== 0;
     if (keyring === this.#keyring && !ends) return undefined;
-    const text = this.#whyNoAgent(keyring) ?? (token && objectionTo(token, keyring, timeOf(this.#guard)));
+    const text = this.#whyNoAgent(keyring) ?? (token && objectionTo(token, keyring, timeOf(this.#config)));
     if (text === undefined) this.#keyring = keyring;
     return text;
   }
@@ -152,7 +152,7 @@ export class Access {
       return this.agent === undefined ? 'only authenticated agents may send this message' : undefined;
     const needed = roleFor(message);
     const why = needed === undefined ? undefined : this.whyNotAs(needed);
-    if (why !== undefined || needed !== 'write' || !this.#guard.members_write || holds(this.role, 'operate'))
+    if (why !== undefined || needed !== 'write' || !this.#config.members_write || holds(this.role, 'operate'))
       return why;
     return 'this cluster replicates a program (--keep), so only its nodes may write to the log; use another cluster for other values';
   }
@@ -162,8 +162,8 @@ export class Access {
     const { role } = this;
     if (holds(role, needed)) return undefined;
     if (this.#token !== undefined)
-      return `"${this.#token.name}" may ${MAY[this.#token.role]}; this request requires role ${needed}`;
-    if (role === undefined) return `this node requires a token: ${HOW_TO_SHOW}`;
-    return `clients without a token may ${MAY[role]}; this request requires role ${needed}: ${HOW_TO_SHOW}`;
+      return `"${this.#token.name}" may ${PERMISSIONS[this.#token.role]}; this request requires role ${needed}`;
+    if (role === undefined) return `this node requires a token: ${TOKEN_HINT}`;
+    return `clients without a token may ${PERMISSIONS[role]}; this request requires role ${needed}: ${TOKEN_HINT}`;
   }
 }

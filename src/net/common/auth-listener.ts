@@ -45,7 +45,7 @@ export interface AuthListenerOptions {
  */
 export class AuthListener {
   readonly #options: AuthListenerOptions;
-  readonly #strangers: UnauthenticatedConnections;
+  readonly #unauthenticated: UnauthenticatedConnections;
   readonly #handshakes = new HandshakeLimiter();
   readonly #tls: ClientTls;
   /** Connections still owned by this listener, including those for seal negotiation. */
@@ -53,24 +53,24 @@ export class AuthListener {
 
   constructor(options: AuthListenerOptions) {
     this.#options = options;
-    this.#strangers = new UnauthenticatedConnections(options.max_strangers, options.onPutOut);
+    this.#unauthenticated = new UnauthenticatedConnections(options.max_strangers, options.onPutOut);
     this.#tls = new ClientTls(options.guard);
   }
 
   /** Number of unauthenticated connections. */
   get strangers(): number {
-    return this.#strangers.size;
+    return this.#unauthenticated.size;
   }
 
   enter(socket: Socket): void {
     socket.on('error', () => undefined);
     this.#sockets.add(socket);
     socket.once('close', () => this.#sockets.delete(socket));
-    this.#strangers.give(socket, TOKEN_MS);
+    this.#unauthenticated.give(socket, TOKEN_MS);
     onFirstByte(socket, (caller) => {
       if (caller === 'agent' && this.#options.onAgent === undefined) return void socket.destroy();
-      if (caller === 'plain') return this.#handOn(socket, socket);
-      this.#strangers.give(socket, HANDSHAKE_MS);
+      if (caller === 'plain') return this.#deliver(socket, socket);
+      this.#unauthenticated.give(socket, HANDSHAKE_MS);
       // A TLS wrapper does not report the end of the stream during the handshake, so a disconnect would go
       // unnoticed.
       socket.once('end', () => socket.destroy());
@@ -90,12 +90,12 @@ export class AuthListener {
 
   #admitClient(socket: Socket): void {
     this.#tls.begin(socket, (secure) => {
-      this.#strangers.give(socket, TOKEN_MS);
-      this.#handOn(secure, socket);
+      this.#unauthenticated.give(socket, TOKEN_MS);
+      this.#deliver(secure, socket);
     });
   }
 
-  #handOn(socket: Socket, below: Socket): void {
+  #deliver(socket: Socket, below: Socket): void {
     this.#sockets.delete(below);
     this.#options.onConnection(this.#incoming(socket, below));
   }
@@ -133,11 +133,11 @@ export class AuthListener {
       below,
       know: () => {
         isKnown = true;
-        this.#strangers.know(below);
+        this.#unauthenticated.know(below);
         this.#handshakes.trust(host);
       },
       stay: () => {
-        if (!isKnown) this.#strangers.give(below, this.#options.stay_ms ?? TOKEN_MS);
+        if (!isKnown) this.#unauthenticated.give(below, this.#options.stay_ms ?? TOKEN_MS);
       },
     };
   }

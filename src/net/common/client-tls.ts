@@ -6,7 +6,7 @@ import { plainHost } from './hosts.js';
 
 type TlsConfig = Pick<AuthConfig, 'keyring' | 'names' | 'given' | 'now_ms'>;
 
-interface Shown {
+interface GeneratedCertificate {
   readonly certificate: NodeCertificate;
   readonly context: SecureContext;
   /** The inputs from which the certificate was generated. */
@@ -21,16 +21,16 @@ interface Shown {
  * credentials file request the name `paxosd` and get the generated certificate.
  */
 export class ClientTls {
-  readonly #guard: TlsConfig;
-  #shown: Shown | undefined;
+  readonly #config: TlsConfig;
+  #generated: GeneratedCertificate | undefined;
 
   constructor(guard: TlsConfig) {
-    this.#guard = guard;
+    this.#config = guard;
   }
 
   /** Starts a handshake on an unread socket. `onSecure` is called only on success. */
   begin(socket: Socket, onSecure: (secure: TLSSocket) => void): void {
-    const { given } = this.#guard;
+    const { given } = this.#config;
     const contextFor = (place: string): SecureContext =>
       place !== COMMON_NAME && given?.isFor(place) === true ? given.context : this.#context;
     const secure = new TLSSocket(socket, {
@@ -43,17 +43,17 @@ export class ClientTls {
   }
 
   get #context(): SecureContext {
-    const { keyring, names } = this.#guard;
-    const now_ms = timeOf(this.#guard);
+    const { keyring, names } = this.#config;
+    const now_ms = timeOf(this.#config);
     const key = keyring.keys.at(-1) ?? keyring.keys[0];
     const all = names.join(' ');
-    const shown = this.#shown;
-    if (shown?.key_name === key.name && shown.names === all && !isDue(shown.certificate, now_ms))
-      return shown.context;
+    const generated = this.#generated;
+    if (generated?.key_name === key.name && generated.names === all && !isDue(generated.certificate, now_ms))
+      return generated.context;
     const certificate = nodeCertificate(key, names, now_ms);
     const { cert, key: own } = certificate;
     const context = createSecureContext({ cert, key: own, minVersion: 'TLSv1.3', maxVersion: 'TLSv1.3' });
-    this.#shown = { certificate, context, key_name: key.name, names: all };
+    this.#generated = { certificate, context, key_name: key.name, names: all };
     return context;
   }
 }

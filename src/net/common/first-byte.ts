@@ -12,16 +12,16 @@ export type Caller = 'agent' | 'tls' | 'plain';
  * must attach its socket listeners synchronously. It is not called if the connection fails or stays idle;
  * `UnauthenticatedConnections` bounds that time.
  */
-export function onFirstByte(socket: Socket, tell: (caller: Caller) => void): void {
+export function onFirstByte(socket: Socket, onDetected: (caller: Caller) => void): void {
   socket.once('readable', () => {
-    const came = socket.read() as Buffer | null;
+    const chunk = socket.read() as Buffer | null;
     // A port probe closed the connection without sending anything.
-    if (came === null && socket.readableEnded) return void socket.destroy();
-    const isAgent = came?.[0] === SEALED;
+    if (chunk === null && socket.readableEnded) return void socket.destroy();
+    const isAgent = chunk?.[0] === SEALED;
     // Unshift in one piece, because the error for a foreign protocol depends on the following bytes.
-    const left = isAgent ? came.subarray(1) : came;
+    const left = isAgent ? chunk.subarray(1) : chunk;
     if (left !== null && left.length > 0) socket.unshift(left);
-    if (isAgent) tell('agent');
-    else tell(came?.[0] === TLS_HANDSHAKE ? 'tls' : 'plain');
+    if (isAgent) onDetected('agent');
+    else onDetected(chunk?.[0] === TLS_HANDSHAKE ? 'tls' : 'plain');
   });
 }

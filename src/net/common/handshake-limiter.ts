@@ -1,5 +1,5 @@
 /** Handshakes started per tick. Each takes about 2 ms, and a flood of them must not delay heartbeats. */
-const PER_TURN = 4;
+const PER_TICK = 4;
 
 /** Number of recently authenticated hosts to remember. */
 const MAX_HOSTS = 1_024;
@@ -37,13 +37,13 @@ export class HandshakeLimiter {
     this.#is_scheduled = true;
     setImmediate(() => {
       this.#is_scheduled = false;
-      this.#turn();
+      this.#runTick();
       if (this.waiting > 0) this.#schedule();
     });
   }
 
-  #turn(): void {
-    for (let begun = 0; begun < PER_TURN;) {
+  #runTick(): void {
+    for (let begun = 0; begun < PER_TICK;) {
       const begin = this.#first.shift() ?? this.#others.shift();
       if (begin === undefined) return;
       if (begin()) begun++;

@@ -12,11 +12,11 @@ export class UnauthenticatedConnections {
   /** In arrival order. */
   readonly #timers = new Map<Socket, NodeJS.Timeout>();
   readonly #max: number;
-  readonly #onPutOut: (why: EvictionReason) => void;
+  readonly #onEvicted: (why: EvictionReason) => void;
 
   constructor(max: number, onPutOut: (why: EvictionReason) => void) {
     this.#max = max;
-    this.#onPutOut = onPutOut;
+    this.#onEvicted = onPutOut;
   }
 
   get size(): number {
@@ -29,14 +29,14 @@ export class UnauthenticatedConnections {
     clearTimeout(earlier);
     const timer = setTimeout(() => {
       afterPolling(() => {
-        if (this.#timers.get(socket) === timer) this.#putOut(socket, 'silent');
+        if (this.#timers.get(socket) === timer) this.#evict(socket, 'silent');
       });
     }, timeout_ms);
     this.#timers.set(socket, timer);
     if (earlier !== undefined) return;
     socket.once('close', () => this.know(socket));
     const [oldest] = this.#timers.keys();
-    if (this.size > this.#max && oldest !== undefined) this.#putOut(oldest, 'crowded');
+    if (this.size > this.#max && oldest !== undefined) this.#evict(oldest, 'crowded');
   }
 
   /** Stops tracking a connection. */
@@ -45,9 +45,9 @@ export class UnauthenticatedConnections {
     this.#timers.delete(socket);
   }
 
-  #putOut(socket: Socket, why: EvictionReason): void {
+  #evict(socket: Socket, why: EvictionReason): void {
     this.know(socket);
     socket.destroy();
-    this.#onPutOut(why);
+    this.#onEvicted(why);
   }
 }

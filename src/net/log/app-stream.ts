@@ -18,7 +18,7 @@ import { validateActions, PendingActions } from './pending-actions.js';
 export const MAX_UNANSWERED_ENTRIES = 256;
 
 /** Number of past outcomes retained, solely to classify unexpected responses. */
-const REMEMBERED_FATES = 4 * MAX_UNANSWERED_ENTRIES;
+const REMEMBERED_OUTCOMES = 4 * MAX_UNANSWERED_ENTRIES;
 
 /** The log as an application stream needs it. The driver implements this. */
 export interface AppSource {
@@ -85,15 +85,15 @@ export interface Suspects {
 type StreamSource = Pick<AppSource, 'isExecuted' | 'isRemembered' | 'isMarkedSkipped'>;
 
 /** The parts of a system or configuration entry that concern the application. */
-interface OfAgents {
+interface SystemContent {
   readonly own: SystemEntry | undefined;
   /** Responses sent to clients for this entry and later ones are no longer valid. */
   readonly void_from: Entry | undefined;
 }
 
-const NOTHING: OfAgents = { own: undefined, void_from: undefined };
+const NOTHING: SystemContent = { own: undefined, void_from: undefined };
 
-type Fate = 'answered' | 'ignored' | 'silent' | 'gap';
+type EntryOutcome = 'answered' | 'ignored' | 'silent' | 'gap';
 
 /**
  * Tracks one application connection without doing I/O: the next entry, the outstanding responses, and their
@@ -107,15 +107,15 @@ export class AppStream {
   readonly #suspects: Suspects | undefined;
   /** Ascending; the first is expected next. At most `#window` elements. */
   readonly #awaited: { readonly entry: Entry; readonly request: Request }[] = [];
-  /** Outcomes of recent entries that await no response. At most `REMEMBERED_FATES` elements. */
-  readonly #fates = new EntryMap<Fate>();
-  /** Lower bound of the entries in `#fates`. */
-  #fates_from: number;
+  /** Outcomes of recent entries that await no response. At most `REMEMBERED_OUTCOMES` elements. */
+  readonly #outcomes = new EntryMap<EntryOutcome>();
+  /** Lower bound of the entries in `#outcomes`. */
+  #outcomes_from: number;
   readonly #time: LogTime | undefined;
   /** The application's pending alarms and calls. */
   readonly wishes: PendingActions;
   /** Caches the last result of `#read`. */
-  #seen: { readonly entry: Entry; readonly says: OfAgents } | undefined;
+  #seen: { readonly entry: Entry; readonly content: SystemContent } | undefined;
 
   /**
    * `first` is `ClientApp.entry`. With `time`, the application receives the time and may request alarms and
@@ -134,7 +134,7 @@ export class AppStream {
     this.#time = time;
     this.wishes = new PendingActions(open, time !== undefined);
     this.#first = first;
-    this.#fates_from = first;
+    this.#outcomes_from = first;
     this.#next = first;
     this.#source = source;
     this.#window = window;
@@ -186,14 +186,14 @@ export class AppStream {
     return own?.of !== undefined || void_from !== undefined;
   }
 
-  #read({ entry, decree }: StoredEntry): OfAgents {
+  #read({ entry, decree }: StoredEntry): SystemContent {
     if (decree.id !== NO_CLIENT) return NOTHING;
     if (this.#seen?.entry !== entry)
       this.#seen = {
         entry,
-        says: { own: systemEntryOf(decree), void_from: configurationOf(decree)?.app?.void_from },
+        content: { own: systemEntryOf(decree), void_from: configurationOf(decree)?.app?.void_from },
       };
-    return this.#seen.says;
+    return this.#seen.content;
   }
 
   /**
@@ -207,8 +207,8 @@ export class AppStream {
     if (this.full) throw new Error(`entry ${entry} offered with ${this.unanswered} responses outstanding`);
     this.#next = toEntry(entry + 1);
     const { own, void_from } = this.#read(stored);
-    if (own !== undefined) return this.#offerOwn(entry, own);
-    if (void_from !== undefined) this.wishes.doubt(void_from);
+    if (own !== undefined) return this.#offerSystemEntry(entry, own);
+    if (void_from !== undefined) this.wishes.markCallsUncertain(void_from);
     if (isNoOp(decree) || !this.#source.isExecuted(entry, decree)) {
       this.#remember(entry, 'gap');
       return undefined;
@@ -223,16 +223,16 @@ export class AppStream {
   }
 
   /** Consumes a system entry: the time, an alarm or a call result. */
-  #offerOwn(entry: Entry, own: SystemEntry): LogResponse | undefined {
+  #offerSystemEntry(entry: Entry, own: SystemEntry): LogResponse | undefined {
     this.#time?.pass(own);
-    const heard = this.#time && this.wishes.hear(own, this.#time.entry_ms);
-    if (heard === undefined || this.#source.isMarkedSkipped?.(entry) === true) {
+    const event = this.#time && this.wishes.applySystemEntry(own, this.#time.entry_ms);
+    if (event === undefined || this.#source.isMarkedSkipped?.(entry) === true) {
       this.#remember(entry, 'gap');
       return undefined;
     }
     this.#awaited.push({ entry, request: NO_REQUEST });
     const time_ms = this.#time?.entry_ms ?? 0;
-    return { type: MessageType.LogResponse, request: NO_REQUEST, entry, ...heard, time_ms, later: true };
+    return { type: MessageType.LogResponse, request: NO_REQUEST, entry, ...event, time_ms, later: true };
   }
 
   /**
@@ -256,7 +256,7 @@ export class AppStream {
     if (isFirst) {
       this.#awaited.shift();
       this.#remember(entry, 'answered');
-      return this.#time ? this.#takeWishes(response) : { verdict: 'answered' };
+      return this.#time ? this.#recordActions(response) : { verdict: 'answered' };
     }
     this.#awaited.splice(index, 1);
     this.#remember(entry, 'ignored');
@@ -266,7 +266,7 @@ export class AppStream {
     };
   }
 
-  #takeWishes(response: AppResponse): AnswerVerdict {
+  #recordActions(response: AppResponse): AnswerVerdict {
     const { entry } = response;
     const text = validateActions(response);
     if (text !== undefined)
@@ -289,8 +289,8 @@ export class AppStream {
   }
 
   #checkUnawaited(entry: Entry): AnswerVerdict {
-    const fate = this.#fates.get(entry);
-    switch (fate) {
+    const outcome = this.#outcomes.get(entry);
+    switch (outcome) {
       case 'answered':
       case 'ignored':
         return { verdict: 'twice', text: `entry ${entry} was answered already` };
@@ -312,10 +312,10 @@ export class AppStream {
     }
   }
 
-  #remember(entry: Entry, fate: Fate): void {
-    this.#fates.set(entry, fate);
-    this.#fates_from = Math.min(this.#fates_from, entry);
-    while (this.#fates.size > REMEMBERED_FATES) this.#fates.delete(toEntry(this.#fates_from++));
+  #remember(entry: Entry, outcome: EntryOutcome): void {
+    this.#outcomes.set(entry, outcome);
+    this.#outcomes_from = Math.min(this.#outcomes_from, entry);
+    while (this.#outcomes.size > REMEMBERED_OUTCOMES) this.#outcomes.delete(toEntry(this.#outcomes_from++));
   }
 }
 

@@ -41,7 +41,7 @@ export class CatchUpThrottle {
   /** The time at which all reads so far would have completed at the throttled rate. */
   #due_ms = -Infinity;
   /** The current range: its size, remaining entries, start time, and nominal duration so far. */
-  #stretch = 0;
+  #range = 0;
   #left = 0;
   #began_ms = 0;
   #worth_ms = 0;
@@ -62,7 +62,7 @@ export class CatchUpThrottle {
     this.#worth_ms += share * BATCH_MS;
     this.#left -= read.entries;
     const isNear = lacking < this.#whole.entries;
-    if (isNear || this.#left <= 0) this.#turn(isNear ? 0 : lacking, now_ms);
+    if (isNear || this.#left <= 0) this.#startRange(isNear ? 0 : lacking, now_ms);
     if (isNear || !this.#suffices) this.#due_ms = now_ms;
     const owed_ms = this.#due_ms - now_ms;
     if (owed_ms < LEAST_PAUSE_MS) return 0;
@@ -73,10 +73,10 @@ export class CatchUpThrottle {
   }
 
   /** Starts the next range. `lacking` equals the log's growth during the previous one. */
-  #turn(lacking: number, now_ms: number): void {
-    const at_pace = (this.#stretch * (now_ms - this.#began_ms)) / this.#worth_ms;
-    this.#suffices = this.#stretch === 0 || lacking <= at_pace * (1 - LEAST_GAIN);
-    this.#stretch = lacking;
+  #startRange(lacking: number, now_ms: number): void {
+    const at_pace = (this.#range * (now_ms - this.#began_ms)) / this.#worth_ms;
+    this.#suffices = this.#range === 0 || lacking <= at_pace * (1 - LEAST_GAIN);
+    this.#range = lacking;
     this.#left = lacking;
     this.#began_ms = now_ms;
     this.#worth_ms = 0;

@@ -37,20 +37,20 @@ const LEAST_READ_BYTES = 16 * 1024;
  * Size of the blocks that reads fill consecutively. The first block is smaller, because most streams are
  * short.
  */
-const ROOM_BYTES = 256 * 1024;
+const BLOCK_BYTES = 256 * 1024;
 
 /**
  * Supplies read buffers. Entries keep referencing this memory, so it is never reused. By default Node.js
  * would allocate twice, zero-fill and copy for each read.
  */
-class ReadRoom {
+class ReadBuffer {
   #bytes = Buffer.allocUnsafeSlow(MOST_READ_BYTES);
   #used = 0;
 
   /** Returns the buffer for the next read. */
   offer(): Buffer {
     if (this.#bytes.length - this.#used < LEAST_READ_BYTES) {
-      this.#bytes = Buffer.allocUnsafeSlow(ROOM_BYTES);
+      this.#bytes = Buffer.allocUnsafeSlow(BLOCK_BYTES);
       this.#used = 0;
     }
     return this.#bytes.subarray(this.#used, this.#used + MOST_READ_BYTES);
@@ -90,7 +90,7 @@ export function fetchLog(options: FetchOptions): LogFetch {
 }
 
 /** The endpoint of a caller that is not an agent. */
-const ANYWHERE: LocalEndpoint = { address: '::', port: '' };
+const WILDCARD: LocalEndpoint = { address: '::', port: '' };
 
 class Fetch implements LogFetch {
   readonly #options: FetchOptions;
@@ -112,14 +112,14 @@ class Fetch implements LogFetch {
   #paused = false;
   #timer: NodeJS.Timeout | undefined;
   /** Activity counter, by which the timeout detects input since it was set. */
-  #signs = 0;
+  #activity = 0;
 
   constructor(options: FetchOptions) {
     this.#options = options;
     this.#next = options.first;
     this.#lines = new RawReader(frameOf(MessageType.LogResponse, options.name ?? options.peer));
     this.#input = new MessageReader({ max_line_bytes: MAX_MESSAGE_BYTES });
-    const { peer, self = ANYWHERE, credentials } = options;
+    const { peer, self = WILDCARD, credentials } = options;
     const isSecure = self.prove !== undefined || credentials !== undefined;
     const reading = isSecure ? {} : { onread: this.#onRead() };
     this.#socket = credentials === undefined ? connectTo(self, peer, reading) : dial(peer, credentials);
@@ -130,11 +130,11 @@ class Fetch implements LogFetch {
   }
 
   #onRead(): OnReadOpts {
-    const room = new ReadRoom();
+    const buffers = new ReadBuffer();
     return {
-      buffer: () => room.offer(),
+      buffer: () => buffers.offer(),
       callback: (bytes) => {
-        this.#receiveChunk(room.take(bytes));
+        this.#receiveChunk(buffers.take(bytes));
         // A socket that was paused before connecting still reads once.
         return !this.#paused;
       },
@@ -158,7 +158,7 @@ class Fetch implements LogFetch {
   resume(): void {
     this.#paused = false;
     if (this.#over) return;
-    this.#signs++;
+    this.#activity++;
     this.#socket.resume();
     this.#handleInput();
   }
@@ -197,7 +197,7 @@ class Fetch implements LogFetch {
   }
 
   #receiveChunk(chunk: Buffer): void {
-    this.#signs++;
+    this.#activity++;
     this.#chunks.push(chunk);
     this.#handleInput();
   }
@@ -288,12 +288,12 @@ class Fetch implements LogFetch {
   /** Ends the stream after `timeout_ms` without activity, unless it is paused. */
   #wait(timeout_ms: number, what: string): void {
     clearTimeout(this.#timer);
-    const signs = this.#signs;
+    const activity = this.#activity;
     this.#timer = setTimeout(() => {
       afterPolling(() => {
         if (this.#over) return;
         const excused = this.#connected && this.#paused;
-        if (this.#signs !== signs || excused) this.#wait(timeout_ms, what);
+        if (this.#activity !== activity || excused) this.#wait(timeout_ms, what);
         else this.#end(`${what} for ${timeout_ms} ms`);
       });
     }, timeout_ms);

@@ -18,7 +18,7 @@ export interface Outstanding {
 export function watchForHang(
   hang_ms: number,
   owed: () => Outstanding | undefined,
-  onLook: (late: Entry | undefined) => void,
+  onPoll: (late: Entry | undefined) => void,
 ): NodeJS.Timeout {
   let before: Entry | undefined;
   let read_before: AppRead | undefined;
@@ -26,7 +26,7 @@ export function watchForHang(
     const now = owed();
     if (now === undefined) return;
     const { due, read, read_entry } = now;
-    onLook(due !== undefined && due === before ? due : read === read_before ? read_entry : undefined);
+    onPoll(due !== undefined && due === before ? due : read === read_before ? read_entry : undefined);
     before = due;
     read_before = read;
   }, hang_ms);

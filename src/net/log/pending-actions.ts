@@ -18,7 +18,7 @@ import { fitsLog } from '../../core/types/value.js';
 export type RequestedActions = Pick<AppResponse, 'later' | 'call'>;
 
 /** The event that the application receives when an alarm fires or a call completes. */
-export type Heard = { readonly value: string } & Pick<LogResponse, 'called' | 'outcome' | 'answer'>;
+export type ActionEvent = { readonly value: string } & Pick<LogResponse, 'called' | 'outcome' | 'answer'>;
 
 /** Number of hash digits in an action's key. */
 const HASH_DIGITS = 16;
@@ -27,7 +27,7 @@ interface Deadline {
   readonly at_ms: number;
   /** Breaks ties in request order. */
   readonly order: number;
-  readonly wish: PendingAction;
+  readonly action: PendingAction;
 }
 
 /**
@@ -42,7 +42,7 @@ export class PendingActions {
   readonly #calls = new Map<string, PendingCall>();
   /** May contain stale deadlines of closed or rescheduled actions. */
   #deadlines = newDeadlines();
-  #wished = 0;
+  #sequence = 0;
 
   /**
    * `open` lists the actions pending in the loaded snapshot. If `is_heard` is false, this application does
@@ -52,7 +52,7 @@ export class PendingActions {
     open: Iterable<PendingAction> = [],
     readonly is_heard = true,
   ) {
-    for (const wish of open) this.#add(wish);
+    for (const action of open) this.#add(action);
   }
 
   get open(): ReadonlyMap<string, PendingAction> {
@@ -69,11 +69,11 @@ export class PendingActions {
   get next_alarm_ms(): number | undefined {
     this.#dropClosed();
     const { first } = this.#deadlines;
-    if (first === undefined || isAlarm(first.wish)) return first?.at_ms;
+    if (first === undefined || isAlarm(first.action)) return first?.at_ms;
     let next_ms: number | undefined;
     for (const key of this.#alarms.values()) {
-      const wish = this.#open.get(key);
-      if (wish !== undefined) next_ms = Math.min(next_ms ?? Infinity, deadlineOf(wish));
+      const action = this.#open.get(key);
+      if (action !== undefined) next_ms = Math.min(next_ms ?? Infinity, deadlineOf(action));
     }
     return next_ms;
   }
@@ -102,16 +102,16 @@ export class PendingActions {
     }
     const { next_ms } = this;
     for (const deadline of found) this.#deadlines.push(deadline);
-    return { due: found.map(({ wish }) => wish), ...(next_ms !== undefined && { next_ms }) };
+    return { due: found.map(({ action }) => action), ...(next_ms !== undefined && { next_ms }) };
   }
 
   /** Records the actions requested by the response to `entry`. */
-  answered(entry: Entry, wishing: RequestedActions): void {
-    for (const { value, at_ms = 0 } of wishing.later ?? []) {
+  answered(entry: Entry, requested: RequestedActions): void {
+    for (const { value, at_ms = 0 } of requested.later ?? []) {
       this.#close(this.#alarms.get(value));
       if (at_ms > 0) this.#add({ key: keyOf(entry, '', value), value, at_ms });
     }
-    for (const { name, value, until_ms } of wishing.call ?? []) {
+    for (const { name, value, until_ms } of requested.call ?? []) {
       const key = keyOf(entry, name, value);
       this.#close(key);
       this.#add({ key, value, name, ...(until_ms !== undefined && { until_ms }) });
@@ -123,24 +123,27 @@ export class PendingActions {
    * latest time logged so far. Returns the event for the application, or undefined if the entry is invalid or
    * only marks the start of a call.
    */
-  hear({ of = '', outcome, answer, begins }: SystemEntry, time_ms: number): Heard | undefined {
-    const wish = this.#open.get(of);
-    if (wish === undefined) return undefined;
+  applySystemEntry(
+    { of = '', outcome, answer, begins }: SystemEntry,
+    time_ms: number,
+  ): ActionEvent | undefined {
+    const action = this.#open.get(of);
+    if (action === undefined) return undefined;
     if (begins !== undefined) {
-      this.#begin(wish, begins);
+      this.#begin(action, begins);
       return undefined;
     }
-    const isDue = deadlineOf(wish) <= time_ms || mutants.rings_early;
-    if (isAlarm(wish)) {
+    const isDue = deadlineOf(action) <= time_ms || mutants.rings_early;
+    if (isAlarm(action)) {
       if (outcome !== undefined || !isDue) return undefined;
       if (!mutants.own_entry_counts_twice) this.#close(of);
-      return { value: wish.value };
+      return { value: action.value };
     }
     if (outcome === undefined && !isDue) return undefined;
     this.#close(of);
     return {
-      value: wish.value,
-      called: wish.name,
+      value: action.value,
+      called: action.name,
       outcome: outcome ?? 'unknown',
       ...(answer !== undefined && { answer }),
     };
@@ -150,37 +153,37 @@ export class PendingActions {
    * Marks calls requested at or after `from` as possibly made, so that they are not made again. Another
    * version answered those entries, and its calls are unknown.
    */
-  doubt(from: Entry): void {
+  markCallsUncertain(from: Entry): void {
     for (const call of [...this.#calls.values()])
       if (entryOf(call.key) >= from) this.#add({ ...call, begun: BEGUN_BEFORE });
   }
 
-  #begin(wish: PendingAction, begun: number): void {
+  #begin(action: PendingAction, begun: number): void {
     // Keep the first round that started the call, since it may have made it.
-    if (isAlarm(wish) || wish.begun !== undefined) return;
-    this.#add({ ...wish, begun });
+    if (isAlarm(action) || action.begun !== undefined) return;
+    this.#add({ ...action, begun });
   }
 
-  #add(wish: PendingAction): void {
-    this.#open.set(wish.key, wish);
-    if (isAlarm(wish)) this.#alarms.set(wish.value, wish.key);
-    else this.#calls.set(wish.key, wish);
-    const at_ms = deadlineOf(wish);
-    if (at_ms < Infinity) this.#deadlines.push({ at_ms, order: this.#wished++, wish });
+  #add(action: PendingAction): void {
+    this.#open.set(action.key, action);
+    if (isAlarm(action)) this.#alarms.set(action.value, action.key);
+    else this.#calls.set(action.key, action);
+    const at_ms = deadlineOf(action);
+    if (at_ms < Infinity) this.#deadlines.push({ at_ms, order: this.#sequence++, action });
   }
 
   #close(key: string | undefined): void {
-    const wish = key === undefined ? undefined : this.#open.get(key);
-    if (wish === undefined) return;
-    this.#open.delete(wish.key);
-    if (isAlarm(wish)) this.#alarms.delete(wish.value);
-    else this.#calls.delete(wish.key);
+    const action = key === undefined ? undefined : this.#open.get(key);
+    if (action === undefined) return;
+    this.#open.delete(action.key);
+    if (isAlarm(action)) this.#alarms.delete(action.value);
+    else this.#calls.delete(action.key);
     // Each reschedule of an alarm leaves a stale deadline.
     if (this.#deadlines.size > 2 * this.#open.size + MAX_CLOSED) this.#tidy();
   }
 
-  #isOpen({ wish }: Deadline): boolean {
-    return this.#open.get(wish.key) === wish;
+  #isOpen({ action }: Deadline): boolean {
+    return this.#open.get(action.key) === action;
   }
 
   #dropClosed(): void {
@@ -204,8 +207,8 @@ function newDeadlines(): Heap<Deadline> {
 }
 
 /** Returns when an alarm fires or a call's outcome becomes `unknown`; Infinity if never. */
-export function deadlineOf(wish: PendingAction): number {
-  return isAlarm(wish) ? wish.at_ms : (wish.until_ms ?? Infinity);
+export function deadlineOf(action: PendingAction): number {
+  return isAlarm(action) ? action.at_ms : (action.until_ms ?? Infinity);
 }
 
 /** An action's key is independent of its position and of other actions in the response. */
@@ -224,11 +227,11 @@ export function countActions({ later = [], call = [] }: RequestedActions): numbe
 }
 
 /** Returns an error if the requested actions exceed a limit. The text completes "the response …". */
-export function validateActions(wishing: RequestedActions): string | undefined {
-  const count = countActions(wishing);
+export function validateActions(requested: RequestedActions): string | undefined {
+  const count = countActions(requested);
   if (count > MAX_SCHEDULED_ACTIONS)
     return `requests ${count} alarms and calls; the limit is ${MAX_SCHEDULED_ACTIONS}`;
-  const { later = [], call = [] } = wishing;
+  const { later = [], call = [] } = requested;
   const isTooLarge = [...later, ...call].some(({ value }) => !fitsLog(value));
   return isTooLarge ? 'requests an alarm or call whose value is too large' : undefined;
 }

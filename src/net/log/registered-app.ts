@@ -28,7 +28,7 @@ export interface ReaderCallbacks {
    */
   onDetached(firstUnanswered: Entry | undefined, next: Entry): void;
   /** Receives responses in order. The third argument is a digest of the requested actions, or 0. */
-  onAnswer(entry: Entry, answer: Value, wishes: number): void;
+  onAnswer(entry: Entry, answer: Value, actions_digest: number): void;
   /** The entry was executed, but its response cannot be delivered (spec.md, "Limits"). */
   onAnswerTooLarge(entry: Entry): void;
   /** A snapshot save or load started or completed. Not called if the application detaches during one. */
@@ -205,22 +205,22 @@ export class RegisteredApp {
   #passEntry(message: AppResponse): void {
     const { callbacks } = this.#options;
     const { entry, value } = message;
-    const wishes = this.#wishesIn(message);
-    if (fitsLog(value)) callbacks.onAnswer(entry, value, wishes);
+    const actions_digest = this.#actionsDigest(message);
+    if (fitsLog(value)) callbacks.onAnswer(entry, value, actions_digest);
     else this.#answerTooLarge(entry);
   }
 
   /** Returns the digest of a response's valid actions. */
-  #wishesIn(message: AppResponse): number {
+  #actionsDigest(message: AppResponse): number {
     if (countActions(message) === 0) return 0;
     // Before the time was logged, responses could not request actions, so only their values are compared.
     if (this.#time?.mayCall(message.entry) === false) return 0;
     if (this.wishes.is_heard) return digestOfActions(message);
-    this.#reportVain(message, 'the application did not set "later" in its ClientApp');
+    this.#reportIgnoredActions(message, 'the application did not set "later" in its ClientApp');
     return 0;
   }
 
-  #reportVain({ entry }: AppResponse, why: string): void {
+  #reportIgnoredActions({ entry }: AppResponse, why: string): void {
     const text = `ignoring the alarms and calls in the response to entry ${entry}: ${why}`;
     this.#options.callbacks.onTrouble({ kind: 'refused', text, entry });
   }
@@ -231,7 +231,7 @@ export class RegisteredApp {
       const trouble = { kind: 'never-sent', text: whyNoRead(message), entry: message.entry } as const;
       return this.#options.callbacks.onTrouble(trouble);
     }
-    if (countActions(message) > 0) this.#reportVain(message, 'a read cannot have side effects');
+    if (countActions(message) > 0) this.#reportIgnoredActions(message, 'a read cannot have side effects');
     this.#passOn(read, fitsLog(message.value) ? message.value : undefined);
     this.#onProgress();
   }

@@ -55,7 +55,8 @@ class Leader {
   /** The application hears so many. */
   hear(count = 1): void {
     const time_ms = this.#schedule.now_ms;
-    for (const { key: of } of this.wishes.due(time_ms, count).due) this.wishes.hear({ time_ms, of }, time_ms);
+    for (const { key: of } of this.wishes.due(time_ms, count).due)
+      this.wishes.applySystemEntry({ time_ms, of }, time_ms);
     this.done = entry((this.done ?? 0) + count);
     this.due.poll();
   }

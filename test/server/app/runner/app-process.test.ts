@@ -287,10 +287,7 @@ describe('the life of an application (spec.md, "Applications")', () => {
     ['number', 'value must be a string, got 42'],
     ['pretty', 'a newline inside an object: send each object on one line'],
     ['latin-1', 'invalid UTF-8'],
-    [
-      'capital',
-      'an object without "type" is ignored (field names are lowercase: type, entry, value)',
-    ],
+    ['capital', 'an object without "type" is ignored (field names are lowercase: type, entry, value)'],
   ] as const) {
     it(`says what is wrong with an answer (${value}), and takes the next one`, async () => {
       const harness = play('wrong', ['a', value], { hang_ms: 100 });
