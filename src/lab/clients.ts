@@ -3,39 +3,41 @@ import type { ErrorCode } from '../core/types/errors.js';
 import { MessageType } from '../core/types/message.js';
 import { textOf } from '../core/types/value.js';
 
-/** Errors after which a request had better be sent again. */
+/** Errors after which the client retries. */
 const AGAIN: readonly ErrorCode[] = ['leadership-lost', 'no-leader', 'overloaded', 'timeout'];
 
-/** A request without an answer that settles it. */
+/** A request whose outcome is not known yet. */
 export interface PendingRequest {
   readonly no: number;
   readonly value: string;
-  /** Whether it was asked on the connection of now. */
+  /** Whether it was sent on the current connection. */
   sent: boolean;
 }
 
-/** A client as it sees itself. It outlives its connections, and asks again under the same id and number. */
+/**
+ * A simulated client. It outlives its connections and retries with the same session id and request number.
+ */
 export interface LabClient {
   readonly name: string;
-  /** The agent that it is connected to; undefined: to none. */
+  /** The agent that it is connected to, if any. */
   at: number | undefined;
-  /** The agent that it was connected to last. */
+  /** The agent of its most recent connection. */
   last: number;
-  /** The agent's name for that connection. */
+  /** The connection id at that agent. */
   connection: number;
-  /** Its session; 0: it has none yet. */
+  /** The session id, or 0 without a session. */
   id: number;
-  /** The highest number that it has used. */
+  /** The highest request number used. */
   no: number;
   /** Oldest first. */
   asked: PendingRequest[];
-  /** Where the port is that it was told to go to. */
+  /** The port from the last redirect. */
   elsewhere: string | undefined;
-  /** What it was answered, by the entries of its requests. */
+  /** Received responses, by entry. */
   readonly told: Map<number, string>;
 }
 
-/** The clients of a scenario, by their names. */
+/** A scenario's clients, by name. */
 export class Clients {
   readonly #all = new Map<string, LabClient>();
   #connections = 0;
@@ -48,7 +50,7 @@ export class Clients {
     return this.#all.get(name);
   }
 
-  /** The client with a connection to this agent, a new one if it had none there. */
+  /** Returns the named client, creating it and connecting it to `agent` if necessary. */
   at(name: string, agent: number): LabClient {
     const known = this.#all.get(name);
     if (known?.at === agent) return known;
@@ -65,12 +67,12 @@ export class Clients {
     return this.all.find((one) => one.at === agent && one.connection === connection);
   }
 
-  /** All connections to an agent are gone. */
+  /** Drops all connections to an agent. */
   lose(agent: number): void {
     for (const one of this.#all.values()) if (one.at === agent) one.at = undefined;
   }
 
-  /** The client has closed its connection: it wants nothing any more. */
+  /** Closes a client's connection and abandons its requests. */
   close(client: LabClient): void {
     client.at = undefined;
     client.asked = [];
@@ -105,7 +107,7 @@ export class Clients {
   }
 }
 
-/** Whoever asks again with the same number finds out what has become of it. */
+/** Handles an Error. A retry with the same number reveals the request's outcome. */
 function refused(client: LabClient, no: number, error: string): void {
   const asked = client.asked.find((one) => one.no === no);
   if (asked === undefined) return;

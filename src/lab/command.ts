@@ -1,14 +1,14 @@
-/** The words of a command line, as `client ann request no=1 value="two words"`. */
+/** The words of a scenario command, such as `client ann request no=1 value="two words"`. */
 export type Tokens = readonly string[];
 
 const WORDS = /(?:"(?:[^"\\]|\\.)*"|\S)+/g;
 
-/** Blanks part words, but for those between quotes. */
+/** Splits a command at whitespace outside quotes. */
 export function tokenize(line: string): string[] {
   return line.match(WORDS) ?? [];
 }
 
-/** What stands as `key=value` among them. */
+/** Returns the `key=value` arguments. */
 export function settings(words: Tokens): Record<string, string> {
   return Object.fromEntries(
     words
@@ -26,7 +26,7 @@ function unquoted(text: string): string {
   }
 }
 
-/** Any text as a part of one word: in quotes if it needs them. */
+/** Quotes a value if it would not survive `tokenize` otherwise. */
 export function quoted(text: string): string {
   return /^[^\s"]+$/.test(text) ? text : JSON.stringify(text);
 }

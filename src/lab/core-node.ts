@@ -20,22 +20,22 @@ export interface Sent {
 type SendEffect = Effect & { type: 'send' };
 
 /**
- * One agent's real core with a disk that becomes durable when told, and with the timers that it has set. It holds back
- * what is sent until what it depends on is durable, as the driver does. A crash loses everything else.
+ * Runs the real core with a simulated disk and timers. Like the driver, it delays each message until the
+ * records that it depends on are durable. A crash loses all other state.
  */
 export class CoreNode {
   state: AgentState;
   up = true;
-  /** Whether its process stands still: nothing reaches it, and it does nothing. */
+  /** A paused process receives nothing and does nothing. */
   paused = false;
-  /** Durable records of all lives. */
+  /** Durable records, across restarts. */
   readonly disk: JournalRecord[] = [];
   readonly timers = new Map<TimerName, { min_ms: number; max_ms: number }>();
-  /** What was compacted out of them, and the snapshots that took its place, oldest first. */
+  /** The summary of compacted records, and the snapshots that replace them, oldest first. */
   base = new JournalSummaryBuilder();
   snapshots: Snapshot[] = [];
   compacted = false;
-  /** Appended in this life and not durable yet. */
+  /** Records that are appended but not yet durable. */
   #pending: JournalRecord[] = [];
   #held: SendEffect[] = [];
   constructor(
@@ -63,7 +63,7 @@ export class CoreNode {
     return this.#held;
   }
 
-  /** Hands one event to the core and carries out what touches disk, network and timers. */
+  /** Passes an event to the core and executes its disk, network and timer effects. */
   step(event: Event): Effect[] {
     this.#noteRead(event);
     const effects = step(this.state, event);
@@ -119,7 +119,10 @@ export class CoreNode {
     return this.step({ type: 'timer', timer });
   }
 
-  /** Makes the first `count` pending records durable, lets go what waited for them, and tells the core. */
+  /**
+   * Makes the first `count` pending records durable, releases the messages that waited for them, and notifies
+   * the core.
+   */
   flush(count = this.#pending.length): Effect[] {
     for (const record of this.#pending.splice(0, count)) {
       this.disk.push(record);
@@ -132,7 +135,7 @@ export class CoreNode {
     return this.step({ type: 'durable', position: durable });
   }
 
-  /** Loses all that is not durable. Returns how many records that was. */
+  /** Discards all volatile state. Returns the number of records lost. */
   crash(): number {
     const lost = this.#pending.length;
     this.up = false;
@@ -143,7 +146,7 @@ export class CoreNode {
     return lost;
   }
 
-  /** Makes a snapshot, if there is anything new. Returns whether it did. */
+  /** Takes a snapshot if there are new committed entries. Returns whether it did. */
   save(): boolean {
     const { learner } = this.state;
     if (learner.is_membership_ahead || learner.committed <= (this.snapshots.at(-1)?.entry ?? 0)) return false;
@@ -156,7 +159,7 @@ export class CoreNode {
     return true;
   }
 
-  /** Gives up what lies below a snapshot: the older of two, if there are as many. */
+  /** Compacts the log up to a snapshot, by default the older of two. */
   compact(snapshot = this.snapshots.at(-2)): Effect[] {
     if (snapshot === undefined) return [];
     const effects = this.step({ type: 'compacted', first: snapshot.entry });
@@ -164,14 +167,14 @@ export class CoreNode {
     return effects;
   }
 
-  /** Has another's snapshot on its disk, where its journal begins from now on; nothing else has changed yet. */
+  /** Stores another agent's snapshot and truncates the journal to it, without installing it yet. */
   adopt(snapshot: Snapshot): Effect[] {
     this.#cut(snapshot.entry);
     this.snapshots = [snapshot];
     return this.step({ type: 'compacted', first: this.state.learner.committed });
   }
 
-  /** Takes over a snapshot of another. */
+  /** Installs another agent's snapshot. */
   install(snapshot: Snapshot): Effect[] {
     this.#cut(snapshot.entry);
     this.snapshots = [snapshot];
@@ -186,7 +189,7 @@ export class CoreNode {
     for (const record of this.disk.splice(0, kept < 0 ? this.disk.length : kept)) this.base.add(record);
   }
 
-  /** Folds the disk into a fresh state. */
+  /** Recovers a fresh state from the disk. */
   restart(): Effect[] {
     this.state = newAgent(this.config);
     const [first] = this.snapshots;

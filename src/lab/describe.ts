@@ -17,9 +17,9 @@ import { shortened, type NodeView } from './node-view.js';
 import { showDecree } from './scenario-text.js';
 import type { Passed } from './scenario.js';
 
-/** What happens in a laboratory, as one would tell it to somebody who sees it for the first time. */
+/** Describes laboratory events for a reader who is new to Paxos. */
 
-/** What a message says, in the words of its sender. */
+/** Paraphrases a message from its sender's point of view. */
 export function messageLabel(message: PeerMessage, label: Label = shortened): string {
   switch (message.type) {
     case MessageType.Prepare:
@@ -41,7 +41,7 @@ export function messageLabel(message: PeerMessage, label: Label = shortened): st
   }
 }
 
-/** What a client and a node say to each other. */
+/** Paraphrases a message between a client and a node. */
 export function clientMessageLabel(
   message: ClientConnectRequest | ClientRequest | ClientReply,
   names: Names = AGENTS,
@@ -67,7 +67,7 @@ export function clientMessageLabel(
   }
 }
 
-/** What is answered is the application's word, and the logged value only where there is no application. */
+/** The value is the application's response, or the logged value if there is no application. */
 function responseLabel({ request, entry, value, read }: ClientResponse): string {
   const text = `“${shortened(textOf(value))}”`;
   if (request.noset) return `${value === '' ? 'nothing' : text} stands at entry ${entry}`;
@@ -80,7 +80,7 @@ function named(decree: Decree, label: Label): string {
   return isNoOp(decree) ? 'a no-op' : decree.id === 0 ? 'other members' : `“${label(showDecree(decree))}”`;
 }
 
-/** What has just happened, in sentences: who heard what, and what came of it. */
+/** Describes the messages and state changes of one step as sentences. */
 export function describeEffects(
   passed: readonly Passed[],
   before: readonly NodeView[],
@@ -165,7 +165,7 @@ function partOf({ part: before }: NodeView, { part, self }: NodeView, names: Nam
   }
 }
 
-/** What some commands do beside the agents, by their verbs. */
+/** Descriptions of commands that may change no agent's state, by verb. */
 const ACTIONS: Readonly<Record<string, string>> = {
   drop: 'What was on its way is lost.',
   duplicate: 'What was on its way is there twice.',
@@ -178,12 +178,12 @@ const ACTIONS: Readonly<Record<string, string>> = {
   mistake: 'The nodes’ program is another one now.',
 };
 
-/** For a command of which nothing is to be seen at the agents. */
+/** Describes a command that had no visible effect on any agent. */
 export function describeAction(verb: string): string[] {
   return Object.hasOwn(ACTIONS, verb) ? [ACTIONS[verb] ?? ''] : [];
 }
 
-/** What was broken, where, and what that means. */
+/** A safety violation and its location. */
 export interface Verdict {
   readonly text: string;
   readonly agent?: number;
@@ -239,7 +239,7 @@ export function explain(error: UnsafeError | InvariantError): Verdict {
   }
 }
 
-/** A decree's key ends with its value. */
+/** Extracts the value from a decree's key. */
 function valueOf(key: string): string {
   const value = key.split('/').slice(3).join('/');
   return value === '' ? 'a no-op' : `“${value}”`;

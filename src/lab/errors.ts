@@ -1,9 +1,9 @@
-/** A mistake in a scenario's own text: it asks for something that isn't there. */
+/** An invalid scenario command, or one that refers to something that does not exist. */
 export class ScenarioError extends Error {}
 
 export type Details = Readonly<Record<string, unknown>>;
 
-/** Something unsafe has happened, as seen from outside. */
+/** A safety violation detected by the `SafetyChecker`. */
 export class UnsafeError extends Error {
   constructor(
     readonly what: string,

@@ -4,35 +4,35 @@ import { FIRST_PORT } from './make.js';
 import type { Scenario } from './scenario.js';
 import type { LabClient } from './clients.js';
 
-/** How long things take in a cluster that goes on by itself: about as in one whose machines are in one town. */
+/** Simulated latencies, typical of machines in one city. */
 const WAY_MS = 10;
 const STREAM_MS = 20;
-/** A client waits so long before it goes elsewhere, or asks again. */
+/** A client's reconnect delay and request timeout. */
 const RETRY_MS = 100;
 const PATIENCE_MS = 1_500;
 
-/** A command that comes by itself, and when. */
+/** An automatic command and its time. */
 export interface Due {
   readonly at_ms: number;
   readonly command: string;
 }
 
 /**
- * When what would happen by itself. Nothing here happens: it says which command comes next. The same commands always lead to the
- * same timetable, so that one who steps back and on again sees the same.
+ * Determines the next command of a free-running cluster, without executing it. The schedule is deterministic,
+ * so stepping back and forward again yields the same run.
  */
 export class EventQueue {
   #now_ms = 0;
   #draws = 1;
   readonly #timers = new WeakMap<object, number>();
-  /** When what else waits began to, by its name. */
+  /** When each pending event other than a timer started waiting, by name. */
   readonly #since = new Map<string, number>();
 
   get now_ms(): number {
     return this.#now_ms;
   }
 
-  /** Looks at what a command has brought about. `due`: the command, if it was the next one here. */
+  /** Updates the queue after a command. `due` is set if the command came from this queue. */
   follow(scenario: Scenario, due?: Due): void {
     if (due !== undefined) this.#now_ms = Math.max(this.#now_ms, due.at_ms);
     for (const { timers } of scenario.nodes) for (const timer of timers.values()) this.#dueOf(timer);
@@ -41,7 +41,7 @@ export class EventQueue {
     for (const name of waiting.keys()) if (!this.#since.has(name)) this.#since.set(name, this.#now_ms);
   }
 
-  /** What comes next; undefined: nothing ever. */
+  /** Returns the earliest pending command, if any. */
   next(scenario: Scenario): Due | undefined {
     let first: Due | undefined;
     const consider = (at_ms: number, command: string): void => {
@@ -58,7 +58,7 @@ export class EventQueue {
     return { at_ms: Math.max(at_ms, this.#now_ms), command: this.#named(scenario, command) };
   }
 
-  /** A message's shortest name is looked for only if it is the next thing to arrive. */
+  /** Computes a message's shortest selector only when it is about to be delivered. */
   #named(scenario: Scenario, command: string): string {
     const no = /^letter (\d+)$/.exec(command)?.[1];
     const letter = scenario.network.transit.find((one) => one.no === Number(no));
@@ -73,13 +73,13 @@ export class EventQueue {
     return due_ms;
   }
 
-  /** Not by chance: the same in every run. */
+  /** A pseudo-random generator with a fixed seed. */
   #draw(): number {
     this.#draws = (this.#draws * 48_271) % 2_147_483_647;
     return this.#draws / 2_147_483_647;
   }
 
-  /** All that waits but timers: how long it takes from when it began, and the command that ends the wait. */
+  /** Yields the name, delay and command of each pending event other than a timer. */
   *#waiting(scenario: Scenario): Generator<[string, { after_ms: number; command: string }]> {
     const { nodes, network, clients } = scenario;
     for (const { no, to } of network.transit) {
@@ -96,7 +96,7 @@ export class EventQueue {
   }
 }
 
-/** What the stream that an agent has open does next. */
+/** Returns the next command for an agent's open catch-up stream. */
 function streamOf({ nodes, network }: Scenario, { self, up, paused, state }: CoreNode): string | undefined {
   const { source } = state.catchup;
   if (!up || paused || source === undefined) return undefined;
@@ -110,7 +110,9 @@ function streamOf({ nodes, network }: Scenario, { self, up, paused, state }: Cor
     : undefined;
 }
 
-/** What a client does that waits for an answer: it goes to whom it was sent to, and asks again where nobody answers. */
+/**
+ * Returns the next action of a client with pending requests: follow a redirect, resend, or try another node.
+ */
 function habitOf(
   { name, at, last, id, asked, elsewhere }: LabClient,
   nodes: readonly CoreNode[],

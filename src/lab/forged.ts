@@ -2,7 +2,10 @@ import { NO_OP, NO_REQUEST, type Decree } from '../core/types/decree.js';
 import type { PeerMessage } from '../core/types/message.js';
 import * as make from './make.js';
 
-/** A message as no correct agent would send it, or as nobody has sent it; undefined for what is no message between agents. */
+/**
+ * Builds an arbitrary agent message, even one that no correct agent would send. Returns undefined for other
+ * types.
+ */
 export function forged(
   type: string,
   given: Record<string, string>,

@@ -3,20 +3,20 @@ import type { VersionChange } from '../core/types/app-version.js';
 import type { AgentIndex, Entry } from '../core/types/ids.js';
 import { textOf } from '../core/types/value.js';
 
-/** What an entry says of the application: who decides from there on, or which entry is passed over. */
+/** The application part of a configuration entry: a change of the active version, or an entry to skip. */
 export interface ApplicationEntry extends Partial<VersionChange> {
   readonly skip?: Entry;
 }
 
-/** Who votes after each change, worked out from the chosen log apart from the core (spec.md, "Membership changes"). */
+/** Derives the voter sets from the chosen log, independently of the core (spec.md, "Membership changes"). */
 export class Generations {
   readonly #all: AgentIndex[][];
-  /** The entries that have made them, but for the first one. */
+  /** The entry that started each generation after the first. */
   readonly #made: number[] = [];
-  /** The next entry to look at, and the number that the next change has to have. */
+  /** The next entry to examine, and the number that the next configuration must have. */
   #next = 0;
   #no = 1;
-  /** What entries that count say of the application. */
+  /** The application parts of valid configuration entries. */
   readonly #said = new Map<number, ApplicationEntry>();
 
   constructor(agents: AgentIndex[]) {
@@ -27,12 +27,12 @@ export class Generations {
     return this.#all.length - 1;
   }
 
-  /** That of all entries below one. */
+  /** Returns the generation in effect after all entries below `entry`. */
   at(entry: Entry): number {
     return this.#made.filter((made) => made < entry).length;
   }
 
-  /** What this entry says of the application, if anything. */
+  /** Returns the application part of this entry, if any. */
   applicationAt(entry: number): ApplicationEntry | undefined {
     return this.#said.get(entry);
   }
@@ -46,7 +46,7 @@ export class Generations {
     return 2 * voters.filter((voter) => agents.has(voter)).length > voters.length;
   }
 
-  /** Takes in what has been chosen without a hole. */
+  /** Processes newly chosen entries up to the first hole. */
   follow(chosen: { get(entry: Entry): { readonly decree: Decree } | undefined }): void {
     for (let next = chosen.get(this.#next as Entry); next; next = chosen.get(++this.#next as Entry)) {
       const { id, no, noset, value } = next.decree;

@@ -1,15 +1,15 @@
 import { shortened } from './node-view.js';
 
-/** A text that is no longer is told from others at a glance. */
+/** Texts up to this length are used as their own labels. */
 const MAX_GLANCE_LENGTH = 20;
 
-/** Names in front of a colon, texts in quotes, and all else that stands by itself. */
+/** Matches JSON keys, strings and other scalars. */
 const JSON_WORDS = /"((?:[^"\\]|\\.)*)"(\s*:)?|[^\s{}[\],:"]+/g;
 
-/** Gives a value a short name by which it is told from the others that are to be seen. */
+/** Returns a short label that distinguishes a value from the other displayed values. */
 export type Label = (text: string) => string;
 
-/** The words of a text, each by its place: in JSON the name of its field, and otherwise its number. */
+/** Returns a text's words, keyed by JSON field name or by position. */
 function wordsOf(text: string): Map<string, string> {
   const words = new Map<string, string>();
   if (!/^[{[]/.test(text)) {
@@ -17,7 +17,7 @@ function wordsOf(text: string): Map<string, string> {
     return words;
   }
   let field = '';
-  // Of a long value only the beginning is there, so it may not be whole.
+  // A long value is truncated, so it may not be valid JSON.
   for (const [word, quoted, colon] of text.matchAll(JSON_WORDS)) {
     if (colon !== undefined) field = quoted ?? '';
     else {
@@ -30,8 +30,8 @@ function wordsOf(text: string): Map<string, string> {
 }
 
 /**
- * Commands of one application are much alike: `{"op":"put","key":"a"}`. What most of them have in common is left out of their
- * labels, and so are the names of fields.
+ * Builds labels that omit field names and the words common to most values. Commands of one application are
+ * similar, such as `{"op":"put","key":"a"}`.
  */
 export function labelsFor(texts: Iterable<string>): Label {
   const all = new Set(texts);

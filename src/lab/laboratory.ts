@@ -12,21 +12,21 @@ import { parseScenarioFile, formatScenarioFile, type Step, type ScenarioFile } f
 import { EventQueue } from './event-queue.js';
 import type { View } from './view.js';
 
-/** What a scenario may be at most: pages open texts and links of strangers. */
+/** Size limit for a scenario, since the page opens untrusted texts and links. */
 export const MAX_TEXT_LENGTH = 1_000_000;
 
-/** Commands that act on messages in transit, whatever words they name them by. */
+/** Commands that select messages in transit. */
 const ON_LETTERS: ReadonlySet<string> = new Set(['deliver', 'drop', 'duplicate', 'hold', 'copy']);
 
-/** Timers that run out one after the other with nothing to do, before one looks up. */
+/** Maximum number of timers without a visible effect that one step skips. */
 const MAX_SILENT = 50;
 
-/** Commands of a scenario that tell and do nothing: in a laboratory all is seen anyway. */
+/** Commands that only print. The laboratory omits them because it displays all state. */
 const TELLING: ReadonlySet<string> = new Set(['state', 'chosen', 'network', 'timers']);
 
 /**
- * A scenario that one can go through in both directions, and leave for a way of one's own. All that it is lies in its commands:
- * who goes back has fewer of them carried out anew.
+ * A scenario that can be stepped in both directions and branched. Its state derives entirely from its
+ * commands, so stepping back replays a shorter prefix.
  */
 export class Laboratory implements View {
   readonly names = AGENTS;
@@ -35,9 +35,9 @@ export class Laboratory implements View {
   #scenario = new Scenario();
   #timetable = new EventQueue();
   #shown: string[][] = [];
-  /** What was to be seen before the last command, and how much was broken. */
+  /** The agents and the number of violations before the last command. */
   #before: { agents: readonly NodeView[]; broken: number } = { agents: [], broken: 0 };
-  /** The story that was left, and where. */
+  /** The original script and the position at which the user branched off. */
   #left: { story: ScenarioFile; at: number } | undefined;
 
   constructor(text: string) {
@@ -53,7 +53,7 @@ export class Laboratory implements View {
     return this.#story;
   }
 
-  /** How many of the commands have been carried out. */
+  /** Number of executed commands. */
   get at(): number {
     return this.#at;
   }
@@ -71,7 +71,7 @@ export class Laboratory implements View {
     return this.#before.agents;
   }
 
-  /** What the last command has broken. */
+  /** The violations caused by the last command. */
   get justBroken(): readonly Verdict[] {
     return this.#scenario.broken.slice(this.#before.broken).map(explain);
   }
@@ -82,14 +82,14 @@ export class Laboratory implements View {
     );
   }
 
-  /** What the last command has brought about, in sentences. */
+  /** The effects of the last command, as sentences. */
   get news(): readonly string[] {
     const lines = describeEffects(this.#scenario.passed, this.#before.agents, this.agents);
     const verb = tokenize(this.#story.steps[this.#at - 1]?.command ?? '')[0] ?? '';
     return lines.length === 0 ? describeAction(verb) : lines;
   }
 
-  /** Whether this command is what the reader is asked for now. */
+  /** Whether the lesson is waiting for the reader to run this command. */
   isWanted(command: string): boolean {
     return this.ahead?.yours === true && this.#meaning(this.ahead.command) === this.#meaning(command);
   }
@@ -119,17 +119,17 @@ export class Laboratory implements View {
     return chosen && showDecree(chosen.decree);
   }
 
-  /** What each command so far has brought about. */
+  /** The transcript of each executed command. */
   get shown(): readonly (readonly string[])[] {
     return this.#shown;
   }
 
-  /** The whole way, also what of it hasn't been done yet. */
+  /** The entire script, including commands not yet executed. */
   get text(): string {
     return formatScenarioFile(this.#story);
   }
 
-  /** Whether nothing comes by itself any more but a leader's signs of life. */
+  /** Whether the cluster is idle except for heartbeats. */
   get isQuiet(): boolean {
     const { nodes, network, clients } = this.#scenario;
     const up = nodes.filter((node) => node.up);
@@ -143,34 +143,37 @@ export class Laboratory implements View {
     );
   }
 
-  /** Whether this way has left the story that was opened. */
+  /** Whether the user has branched off the opened script. */
   get isAstray(): boolean {
     return this.#left !== undefined;
   }
 
-  /** Whether the story was gone through to its end, wherever one has gone from there. */
+  /** Whether the opened script was completed, regardless of later commands. */
   get isOver(): boolean {
     const { story, at } = this.#left ?? { story: this.#story, at: this.#at };
     return at === story.steps.length;
   }
 
-  /** What the story has next, if it isn't at its end. */
+  /** The next scripted step, if any. */
   get ahead(): Step | undefined {
     return this.#story.steps[this.#at];
   }
 
-  /** What was told last at this place. */
+  /** The most recent prose at this position. */
   get prose(): string {
     const { steps, end } = this.#story;
     if (this.ahead === undefined && end !== '') return end;
     return steps.slice(0, this.#at + 1).findLast(({ prose }) => prose !== '')?.prose ?? '';
   }
 
-  /** Does something: what the story has next, or else it is left here. Throws a `ScenarioError` if it can't be done. */
+  /**
+   * Runs a command, branching off the script unless it is the next step. Throws a `ScenarioError` if it is
+   * invalid.
+   */
   do(command: string): void {
     const { ahead } = this;
     const isNext = ahead !== undefined && this.#meaning(ahead.command) === this.#meaning(command);
-    // Whoever is to have a client send something may choose what.
+    // The reader may choose the value of a client request.
     const isOwn = command.startsWith('client');
     const told: Step = isNext ? ahead : { command, prose: '', yours: false };
     const step = isOwn ? { ...told, command } : told;
@@ -187,8 +190,8 @@ export class Laboratory implements View {
   }
 
   /**
-   * Goes on: with the story's next command, or behind its end with what would happen by itself, up to the next thing that can be
-   * seen. Returns whether there was one.
+   * Advances to the next visible change, using the script or, after its end, the event queue. Returns false
+   * if nothing was left to run.
    */
   forward(): boolean {
     if (this.ahead !== undefined) {
@@ -207,19 +210,19 @@ export class Laboratory implements View {
     return true;
   }
 
-  /** Goes back by one thing that can be seen. */
+  /** Steps back to the previous visible change. */
   back(): void {
     let at = this.#at - 1;
     while (at > 0 && this.#isSilent(at - 1) && this.#story.steps[at]?.prose === '') at--;
     this.goTo(at);
   }
 
-  /** Most timers run out without anything to be done. */
+  /** Most timers expire without any effect. */
   #isSilent(at: number): boolean {
     return this.#shown[at]?.length === 0 && this.#story.steps[at]?.command.startsWith('timer') === true;
   }
 
-  /** Goes to where so many commands have been carried out. */
+  /** Moves to the state after `at` commands. */
   goTo(at: number): void {
     const wanted = Math.max(0, Math.min(at, this.#story.steps.length));
     if (wanted < this.#at) {
@@ -236,7 +239,7 @@ export class Laboratory implements View {
     this.#before = { agents: [], broken: 0 };
   }
 
-  /** Back to the story, at the place where it was left. */
+  /** Returns to the script at the position where the user branched off. */
   comeBack(): void {
     if (this.#left === undefined) return;
     const { story, at } = this.#left;
@@ -246,14 +249,14 @@ export class Laboratory implements View {
     this.goTo(at);
   }
 
-  /** All that has been done so far as a scenario, with what it brought about. */
+  /** Formats the executed commands and their transcripts as a scenario. */
   write(): string {
     const steps = this.#story.steps.slice(0, this.#at);
     const end = this.#at === this.#story.steps.length ? this.#story.end : '';
     return formatScenarioFile({ steps, end }, (_step, i) => this.#shown[i] ?? []);
   }
 
-  /** `is_seen`: whether anybody looks at what it changes. */
+  /** `is_seen` is false for intermediate steps, whose previous state need not be captured. */
   #run(step: Step, is_seen = true): void {
     const due = this.#timetable.next(this.#scenario);
     const isDue =
@@ -264,7 +267,7 @@ export class Laboratory implements View {
     try {
       shown = this.#scenario.run(step.command);
     } catch (error) {
-      // Without a mistake switched on nothing unsafe is expected: then it is the program's own, and told all the same.
+      // With no mutant enabled, a violation is a real bug. It is displayed in the same way.
       if (!(error instanceof UnsafeError || error instanceof InvariantError)) throw this.#undo(step, error);
       shown = [`BROKEN: ${error.message}`];
     }
@@ -273,7 +276,7 @@ export class Laboratory implements View {
     this.#at++;
   }
 
-  /** A command that makes no sense may have done a part of it. */
+  /** Restores the previous state, because an invalid command may have been partly executed. */
   #undo({ command }: Step, error: unknown): ScenarioError {
     const { at } = this;
     this.#beginAnew();
@@ -282,10 +285,10 @@ export class Laboratory implements View {
     return new ScenarioError(`"> ${command}": ${what}`, { cause: error });
   }
 
-  /** A command with the messages that it is about, so that the same deed is known by whatever words. */
+  /** Normalizes a command, so that different selectors for the same messages compare equal. */
   #meaning(command: string): string {
     const [verb = '', ...words] = tokenize(command);
-    // Whoever is to have a client send something may choose what.
+    // The reader may choose the value of a client request.
     if (verb === 'client') return [verb, ...words.filter((word) => !word.startsWith('value='))].join(' ');
     if (!ON_LETTERS.has(verb) || words[0] === 'all') return [verb, ...words].join(' ');
     try {
@@ -298,7 +301,7 @@ export class Laboratory implements View {
   }
 }
 
-/** Without the commands that only tell; their prose stays. */
+/** Removes the commands that only print, keeping their prose. */
 function withoutDescriptions({ steps, end }: ScenarioFile): ScenarioFile {
   const doing: Step[] = [];
   let prose: string[] = [];

@@ -26,18 +26,18 @@ import { NOTHING } from '../core/types/leadership-check.js';
 import { textOf } from '../core/types/value.js';
 import { DEFAULT_TIMES, type AgentConfig } from '../core/state/state.js';
 
-/** Short ways to write down messages, configurations and the like, in plain numbers. */
+/** Constructors for messages and configurations that take plain numbers. */
 
 export { NOTHING };
 
-/** Agent 0 listens there, and the others on the ports behind it. */
+/** The port of agent 0. The other agents use consecutive ports. */
 export const FIRST_PORT = 7001;
 
 export function addressOf(agent: number): Address {
   return { address: '10.0.0.1', port: String(FIRST_PORT + agent) };
 }
 
-/** Addresses in the order of their agents. */
+/** Returns the addresses of all agents, by index. */
 export function addresses(agents: number): Address[] {
   return Array.from({ length: agents }, (_unused, i) => addressOf(i));
 }
@@ -50,7 +50,7 @@ export function request(id: number, no: number): Request {
   return { id: clientId(id), no: requestNumber(no), noset: false };
 }
 
-/** A decree that session `id` asked for, or with id 0 a value that nobody asked for. */
+/** Builds a decree requested by session `id`. Id 0 means no client. */
 export function decree(value: string, id = 65537, no = 1): Decree {
   return { ...request(id, no), value };
 }

@@ -9,7 +9,7 @@ import {
 } from '../core/types/membership.js';
 import { addressOf } from './make.js';
 
-/** Who belongs to a cluster of which only some vote as yet. */
+/** Builds an initial membership in which only `voters` vote and the rest are joining. */
 export function beginWith(agents: readonly Address[], voters: readonly number[]): Membership {
   const membership = firstMembers(agents);
   const members = membership.members.map((member): Member => {
@@ -18,7 +18,9 @@ export function beginWith(agents: readonly Address[], voters: readonly number[])
   return { ...membership, members, voters: voters as readonly AgentIndex[] };
 }
 
-/** The list that `members 0 voters=0,1 joining=3` is to have logged: all agents that are named, and those whose vote goes with it. */
+/**
+ * Builds the list for a command such as `members 0 voters=0,1 joining=3`. Omitted voters are marked as gone.
+ */
 export function listFrom(
   { members, next }: Membership,
   roles: Readonly<Partial<Record<Member['role'] | 'voters', string>>>,

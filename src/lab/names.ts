@@ -1,11 +1,11 @@
 import { formatAddress, sameAddress, type Address } from '../core/types/address.js';
 import { FIRST_PORT } from './make.js';
 
-/** What the nodes of a view are called: scenarios count agents from 0, and a cluster's members have ids from 1. */
+/** Display names of nodes. Scenarios number agents from 0; real members have ids from 1. */
 export interface Names {
-  /** The number of an agent, for people. */
+  /** Returns an agent's display number. */
   of(agent: number): string;
-  /** Whoever is found at an address. */
+  /** Returns the name of the node at an address. */
   at(place: Address): string;
 }
 
@@ -14,7 +14,7 @@ export const AGENTS: Names = {
   at: ({ port }) => `node ${Number(port) - FIRST_PORT}`,
 };
 
-/** The names of members as `paxosd members` has them. `members`: where each of them is found. */
+/** Names nodes as `paxosd members` does. `members` returns the address of each. */
 export function memberNames(members: () => ReadonlyMap<number, Address>): Names {
   const of = (agent: number): string => String(agent + 1);
   return {

@@ -4,19 +4,19 @@ import type { Sent } from './core-node.js';
 import { ScenarioError } from './errors.js';
 import { nameOf } from './scenario-text.js';
 
-/** A message on its way, with a number of its own: that of its sending. */
+/** A message in transit, numbered in send order. */
 export interface Packet extends Sent {
   readonly no: number;
 }
 
-/** What `0->1 Type` is told apart by from others of the same way and type, if need be. */
+/** Fields that distinguish messages of the same link and type. */
 const TELLING = ['entry', 'round', 'committed', 'question'] as const;
 
-/** Messages that have left their senders. Nothing arrives, and nothing gets lost, unless a command says so. */
+/** Holds messages in transit. They are delivered or lost only by command. */
 export class Network {
   #transit: Packet[] = [];
   #sent = 0;
-  /** Taken out of the network for later, by their names. */
+  /** Messages set aside with `hold` or `copy`, by name. */
   readonly #aside = new Map<string, Packet>();
   readonly #cut = new Set<string>();
 
@@ -28,12 +28,12 @@ export class Network {
     return this.#aside;
   }
 
-  /** Agents and links that are cut, as commands name them. */
+  /** Disconnected agents and links, in command syntax. */
   get cuts(): ReadonlySet<string> {
     return this.#cut;
   }
 
-  /** Whether it is on its way now; on a link that is cut it is lost at once. */
+  /** Adds a message. Returns false if it is lost because its link is cut. */
   send(sent: Sent): boolean {
     if (this.#isCut(sent)) return false;
     this.#transit.push({ ...sent, no: ++this.#sent });
@@ -53,7 +53,10 @@ export class Network {
     this.#cut.clear();
   }
 
-  /** Those in transit that fit `0->1 Type key=value…`; `*` stands for any agent, `nth=2` for the second of them. */
+  /**
+   * Returns the messages that match `0->1 Type key=value…`. `*` matches any agent, and `nth=2` selects the
+   * second match.
+   */
   matching(words: Tokens): Packet[] {
     const { nth, ...wanted } = settings(words);
     const [from, to] = (words[0] ?? '').split('->');
@@ -71,7 +74,7 @@ export class Network {
     return picked;
   }
 
-  /** The shortest words that fit this message and no other. */
+  /** Returns the shortest selector that matches only this message. */
   wordsFor(letter: Packet): string {
     let words = [`${letter.from}->${letter.to}`, nameOf(letter.message)];
     let rivals = this.matching(words);
@@ -98,7 +101,7 @@ export class Network {
     for (const letter of this.matching(words)) this.#transit.push({ ...letter, no: ++this.#sent });
   }
 
-  /** `hold 0->1 Type as NAME` takes the message out of the network, `copy` leaves it there too. */
+  /** Sets a message aside. `hold 0->1 Type as NAME` removes it from the network; `copy` does not. */
   keep(words: Tokens, takes: boolean): void {
     const name = words[words.indexOf('as') + 1];
     const [letter] = this.matching(words.slice(0, words.indexOf('as')));

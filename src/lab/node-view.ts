@@ -5,20 +5,20 @@ import type { JournalRecord } from '../core/types/record.js';
 import { AGENTS, type Names } from './names.js';
 import { showDecree } from './scenario-text.js';
 
-/** The longest part of a log that is drawn; of a longer one it is the end. */
+/** Maximum number of entries drawn, counted from the end of the log. */
 const MAX_CELLS = 64;
 
-/** Of a value, in characters. */
+/** Maximum number of characters shown of a value. */
 const MAX_SHOWN_LENGTH = 80;
 
-/** What an agent holds at one entry. */
+/** An agent's state for one entry. */
 export interface Cell {
   readonly entry: number;
   readonly kind: 'value' | 'no-op' | 'members' | 'hole';
   readonly text: string;
-  /** The round at which it was accepted here, if it was. */
+  /** The round in which the agent accepted it, if it did. */
   readonly round: number | undefined;
-  /** Whether the agent knows it chosen. */
+  /** Whether the agent knows that it is chosen. */
   readonly known: boolean;
   /** Whether a crash would lose it. */
   readonly unwritten: boolean;
@@ -29,24 +29,24 @@ export type Role =
   | { readonly kind: 'leads' | 'stands'; readonly round: number }
   | { readonly kind: 'follows' | 'promised'; readonly leader: number };
 
-/** What is to be seen of an agent at a moment: plain data, to be drawn and compared. */
+/** An agent's displayed state, as plain data that can be compared. */
 export interface NodeView {
   readonly self: number;
   readonly part: Role;
-  /** The round that it has promised, and to whom. */
+  /** The promised round and its owner. */
   readonly promised:
     | { readonly round: number; readonly owner: number; readonly unwritten: boolean }
     | undefined;
-  /** Entries below it are known chosen here. */
+  /** The agent's commit index. */
   readonly committed: number;
   /** The first entry that is drawn. */
   readonly first: number;
   readonly cells: readonly Cell[];
-  /** Records that a crash would lose. */
+  /** Number of records that a crash would lose. */
   readonly unwritten: number;
 }
 
-/** An agent as it is found in a scenario or a recording. */
+/** An agent's state in a scenario or a recording. */
 export interface Found {
   readonly self: AgentIndex;
   readonly state: AgentState;
@@ -84,7 +84,7 @@ export function nodeViewOf({ self, state, up, paused, unwritten }: Found, names:
   };
 }
 
-/** One of whom a recording says nothing. */
+/** Returns the view of a member that is absent from the recording. */
 export function unrecorded(self: number): NodeView {
   const part = { kind: 'unrecorded' } as const;
   return { self, part, promised: undefined, committed: 0, first: 0, cells: [], unwritten: 0 };
@@ -111,7 +111,7 @@ function cellOf({ acceptor, learner }: AgentState, e: number, unwritten: boolean
   };
 }
 
-/** Of a long value the beginning is enough to know it by. */
+/** Truncates a long value for display. */
 export function shortened(text: string): string {
   return text.length > MAX_SHOWN_LENGTH ? `${text.slice(0, MAX_SHOWN_LENGTH)}…` : text;
 }

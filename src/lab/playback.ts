@@ -18,20 +18,20 @@ import type { Passed } from './scenario.js';
 import { describeEffects, type Verdict } from './describe.js';
 import type { View } from './view.js';
 
-/** States are kept after so many steps, for who goes back; fewer times than that, as those of a long log are large. */
+/** Minimum interval and maximum number of checkpoints for stepping back. The state of a long log is large. */
 const MIN_KEPT_EVERY = 2_000;
 const MAX_KEPT = 16;
 
-/** Steps that are looked through at a time for the one to go back to. */
+/** Number of steps searched at a time for the previous visible one. */
 const LOOKED_BACK = 50;
 
-/** What hasn't arrived by then is taken for lost. */
+/** A message that has not arrived after this time is considered lost. */
 const LOST_AFTER_MS = 500;
 
-/** When it comes to somebody who wasn't recorded, nobody knows: it is shown for a moment. */
+/** Display time of a message to an unrecorded node, whose arrival is unknown. */
 const PASSING_MS = 50;
 
-/** What an agent has written, and isn't durable yet. */
+/** A record that is not yet durable. */
 interface PendingWrite {
   readonly position: number;
   readonly record: JournalRecord;
@@ -41,21 +41,21 @@ interface InFlight extends Packet {
   readonly sent_ms: number;
 }
 
-/** All that is kept besides the recording itself. */
+/** The playback state at one step. */
 interface Checkpoint {
   readonly states: readonly Packed[];
   readonly writing: ReadonlyMap<number, readonly PendingWrite[]>;
   readonly letters: readonly InFlight[];
 }
 
-/** Runs a recording of real or simulated nodes again, to be gone through in both directions. */
+/** Replays a recording of real or simulated nodes, with stepping in both directions. */
 export class Playback implements View {
   readonly cuts: ReadonlySet<string> = new Set();
   before: readonly NodeView[] = [];
   passed: readonly Passed[] = [];
   now_ms = 0;
   #replay: Replay;
-  /** How much of the recording lies before the one that is replayed. */
+  /** The step at which `#replay` starts. */
   #skipped = 0;
   #last: Replayed | undefined;
   readonly #kept_every: number;
@@ -67,7 +67,7 @@ export class Playback implements View {
 
   readonly names: Names = memberNames(() => this.#places());
 
-  /** Where each of the recorded agents listens, by their numbers. */
+  /** The address of each recorded agent, by index. */
   readonly addresses: ReadonlyMap<number, string>;
 
   constructor(readonly recording: Recording) {
@@ -89,7 +89,7 @@ export class Playback implements View {
     return this.#letters;
   }
 
-  /** Every member, in the order of their numbers; of those that weren't recorded nothing is known. */
+  /** All members by index. Unrecorded ones have an empty view. */
   get agents(): readonly NodeView[] {
     const { states } = this.#replay;
     const members = this.#places().keys();
@@ -132,7 +132,7 @@ export class Playback implements View {
     return this.agents.flatMap(({ cells }) => cells).find((cell) => cell.entry === entry && cell.known)?.text;
   }
 
-  /** Goes on to the next step in which anything is to be seen. */
+  /** Advances to the next step with a visible change. */
   forward(): boolean {
     while (this.#step()) if (this.#isWorthSeeing()) return true;
     return false;
@@ -140,7 +140,7 @@ export class Playback implements View {
 
   back(): void {
     const end = this.at - 1;
-    // What is worth seeing is known only once it is taken.
+    // Whether a step is visible is known only after running it.
     for (let from = Math.max(0, end); ; from = Math.max(0, from - LOOKED_BACK)) {
       this.goTo(from);
       let last = from > 0 && this.#isWorthSeeing() ? from : 0;
@@ -156,7 +156,7 @@ export class Playback implements View {
     while (this.at < wanted && this.#step(this.at === wanted - 1));
   }
 
-  /** Where all members are found, for all that the recorded ones know. */
+  /** Returns the member addresses known to the recorded nodes. */
   #places(): ReadonlyMap<number, Address> {
     const { states } = this.#replay;
     return new Map([
@@ -178,7 +178,7 @@ export class Playback implements View {
     return effects.some(({ type }) => !['set-timer', 'clear-timer', 'note'].includes(type));
   }
 
-  /** `is_seen`: whether anybody looks at what it changes. */
+  /** `is_seen` is false for intermediate steps, whose previous state need not be captured. */
   #step(is_seen = true): boolean {
     if (this.at % this.#kept_every === 0 && !this.#kept.has(this.at)) this.#keep();
     const next = this.recording.steps[this.at];
@@ -258,7 +258,7 @@ export class Playback implements View {
   }
 }
 
-/** What tells messages of one way apart, whatever form they have. */
+/** Identifies a message on one link, independently of its representation. */
 function keyOf(message: PeerMessage): string {
   const { type, round, entry, committed, question, preceding } = message as Partial<Record<string, unknown>>;
   return [type, round, entry, committed, question, preceding].join('/');

@@ -9,7 +9,7 @@ import { UnsafeError, type Details } from './errors.js';
 import { Generations } from './generations.js';
 import type { CoreNode, Sent } from './core-node.js';
 
-/** What an agent has shown the others, and must therefore find on its disk again. */
+/** The state that an agent has revealed in messages and must therefore recover after a crash. */
 interface Shown {
   promised: number;
   used: number;
@@ -24,22 +24,25 @@ function keyOf(decree: Decree): string {
   return `${decree.id}/${decree.no}/${decree.noset}/${textOf(decree.value)}`;
 }
 
-/** Entries up to `before` had been answered when it came; what its application said last holds all below `index`. */
+/**
+ * `before` is the highest entry acknowledged when the read arrived. Its latest result reflects all entries
+ * below `index`.
+ */
 interface AskedRead {
   readonly before: number;
   index: number;
 }
 
 /**
- * Sees everything from outside, over all agents and all their lives, and complains as soon as something unsafe has
- * happened (docs/explanation/safety-proof.md). It shares no counting with the core.
+ * Observes all agents across restarts and reports each safety violation immediately
+ * (docs/explanation/safety-proof.md). It shares no quorum logic with the core.
  */
 export class SafetyChecker {
-  /** The decree that a majority has accepted durably in one round, per entry. */
+  /** For each entry, the decree that a majority has durably accepted in one round. */
   readonly chosen = new Map<Entry, { round: Round; decree: Decree; key: string }>();
-  /** Counts that show whether a run has gone anywhere. */
+  /** Coverage counters, which show whether a run made progress. */
   readonly seen = { no_ops_chosen: 0, chosen_above_round_0: 0, promises: 0, accept_requests: 0 };
-  /** Who votes, as far as the chosen log says; and in which generation each round was led. */
+  /** The voter sets in the chosen log, and the generation in which each round was led. */
   readonly #generations: Generations;
   readonly #led = new Map<Round, number>();
   readonly #votes = new Map<string, Set<AgentIndex>>();
@@ -48,25 +51,25 @@ export class SafetyChecker {
   readonly #promised = new Map<string, AgentIndex>();
   readonly #shown = new Map<AgentIndex, Shown>();
   readonly #checked = new Map<AgentIndex, Set<Entry>>();
-  /** Entries up to this one have been answered to some client, and what had been when a read was asked for. */
+  /** The highest entry acknowledged to any client. */
   #answered = -1;
   readonly #told = new Map<Entry, string>();
   readonly #reads = new Map<string, AskedRead>();
-  /** What applications were asked, by agent and ticket. */
+  /** Reads passed to applications, by agent and ticket. */
   readonly #tickets = new Map<string, { readonly read: AskedRead; index: number }>();
 
-  /** What becomes of it when something unsafe has happened; it may be wanted to go on. */
+  /** Handles a violation. Replace it to continue instead of throwing. */
   onUnsafe: (error: UnsafeError) => void = (error) => {
     throw error;
   };
 
-  /** `voters`: those that the cluster begins with, if not all agents vote. */
+  /** `voters` lists the initial voters; by default all agents vote. */
   constructor(agents: number, voters?: readonly AgentIndex[]) {
     const all = Array.from({ length: agents }, (_unused, i) => agentIndex(i));
     this.#generations = new Generations([...(voters ?? all)]);
   }
 
-  /** A client is told that its request was logged at an entry. */
+  /** Records that a client's request was acknowledged at an entry. */
   answered(entry: Entry, request: Request): void {
     this.#answered = Math.max(this.#answered, entry);
     if (!request.noset && !this.#told.has(entry)) this.#told.set(entry, nameOf(request));
@@ -76,19 +79,22 @@ export class SafetyChecker {
     this.#reads.set(`${agent}: ${id}/${no}`, { before: this.#answered, index: 0 });
   }
 
-  /** An agent has its application answer a read from a state that holds all below `index`, and perhaps no more. */
+  /**
+   * Records that a read was passed to the application, whose state is only guaranteed to include the entries
+   * below `index`.
+   */
   readHanded(agent: AgentIndex, { ticket, request }: AppRead, index: Entry): void {
     const read = this.#reads.get(`${agent}: ${request.id}/${request.no}`);
     if (read !== undefined) this.#tickets.set(`${agent}: ${ticket}`, { read, index });
   }
 
-  /** The application has said something, which may be told much later. */
+  /** Records the application's result, which may reach the client much later. */
   readSaid(agent: AgentIndex, ticket: ReadTicket): void {
     const asked = this.#tickets.get(`${agent}: ${ticket}`);
     if (asked !== undefined) asked.read.index = Math.max(asked.read.index, asked.index);
   }
 
-  /** Its client is told what the application said. */
+  /** Checks a read's result when it is sent to the client. */
   readAnswered(agent: AgentIndex, { id, no }: Request): void {
     const { before, index } = this.#reads.get(`${agent}: ${id}/${no}`) ?? { before: -1, index: 0 };
     if (before >= index)
@@ -99,7 +105,7 @@ export class SafetyChecker {
     this.onUnsafe(new UnsafeError(what, details));
   }
 
-  /** A record has reached an agent's disk. */
+  /** Checks a record that has become durable. */
   durable(agent: AgentIndex, record: JournalRecord): void {
     if (record.verdict === 'promised') this.#promise(agent, record.round, record.owner);
     if (record.verdict !== 'accepted') return;
@@ -124,7 +130,7 @@ export class SafetyChecker {
     this.#generations.follow(this.chosen);
   }
 
-  /** Since when a round is led, its votes are counted among the voters of one generation. */
+  /** Binds a round to the generation whose voters form its quorums. */
   #leads({ self, state }: CoreNode): void {
     const { reign } = state.proposer;
     if (reign === undefined || this.#led.has(reign.round)) return;
@@ -134,14 +140,14 @@ export class SafetyChecker {
       this.#fail('an agent leads among voters that nobody has agreed on', { self, generation, voters });
   }
 
-  /** An agent has saved what all entries below one led to: that says who voted there, and not later. */
+  /** Checks that a snapshot contains the membership at its entry and not a later one. */
   saved(agent: AgentIndex, { entry, membership }: Snapshot): void {
     const generation = membership?.generation ?? 0;
     if (generation !== this.#generations.at(entry))
       this.#fail('a snapshot names voters of another entry', { agent, entry, generation });
   }
 
-  /** How often the voters have changed. */
+  /** Number of voter changes so far. */
   get generation(): number {
     return this.#generations.last;
   }
@@ -155,7 +161,7 @@ export class SafetyChecker {
     this.#promised.set(key, owner);
   }
 
-  /** A message has left its sender for good. */
+  /** Checks a message that has left its sender. */
   left({ from, message }: Sent): void {
     const shown = this.#shown.get(from) ?? { promised: -1, used: -1, committed: 0 };
     this.#shown.set(from, shown);
@@ -200,7 +206,7 @@ export class SafetyChecker {
     this.#proposed.set(`${entry}@${round}`, key);
   }
 
-  /** A leader that has another one take its place leaves nothing half done. */
+  /** Checks that no proposal is in flight when a leader names its successor. */
   #called(round: Round, from: AgentIndex): void {
     for (const proposal of this.#proposed.keys()) {
       const [entry, at] = proposal.split('@').map(Number);
@@ -216,7 +222,7 @@ export class SafetyChecker {
     }
   }
 
-  /** An agent has handled an event: whatever it takes for chosen is. */
+  /** Checks after each event that every entry the agent considers chosen really is. */
   stepped(node: CoreNode): void {
     this.#leads(node);
     const checked = this.#checked.get(node.self) ?? new Set();
@@ -233,12 +239,12 @@ export class SafetyChecker {
     }
   }
 
-  /** What an agent takes for chosen isn't what it was: all of it is looked at again. */
+  /** Invalidates the agent's checked entries after its learner state was replaced. */
   forget(agent: AgentIndex): void {
     this.#checked.delete(agent);
   }
 
-  /** An agent has come back: what it showed before it went is there. */
+  /** Checks that a restarted agent has recovered all state that it had revealed. */
   recovered(node: CoreNode): void {
     this.#checked.delete(node.self);
     this.stepped(node);

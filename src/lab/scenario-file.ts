@@ -1,21 +1,21 @@
-/** One command of a scenario, and the prose in front of it. */
+/** A scenario command and the prose before it. */
 export interface Step {
   readonly command: string;
   readonly prose: string;
-  /** Whether the reader is asked to do it. */
+  /** Whether the reader must trigger the command. */
   readonly yours: boolean;
 }
 
-/** A scenario as it is read: what is told between its commands, and behind the last of them. */
+/** A parsed scenario: its steps and the prose after the last command. */
 export interface ScenarioFile {
   readonly steps: readonly Step[];
   readonly end: string;
 }
 
-/** A paragraph that begins so asks the reader to bring the next command about. */
+/** A paragraph with this prefix asks the reader to trigger the next command. */
 const YOURS = 'Your turn: ';
 
-/** Reads a scenario (test/scenarios/README.md); what its commands brought about when it was written is left out. */
+/** Parses a scenario (test/scenarios/README.md), ignoring its stored transcripts. */
 export function parseScenarioFile(text: string): ScenarioFile {
   const steps: Step[] = [];
   let paragraphs: string[] = [];
@@ -38,7 +38,7 @@ export function parseScenarioFile(text: string): ScenarioFile {
 
 const MAX_WIDTH = 120;
 
-/** Prose as a scenario has it. */
+/** Wraps prose as comment lines. */
 function comment(prose: string): string[] {
   return prose.split('\n').flatMap((paragraph, i) => {
     const lines = ['#'];
@@ -50,7 +50,7 @@ function comment(prose: string): string[] {
   });
 }
 
-/** The text of a scenario, with what each command brings about if `shown` tells it. */
+/** Formats a scenario. `shown` supplies the transcript of each command. */
 export function formatScenarioFile(
   { steps, end }: ScenarioFile,
   shown: (step: Step, index: number) => readonly string[] = () => [],

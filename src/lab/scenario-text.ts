@@ -9,20 +9,20 @@ import { textOf, type Value } from '../core/types/value.js';
 import type { AgentState } from '../core/state/state.js';
 import { AGENTS, type Names } from './names.js';
 
-/** How scenarios show what happens: one short line each, in words that the documents use too. */
+/** Formats messages, effects and states as transcript lines. */
 
 export function showDecree(decree: Decree, names: Names = AGENTS): string {
   if (isNoOp(decree)) return 'no-op';
   return decree.id === 0 ? showMembers(decree, names) : decree.value === '' ? '""' : inLine(decree.value);
 }
 
-/** A value as a part of one line, whatever is in it. */
+/** Escapes a value that contains control characters or line breaks. */
 function inLine(value: Value): string {
   const text = textOf(value);
   return /[\p{Cc}\p{Zl}\p{Zp}]/u.test(text) ? JSON.stringify(text) : text;
 }
 
-/** A configuration: who does what, from now on. */
+/** Formats a configuration entry as the members of each role. */
 function showMembers({ no, value }: Decree, names: Names): string {
   const { members = [], format } = JSON.parse(textOf(value)) as {
     members?: { id: number; role: string }[];
@@ -111,7 +111,7 @@ export function showReply(message: ClientReply): string {
   }
 }
 
-/** What an effect looks like, unless it is shown elsewhere or not at all. */
+/** Formats an effect. Returns undefined if it is printed elsewhere or omitted. */
 export function showEffect(
   self: number,
   effect: Effect,
@@ -169,7 +169,7 @@ function range(min_ms: number, max_ms: number): string {
   return min_ms === max_ms ? `${min_ms} ms` : `${min_ms} to ${max_ms} ms`;
 }
 
-/** One line per agent: its part, its promise, and its log with * behind what it knows chosen. */
+/** Formats an agent's role, promise and log. `*` marks entries known to be chosen. */
 export function showState(self: number, agent: AgentState, up: boolean): string {
   if (!up) return `${self} is down`;
   const { acceptor, learner, proposer, election } = agent;

@@ -16,13 +16,13 @@ import { showDecree, showEffect, showMessage, showState } from './scenario-text.
 import { Transfers, type ScenarioPart } from './transfers.js';
 import { Clients } from './clients.js';
 
-/** More than a leader's patience with its own disk. */
+/** More progress ticks than a leader waits for its own disk. */
 const MAX_PROGRESS_TICKS = 8;
 
-/** More agents than that don't make a cluster (spec.md, "Overview"). */
+/** The maximum cluster size (spec.md, "Overview"). */
 const MAX_AGENTS = 31;
 
-/** What passed between two in one command: a message that arrived, or what a client and an agent said to each other. */
+/** A message delivered during one command, between agents or between a client and an agent. */
 export type Passed =
   | { readonly kind: 'arrived'; readonly sent: Sent }
   | {
@@ -33,8 +33,8 @@ export type Passed =
     };
 
 /**
- * A cluster that does nothing by itself: a scenario's commands fire its timers and deliver its messages, one at a time
- * (test/scenarios/README.md lists them). Each command returns the lines of its transcript.
+ * A cluster driven entirely by commands, which fire timers and deliver messages one at a time (see
+ * test/scenarios/README.md). Each command returns its transcript lines.
  */
 export class Scenario {
   #watch = new SafetyChecker(0);
@@ -62,7 +62,7 @@ export class Scenario {
     return this.#clients;
   }
 
-  /** Agents whose disks make nothing durable by themselves. */
+  /** Agents whose disks flush only on command. */
   get slow(): ReadonlySet<number> {
     return this.#slow;
   }
@@ -71,24 +71,24 @@ export class Scenario {
     return this.#mistakes;
   }
 
-  /** What really is chosen. */
+  /** The values actually chosen, whether or not any agent knows it. */
   get chosen(): SafetyChecker['chosen'] {
     return this.#watch.chosen;
   }
 
-  /** What was unsafe so far. */
+  /** The safety violations so far. */
   get broken(): readonly (UnsafeError | InvariantError)[] {
     return this.#broken;
   }
 
-  /** What passed between agents and clients in the last command. */
+  /** The messages delivered by the last command. */
   get passed(): readonly Passed[] {
     return this.#passed;
   }
 
   /**
-   * Carries out one command line. Throws a `ScenarioError` if it makes no sense here, and an `UnsafeError` or an `InvariantError` if
-   * something unsafe has happened, though no mistake was switched on.
+   * Runs one command. Throws a `ScenarioError` if it is invalid. A safety violation throws an `UnsafeError`
+   * or `InvariantError` unless a mutant is enabled.
    */
   run(line: string): string[] {
     this.#out = [];
@@ -189,7 +189,9 @@ export class Scenario {
     );
   }
 
-  /** A deliberate mistake of the core, from now on. Then what is unsafe is told, and no reason to stop. */
+  /**
+   * Enables or disables a mutant of the core. While any is enabled, violations are reported without throwing.
+   */
   #mistake([name, off]: Tokens): void {
     const mistake = MUTANTS.find((one) => one === name);
     if (mistake === undefined) throw new ScenarioError(`there is no mistake "${name ?? ''}"`);
@@ -216,7 +218,7 @@ export class Scenario {
     this.#event(node, { type: 'configure', configuration });
   }
 
-  /** Whoever was added last, as this agent knows it, begins: it knows the members, and no entry. */
+  /** Starts the most recently added member with this agent's membership and an empty log. */
   #join({ state, config }: CoreNode): void {
     const joined = state.learner.membership;
     const added = make.config(joined.next - 2, config.agents.length, { joined });
@@ -225,7 +227,7 @@ export class Scenario {
     this.#event(node, { type: 'start' });
   }
 
-  /** Lets one thing happen at an agent, and with a fast disk also what becomes durable by it. */
+  /** Runs one action on an agent, then flushes its disk unless that is slow. */
   #step(node: CoreNode, act: () => Effect[]): void {
     this.#show(node, act);
     while (!this.#slow.has(node.self) && node.pending > 0) this.#show(node, () => node.flush());
@@ -241,7 +243,7 @@ export class Scenario {
     if (paused) throw new ScenarioError(`agent ${self} is paused`);
   }
 
-  /** What an agent does; one that finds itself broken stops at once, and nothing of that leaves it. */
+  /** Runs an action. An agent that violates an invariant crashes, and the action's effects are discarded. */
   #act(node: CoreNode, act: () => Effect[]): Effect[] {
     try {
       return act();
@@ -253,7 +255,7 @@ export class Scenario {
     }
   }
 
-  /** The transcript of one step: first what was held back till now and leaves, then the effects in their order. */
+  /** Prints one step: first the previously delayed messages that it released, then its effects in order. */
   #show(node: CoreNode, act: () => Effect[]): void {
     this.#departed = [];
     const effects = this.#act(node, act);
@@ -289,7 +291,7 @@ export class Scenario {
     );
   }
 
-  /** Messages that leave, those to several agents in one line. */
+  /** Prints sent messages, with one line per broadcast. */
   #showSends(node: CoreNode, sends: readonly Sent[]): void {
     const lines = new Map<string, number[]>();
     for (const { to, message } of sends) {
@@ -318,7 +320,9 @@ export class Scenario {
     this.#step(node, () => node.fire(timer));
   }
 
-  /** The usual way to a leader, in short: all leader timers run out, one agent stands, everything is delivered. */
+  /**
+   * Runs a normal election: all leader timers expire, one agent campaigns, and all messages are delivered.
+   */
   #elect(node: CoreNode): void {
     const shown = this.#out;
     this.#out = [];
@@ -351,7 +355,7 @@ export class Scenario {
     for (const letter of found) this.#receive(letter);
   }
 
-  /** What is sent to a process that stands still waits for it. */
+  /** Messages to a paused process stay in transit. */
   #isAwake(agent: number): boolean {
     return this.#nodes[agent]?.paused !== true;
   }
@@ -364,7 +368,7 @@ export class Scenario {
   #hand(sent: Sent): void {
     const { from, to, message } = sent;
     const node = this.#nodes[to];
-    // It may be down, or not have joined yet.
+    // The agent may be down or not have joined yet.
     if (node?.up !== true) return;
     this.#passed.push({ kind: 'arrived', sent });
     this.#say(`${to} <- ${from}: ${showMessage(message, node.config.agents)}`);
@@ -378,7 +382,7 @@ export class Scenario {
     if (this.#network.transit.length === 0) this.#say('nothing is in transit');
   }
 
-  /** A message that no correct agent would send, or that nobody has sent: `send 2->0 Type key=value…`. */
+  /** `send 2->0 Type key=value…` delivers a forged message. */
   #forge(words: Tokens): void {
     const [from, to] = (words[0] ?? '').split('->').map(Number);
     const message = forged(words[1] ?? '', settings(words), from ?? 0, this.#nodes.length);
@@ -396,7 +400,7 @@ export class Scenario {
     if (words[1] !== 'slow' && node.pending > 0) this.#durable([String(node.self)]);
   }
 
-  /** The leader has waited for its disk for too long, and gives way. */
+  /** Simulates a disk stall until the leader steps down. */
   #beSilent(node: CoreNode): void {
     const { journal, proposer } = node.state;
     const { appended } = journal;
@@ -426,7 +430,7 @@ export class Scenario {
     return this.#clients.on(at, connection)?.name ?? `#${connection}`;
   }
 
-  /** `client ann 0 connect` opens a connection to agent 0 under the name ann; later commands may leave the 0 out. */
+  /** `client ann 0 connect` connects client ann to agent 0. Later commands may omit the agent. */
   #client(words: Tokens): void {
     const [name = '', second = ''] = words;
     const at = /^\d+$/.test(second) ? Number(second) : this.#clients.get(name)?.at;

@@ -7,7 +7,7 @@ import type { CoreNode } from './core-node.js';
 import { ScenarioError } from './errors.js';
 import { showDecree } from './scenario-text.js';
 
-/** The part of a scenario that its transfers work with. */
+/** The scenario operations that `Transfers` needs. */
 export interface ScenarioPart {
   readonly nodes: readonly CoreNode[];
   readonly chosen: ReadonlyMap<Entry, { readonly decree: Decree }>;
@@ -17,11 +17,14 @@ export interface ScenarioPart {
   say(line: string): void;
 }
 
-/** Streams of the log between agents, and the snapshots that take the place of its beginning. */
+/** Scenario commands for catch-up streams, compaction and snapshots. */
 export class Transfers {
   constructor(private readonly scenario: ScenarioPart) {}
 
-  /** `stream 1 from 2 0`: agent 1 has opened a stream from agent 2, when and why is left open; it brings entry 0. */
+  /**
+   * `stream 1 from 2 0`: agent 1 receives entry 0 on a stream from agent 2, regardless of why the stream was
+   * opened.
+   */
   #streamFrom(node: CoreNode, peer: CoreNode, e: Entry): void {
     const decree = peer.state.learner.chosen.get(e) ?? this.scenario.chosen.get(e)?.decree;
     if (decree === undefined) throw new ScenarioError(`agent ${peer.self} doesn't hold entry ${e}`);
@@ -30,14 +33,14 @@ export class Transfers {
     this.scenario.event(node, { type: 'fetched', peer: peer.self, entry: e, decrees: [decree] });
   }
 
-  /** The agent makes a snapshot of all that it knows chosen, and gives up the log before it. */
+  /** Takes a snapshot at the agent's commit index and compacts the log up to it. */
   compact(node: CoreNode): void {
     if (!node.save()) throw new ScenarioError(`agent ${node.self} has nothing new, or not on its disk`);
     this.scenario.step(node, () => node.compact(node.snapshots.at(-1)));
     this.scenario.say(`${node.self} has a snapshot; its log begins with entry ${node.state.learner.first}`);
   }
 
-  /** The stream brings a snapshot, as the peer has given up what is missing. */
+  /** Delivers a snapshot, because the peer has compacted the missing entries. */
   #streamSnapshot(node: CoreNode, peer: CoreNode): void {
     const snapshot = peer.snapshots.at(-1);
     if (snapshot === undefined) throw new ScenarioError(`agent ${peer.self} has no snapshot`);
@@ -53,7 +56,10 @@ export class Transfers {
     this.scenario.step(node, () => node.install(snapshot));
   }
 
-  /** `snapshot 1 from 2 5`: agent 1 has got what agent 2 has for the entries below 5, and its journal begins there. */
+  /**
+   * `snapshot 1 from 2 5`: agent 1 stores agent 2's snapshot of the entries below 5 and truncates its journal
+   * to it.
+   */
   adopt(words: Tokens): void {
     const [node, peer] = [this.scenario.node(words[0]), this.scenario.node(words[2])];
     const wanted = Number(words[3]);
@@ -64,7 +70,10 @@ export class Transfers {
     this.scenario.say(`${node.self} has the snapshot at entry ${wanted} on its disk`);
   }
 
-  /** What the stream that an agent has opened brings: `stream 1` everything, `stream 1 2` two entries, `stream 1 ends`. */
+  /**
+   * Advances an agent's open stream: `stream 1` delivers all entries, `stream 1 2` two, and `stream 1 ends`
+   * closes it.
+   */
   stream(words: Tokens): void {
     const node = this.scenario.node(words[0]);
     if (words[1] === 'from') {

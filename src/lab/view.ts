@@ -4,9 +4,9 @@ import type { NodeView } from './node-view.js';
 import type { Passed } from './scenario.js';
 import type { Verdict } from './describe.js';
 
-/** A cluster at some moment of its way, to be looked at. */
+/** A read-only view of a cluster at one step of a scenario or recording. */
 export interface View {
-  /** How many steps have been taken, and how many there are. */
+  /** The number of executed steps, and the total. */
   readonly at: number;
   readonly length: number;
   readonly now_ms: number;
@@ -15,17 +15,17 @@ export interface View {
   /** The agents before the last step. */
   readonly before: readonly NodeView[];
   readonly letters: readonly Packet[];
-  /** Agents and links that are cut. */
+  /** Disconnected agents and links. */
   readonly cuts: ReadonlySet<string>;
   readonly passed: readonly Passed[];
-  /** What the last step has brought about, in sentences, and what it has broken. */
+  /** The effects of the last step as sentences, and the violations that it caused. */
   readonly news: readonly string[];
   readonly justBroken: readonly Verdict[];
-  /** After which steps something was broken, as far as one has been. */
+  /** The steps so far that caused a violation. */
   readonly breaks: readonly number[];
-  /** What is chosen at an entry, as far as can be told from here. */
+  /** Returns the value chosen at an entry, if this view can determine it. */
   chosenAt(entry: number): string | undefined;
-  /** Returns whether there was anything left to come. */
+  /** Advances one visible step. Returns false at the end. */
   forward(): boolean;
   back(): void;
   goTo(at: number): void;

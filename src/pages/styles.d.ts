@@ -1,7 +1,7 @@
-/** Styles are taken into the page when it is built. */
+/** The build inlines stylesheets into the page. */
 declare module '*.css';
 
-/** So are texts. */
+/** The build inlines text files as strings. */
 declare module '*.txt' {
   const text: string;
   export default text;

@@ -7,28 +7,28 @@ import { readRecording } from '../../recording/text.js';
 import { LESSONS, type Lesson } from './lessons/index.js';
 import { readLink, writeLink, type LinkTarget } from './link.js';
 
-/** How long one looks at each step while it goes on by itself. */
+/** Milliseconds per step during playback. */
 export const PACES = { slow: 2_400, steady: 1_200, quick: 400 } as const;
 export type Pace = keyof typeof PACES;
 
-/** Everything that can be done in the laboratory. Whatever changes, all of the page is drawn anew. */
+/** The state and actions of the laboratory page. Any change redraws the entire page. */
 export interface Bench {
-  /** What is to be seen: the laboratory, or a recording, in which nothing can be done but look. */
+  /** The displayed cluster: an interactive laboratory or a read-only recording. */
   readonly view: View;
   readonly lab: Laboratory | undefined;
-  /** The lesson that is open, and whether it still is one's way. */
+  /** The open lesson, if any. */
   readonly lesson: Lesson | undefined;
-  /** The lesson behind this one, once this one is over. */
+  /** The following lesson, once this one is complete. */
   readonly nextLesson: Lesson | undefined;
-  /** What went wrong with what was asked for last. */
+  /** The error from the last action, or ''. */
   readonly complaint: string;
-  /** What a value is called where there is little room. */
+  /** Abbreviates a value for display. */
   readonly label: Label;
   readonly isPlaying: boolean;
   readonly pace: Pace;
-  /** Carries out these commands, one after the other. */
+  /** Runs scenario commands in order. */
   act(...commands: readonly string[]): void;
-  /** Takes the next step; at the end of a lesson that is the next one. */
+  /** Takes the next step, or opens the next lesson at the end of one. */
   forward(): void;
   back(): void;
   goTo(at: number): void;
@@ -36,18 +36,18 @@ export interface Bench {
   play(on: boolean): void;
   setPace(pace: Pace): void;
   open(place: LinkTarget): void;
-  /** The address of this page as it stands. */
+  /** Returns a link to the current state. */
   link(): Promise<string>;
 }
 
-/** A bench on which something can be done. */
+/** A `Bench` that accepts commands. */
 export type Workbench = Bench & { readonly lab: Laboratory };
 
 export function isWorkbench(bench: Bench): bench is Workbench {
   return bench.lab !== undefined;
 }
 
-/** A cluster on which nothing is planned. */
+/** Returns the scenario of a sandbox cluster. */
 export function freeText(agents: number): string {
   return `> cluster ${agents}\n> start all\n`;
 }
@@ -58,7 +58,7 @@ interface Opened {
   readonly lesson: Lesson | undefined;
 }
 
-/** What was opened, up to where it is told to be; without that, behind what only prepares the story. */
+/** Opens a link target at its position, or by default after its setup commands. */
 function opened({ lesson, text, at }: LinkTarget): Opened {
   const found = LESSONS.find(({ id }) => id === lesson);
   if (lesson !== undefined && found === undefined) throw new Error(`there is no lesson "${lesson}"`);
@@ -69,7 +69,7 @@ function opened({ lesson, text, at }: LinkTarget): Opened {
   }
   const lab = new Laboratory(found?.text ?? text ?? freeText(3));
   const { steps } = lab.story;
-  // What makes no sense somewhere is refused now, and not when the reader gets there.
+  // Run to the end once, so that an invalid command is reported immediately.
   if (text !== undefined) lab.goTo(steps.length);
   const told = steps.findIndex(({ prose }, i) => i > 0 && prose !== '');
   const started = steps.findIndex(({ command }) => command.startsWith('start')) + 1;
@@ -77,7 +77,7 @@ function opened({ lesson, text, at }: LinkTarget): Opened {
   return { view: lab, lab, lesson: found };
 }
 
-/** The state of the page: the laboratory itself, and how often anything has changed. */
+/** Holds the page state. The laboratory is mutable, so a counter forces redraws. */
 export function useBench(): Bench {
   const [state, setState] = useState(() => opened({ lesson: LESSONS[0]?.id ?? '', at: Infinity }));
   const [complaint, setComplaint] = useState('');
@@ -142,7 +142,7 @@ function valuesOf({ agents }: View): string[] {
   return cells.filter(({ kind }) => kind === 'value').map(({ text }) => text);
 }
 
-/** A recording stays where it is: only its place in it is noted. */
+/** Builds the page URL. For a recording it contains only the position, never the content. */
 async function addressOf(
   lab: Laboratory | undefined,
   lesson: Lesson | undefined,
@@ -158,7 +158,7 @@ async function addressOf(
   return `${page}#${await writeLink(isLesson ? { lesson: lesson.id, at } : { text: lab.text, at })}`;
 }
 
-/** Opens what the page's address names, and keeps it up to date: so a page that is loaded again is where it was. */
+/** Opens the target in the page URL and keeps the URL current, so that a reload restores the state. */
 function useAddress(
   open: (place: LinkTarget) => void,
   complain: (text: string) => void,
@@ -192,7 +192,7 @@ function useAddress(
   }, [isReady, isPlaying, view, lab, lesson, at]);
 }
 
-/** Goes on by itself, until the reader is asked for something, something breaks, or nothing is left to be done. */
+/** Plays until the reader must act, a violation occurs, or the cluster becomes idle. */
 function usePlaying(
   isPlaying: boolean,
   pace: Pace,
@@ -202,7 +202,7 @@ function usePlaying(
 ): void {
   useEffect(() => {
     if (!isPlaying) return;
-    // Who has it play when all is quiet wants to see just that.
+    // If the cluster is already idle, keep playing to show its heartbeats.
     const wasQuiet = lab?.isQuiet === true;
     const wasOver = lab?.isOver === true;
     const timer = setInterval(() => {

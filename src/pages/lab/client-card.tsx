@@ -4,10 +4,10 @@ import { quoted } from '../../lab/command.js';
 import type { LabClient } from '../../lab/clients.js';
 import type { Workbench } from './bench.js';
 
-/** The client of whoever has this page open; a scenario may have others. */
+/** The client that the reader controls. A scenario may have others. */
 const NAME = 'ann';
 
-/** A client, which has values put into the log, and is told when they are. */
+/** The form for sending a value, and the latest responses. */
 export function ClientCard({ bench }: { readonly bench: Workbench }): JSX.Element {
   const [value, setValue] = useState('');
   const { clients, nodes } = bench.lab.scenario;
@@ -53,7 +53,7 @@ function said(client: LabClient | undefined): string {
   return told === undefined ? '' : `was answered: “${told}”`;
 }
 
-/** What is sent if nothing was typed: a lesson's own value, or another letter each time. */
+/** Returns the default value: the lesson's, or else successive letters. */
 function suggested({ lab }: Workbench, asked: number): string {
   const planned = /^client .* value=(\S+)$/.exec(lab.ahead?.yours === true ? lab.ahead.command : '')?.[1];
   return planned ?? String.fromCharCode('a'.charCodeAt(0) + (asked % 26));

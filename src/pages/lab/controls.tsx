@@ -1,10 +1,10 @@
 import type { JSX } from 'preact';
 import { PACES, type Bench, type Pace } from './bench.js';
 
-/** With more steps the slider has to be let go first: going to a place takes time. */
+/** Above this number of steps, the slider seeks only on release, because seeking is slow. */
 const MAX_AT_ONCE = 1_000;
 
-/** On, back, and to any place of the way. */
+/** Step, play and seek controls. */
 export function Controls({ bench }: { readonly bench: Bench }): JSX.Element {
   const { lab, view, isPlaying } = bench;
   const isYours = lab?.ahead?.yours === true;

@@ -13,19 +13,19 @@ import { PacketMenu, Menu, NodeMenu } from './menus.js';
 import { NodeCard } from './node-card.js';
 import { CLIENT, positionOf, restOf, type Point } from './layout.js';
 
-/** What is chosen in the diagram, so that its menu is open. */
+/** The selected element, whose menu is open. */
 type Chosen = { readonly kind: 'letter' | 'node'; readonly no: number } | undefined;
 
-/** With more messages than that only their names are shown, not what they say. */
+/** With more messages in transit, only their types are shown. */
 const MAX_SPOKEN = 4;
 
-/** The same for those on one way, which stand on top of each other. */
+/** The same limit per link, where messages are stacked. */
 const MAX_SPOKEN_ON_WAY = 2;
 
-/** More messages than that on one way are only counted. */
+/** Further messages on a link are shown as a count. */
 const MAX_ON_WAY = 3;
 
-/** Who there is, and what is on its way between them. */
+/** Draws the nodes, the client and the messages in transit. */
 export function Diagram({ bench }: { readonly bench: Bench }): JSX.Element {
   const [chosen, choose] = useState<Chosen>();
   const { view } = bench;
@@ -63,7 +63,7 @@ interface ChosenProps {
   readonly onClose: () => void;
 }
 
-/** The menu of what was pressed, as long as it is there. */
+/** The menu of the selected element, while that element exists. */
 function ChosenMenu({ bench, chosen, onClose }: ChosenProps): JSX.Element | null {
   const { nodes, network } = bench.lab.scenario;
   if (chosen.kind === 'node') {
@@ -85,7 +85,7 @@ function ChosenMenu({ bench, chosen, onClose }: ChosenProps): JSX.Element | null
   );
 }
 
-/** Lines between all that may speak to each other; those that are cut are broken. */
+/** Draws the links. Cut links are dashed. */
 function Ways({ bench }: { readonly bench: Bench }): JSX.Element {
   const { agents: nodes, letters, cuts } = bench.view;
   const lines = nodes.flatMap(({ self: a }) =>
@@ -130,7 +130,7 @@ interface LettersProps {
   readonly onChoose: ((no: number) => void) | undefined;
 }
 
-/** All that is on its way, in a pile for each way. */
+/** Draws the messages in transit, stacked per link. */
 function Letters({ bench, onChoose }: LettersProps): JSX.Element {
   const { agents, letters: transit } = bench.view;
   const piles = new Map<string, Packet[]>();
@@ -186,13 +186,13 @@ function Pile({
   );
 }
 
-/** Whether something is to be done to this message now. */
+/** Whether the lesson is waiting for an action on this message. */
 function isLetterWanted(lab: Laboratory, letter: Packet): boolean {
   const words = lab.scenario.network.wordsFor(letter);
   return ['deliver', 'drop', 'duplicate', 'hold'].some((verb) => lab.isWanted(`${verb} ${words}`));
 }
 
-/** Where a message comes from or goes to, for its way to be seen. */
+/** Returns the CSS offsets that animate a message from its origin. */
 function wayFrom(other: Point, rest: Point): Record<string, string> {
   return { '--dx': `${other.x - rest.x}`, '--dy': `${other.y - rest.y}` };
 }
@@ -203,7 +203,7 @@ function wayOf(one: Passed, agents: number): [Point, Point] {
   return one.kind === 'asked' ? [CLIENT, agent] : [agent, CLIENT];
 }
 
-/** What has just arrived is seen on the last part of its way. */
+/** Animates the messages that have just arrived. */
 function Arrivals({ view }: { readonly view: View }): JSX.Element {
   const { passed, at } = view;
   const agents = view.agents.length;

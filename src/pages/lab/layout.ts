@@ -1,15 +1,15 @@
 import type { Sent } from '../../lab/core-node.js';
 
-/** A place in the diagram, in hundredths of its width and height. */
+/** A position in percent of the diagram's width and height. */
 export interface Point {
   readonly x: number;
   readonly y: number;
 }
 
-/** Beside the first node. */
+/** The client's position, next to the first node. */
 export const CLIENT: Point = { x: 13, y: 12 };
 
-/** Agents stand in a ring, the first one on top. */
+/** Arranges the agents in a ring with the first at the top. */
 export function positionOf(agent: number, agents: number): Point {
   if (agents === 1) return { x: 50, y: 50 };
   const angle = (2 * Math.PI * agent) / agents - Math.PI / 2;
@@ -20,22 +20,22 @@ export function positionOf(agent: number, agents: number): Point {
   };
 }
 
-/** On a way that rises less, the two directions lie above and below each other. */
+/** On a link with less vertical extent, the two directions are drawn above and below it. */
 const MAX_RISE = 27;
 
-/** How far on its way a message waits to be delivered. */
+/** Position of a message in transit, as a fraction of its link. */
 const REST = 0.4;
 
 export interface Rest extends Point {
-  /** On which side of the way the pile grows, so that both directions have room. */
+  /** The side on which the stack grows, so that the two directions do not overlap. */
   readonly side: 'above' | 'below' | 'on';
 }
 
-/** Where what is on its way between two waits; those the other way wait nearer to their own sender. */
+/** Returns the position of a link's messages, which is nearer to the sender. */
 export function restOf({ from, to }: Pick<Sent, 'from' | 'to'>, agents: number): Rest {
   const [a, b] = [positionOf(from, agents), positionOf(to, agents)];
   const isFlat = Math.abs(a.y - b.y) < MAX_RISE;
-  // From one of many, those to neighbours would lie side by side.
+  // Stagger a broadcast, whose messages to adjacent nodes would otherwise overlap.
   const shift = agents > 3 && to % 2 === 1 ? 0.15 : 0;
   const part = isFlat ? 0.5 : REST + shift;
   return {

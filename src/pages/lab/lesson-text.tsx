@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import type { Workbench } from './bench.js';
 
-/** What is told beside the cluster: the lesson's words for this place, and what the reader is asked to do. */
+/** Shows the lesson's text for the current step and the reader's task. */
 export function LessonText({ bench }: { readonly bench: Workbench }): JSX.Element {
   const { lab, lesson, nextLesson } = bench;
   const { steps } = lab.story;
@@ -37,7 +37,7 @@ export function LessonText({ bench }: { readonly bench: Workbench }): JSX.Elemen
   );
 }
 
-/** Scenarios are typed, pages are read. */
+/** Converts ASCII quotes to typographic ones. */
 function typeset(text: string): string {
   return text.replaceAll(/"([^"]*)"/g, '“$1”').replaceAll("'", '’');
 }

@@ -1,13 +1,13 @@
 import { MAX_TEXT_LENGTH } from '../../lab/laboratory.js';
 
-/** What a link opens: a scenario, or a lesson by its name, and how much of it has been done. */
+/** A scenario or lesson to open, and the step to show. */
 export interface LinkTarget {
   readonly lesson?: string;
   readonly text?: string;
   readonly at: number;
 }
 
-/** The part of a link behind its `#`. */
+/** Encodes a target as a URL fragment. */
 export async function writeLink({ lesson, text, at }: LinkTarget): Promise<string> {
   if (lesson !== undefined) return `lesson=${lesson}&at=${at}`;
   const bytes = new TextEncoder().encode(text ?? '');
@@ -16,7 +16,7 @@ export async function writeLink({ lesson, text, at }: LinkTarget): Promise<strin
   return `at=${at}&text=${btoa(letters).replaceAll('+', '-').replaceAll('/', '_').replace(/=+$/, '')}`;
 }
 
-/** Undefined if it names nothing. Throws if what it holds can't be read. */
+/** Decodes a URL fragment. Returns undefined if it has no target, and throws if it is corrupt. */
 export async function readLink(fragment: string): Promise<LinkTarget | undefined> {
   const said = new URLSearchParams(fragment.replace(/^#/, ''));
   const at = said.get('at') === 'end' ? Number.MAX_SAFE_INTEGER : Number(said.get('at') ?? Infinity);
@@ -34,7 +34,7 @@ export async function readLink(fragment: string): Promise<LinkTarget | undefined
   };
 }
 
-/** What `paxosd lab FILE` and its like have open. */
+/** Fetches the file served by `paxosd lab FILE` or a similar command. */
 async function fetchOpened(key: string): Promise<string> {
   const answer = await fetch(`opened?key=${encodeURIComponent(key)}`);
   if (answer.ok) return answer.text();
@@ -42,7 +42,7 @@ async function fetchOpened(key: string): Promise<string> {
   throw new Error(error);
 }
 
-/** A few bytes may unpack to very many: what is longer than any scenario isn't read to its end. */
+/** Pipes bytes through a codec. The output is bounded to guard against decompression bombs. */
 async function through(
   bytes: Uint8Array<ArrayBuffer>,
   way: CompressionStream | DecompressionStream,

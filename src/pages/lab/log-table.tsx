@@ -4,7 +4,7 @@ import type { NodeView } from '../../lab/node-view.js';
 import type { Bench } from './bench.js';
 import { CellBox, partText } from './node-card.js';
 
-/** All that each node has promised, accepted and knows chosen, entry by entry, and what really is chosen. */
+/** Tabulates each node's promise and log, and the values actually chosen. */
 export function LogTable({ bench }: { readonly bench: Bench }): JSX.Element {
   const { view } = bench;
   const { agents, before, justBroken } = view;
@@ -12,7 +12,7 @@ export function LogTable({ bench }: { readonly bench: Bench }): JSX.Element {
   const first = Math.max(0, ...recorded.map((agent) => agent.first));
   const length = Math.max(...recorded.map(({ first: from, cells }) => from + cells.length), first + 1);
   const entries = Array.from({ length: length - first }, (_unused, i) => first + i);
-  // What came last is what one wants to see, where there isn't room for all.
+  // Keep the newest entries scrolled into view.
   const box = useRef<HTMLElement>(null);
   useEffect(() => box.current?.scrollTo({ left: box.current.scrollWidth }), [length]);
   const broken = new Set(justBroken.map(({ entry }) => entry));

@@ -31,10 +31,10 @@ function Page(): JSX.Element {
   );
 }
 
-/** So many places are offered to go back to. */
+/** Maximum number of links to earlier violations. */
 const MAX_BREAKS = 5;
 
-/** What has just happened, and whether anything is broken by it. */
+/** Shows the effects and violations of the last step. */
 function News({ bench }: { readonly bench: Bench }): JSX.Element {
   const { view, complaint } = bench;
   const broken = view.justBroken;
@@ -71,7 +71,7 @@ function News({ bench }: { readonly bench: Bench }): JSX.Element {
   );
 }
 
-/** What is cut, and what was put aside. */
+/** Buttons that heal the network and deliver delayed messages. */
 function Network({ bench }: { readonly bench: Workbench }): JSX.Element | null {
   const { network } = bench.lab.scenario;
   if (network.cuts.size === 0 && network.aside.size === 0) return null;
@@ -92,7 +92,7 @@ function Network({ bench }: { readonly bench: Workbench }): JSX.Element | null {
   );
 }
 
-/** The arrow keys go through time, where they have nothing else to do. */
+/** Binds the arrow keys to stepping, unless an input or dialog has the focus. */
 function useArrows(bench: Bench): void {
   useEffect(() => {
     const onKey = (event: KeyboardEvent): void => {

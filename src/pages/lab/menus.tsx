@@ -14,7 +14,7 @@ interface MenuProps {
   readonly children: ComponentChildren;
 }
 
-/** What can be done to something in the diagram, as a menu beside it. An open menu has the keyboard, and gives it back when it closes. */
+/** A popup menu for a diagram element. It takes the focus and restores it on close. */
 export function Menu({ spot, title, onClose, children }: MenuProps): JSX.Element {
   const box = useRef<HTMLDivElement>(null);
   useEffect(() => {
@@ -30,7 +30,7 @@ export function Menu({ spot, title, onClose, children }: MenuProps): JSX.Element
       document.removeEventListener('pointerdown', closeOutside);
       setTimeout(() => focusAgain(before));
     };
-    // It is opened once for each thing that is pressed.
+    // Runs once: each selection mounts a new menu.
   }, []);
   const isLow = spot.y > 50;
   return (
@@ -55,7 +55,7 @@ export function Menu({ spot, title, onClose, children }: MenuProps): JSX.Element
   );
 }
 
-/** What was pressed may be gone by what was done to it: then the keyboard is in the diagram. */
+/** Restores the focus, falling back to the diagram if the action removed the element. */
 function focusAgain(before: Element | null): void {
   if (document.activeElement !== document.body) return;
   const place = before?.isConnected === true ? before : document.querySelector('.diagram');
@@ -69,7 +69,7 @@ interface ActionProps {
   readonly children: ComponentChildren;
 }
 
-/** A button that stands for a command. It shows if a lesson waits for just that. */
+/** A button that runs a command. It is highlighted if the lesson is waiting for that command. */
 export function Action({ bench, command, onDone, children }: ActionProps): JSX.Element {
   return (
     <button
@@ -117,7 +117,7 @@ export function PacketMenu({ bench, letter, onDone }: PacketMenuProps): JSX.Elem
   );
 }
 
-/** What it means that a timer runs out. */
+/** The effect of each timer's expiry. */
 const TIMERS: Readonly<Record<TimerName, string>> = {
   leader: 'It gives up its leader',
   election: 'It stands for election',

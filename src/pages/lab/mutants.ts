@@ -1,8 +1,8 @@
 import type { Mutant } from '../../core/types/mutants.js';
 
 /**
- * Deliberate mistakes whose harm can be brought about here by hand, in words for readers. The others need snapshots, reads or
- * members that come and go; a scenario can switch them on, too.
+ * The mutants whose violations a reader can trigger interactively. The others require snapshots, reads or
+ * membership changes, and can be enabled by a scenario.
  */
 export const MUTANT_DESCRIPTIONS: Readonly<Partial<Record<Mutant, string>>> = {
   promise_not_durable: 'A promise is given before it is on the disk',

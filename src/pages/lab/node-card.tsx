@@ -5,11 +5,11 @@ import type { NodeView, Cell, Role } from '../../lab/node-view.js';
 import type { Bench } from './bench.js';
 import type { Point } from './layout.js';
 
-/** Of a longer log a card shows the end: so many entries, and about so many characters. */
+/** A card shows the end of the log, limited to this many entries and about this many characters. */
 const MAX_SHOWN = 4;
 const MAX_SHOWN_LENGTH = 12;
 
-/** What of one entry fits into its box. */
+/** Characters that fit into one cell. */
 const MAX_CELL_LENGTH = 8;
 
 interface NodeProps {
@@ -19,7 +19,7 @@ interface NodeProps {
   readonly onChoose: (() => void) | undefined;
 }
 
-/** A node: its part, its promise, and its log. Pressing it opens what can be done to it. */
+/** Shows a node's role, promise and log. Clicking it opens the node's menu. */
 export function NodeCard({ agent, bench, spot, onChoose }: NodeProps): JSX.Element {
   const { self, part } = agent;
   const { names } = bench.view;
@@ -42,7 +42,7 @@ export function NodeCard({ agent, bench, spot, onChoose }: NodeProps): JSX.Eleme
   );
 }
 
-/** What it has promised, and its log. */
+/** Shows a node's promise and log. */
 function Held({ agent, bench }: Pick<NodeProps, 'agent' | 'bench'>): JSX.Element {
   const { self, cells, promised } = agent;
   const { names } = bench.view;
@@ -71,7 +71,7 @@ function Held({ agent, bench }: Pick<NodeProps, 'agent' | 'bench'>): JSX.Element
   );
 }
 
-/** At least one, however long it is. */
+/** Returns the last cells that fit, but at least one. */
 function lastOf(cells: readonly Cell[], label: Label): readonly Cell[] {
   const last = cells.slice(-MAX_SHOWN);
   const lengthOf = ({ text }: Cell): number => Math.min(label(text).length, MAX_CELL_LENGTH);
@@ -101,7 +101,7 @@ export function partText(part: Role, names: Names): string {
   }
 }
 
-/** What a node holds at one entry. The same value has the same colour wherever it is. */
+/** Shows one log entry. Equal values have the same colour everywhere. */
 export function CellBox({
   cell,
   label,
@@ -138,7 +138,7 @@ function titleOf({ entry, kind, known, round, unwritten, text }: Cell): string {
 
 const HUES = 6;
 
-/** The colours of values, in the order in which they were first seen: those of now are told apart as long as there are few. */
+/** Colours are assigned in order of first appearance, so that recent values differ. */
 const hues = new Map<string, number>();
 
 function hueOf(text: string): number {

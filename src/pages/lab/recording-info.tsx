@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import { Playback } from '../../lab/playback.js';
 import type { Bench } from './bench.js';
 
-/** Where a recording comes from, and who is who in it. */
+/** Shows a recording's origin and its nodes. */
 export function RecordingInfo({ bench }: { readonly bench: Bench }): JSX.Element | null {
   const { view } = bench;
   if (!(view instanceof Playback)) return null;

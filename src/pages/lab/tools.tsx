@@ -7,7 +7,7 @@ import { MUTANT_DESCRIPTIONS } from './mutants.js';
 
 type Tool = 'share' | 'open' | 'mistakes';
 
-/** What is there to open, to share, and to break. */
+/** The page header: lesson selector, mutants, open and share. */
 export function Tools({ bench }: { readonly bench: Bench }): JSX.Element {
   const [tool, setTool] = useState<Tool>();
   const close = (): void => setTool(undefined);

@@ -1,14 +1,14 @@
 import type { ClusterView } from '../../server/monitoring/cluster-view.js';
 
-/** Longer than a node takes to ask all others. */
+/** Longer than a node takes to query all its peers. */
 const TIMEOUT_MS = 5_000;
 
-/** Kept for this tab only, and gone with it. */
+/** Key in session storage, which is private to this tab and cleared with it. */
 const TOKEN = 'paxosd-token';
 
 const NO_TOKEN = 'That is no token: it begins with pxt1, and has no spaces or other signs in it.';
 
-/** What becomes of a question: the cluster, or why the node doesn't show it. `wants_token`: it may to who shows one. */
+/** The result of fetching /cluster. `wants_token` is set if authentication is required. */
 export type ClusterResponse =
   | { readonly ok: true; readonly view: ClusterView }
   | { readonly ok: false; readonly error: string; readonly wants_token: boolean };
@@ -27,7 +27,7 @@ export async function fetchCluster(): Promise<ClusterResponse> {
   }
 }
 
-/** Takes a token, also out of a whole client file that was pasted. */
+/** Stores a token, extracting it if an entire credentials file was pasted. */
 export function storeToken(text: string): void {
   const [token = text.trim()] = /pxt1\.\S+/.exec(text) ?? [];
   sessionStorage.setItem(TOKEN, token);

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 
-/** What to type, with a button that copies it where the browser allows that. */
+/** Shows a shell command, with a copy button if the clipboard is available. */
 export function Command({ text }: { text: string }): JSX.Element {
   const [isCopied, setCopied] = useState(false);
   const copy = (): void => {

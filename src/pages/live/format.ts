@@ -2,7 +2,7 @@ const MINUTE_S = 60;
 const HOUR_S = 60 * MINUTE_S;
 const DAY_S = 24 * HOUR_S;
 
-/** How long something took or is ago, in the largest unit that says it well. */
+/** Formats a duration in the largest suitable unit. */
 export function span(ms: number): string {
   const seconds = Math.round(ms / 1000);
   if (seconds < MINUTE_S) return `${seconds} s`;

@@ -11,7 +11,7 @@ import { ago, duration, number } from './format.js';
 
 const REFRESH_MS = 1_000;
 
-/** Asks the node again and again, while somebody can see the page. */
+/** Polls the node while the page is visible. */
 function useAnswers(): {
   answer: ClusterResponse | undefined;
   latest: ClusterView | undefined;
@@ -42,12 +42,12 @@ function useAnswers(): {
   return { answer, latest, ask };
 }
 
-/** Whether the leader can't answer, and so nobody can. */
+/** Whether the leader is not ready, so that no request can be served. */
 function isHindered({ members }: ClusterView): boolean {
   return members.some(({ leads, report }) => leads && report?.ready === false);
 }
 
-/** The one sentence that somebody came for. */
+/** Summarizes the cluster's health in one line. */
 function headline(view: ClusterView): string {
   const { leader, may_fail, kept, troubles } = view;
   if (may_fail < 0) return 'The cluster stands still';
@@ -58,7 +58,7 @@ function headline(view: ClusterView): string {
   return troubles.length === 1 ? 'Serving, with a problem' : `Serving, with ${troubles.length} problems`;
 }
 
-/** How bad it is, for the eye; the headline says the same. */
+/** Returns the CSS class that colours the headline. */
 function gravity(view: ClusterView | undefined, problem: unknown): string {
   if (problem !== undefined) return 'bad';
   if (view === undefined) return '';
@@ -94,7 +94,7 @@ function Troubles({ view }: { view: ClusterView }): JSX.Element | null {
   );
 }
 
-/** An upgrade that is under way is no trouble, but people want to see how the new version does. */
+/** Shows the progress of an application upgrade, which is not listed as a problem. */
 function Versions({ view }: { view: ClusterView }): JSX.Element | null {
   if (view.versions.length === 0) return null;
   return (

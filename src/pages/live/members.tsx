@@ -8,7 +8,7 @@ function lookOf({ leads, presence, report }: MemberView): string {
   return report?.ready === false ? 'busy' : 'follows';
 }
 
-/** How it goes along, in the words that matter for it. */
+/** Describes a member's reachability or replication progress. */
 function standing({ leads, behind, keeps_up, presence, last_heard_ms_ago, report }: MemberView): string {
   if (presence !== 'here')
     return last_heard_ms_ago === null ? 'not heard yet' : `last heard ${ago(last_heard_ms_ago)}`;

@@ -5,7 +5,7 @@ type Figures = readonly (number | null)[];
 interface Line {
   readonly name: string;
   readonly values: Figures;
-  /** How it is drawn: `strong` with the ground below it filled. */
+  /** `strong` also fills the area below the line. */
   readonly look: 'strong' | 'plain' | 'faint';
 }
 
@@ -13,11 +13,11 @@ export interface PlotProps {
   readonly title: string;
   readonly lines: readonly Line[];
   readonly say: (value: number) => string;
-  /** Where figures differ by a hundred times, each power of ten gets the same height. */
+  /** `powers` is a logarithmic scale. */
   readonly scale: 'linear' | 'powers';
-  /** How many seconds ago something happened that may explain what one sees. */
+  /** Ages in seconds of the events to mark. */
   readonly marks: readonly number[];
-  /** Which second is looked at, for all plots; undefined: the latest. */
+  /** Age of the selected second, shared by all plots; undefined for the latest. */
   readonly cursor: number | undefined;
   readonly onCursor: (ago_s: number | undefined) => void;
 }
@@ -25,7 +25,7 @@ export interface PlotProps {
 const WIDTH = 600;
 const HEIGHT = 150;
 
-/** The highest step that people count in, which isn't below a value. */
+/** Rounds up to 1, 2 or 5 times a power of ten. */
 function roundUp(value: number): number {
   const power = 10 ** Math.floor(Math.log10(value));
   return ([1, 2, 5].find((step) => step * power >= value) ?? 10) * power;
@@ -54,7 +54,7 @@ function scaleFor(lines: readonly Line[], scale: PlotProps['scale']): Scale {
   return { yOf, ticks: Array.from({ length: high - low }, (_, i) => 10 ** (low + 1 + i)) };
 }
 
-/** A line with gaps where nothing is known. */
+/** Builds an SVG path with gaps for missing samples. */
 function pathOf(values: Figures, yOf: Scale['yOf'], isFilled: boolean): string {
   const xOf = (place: number): string => ((WIDTH * (place + 0.5)) / values.length).toFixed(1);
   let path = '';
@@ -77,7 +77,7 @@ function pathOf(values: Figures, yOf: Scale['yOf'], isFilled: boolean): string {
 
 type DrawingProps = Pick<PlotProps, 'lines' | 'marks' | 'cursor' | 'say'> & { readonly scale: Scale };
 
-/** What there is to see; whoever can't see it is told the same as text. */
+/** The graphics of a plot. Screen readers get the same values as text from `Plot`. */
 function Drawing({ lines, scale: { yOf, ticks }, marks, cursor, say }: DrawingProps): JSX.Element {
   const length = lines[0]?.values.length ?? 1;
   const xOf = (ago_s: number): number => (WIDTH * (length - 0.5 - ago_s)) / length;
@@ -109,7 +109,9 @@ function Drawing({ lines, scale: { yOf, ticks }, marks, cursor, say }: DrawingPr
   );
 }
 
-/** The last minutes as lines. Pointer and arrow keys choose a second, whose figures are told as text. */
+/**
+ * A line chart of the last minutes. The pointer or arrow keys select a second, whose values appear as text.
+ */
 export function Plot({ title, lines, say, scale, marks, cursor, onCursor }: PlotProps): JSX.Element {
   const length = lines[0]?.values.length ?? 1;
   const place = length - 1 - (cursor ?? 0);

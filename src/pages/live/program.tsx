@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import type { KeptView } from '../../server/monitoring/cluster-view.js';
 import { duration, number, size, span } from './format.js';
 
-/** The program that the cluster keeps: where it runs, and how. */
+/** Shows the managed program (`--keep`): its primary and replication latency. */
 export function Program({ kept }: { kept: KeptView }): JSX.Element {
   const { program, file, bytes, member, since_ms, epoch, held_back, ports, unkept } = kept;
   const facts: readonly (readonly [string, string])[] = [

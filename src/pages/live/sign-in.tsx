@@ -2,7 +2,7 @@ import type { JSX, TargetedSubmitEvent } from 'preact';
 import { hasToken, storeToken } from './api.js';
 import { Command } from './command.js';
 
-/** Asks for a token, and says how to make one. */
+/** Prompts for a token and shows how to create one. */
 export function SignIn({ error, onToken }: { error: string; onToken: () => void }): JSX.Element {
   const submit = (event: TargetedSubmitEvent<HTMLFormElement>): void => {
     event.preventDefault();

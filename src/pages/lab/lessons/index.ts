@@ -12,13 +12,13 @@ import twoAtRoundZero from './two-at-round-zero.txt';
 export interface Lesson {
   readonly id: string;
   readonly title: string;
-  /** A scenario, in whose prose the reader is asked to do something at times. */
+  /** A scenario whose prose includes tasks for the reader. */
   readonly text: string;
-  /** Whether it is there for a mistake of others, by which a value is lost. */
+  /** Whether the lesson demonstrates a known bug that loses a value. */
   readonly isMistake: boolean;
 }
 
-/** In the order in which one had better take them. */
+/** In recommended order. */
 export const LESSONS: readonly Lesson[] = [
   { id: 'normal-case', title: 'The normal case', text: normalCase, isMistake: false },
   { id: 'promise-on-disk', title: 'A promise on the disk', text: promiseOnDisk, isMistake: false },
