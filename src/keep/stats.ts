@@ -1,6 +1,6 @@
 import type { Log } from '../common/logging.js';
 import { Durations } from '../common/durations.js';
-import type { HeldBack, KeeperReport } from '../server/members/kept-program.js';
+import type { HeldBack, KeeperReport } from '../server/members/program-status.js';
 import { copyBytes } from './replica/replica.js';
 
 /** What was held back is told of the last one to two of these. */

@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events';
 import { formatAddress, type Address } from '../core/types/address.js';
 import type { Log } from '../common/logging.js';
-import type { Keepers } from './members/keepers.js';
+import type { Keepers } from './members/replication-peers.js';
 import type { RemovedError } from './members/commands.js';
 import { Node } from './node.js';
 import type { AgentOptions } from './common/options.js';

@@ -29,7 +29,7 @@ import { acceptsDone } from './common/options.js';
 import type { CleanupStack } from './common/cleanup-stack.js';
 import { openHttp } from './http/open.js';
 import { NodeCredentials } from './http/requests/node-credentials.js';
-import { Keepers } from './members/keepers.js';
+import { Keepers } from './members/replication-peers.js';
 import { removalOf, type RemovedError } from './members/commands.js';
 import type { EntryDecisions } from './members/member-requests.js';
 import { Members } from './members/members.js';

@@ -3,7 +3,7 @@ import { join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { formatAddress, OptionError, parseAddress, type AgentOptions, type Log } from '../../index.js';
 import { MAX_FILES } from '../../keep/common/log-entries.js';
-import { Keeper, type FrontPorts } from '../../keep/keeper.js';
+import { Keeper, type FrontPorts } from '../../keep/program-manager.js';
 import { joinWords } from '../../process/shell-words.js';
 import type { NodeFlags } from './node-flags.js';
 import { packageFolder } from '../../server/common/version.js';

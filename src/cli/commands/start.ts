@@ -1,7 +1,7 @@
 import { isatty } from 'node:tty';
 import { Option, type Command } from 'commander';
 import { createAgent, createLogger, logThrough, type Address, type Agent, type Log } from '../../index.js';
-import type { Keeper } from '../../keep/keeper.js';
+import type { Keeper } from '../../keep/program-manager.js';
 import { levelFrom } from '../../server/common/log.js';
 import { standardError } from '../../server/common/output.js';
 import { Exit, exitCodeOf } from '../terminal/failure.js';

@@ -1,7 +1,7 @@
 import { formatAddress, type Address } from '../../core/types/address.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { Log } from '../../common/logging.js';
-import type { KeepingMember, Keepers } from '../../server/members/keepers.js';
+import type { KeepingMember, Keepers } from '../../server/members/replication-peers.js';
 import type { Epochs } from '../common/log-entries.js';
 import { patienceOf, type Member } from './state-machine.js';
 

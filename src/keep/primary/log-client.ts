@@ -2,7 +2,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Client } from 'paxosd/client';
 import { InProcessClient, type Session } from '../../server/common/in-process-client.js';
 import { openSession } from '../../server/http/requests/request-forwarder.js';
-import type { Keepers } from '../../server/members/keepers.js';
+import type { Keepers } from '../../server/members/replication-peers.js';
 
 /** Between two tries to get a session. */
 const RETRY_MS = 50;

@@ -1,7 +1,7 @@
 import type { Role } from '../../core/types/membership.js';
 import type { AlarmsStatus } from '../time/format.js';
 import type { CallsSummary } from '../calls/calls.js';
-import type { KeptStatus, ProgramMoved } from '../members/kept-program.js';
+import type { KeptStatus, ProgramMoved } from '../members/program-status.js';
 import type { Presence } from '../members/member-list.js';
 
 /** One node's view of the cluster, as shown on the status page at `/`. Times are in milliseconds. */

@@ -1,6 +1,6 @@
 import type { MemberList, MemberStatus } from '../members/member-list.js';
 import { whyNoTakeover } from '../app/app-summary.js';
-import type { KeeperReport } from '../members/kept-program.js';
+import type { KeeperReport } from '../members/program-status.js';
 import type { AgentStatus } from './status.js';
 import type { DiskSpace } from './cluster-view.js';
 import type { Durations } from '../../common/durations.js';

@@ -5,7 +5,7 @@ import type { AgentState } from '../../core/state/state.js';
 import { queryReport } from '../../net/agents/queries.js';
 import type { Durations } from '../../common/durations.js';
 import type { LocalEndpoint } from '../../net/common/hosts.js';
-import type { KeeperReport, ProgramMoved } from '../members/kept-program.js';
+import type { KeeperReport, ProgramMoved } from '../members/program-status.js';
 import type { MemberList } from '../members/member-list.js';
 import type { Peers } from '../members/peers.js';
 import { NO_ALARMS } from '../time/format.js';

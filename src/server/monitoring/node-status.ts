@@ -12,7 +12,7 @@ import type { Versions } from '../upgrade/versions.js';
 import type { Calls } from '../calls/calls.js';
 import type { NodeSnapshots } from '../snapshots/node-snapshots.js';
 import type { MemberList } from '../members/member-list.js';
-import type { Keepers } from '../members/keepers.js';
+import type { Keepers } from '../members/replication-peers.js';
 import type { Peers } from '../members/peers.js';
 import { versionLines } from '../members/version-lines.js';
 import type { Circumstances } from './readiness.js';

@@ -8,7 +8,7 @@ import { commandsVia, type CommandLine } from '../members/commands.js';
 import { alarmProblems, NO_ALARMS } from '../time/format.js';
 import { AGREEMENT_MS } from '../time/cluster-clock.js';
 import { callProblems } from '../calls/format.js';
-import { RUNS_NOWHERE } from '../members/kept-program.js';
+import { RUNS_NOWHERE } from '../members/program-status.js';
 import { list as listed } from '../members/plan.js';
 import type { SelfReport, Problem } from './cluster-view.js';
 import { disksOf } from './format-events.js';

@@ -3,7 +3,7 @@ import { knownLeader } from '../../core/liveness/election.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { AppSummary } from '../app/app-summary.js';
-import { RUNS_NOWHERE } from '../members/kept-program.js';
+import { RUNS_NOWHERE } from '../members/program-status.js';
 
 /** Facts that decide whether a request would be answered, beside the protocol's state. */
 export interface Circumstances {

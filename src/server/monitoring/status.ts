@@ -4,7 +4,7 @@ import { knownLeader } from '../../core/liveness/election.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import { addressAt, indexOf } from '../../core/types/membership.js';
 import type { AgentState } from '../../core/state/state.js';
-import { whyNotServed, type KeptStatus } from '../members/kept-program.js';
+import { whyNotServed, type KeptStatus } from '../members/program-status.js';
 import type { JournalSize } from '../../journal/segment-writer.js';
 import type { AlarmsStatus } from '../time/format.js';
 import type { AppSummary } from '../app/app-summary.js';

@@ -3,13 +3,13 @@ import { newAgent } from '../../../src/core/agent.js';
 import { NO_REQUEST } from '../../../src/core/types/decree.js';
 import { entry } from '../../../src/core/types/ids.js';
 import { MessageType, type Message } from '../../../src/core/types/message.js';
-import type { KeptStatus } from '../../../src/server/members/kept-program.js';
+import type { KeptStatus } from '../../../src/server/members/program-status.js';
 import {
   isMembersRequest,
   MemberRequests,
   type MemberRequestsOptions,
 } from '../../../src/server/members/member-requests.js';
-import type { ProgramOutcome } from '../../../src/server/members/moved-program.js';
+import type { ProgramOutcome } from '../../../src/server/members/switchover.js';
 import { textOf } from '../../../src/core/types/value.js';
 import { config } from '../../support/make.js';
 import { OneAgent } from '../../support/one-agent.js';

@@ -4,14 +4,14 @@ import type { Address } from '../core/types/address.js';
 import { clientId } from '../core/types/ids.js';
 import { describeError } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
-import type { Keepers } from '../server/members/keepers.js';
-import type { KeeperReport } from '../server/members/kept-program.js';
+import type { Keepers } from '../server/members/replication-peers.js';
+import type { KeeperReport } from '../server/members/program-status.js';
 import { OptionError } from '../server/common/options.js';
 import { Account } from './stats.js';
 import { Candidates } from './primary/candidates.js';
 import { readCopyState, watchCopyState } from './replica/replica.js';
 import { Databases } from './primary/capture.js';
-import { noteOrder, orderFault } from './program/file-order.js';
+import { noteOrder, orderFault } from './program/database-names.js';
 import { digestOf } from './program/initial-database.js';
 import { Front, type Way } from './proxy/proxy.js';
 import {

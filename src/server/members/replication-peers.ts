@@ -11,9 +11,9 @@ import {
   type KeeperReport,
   type KeptStatus,
   type ProgramMoved,
-} from './kept-program.js';
+} from './program-status.js';
 import type { Members } from './members.js';
-import { Arrival, chooseHeir, type Heir, type ProgramOutcome } from './moved-program.js';
+import { Arrival, chooseHeir, type Heir, type ProgramOutcome } from './switchover.js';
 import type { Peers } from './peers.js';
 
 /** How a member stands to the program that the cluster keeps. */

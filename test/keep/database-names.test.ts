@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { noteOrder, orderFault } from '../../src/keep/program/file-order.js';
+import { noteOrder, orderFault } from '../../src/keep/program/database-names.js';
 
 describe('keep, the order of several databases', () => {
   let folder = '';

@@ -1,6 +1,6 @@
 import { formatAddress } from '../../core/types/address.js';
 import type { Durations } from '../../common/durations.js';
-import type { KeepingMember } from './keepers.js';
+import type { KeepingMember } from './replication-peers.js';
 
 /** How a reason begins if the kept program is at fault. */
 export const RUNS_NOWHERE = 'the program runs nowhere';

@@ -1,7 +1,7 @@
 import { formatAddress } from '../../core/types/address.js';
 import type { Member } from '../../core/types/membership.js';
-import type { KeepingMember } from './keepers.js';
-import { holderAmong } from './kept-program.js';
+import type { KeepingMember } from './replication-peers.js';
+import { holderAmong } from './program-status.js';
 
 /** A member that is to go on with the program, by the session in which it would log what the program changes. */
 export interface Heir {

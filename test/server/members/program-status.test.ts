@@ -1,14 +1,14 @@
 import { expect } from 'chai';
 import type { ClientId } from '../../../src/core/types/ids.js';
 import { Durations } from '../../../src/common/durations.js';
-import type { KeepingMember } from '../../../src/server/members/keepers.js';
+import type { KeepingMember } from '../../../src/server/members/replication-peers.js';
 import {
   keptStatus,
   ProgramWatch,
   whyNotServed,
   type KeeperReport,
   type ProgramMoved,
-} from '../../../src/server/members/kept-program.js';
+} from '../../../src/server/members/program-status.js';
 
 const SELF = 2;
 

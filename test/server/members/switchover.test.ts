@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import type { ClientId } from '../../../src/core/types/ids.js';
 import type { Member } from '../../../src/core/types/membership.js';
-import type { KeepingMember } from '../../../src/server/members/keepers.js';
-import { Arrival, chooseHeir } from '../../../src/server/members/moved-program.js';
+import type { KeepingMember } from '../../../src/server/members/replication-peers.js';
+import { Arrival, chooseHeir } from '../../../src/server/members/switchover.js';
 
 function member(id: number, role: Member['role'] = 'voter'): Member {
   return { id, role, address: { address: `10.0.0.${id}`, port: '7001' }, journal: '' };
