@@ -4,40 +4,40 @@ import type { Address } from '../core/types/address.js';
 import { clientId } from '../core/types/ids.js';
 import { describeError } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
-import type { Keepers } from '../server/members/replication-peers.js';
-import type { KeeperReport } from '../server/members/program-status.js';
+import type { ReplicationPeers } from '../server/members/replication-peers.js';
+import type { ProgramReport } from '../server/members/program-status.js';
 import { OptionError } from '../server/common/options.js';
-import { Account } from './stats.js';
+import { Stats } from './stats.js';
 import { Candidates } from './primary/candidates.js';
-import { readCopyState, watchCopyState } from './replica/replica.js';
-import { Databases } from './primary/capture.js';
+import { readReplicaState, watchReplicaState } from './replica/replica.js';
+import { ChangeCapture } from './primary/capture.js';
 import { noteOrder, orderFault } from './program/database-names.js';
 import { digestOf } from './program/initial-database.js';
-import { Front, type Way } from './proxy/proxy.js';
+import { ProxyServer, type Upstream } from './proxy/proxy.js';
 import {
   hasOtherFiles,
   isFailing,
   isLeaving,
-  newHolder,
-  patienceOf,
+  newProgramState,
+  timeoutsFor,
   step,
-  type HolderEffect,
-  type HolderEvent,
-  type HolderState,
-  type HolderTimer,
+  type ProgramEffect,
+  type ProgramEvent,
+  type ProgramState,
+  type ProgramTimer,
   type Member,
 } from './primary/state-machine.js';
-import { Listener } from './program/port-owner.js';
+import { PortOwner } from './program/port-owner.js';
 import { LogClient } from './primary/log-client.js';
-import { Place } from './program/start-lock.js';
-import { ProgramFiles } from './program/working-files.js';
-import { PartSender } from './primary/chunk-sender.js';
+import { StartLock } from './program/start-lock.js';
+import { WorkingFiles } from './program/working-files.js';
+import { ChunkSender } from './primary/chunk-sender.js';
 import { Program } from './program/supervisor.js';
-import { Room } from './program/disk-space.js';
+import { DiskSpace } from './program/disk-space.js';
 import { sizeOf } from './replica/snapshot.js';
-import { Speech } from './proxy/output-gate.js';
-import { saidSinceLook } from './primary/trips.js';
-import { Unkept } from './program/unreplicated-files.js';
+import { OutputGate } from './proxy/output-gate.js';
+import { hasOutputSincePoll } from './primary/state-machine.js';
+import { UnreplicatedFiles } from './program/unreplicated-files.js';
 
 /** How often this node looks how the others are. */
 const MEMBERS_MS = 50;
@@ -52,15 +52,15 @@ const FREE_MS = 10;
 const LEAVE_MS = 8_000;
 
 /** These come with each answer of the program, and others needn't be told of anything then. */
-const IN_PASSING: ReadonlySet<HolderEvent['type']> = new Set(['looked', 'said']);
+const IN_PASSING: ReadonlySet<ProgramEvent['type']> = new Set(['polled', 'output']);
 
 /** Where clients come in, and where the program listens on this machine. */
-export interface FrontPorts {
+export interface ProxyPorts {
   readonly listen: Address;
   readonly port: number;
 }
 
-export interface KeeperOptions {
+export interface ProgramManagerOptions {
   /** The folder of this node's copy. */
   readonly folder: string;
   /** The databases of the program, and its command. */
@@ -68,7 +68,7 @@ export interface KeeperOptions {
   readonly run: string;
   /** The databases as the user has named them. */
   readonly names: readonly string[];
-  readonly fronts: readonly FrontPorts[];
+  readonly fronts: readonly ProxyPorts[];
   readonly log: Log;
 }
 
@@ -76,48 +76,48 @@ export interface KeeperOptions {
  * Keeps a program with its database on one node of the cluster at a time (docs/explanation/sqlite-replication.md). What is to be done, `holder.ts` decides; this carries
  * it out, and tells what comes of it.
  */
-export class Keeper {
-  readonly #options: KeeperOptions;
-  readonly #account: Account;
-  #files: ProgramFiles;
+export class ProgramManager {
+  readonly #options: ProgramManagerOptions;
+  readonly #stats: Stats;
+  #files: WorkingFiles;
   /** The program is known by its first database. */
   readonly #file: string;
   readonly #program: Program;
-  readonly #unkept: Unkept;
-  readonly #room: Room;
-  readonly #timers = new Map<HolderTimer, NodeJS.Timeout>();
-  readonly #fronts: Front[] = [];
-  #keepers: Keepers | undefined;
+  readonly #unkept: UnreplicatedFiles;
+  readonly #room: DiskSpace;
+  readonly #timers = new Map<ProgramTimer, NodeJS.Timeout>();
+  readonly #fronts: ProxyServer[] = [];
+  #replication: ReplicationPeers | undefined;
   #candidates: Candidates | undefined;
   /** Which databases lie here, as long as the log has none; undefined: that isn't known yet. */
   #first_files: string | undefined;
   readonly #reading = new AbortController();
-  #state: HolderState = newHolder(0);
+  #state: ProgramState = newProgramState(0);
   #line: LogClient | undefined;
-  #databases: Databases | undefined;
-  #sender: PartSender | undefined;
+  #databases: ChangeCapture | undefined;
+  #sender: ChunkSender | undefined;
   /** Whose the files are that are being prepared: a later one takes its place. */
   #preparing = 0;
   #work: Promise<void> = Promise.resolve();
-  #place: Place | undefined;
-  readonly #speech = new Speech((waited_ms) => this.#account.leaves(waited_ms));
+  #place: StartLock | undefined;
+  readonly #gate = new OutputGate((waited_ms) => this.#stats.leaves(waited_ms));
   #copy_version = '';
   #watcher: FSWatcher | undefined;
   #intervals: NodeJS.Timeout[] = [];
-  #events: HolderEvent[] = [];
+  #events: ProgramEvent[] = [];
   #is_stopping = false;
   /** The process in whose place another program was met. */
   #strange: number | undefined;
   #told = '';
 
-  constructor(options: KeeperOptions) {
-    this.#account = new Account(options.log);
-    this.#options = { ...options, log: this.#account.log };
-    this.#unkept = new Unkept(options);
-    this.#files = new ProgramFiles(options.files);
+  constructor(options: ProgramManagerOptions) {
+    this.#stats = new Stats(options.log);
+    this.#options = { ...options, log: this.#stats.log };
+    this.#unkept = new UnreplicatedFiles(options);
+    this.#files = new WorkingFiles(options.files);
     this.#file = options.files[0] ?? '';
     this.#program = new Program(options.run, this.#file, options.log);
-    this.#room = new Room(this.#file, options.log);
+    this.#room = new DiskSpace(this.#file, options.log);
   }
 
   /** Opens the fronts, where clients wait from now on. Rejects with a ListenError, or with an OptionError if the program can't be run so. */
@@ -126,38 +126,38 @@ export class Keeper {
     const fault = orderFault(folder, names) ?? (await this.#program.fault());
     if (fault !== undefined) throw new OptionError(fault);
     for (const [i, { listen, port }] of this.#options.fronts.entries()) {
-      const way = (): Way | undefined => this.#way(i);
-      const listener = new Listener(port, this.#file);
+      const upstream = (): Upstream | undefined => this.#upstream(i);
+      const listener = new PortOwner(port, this.#file);
       const isProgram = (): boolean => this.#isProgram(listener, port);
-      const onSaid = (bytes: number, leave: () => void): void => this.#onSaid(bytes, leave);
-      this.#fronts.push(await Front.open({ listen, port, way, isProgram, onSaid }));
+      const onOutput = (bytes: number, leave: () => void): void => this.#onOutput(bytes, leave);
+      this.#fronts.push(await ProxyServer.open({ listen, port, upstream, isProgram, onOutput }));
     }
   }
 
   /** The node takes part: the program may run here from now on. */
-  async begin(keepers: Keepers): Promise<void> {
+  async begin(replication: ReplicationPeers): Promise<void> {
     const { folder, files, fronts, run, log } = this.#options;
-    this.#keepers = keepers;
-    this.#files = new ProgramFiles(files, keepers.cluster);
+    this.#replication = replication;
+    this.#files = new WorkingFiles(files, replication.cluster);
     const ports = fronts.map(({ port }) => port);
-    this.#place = new Place({ files: this.#files, program: this.#program, run, ports });
-    keepers.attach({ report: () => this.#report, moveTo: (heir) => this.#moveTo(heir) });
-    this.#state = newHolder(keepers.self, {
+    this.#place = new StartLock({ files: this.#files, program: this.#program, run, ports });
+    replication.attach({ report: () => this.#report, moveTo: (target) => this.#moveTo(target) });
+    this.#state = newProgramState(replication.self, {
       files: files.length,
-      doubt_ms: patienceOf(keepers.leader_timeout_ms).doubt_ms,
+      freeze_ms: timeoutsFor(replication.leader_timeout_ms).freeze_ms,
     });
-    this.#candidates = new Candidates(keepers, log);
+    this.#candidates = new Candidates(replication, log);
     void this.#readFirstFiles();
-    this.#watcher = watchCopyState(folder, () => this.#lookAtCopy());
+    this.#watcher = watchReplicaState(folder, () => this.#lookAtCopy());
     this.#intervals = [
       setInterval(() => this.#lookAtCopy(), COPY_MS),
       setInterval(() => this.#lookAtMembers(), MEMBERS_MS),
     ];
-    this.#line = await LogClient.open(keepers, (session) => this.#dispatch({ type: 'session', session }));
+    this.#line = await LogClient.open(replication, (session) => this.#dispatch({ type: 'session', session }));
     this.#lookAtCopy();
   }
 
-  get #report(): KeeperReport {
+  get #report(): ProgramReport {
     const { folder, files, names, run } = this.#options;
     const { epochs, program } = this.#state;
     const sizes = program === 'none' ? [] : files.map((file) => sizeOf(`${file}-wal`));
@@ -169,7 +169,7 @@ export class Keeper {
       wal_bytes,
       unkept: this.#unkept.lines,
     };
-    return this.#account.report(about, folder);
+    return this.#stats.report(about, folder);
   }
 
   async #readFirstFiles(): Promise<void> {
@@ -187,8 +187,8 @@ export class Keeper {
     this.#is_stopping = true;
     this.#reading.abort();
     const { node, session, epochs } = this.#state;
-    const heir = this.#candidates?.able(epochs).find((one) => one.node !== node) ?? { node, session };
-    if (this.#canLog) await this.#moveTo(heir);
+    const target = this.#candidates?.eligible(epochs).find((one) => one.node !== node) ?? { node, session };
+    if (this.#canLog) await this.#moveTo(target);
     for (const timer of [...this.#intervals, ...this.#timers.values()]) clearTimeout(timer);
     this.#watcher?.close();
     this.#silence();
@@ -205,23 +205,23 @@ export class Keeper {
   async #moveTo(to: Member): Promise<void> {
     const until_ms = performance.now() + LEAVE_MS;
     const isLeft = (): boolean =>
-      this.#state.tenure === undefined || (this.#state.program === 'none' && !this.#canLog);
+      this.#state.primary === undefined || (this.#state.program === 'none' && !this.#canLog);
     this.#dispatch({ type: 'move', to });
     while (!isLeft() && performance.now() < until_ms) await pause(FREE_MS);
   }
 
-  #dispatch(event: HolderEvent): void {
+  #dispatch(event: ProgramEvent): void {
     this.#events.push(event);
     if (this.#events.length > 1) return;
     let isNews = false;
     for (let next; (next = this.#events[0]) !== undefined; this.#events.shift()) {
       isNews ||= !IN_PASSING.has(next.type);
-      for (const effect of step(this.#state, next)) this.#carryOut(effect);
+      for (const effect of step(this.#state, next)) this.#execute(effect);
     }
     if (isNews) this.#tell();
   }
 
-  #carryOut(effect: HolderEffect): void {
+  #execute(effect: ProgramEffect): void {
     switch (effect.type) {
       case 'prepare':
         return this.#prepareInTurn(effect.epoch, effect.is_first);
@@ -235,8 +235,8 @@ export class Keeper {
         return this.#program.kill();
       case 'stop':
         return this.#program.stop();
-      case 'look':
-        return void this.#look(effect.ask);
+      case 'poll':
+        return void this.#poll(effect.ask);
       case 'ask':
         return void this.#ask(effect.ask, this.#line?.read(effect.text));
       case 'call':
@@ -248,9 +248,9 @@ export class Keeper {
         this.#unkept.committed();
         // The databases that the program began with are in the log from now on.
         return this.#files.own();
-      case 'let-go':
-        return this.#speech.letGo(effect.upto);
-      case 'silence':
+      case 'release':
+        return this.#gate.release(effect.upto);
+      case 'disconnect':
         return this.#silence();
       case 'pause':
         for (const front of this.#fronts) front.pause();
@@ -265,7 +265,7 @@ export class Keeper {
     }
   }
 
-  #setTimer(timer: HolderTimer, after_ms: number): void {
+  #setTimer(timer: ProgramTimer, after_ms: number): void {
     clearTimeout(this.#timers.get(timer));
     this.#timers.set(
       timer,
@@ -280,7 +280,7 @@ export class Keeper {
     this.#work = this.#work
       .then(work)
       .catch((error: unknown) => this.#options.log('error', 'keep-failed', describeError(error)))
-      .then(() => this.#state.tenure === undefined && this.#place?.leave())
+      .then(() => this.#state.primary === undefined && this.#place?.leave())
       .then(() => undefined);
   }
 
@@ -293,7 +293,7 @@ export class Keeper {
     if (this.#is_stopping || turn !== this.#preparing) return;
     const { folder, files: paths, log } = this.#options;
     this.#databases?.close();
-    const databases = new Databases({
+    const databases = new ChangeCapture({
       paths,
       log,
       onLost: () => this.#databases === databases && this.#dispatch({ type: 'lost-track' }),
@@ -321,9 +321,9 @@ export class Keeper {
 
   async #start(): Promise<void> {
     const { run, fronts, log, folder, names } = this.#options;
-    const { epoch } = this.#state.tenure ?? {};
+    const { epoch } = this.#state.primary ?? {};
     const isWanted = (): boolean =>
-      this.#state.tenure?.epoch === epoch && this.#state.tenure?.stage === 'running';
+      this.#state.primary?.epoch === epoch && this.#state.primary?.stage === 'running';
     const isFree = await this.#place?.becomesFree(isWanted).catch((error: unknown) => {
       log('error', 'keep-failed', describeError(error));
     });
@@ -333,8 +333,8 @@ export class Keeper {
       return;
     }
     noteOrder(folder, names);
-    this.#account.started();
-    this.#unkept.started(this.#state.tenure?.is_first === true);
+    this.#stats.started();
+    this.#unkept.started(this.#state.primary?.is_first === true);
     const ports = fronts.map(({ listen }) => listen.port).join(', ');
     log(
       'info',
@@ -343,25 +343,25 @@ export class Keeper {
     );
     await this.#program.start(lock, (reason) => {
       this.#unkept.ended();
-      const { tenure, program } = this.#state;
-      const is_wanted = this.#is_stopping || program === 'dying' || tenure?.heir !== undefined;
+      const { primary, program } = this.#state;
+      const is_wanted = this.#is_stopping || program === 'dying' || primary?.target !== undefined;
       if (!is_wanted) log('warn', 'keep-ended', `${run} has ended: it ${reason}`);
       this.#dispatch({ type: 'ended' });
     });
     this.#files.unlock(lock);
   }
 
-  async #look(ask: number): Promise<void> {
+  async #poll(ask: number): Promise<void> {
     const databases = this.#databases;
-    const parts = await databases?.look();
+    const parts = await databases?.poll();
     // What the program has said meanwhile is read now.
     await turn();
     if (parts === undefined || databases === undefined || databases !== this.#databases) return;
-    this.#sender = new PartSender({ databases, request: (text) => this.#line?.request(text) });
-    this.#dispatch({ type: 'looked', ask, parts, is_latest: this.#isLatest() });
+    this.#sender = new ChunkSender({ databases, request: (text) => this.#line?.request(text) });
+    this.#dispatch({ type: 'polled', ask, parts, is_latest: this.#isLatest() });
   }
 
-  async #send(effect: Extract<HolderEffect, { type: 'send' }>): Promise<void> {
+  async #send(effect: Extract<ProgramEffect, { type: 'send' }>): Promise<void> {
     const databases = this.#databases;
     const sent = this.#sender?.send(effect).catch((error: unknown) => {
       this.#options.log('debug', 'keep-unsent', describeError(error));
@@ -386,18 +386,18 @@ export class Keeper {
 
   /** The files are looked at only if that could let more go. */
   #isLatest(): boolean {
-    return saidSinceLook(this.#state.tenure) && this.#databases?.is_latest === true;
+    return hasOutputSincePoll(this.#state.primary) && this.#databases?.is_latest === true;
   }
 
   /* --- what the program says --------------------------------------------------------------------------------------- */
 
-  #onSaid(bytes: number, leave: () => void): void {
-    this.#dispatch({ type: 'said', no: this.#speech.add(leave), bytes });
+  #onOutput(bytes: number, leave: () => void): void {
+    this.#dispatch({ type: 'output', no: this.#gate.add(leave), bytes });
   }
 
   #silence(): void {
     this.#preparing++;
-    this.#speech.drop();
+    this.#gate.drop();
     for (const front of this.#fronts) front.cut();
     this.#databases?.close();
     this.#databases = undefined;
@@ -405,18 +405,18 @@ export class Keeper {
   }
 
   /** Where connections to the front of this number lead. */
-  #way(front: number): Way | undefined {
-    const { tenure, program } = this.#state;
-    if (tenure !== undefined)
-      return program === 'running' && tenure.stage === 'running'
-        ? { type: 'here', epoch: tenure.epoch }
+  #upstream(front: number): Upstream | undefined {
+    const { primary, program } = this.#state;
+    if (primary !== undefined)
+      return program === 'running' && primary.stage === 'running'
+        ? { type: 'here', epoch: primary.epoch }
         : undefined;
     const holder = this.#candidates?.frontOfHolder(front);
     return holder && { type: 'there', ...holder };
   }
 
   /** R7: whether the program that runs here, and nobody else, listens at the port. */
-  #isProgram(listener: Listener, port: number): boolean {
+  #isProgram(listener: PortOwner, port: number): boolean {
     const { pid } = this.#program;
     if (pid === undefined) return false;
     const is_own = listener.belongsTo(pid);
@@ -433,7 +433,7 @@ export class Keeper {
   /* --- the other members ------------------------------------------------------------------------------------------- */
 
   #lookAtCopy(): void {
-    const copy = readCopyState(this.#options.folder);
+    const copy = readReplicaState(this.#options.folder);
     if (copy === undefined || copy.version === this.#copy_version) return;
     this.#copy_version = copy.version;
     if (copy.epochs.has_files) {
@@ -452,17 +452,17 @@ export class Keeper {
   }
 
   #lookAtMembers(): void {
-    const [keepers, candidates] = [this.#keepers, this.#candidates];
-    if (keepers === undefined || candidates === undefined) return;
-    const able = candidates.able(this.#state.epochs);
-    const { leads } = keepers;
-    const text = JSON.stringify([leads, able]);
-    if (text !== this.#told) this.#dispatch({ type: 'members', leads, able });
+    const [replication, candidates] = [this.#replication, this.#candidates];
+    if (replication === undefined || candidates === undefined) return;
+    const eligible = candidates.eligible(this.#state.epochs);
+    const { leads } = replication;
+    const text = JSON.stringify([leads, eligible]);
+    if (text !== this.#told) this.#dispatch({ type: 'members', leads, eligible });
     this.#told = text;
     candidates.giveLead();
-    void this.#room.look();
+    void this.#room.poll();
     for (const front of this.#fronts) front.leaveEarlier();
-    keepers.look();
+    replication.look();
     this.#tell();
   }
 
@@ -471,10 +471,10 @@ export class Keeper {
     const file = this.#first_files;
     // Others would take it for one without a database.
     if (file === undefined) return;
-    const { tenure, session } = this.#state;
-    const runs = this.#way(0)?.type === 'here' ? (tenure?.epoch ?? 0) : 0;
+    const { primary, session } = this.#state;
+    const runs = this.#upstream(0)?.type === 'here' ? (primary?.epoch ?? 0) : 0;
     const fronts = this.#options.fronts.map(({ listen }) => listen.port).join();
-    this.#keepers?.tell({
+    this.#replication?.tell({
       session: clientId(session),
       runs,
       fronts,

@@ -1,7 +1,7 @@
 import type { Log } from '../common/logging.js';
 import { Durations } from '../common/durations.js';
-import type { HeldBack, KeeperReport } from '../server/members/program-status.js';
-import { copyBytes } from './replica/replica.js';
+import type { HeldBack, ProgramReport } from '../server/members/program-status.js';
+import { replicaBytes } from './replica/replica.js';
 
 /** What was held back is told of the last one to two of these. */
 const LATELY_MS = 60_000;
@@ -13,7 +13,7 @@ const NEARLY_ALL = 0.99;
 const PROBLEMS = new Set(['keep-waits', 'keep-sends', 'keep-ended', 'keep-failed', 'keep-lost']);
 
 /** Counts and remembers what people want to know of a kept program. */
-export class Account {
+export class Stats {
   /** Writes to the node's log, and remembers what keeps the program from running. */
   readonly log: Log;
   #starts = 0;
@@ -59,10 +59,10 @@ export class Account {
 
   /** `folder`: where this node's copy lies. */
   report(
-    about: Pick<KeeperReport, 'program' | 'file' | 'epoch' | 'wal_bytes' | 'unkept'>,
+    about: Pick<ProgramReport, 'program' | 'file' | 'epoch' | 'wal_bytes' | 'unkept'>,
     folder: string,
-  ): KeeperReport {
-    const bytes = copyBytes(folder);
+  ): ProgramReport {
+    const bytes = replicaBytes(folder);
     const { program, file, epoch, wal_bytes, unkept } = about;
     return {
       ...{ program, file, epoch, wal_bytes, unkept, bytes },

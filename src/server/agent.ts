@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events';
 import { formatAddress, type Address } from '../core/types/address.js';
 import type { Log } from '../common/logging.js';
-import type { Keepers } from './members/replication-peers.js';
+import type { ReplicationPeers } from './members/replication-peers.js';
 import type { RemovedError } from './members/commands.js';
 import { Node } from './node.js';
 import type { AgentOptions } from './common/options.js';
@@ -61,8 +61,8 @@ export class Agent extends EventEmitter<AgentEvents> {
   }
 
   /** The state that members exchange about a managed program (`--keep`); undefined before `start`. */
-  get keepers(): Keepers | undefined {
-    return this.#node?.keepers;
+  get keepers(): ReplicationPeers | undefined {
+    return this.#node?.replication;
   }
 
   get #description(): StatusSource {

@@ -23,7 +23,7 @@ import type { Watches } from '../driver/watches.js';
 import { peerAddress } from './common/listening.js';
 import { listOf } from './common/member-lists.js';
 import { acceptsDone, type AgentOptions } from './common/options.js';
-import type { Keepers } from './members/replication-peers.js';
+import type { ReplicationPeers } from './members/replication-peers.js';
 import type { Members } from './members/members.js';
 import { isMembersRequest, MemberRequests, type EntryDecisions } from './members/member-requests.js';
 import type { Peers } from './members/peers.js';
@@ -41,7 +41,7 @@ export interface ClientPortOptions {
   readonly members: Members;
   readonly decisions: EntryDecisions;
   readonly peers: Peers;
-  readonly keepers: Keepers;
+  readonly replication: ReplicationPeers;
   readonly before?: readonly Predecessor[] | undefined;
   readonly socket: AgentSocket;
   readonly security: Security;

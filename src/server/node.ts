@@ -29,7 +29,7 @@ import { acceptsDone } from './common/options.js';
 import type { CleanupStack } from './common/cleanup-stack.js';
 import { openHttp } from './http/open.js';
 import { NodeCredentials } from './http/requests/node-credentials.js';
-import { Keepers } from './members/replication-peers.js';
+import { ReplicationPeers } from './members/replication-peers.js';
 import { removalOf, type RemovedError } from './members/commands.js';
 import type { EntryDecisions } from './members/member-requests.js';
 import { Members } from './members/members.js';
@@ -74,7 +74,7 @@ export class Node implements StatusSource {
   readonly #versions: Versions;
   readonly #scheduler: Scheduler;
   /** The state that members exchange about a managed program. */
-  readonly keepers: Keepers;
+  readonly replication: ReplicationPeers;
   readonly #listener: ClientListener;
 
   /** Creates all components. None of them calls another before `open`. */
@@ -97,7 +97,7 @@ export class Node implements StatusSource {
     this.#responses = new ResponseRecorder(recovered.state, recovered.record);
     this.#comparison = this.#newComparison();
     this.#versions = this.#newVersions();
-    this.keepers = this.#newKeepers();
+    this.replication = this.#newReplicationPeers();
     this.#listener = this.#newListener();
     security.attach(
       () => this.#peers.routes,
@@ -129,7 +129,7 @@ export class Node implements StatusSource {
       list: () => this.#members.list(),
       listener: this.#listener,
       watches: this.#watches,
-      keepers: this.keepers,
+      replication: this.replication,
       due: this.#scheduler.due,
       calls: this.#scheduler.calls,
       refused: this.#refused,
@@ -287,7 +287,7 @@ export class Node implements StatusSource {
       application: () => ({
         ...this.#versions.appReport,
         ...this.#scheduler.time.greeting,
-        keeps: this.keepers.own,
+        keeps: this.replication.own,
       }),
       onObstacle: (obstacle) => this.#driver.dispatch({ type: 'obstacle', obstacle }),
       onOlder: (members) => this.#driver.dispatch({ type: 'older', members }),
@@ -306,7 +306,7 @@ export class Node implements StatusSource {
       here: security.here,
       peers: this.#peers,
       list: () => this.#members.list(),
-      kept: () => this.keepers.report,
+      kept: () => this.replication.report,
       alarmDelay: () => this.#scheduler.due.delay,
     });
   }
@@ -450,12 +450,12 @@ export class Node implements StatusSource {
     });
   }
 
-  #newKeepers(): Keepers {
+  #newReplicationPeers(): ReplicationPeers {
     const { options, state, security, clock } = this.#recovered;
     const { guard } = security;
     const pass =
       guard && new NodeCredentials(options.data_dir, state.config.self + 1, 'operate', () => guard.keyring);
-    return new Keepers({
+    return new ReplicationPeers({
       state,
       driver: this.#driver,
       peers: this.#peers,
@@ -506,7 +506,7 @@ export class Node implements StatusSource {
       decisions: this.#newDecisions(),
       peers: this.#peers,
       socket: this.#socket,
-      keepers: this.keepers,
+      replication: this.replication,
       before: identity.before,
       limits: shareDescriptors(options).listener,
       self: nameOf(identity.agents, state.config.self),

@@ -2,10 +2,10 @@ import { expect } from 'chai';
 import { Candidates } from '../../src/keep/primary/candidates.js';
 import { NO_EPOCH } from '../../src/keep/common/log-entries.js';
 import { clientId } from '../../src/core/types/ids.js';
-import type { KeepingMember, Keepers } from '../../src/server/members/replication-peers.js';
+import type { ReplicationMember, ReplicationPeers } from '../../src/server/members/replication-peers.js';
 
 /** The second member runs the program, and this is the first one. */
-const HOLDER: Omit<KeepingMember, 'heard_ms_ago'> = {
+const HOLDER: Omit<ReplicationMember, 'heard_ms_ago'> = {
   ...{ node: 2, role: 'voter', address: { address: '10.0.0.2', port: '7001' }, behind: 0, is_present: true },
   ...{ session: clientId(9), runs: 3, fronts: '8090', file: '', is_failing: false },
 };
@@ -13,10 +13,16 @@ const HOLDER: Omit<KeepingMember, 'heard_ms_ago'> = {
 describe('keep, who could run the program', () => {
   it('gives the lead to who runs the program, if that was heard since this node leads', () => {
     const given: number[] = [];
-    const view = { self: 1, leads: true, leader_timeout_ms: 250, voters: 2, members: [] as KeepingMember[] };
+    const view = {
+      self: 1,
+      leads: true,
+      leader_timeout_ms: 250,
+      voters: 2,
+      members: [] as ReplicationMember[],
+    };
     const handLeadTo = (node: number): Promise<void> => Promise.resolve(void given.push(node));
-    const keepers = Object.assign(view, { handLeadTo }) as unknown as Keepers;
-    const candidates = new Candidates(keepers, () => undefined);
+    const replication = Object.assign(view, { handLeadTo }) as unknown as ReplicationPeers;
+    const candidates = new Candidates(replication, () => undefined);
     view.members = [{ ...HOLDER, heard_ms_ago: 300 }];
     candidates.giveLead();
     expect(given, 'it may have died').to.deep.equal([]);
@@ -26,26 +32,35 @@ describe('keep, who could run the program', () => {
   });
 
   it('waits as long for a silent member as for a leader, and for 400 ms at least', () => {
-    for (const [leader_timeout_ms, takeover_ms] of [
+    for (const [leader_timeout_ms, failover_ms] of [
       [250, 400],
       [2_000, 2_000],
     ] as const) {
-      const member = (node: number, heard_ms_ago: number): KeepingMember => ({
+      const member = (node: number, heard_ms_ago: number): ReplicationMember => ({
         ...HOLDER,
         node,
         heard_ms_ago,
       });
-      const members = [member(1, 0), member(2, takeover_ms), member(3, takeover_ms + 1)];
-      const keepers = { self: 1, leads: true, leader_timeout_ms, voters: 3, members } as unknown as Keepers;
-      const able = new Candidates(keepers, () => undefined).able({ ...NO_EPOCH, has_files: true });
-      expect(able.map(({ node }) => node)).to.deep.equal([1, 2]);
+      const members = [member(1, 0), member(2, failover_ms), member(3, failover_ms + 1)];
+      const replication = {
+        self: 1,
+        leads: true,
+        leader_timeout_ms,
+        voters: 3,
+        members,
+      } as unknown as ReplicationPeers;
+      const eligible = new Candidates(replication, () => undefined).eligible({
+        ...NO_EPOCH,
+        has_files: true,
+      });
+      expect(eligible.map(({ node }) => node)).to.deep.equal([1, 2]);
     }
   });
 
   it('knows that the log answers nobody when most members are gone', () => {
     const members = [0, 900, 1_100].map((heard_ms_ago, i) => ({ ...HOLDER, node: i + 1, heard_ms_ago }));
     const hasMajority = (voters: number): boolean =>
-      new Candidates({ voters, members } as unknown as Keepers, () => undefined).hasMajority;
+      new Candidates({ voters, members } as unknown as ReplicationPeers, () => undefined).hasMajority;
     expect([3, 4].map(hasMajority)).to.deep.equal([true, false]);
   });
 });

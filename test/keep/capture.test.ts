@@ -1,9 +1,9 @@
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { copyPath, KeptCopy } from '../../src/keep/replica/replica.js';
-import { Databases } from '../../src/keep/primary/capture.js';
-import { writeHold, writePart } from '../../src/keep/common/log-entries.js';
-import { ProgramFiles } from '../../src/keep/program/working-files.js';
+import { replicaPath, Replica } from '../../src/keep/replica/replica.js';
+import { ChangeCapture } from '../../src/keep/primary/capture.js';
+import { formatHold, formatChunk } from '../../src/keep/common/log-entries.js';
+import { WorkingFiles } from '../../src/keep/program/working-files.js';
 import { needsPython } from '../support/python.js';
 import { useSqlite } from './support.js';
 
@@ -18,23 +18,23 @@ describe('keep, a program with several databases', function () {
   it('has them on all nodes as they were at one moment, in this epoch and the next', async () => {
     const { program } = sqlite;
     const kept = join(sqlite.folder, 'kept');
-    const copy = new KeptCopy(kept);
+    const copy = new Replica(kept);
     const paths = [sqlite.path(), sqlite.path(), sqlite.path()] as const;
-    const files = new ProgramFiles(paths);
+    const files = new WorkingFiles(paths);
     let epoch = 0;
     let no = 0;
-    const next = (): Databases => {
+    const next = (): ChangeCapture => {
       no = 0;
-      const hold = writeHold({ epoch: ++epoch, node: 1, session: SESSION, files: paths.length });
+      const hold = formatHold({ epoch: ++epoch, node: 1, session: SESSION, files: paths.length });
       expect(copy.handle(hold, SESSION, 0)).to.equal(`{"counts":${epoch}}`);
       const lost = (): never => expect.fail('lost track');
-      return new Databases({ paths, log: () => undefined, onLost: lost });
+      return new ChangeCapture({ paths, log: () => undefined, onLost: lost });
     };
-    const ship = async (databases: Databases): Promise<void> => {
-      const count = (await databases.look()) ?? 0;
+    const ship = async (databases: ChangeCapture): Promise<void> => {
+      const count = (await databases.poll()) ?? 0;
       for (let i = 0; i < count; i++) {
         const part = databases.part(i) ?? expect.fail('no part');
-        const value = writePart({ epoch, no: ++no, is_last: i === count - 1, ...part });
+        const value = formatChunk({ epoch, no: ++no, is_last: i === count - 1, ...part });
         expect(copy.handle(value, SESSION, 0)).to.equal(`{"counts":${epoch}}`);
       }
       if (count === 0) return;
@@ -43,7 +43,7 @@ describe('keep, a program with several databases', function () {
     };
     const reader = sqlite.another();
     const last = async (number: number): Promise<number> => {
-      const path = `file:${copyPath(kept, number)}?immutable=1`;
+      const path = `file:${replicaPath(kept, number)}?immutable=1`;
       const [row = []] = await reader.run(path, 'select max(n) from t');
       await reader.close(path);
       return Number(row[0]);

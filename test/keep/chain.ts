@@ -149,11 +149,11 @@ class Life {
     const program = spawn('python3', ['-c', WRITER, ...words], { stdio: ['ignore', 'pipe', 'inherit'] });
     this.#programs[who] = program;
     let rest = '';
-    program.stdout.setEncoding('latin1').on('data', (said: string) => {
+    program.stdout.setEncoding('latin1').on('data', (output: string) => {
       if (this.#state === 'over') return;
       // First what it had committed, then what it says.
       this.#ship();
-      const lines = (rest + said).split('\n');
+      const lines = (rest + output).split('\n');
       rest = lines.pop() ?? '';
       this.#answered[who] = Math.max(this.#answered[who] ?? 0, Number(lines.at(-1) ?? 0));
     });

@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { deflateRawSync } from 'node:zlib';
 import {
-  ChangeError,
-  encodeChange,
-  MAX_PART_BYTES,
+  ChangesetError,
+  encodeChangeset,
+  MAX_CHUNK_BYTES,
   type ChangedPage,
 } from '../../src/keep/sqlite/changeset.js';
 import { applyChange } from './support.js';
@@ -30,7 +30,7 @@ function* changed(before: Pages, after: Pages): Generator<ChangedPage> {
 
 function partsOf(before: Pages, after: Pages): Buffer[] {
   const page_size = after[0]?.length ?? PAGE_BYTES;
-  return [...encodeChange({ page_size, size: after.length, pages: changed(before, after) })];
+  return [...encodeChangeset({ page_size, size: after.length, pages: changed(before, after) })];
 }
 
 describe('keep, a change', () => {
@@ -55,7 +55,7 @@ describe('keep, a change', () => {
   }
 
   function expectRefused(copy: Pages, parts: Iterable<Buffer>, reason: string | RegExp): void {
-    expect(() => apply(copy, parts)).to.throw(ChangeError, reason);
+    expect(() => apply(copy, parts)).to.throw(ChangesetError, reason);
     expect(readFileSync(path).equals(Buffer.concat([...copy])), 'the copy is as it was').to.equal(true);
   }
 
@@ -97,7 +97,7 @@ describe('keep, a change', () => {
     const after = Array.from({ length: 22 }, noise);
     const parts = partsOf([], after);
     expect(parts.length).to.equal(3);
-    for (const part of parts) expect(part.length).to.be.at.most(MAX_PART_BYTES);
+    for (const part of parts) expect(part.length).to.be.at.most(MAX_CHUNK_BYTES);
     expect(apply([], parts).equals(Buffer.concat(after))).to.equal(true);
     const [first, second, third] = parts as [Buffer, Buffer, Buffer];
     expectRefused([], [first, second], 'its last part is missing');
@@ -133,7 +133,7 @@ describe('keep, a change', () => {
         try {
           apply(before, [bytes]);
         } catch (error) {
-          expect(error).to.be.instanceOf(ChangeError);
+          expect(error).to.be.instanceOf(ChangesetError);
           expect(readFileSync(path).equals(Buffer.concat(before))).to.equal(true);
           return;
         }

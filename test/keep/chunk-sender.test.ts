@@ -1,13 +1,13 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect } from 'chai';
-import { fold, NO_EPOCH, readAnswer, writeHold } from '../../src/keep/common/log-entries.js';
-import { PARTS_ON_THE_WAY } from '../../src/keep/common/log-entries.js';
-import { PartSender } from '../../src/keep/primary/chunk-sender.js';
+import { applyEntry, NO_EPOCH, parseResponse, formatHold } from '../../src/keep/common/log-entries.js';
+import { MAX_CHUNKS_IN_FLIGHT } from '../../src/keep/common/log-entries.js';
+import { ChunkSender } from '../../src/keep/primary/chunk-sender.js';
 import { SeededRandom } from '../support/random.js';
 
 const SESSION = 7;
 const COUNT = 40;
-const HELD = fold(NO_EPOCH, writeHold({ epoch: 1, node: 1, session: SESSION }), SESSION).epochs;
+const HELD = applyEntry(NO_EPOCH, formatHold({ epoch: 1, node: 1, session: SESSION }), SESSION).epochs;
 
 /** A log that takes values at any time, and doesn't always say so. */
 class Log {
@@ -23,11 +23,11 @@ class Log {
     // Most values arrive in the order in which they were sent.
     if (this.random.next() < 0.1) for (let i = 0; i < 3; i++) await turn();
     const isLost = this.random.next() < 0.05;
-    const { epochs, answer, deed } = isLost
-      ? { epochs: this.#epochs, answer: undefined, deed: undefined }
-      : fold(this.#epochs, text, SESSION);
+    const { epochs, answer, action } = isLost
+      ? { epochs: this.#epochs, answer: undefined, action: undefined }
+      : applyEntry(this.#epochs, text, SESSION);
     this.#epochs = epochs;
-    if (deed !== undefined && deed.type !== 'begin') this.taken.push(`${deed.type} ${deed.content}`);
+    if (action !== undefined && action.type !== 'begin') this.taken.push(`${action.type} ${action.content}`);
     await turn();
     this.waiting--;
     return this.random.next() < 0.05 ? undefined : answer;
@@ -37,12 +37,12 @@ class Log {
 /** Sends all parts as a holder does. */
 async function sendAll(request: (text: string) => Promise<string | undefined>): Promise<void> {
   const databases = { count: COUNT, part: (i: number) => ({ file: 0, content: `part${i}` }) };
-  const sender = new PartSender({ databases, request });
+  const sender = new ChunkSender({ databases, request });
   for (let part = 0; part < COUNT;) {
     const is_last = part === COUNT - 1;
     const answer = await sender.send({ type: 'send', ask: 0, epoch: 1, no: part + 1, part, is_last });
     if (answer === undefined) continue;
-    expect(readAnswer(answer), `part ${part}`).to.deep.equal({ type: 'counts', epoch: 1 });
+    expect(parseResponse(answer), `part ${part}`).to.deep.equal({ type: 'counts', epoch: 1 });
     part++;
   }
 }
@@ -57,7 +57,7 @@ describe('keep, parts of a large change', () => {
       const log = new Log(new SeededRandom(seed));
       await sendAll((text) => log.request(text));
       expect(log.taken, `seed ${seed}`).to.deep.equal(expected);
-      expect(log.most).to.be.within(2, PARTS_ON_THE_WAY + 2);
+      expect(log.most).to.be.within(2, MAX_CHUNKS_IN_FLIGHT + 2);
     }
   });
 
@@ -65,11 +65,11 @@ describe('keep, parts of a large change', () => {
     let epochs = HELD;
     let sent = 0;
     await sendAll(async (text) => {
-      const folded = ++sent === PARTS_ON_THE_WAY ? undefined : fold(epochs, text, SESSION);
+      const folded = ++sent === MAX_CHUNKS_IN_FLIGHT ? undefined : applyEntry(epochs, text, SESSION);
       epochs = folded?.epochs ?? epochs;
-      for (let i = 0; i < 2 * PARTS_ON_THE_WAY; i++) await turn();
+      for (let i = 0; i < 2 * MAX_CHUNKS_IN_FLIGHT; i++) await turn();
       return folded?.answer;
     });
-    expect(sent).to.be.within(COUNT + 1, COUNT + PARTS_ON_THE_WAY + 1);
+    expect(sent).to.be.within(COUNT + 1, COUNT + MAX_CHUNKS_IN_FLIGHT + 1);
   });
 });

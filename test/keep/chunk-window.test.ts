@@ -1,12 +1,12 @@
 import { expect } from 'chai';
 import {
-  encodeChange,
-  MAX_PART_BYTES,
-  partCount,
+  encodeChangeset,
+  MAX_CHUNK_BYTES,
+  chunkCount,
   type ChangedPage,
 } from '../../src/keep/sqlite/changeset.js';
-import { Outgoing } from '../../src/keep/primary/chunk-window.js';
-import { PARTS_ON_THE_WAY } from '../../src/keep/common/log-entries.js';
+import { ChunkWindow } from '../../src/keep/primary/chunk-window.js';
+import { MAX_CHUNKS_IN_FLIGHT } from '../../src/keep/common/log-entries.js';
 import { randomBytes } from 'node:crypto';
 
 const PAGE_BYTES = 65_536;
@@ -19,7 +19,7 @@ function changeOf(
   size: number,
   step: number,
   page_size = PAGE_BYTES,
-): { parts: Iterable<Buffer>; part_count: number; read: () => number } {
+): { parts: Iterable<Buffer>; chunk_count: number; read: () => number } {
   let read = 0;
   function* pages(): Generator<ChangedPage> {
     for (let number = 1; number <= size; number++) {
@@ -30,16 +30,16 @@ function changeOf(
       yield { number, before, after };
     }
   }
-  const parts = encodeChange({ page_size, size, pages: pages() });
-  return { parts, part_count: partCount(size, page_size), read: () => read };
+  const parts = encodeChangeset({ page_size, size, pages: pages() });
+  return { parts, chunk_count: chunkCount(size, page_size), read: () => read };
 }
 
 describe('keep, changes on their way to the log', () => {
   it('say how many parts they have before these are made, however much differs in their pages', () => {
     for (const size of [0, 1, PAGES_IN_PART, PAGES_IN_PART + 1, 2 * PAGES_IN_PART, 2 * PAGES_IN_PART + 1]) {
       for (const step of [1, 1_000]) {
-        const { parts, part_count } = changeOf(size, step);
-        expect([...parts], `${size} pages`).to.have.length(part_count);
+        const { parts, chunk_count } = changeOf(size, step);
+        expect([...parts], `${size} pages`).to.have.length(chunk_count);
       }
     }
   });
@@ -48,13 +48,13 @@ describe('keep, changes on their way to the log', () => {
     for (const step of [1, 2, 3, 4]) {
       const parts = [...changeOf(1_400, step, 512).parts];
       expect(parts).to.have.length(2);
-      for (const { length } of parts) expect(length).to.be.at.most(MAX_PART_BYTES);
+      for (const { length } of parts) expect(length).to.be.at.most(MAX_CHUNK_BYTES);
     }
   });
 
   it('make each part when its turn has come, and give those again that may be on their way', () => {
-    const change = changeOf((PARTS_ON_THE_WAY + 2) * PAGES_IN_PART, 1_000);
-    const outgoing = new Outgoing(change);
+    const change = changeOf((MAX_CHUNKS_IN_FLIGHT + 2) * PAGES_IN_PART, 1_000);
+    const outgoing = new ChunkWindow(change);
     expect(change.read()).to.equal(0);
     expect(() => outgoing.part(1)).to.throw(RangeError);
     const made = Array.from({ length: outgoing.length }, (_, i) => {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { Room } from '../../src/keep/program/disk-space.js';
+import { DiskSpace } from '../../src/keep/program/disk-space.js';
 
 const MIB = 2 ** 20;
 
@@ -7,7 +7,7 @@ describe('keep, the room for a database', () => {
   it('is gone before the disk is full, and there again when there is plenty', async () => {
     const told: string[] = [];
     let free_bytes = 100 * MIB;
-    const room = new Room(
+    const room = new DiskSpace(
       'data.db',
       (_level, code) => told.push(code),
       () => Promise.resolve(free_bytes),
@@ -15,7 +15,7 @@ describe('keep, the room for a database', () => {
     const states: boolean[] = [];
     for (const [second, mib] of [100, 20, 7, 20, 0, 65, 20].entries()) {
       free_bytes = mib * MIB;
-      await room.look(second * 1_000);
+      await room.poll(second * 1_000);
       states.push(room.is_full);
     }
     expect(states).to.deep.equal([false, false, true, true, true, false, false]);
@@ -23,12 +23,12 @@ describe('keep, the room for a database', () => {
   });
 
   it('is taken for there where the system can’t say', async () => {
-    const room = new Room(
+    const room = new DiskSpace(
       'data.db',
       () => undefined,
       () => Promise.reject(new Error('ENOSYS')),
     );
-    await room.look(0);
+    await room.poll(0);
     expect(room.is_full).to.equal(false);
   });
 });

@@ -29,7 +29,7 @@ describe('keep, the locks of a followed database', () => {
     });
     await program.close(path, 'hasty');
     const step = (read: number, is_logged: boolean): boolean => {
-      for (let i = 0; i < 5; i++) hold.letPass(salts, read, is_logged);
+      for (let i = 0; i < 5; i++) hold.yieldToCheckpoint(salts, read, is_logged);
       return hold.isHolding;
     };
     expect(step(frames, false), 'when the log lacks something').to.equal(true);

@@ -5,14 +5,15 @@ import { expect } from 'chai';
 import { Client } from '../../clients/typescript/index.js';
 import { createAgent, formatAddress, initialise, type Agent } from '../../src/index.js';
 import { LogClient } from '../../src/keep/primary/log-client.js';
-import { PARTS_ON_THE_WAY } from '../../src/keep/common/log-entries.js';
+import { MAX_CHUNKS_IN_FLIGHT } from '../../src/keep/common/log-entries.js';
 import { beginRotation, finishRotation, makeKeyFile } from '../../src/keys/key-file.js';
-import type { Keepers } from '../../src/server/members/replication-peers.js';
+import type { ReplicationPeers } from '../../src/server/members/replication-peers.js';
 import { itIfEvery } from '../faults/support/mode.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { eventually } from '../support/process.js';
 
-const keepersOf = ({ keepers }: Agent): Keepers => keepers ?? expect.fail('it has not started');
+const keepersOf = ({ keepers: replication }: Agent): ReplicationPeers =>
+  replication ?? expect.fail('it has not started');
 
 /** Without an application each value is its own answer. */
 describe("keep, a node's line to the log", () => {
@@ -67,7 +68,7 @@ describe("keep, a node's line to the log", () => {
   it('passes no socket while its node leads, and keeps its session and its numbers when the lead comes and goes', async () => {
     await becomesOwn();
     for (const [i, other] of agents.filter((agent) => agent !== own).entries()) {
-      const texts = Array.from({ length: PARTS_ON_THE_WAY }, (_, k) => `${i} ${k} `.repeat(20_000));
+      const texts = Array.from({ length: MAX_CHUNKS_IN_FLIGHT }, (_, k) => `${i} ${k} `.repeat(20_000));
       const answers = Promise.all(texts.map(answerTo));
       await handLeadTo(other);
       expect(await answers).to.deep.equal(texts);

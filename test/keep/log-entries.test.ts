@@ -2,19 +2,19 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { fitsLog } from '../../src/core/types/value.js';
 import {
-  answerQuestion,
-  fold,
+  respondToEpochCheck,
+  applyEntry,
   loadEpochs,
   MAX_CONTENT_LENGTH,
   NO_EPOCH,
-  readAnswer,
-  readHold,
-  readPart,
+  parseResponse,
+  parseHold,
+  parseChunk,
   saveEpochs,
-  writeHold,
-  writePart,
-  writeQuestion,
-  type Deed,
+  formatHold,
+  formatChunk,
+  formatEpochCheck,
+  type Action,
   type Epochs,
 } from '../../src/keep/common/log-entries.js';
 
@@ -27,32 +27,32 @@ const parts = fc.record({ epoch: whole(1), no: whole(1), is_last: fc.boolean(), 
 /** Folds values that one session has sent, and returns what they were answered and what was to be done. */
 function foldAll(epochs: Epochs, session: number, ...values: string[]) {
   const answers: string[] = [];
-  const deeds: (Deed | undefined)[] = [];
+  const deeds: (Action | undefined)[] = [];
   let now = epochs;
   for (const value of values) {
-    const { epochs: next, answer, deed } = fold(now, value, session);
+    const { epochs: next, answer, action } = applyEntry(now, value, session);
     now = next;
     answers.push(answer);
-    deeds.push(deed);
+    deeds.push(action);
   }
   return { epochs: now, answers, deeds };
 }
 
 const part = (epoch: number, no: number, content: string, is_last = true): string =>
-  writePart({ epoch, no, is_last, content });
+  formatChunk({ epoch, no, is_last, content });
 
 /** Epoch 1 of node 2, which goes by session 7. */
-const held = fold(NO_EPOCH, writeHold({ epoch: 1, node: 2, session: 7 }), 7).epochs;
+const held = applyEntry(NO_EPOCH, formatHold({ epoch: 1, node: 2, session: 7 }), 7).epochs;
 
 describe('keep, entries', () => {
   it('are read as they were written, and in no other spelling', () => {
-    expect(writeHold({ epoch: 2, node: 3, session: 131077 })).to.equal(
+    expect(formatHold({ epoch: 2, node: 3, session: 131077 })).to.equal(
       '{"hold":2,"node":3,"session":131077}',
     );
     expect(part(2, 17, '5Vb-_')).to.equal('{"hold":2,"no":17,"pages":"5Vb-_"}');
     expect(part(2, 18, '7X0H', false)).to.equal('{"hold":2,"no":18,"part":"7X0H"}');
-    fc.assert(fc.property(holds, (hold) => void expect(readHold(writeHold(hold))).to.deep.equal(hold)));
-    fc.assert(fc.property(parts, (one) => void expect(readPart(writePart(one))).to.deep.equal(one)));
+    fc.assert(fc.property(holds, (hold) => void expect(parseHold(formatHold(hold))).to.deep.equal(hold)));
+    fc.assert(fc.property(parts, (one) => void expect(parseChunk(formatChunk(one))).to.deep.equal(one)));
     const others = [
       '{"hold":2, "node":3,"session":131077}',
       '{"hold":02,"node":3,"session":131077}',
@@ -66,7 +66,7 @@ describe('keep, entries', () => {
       '{"hold":2,"no":17,"pages":"}',
     ];
     for (const text of others)
-      expect([readHold(text), readPart(text)], text).to.deep.equal([undefined, undefined]);
+      expect([parseHold(text), parseChunk(text)], text).to.deep.equal([undefined, undefined]);
   });
 
   it('fit into the log, and are no larger than what they hold', () => {
@@ -78,11 +78,11 @@ describe('keep, entries', () => {
     const some = fc.oneof(fc.string(), fc.json(), fc.constantFrom('', '\0', '\ud800', '{"hold":'));
     fc.assert(
       fc.property(some, (text) => {
-        const { epochs, answer, deed } = fold(held, text, 7);
-        expect([epochs, deed]).to.deep.equal([held, undefined]);
+        const { epochs, answer, action } = applyEntry(held, text, 7);
+        expect([epochs, action]).to.deep.equal([held, undefined]);
         expect(answer).to.match(/^\{"error":"this log belongs to a program that is kept/);
-        expect(readAnswer(answer)).to.equal(undefined);
-        expect(answerQuestion(held, text)).to.equal(answer);
+        expect(parseResponse(answer)).to.equal(undefined);
+        expect(respondToEpochCheck(held, text)).to.equal(answer);
       }),
     );
   });
@@ -90,7 +90,7 @@ describe('keep, entries', () => {
 
 describe('keep, epochs', () => {
   it('begin one after the other (R1)', () => {
-    const of = (epoch: number, node: number): string => writeHold({ epoch, node, session: node + 5 });
+    const of = (epoch: number, node: number): string => formatHold({ epoch, node, session: node + 5 });
     const { answers, epochs } = foldAll(
       NO_EPOCH,
       1,
@@ -102,7 +102,7 @@ describe('keep, epochs', () => {
       of(2, 1),
       of(1, 2),
     );
-    expect(answers.map(readAnswer)).to.deep.equal([
+    expect(answers.map(parseResponse)).to.deep.equal([
       { type: 'over', epoch: 0, node: 0 },
       { type: 'counts', epoch: 1 },
       { type: 'over', epoch: 1, node: 2 },
@@ -127,7 +127,7 @@ describe('keep, epochs', () => {
       first,
       part(2, 3, 'd'),
     );
-    expect(answers.map((answer) => readAnswer(answer)?.type)).to.deep.equal([
+    expect(answers.map((answer) => parseResponse(answer)?.type)).to.deep.equal([
       'counts',
       'counts',
       'over',
@@ -135,13 +135,13 @@ describe('keep, epochs', () => {
       'over',
       'over',
     ]);
-    expect(deeds.flatMap((deed) => deed ?? [])).to.deep.equal([
+    expect(deeds.flatMap((action) => action ?? [])).to.deep.equal([
       { type: 'apply', content: 'a', file: 0 },
       { type: 'apply', content: 'b', file: 0 },
     ]);
     expect(epochs).to.include({ no: 2, has_files: true });
-    const stranger = fold(epochs, part(1, 3, 'x'), 8);
-    expect([readAnswer(stranger.answer)?.type, stranger.epochs, stranger.deed]).to.deep.equal([
+    const stranger = applyEntry(epochs, part(1, 3, 'x'), 8);
+    expect([parseResponse(stranger.answer)?.type, stranger.epochs, stranger.action]).to.deep.equal([
       'over',
       epochs,
       undefined,
@@ -154,7 +154,7 @@ describe('keep, epochs', () => {
     expect(foldAll(begun.epochs, 7, part(1, 3, 'c')).deeds).to.deep.equal([
       { type: 'apply', content: 'c', file: 0 },
     ]);
-    const next = foldAll(begun.epochs, 9, writeHold({ epoch: 2, node: 1, session: 9 }), part(2, 1, 'd'));
+    const next = foldAll(begun.epochs, 9, formatHold({ epoch: 2, node: 1, session: 9 }), part(2, 1, 'd'));
     expect(next.deeds).to.deep.equal([{ type: 'begin' }, { type: 'apply', content: 'd', file: 0 }]);
     expect(next.epochs).to.deep.equal({
       epoch: 2,
@@ -173,12 +173,12 @@ describe('keep, epochs', () => {
       [2, 'over'],
       [0, 'over'],
     ] as const) {
-      const { answer, epochs } = fold(held, writeQuestion(epoch), 0);
-      expect([readAnswer(answer)?.type, epochs]).to.deep.equal([type, held]);
-      expect(answerQuestion(held, writeQuestion(epoch))).to.equal(answer);
+      const { answer, epochs } = applyEntry(held, formatEpochCheck(epoch), 0);
+      expect([parseResponse(answer)?.type, epochs]).to.deep.equal([type, held]);
+      expect(respondToEpochCheck(held, formatEpochCheck(epoch))).to.equal(answer);
     }
     // A change is no question: it has no effect there.
-    expect(readAnswer(answerQuestion(held, part(1, 1, 'a')))).to.equal(undefined);
+    expect(parseResponse(respondToEpochCheck(held, part(1, 1, 'a')))).to.equal(undefined);
   });
 
   it('are saved and loaded', () => {

@@ -11,7 +11,7 @@ import {
 import { join } from 'node:path';
 import { tryLock } from '../../src/journal/native-lock.js';
 import { KeepError, type KeepErrorCode } from '../../src/keep/common/errors.js';
-import { writeCopy } from '../../src/keep/sqlite/online-backup.js';
+import { backUpDatabase } from '../../src/keep/sqlite/online-backup.js';
 import { paxosd, runToEnd } from '../support/process.js';
 import { useSqlite } from './support.js';
 import { needsPython } from '../support/python.js';
@@ -26,7 +26,7 @@ describe('keep, a copy of a database', () => {
     code: KeepErrorCode,
     words: string,
   ): Promise<void> {
-    const error: unknown = await writeCopy(path, target).then(
+    const error: unknown = await backUpDatabase(path, target).then(
       () => undefined,
       (reason: unknown) => reason,
     );
@@ -52,7 +52,7 @@ describe('keep, a copy of a database', () => {
       for (let i = 0; i < 5; i++) {
         const before = written;
         const target = sqlite.path();
-        const bytes = await writeCopy(path, target);
+        const bytes = await backUpDatabase(path, target);
         expect(bytes).to.equal(statSync(target).size);
         const [row = []] = await program.run(target, 'select min(n), max(n), count(*) from t');
         expect(row[0]).to.equal(row[1]).and.to.be.at.least(before);
@@ -81,7 +81,7 @@ describe('keep, a copy of a database', () => {
       'insert into t values (2)',
     );
     const before = readFileSync(path);
-    await writeCopy(path, target);
+    await backUpDatabase(path, target);
     expect(readFileSync(target).equals(before)).to.equal(true);
     await program.run(path, 'commit');
     expect(await program.run(path, 'pragma journal_mode')).to.deep.equal([['delete']]);
@@ -96,7 +96,7 @@ describe('keep, a copy of a database', () => {
     await program.runAll(path, 'pragma journal_mode=wal', 'create table t (v)', 'insert into t values (1)');
     await program.kill();
     const wal = readFileSync(`${path}-wal`);
-    await writeCopy(path, target);
+    await backUpDatabase(path, target);
     expect(readFileSync(`${path}-wal`).equals(wal), 'the -wal is as it was').to.equal(true);
     expect(await sqlite.program.run(target, 'select * from t')).to.deep.equal([[1]]);
     await sqlite.program.close(target);
@@ -129,7 +129,7 @@ describe('keep, a copy of a database', () => {
     await sqlite.program.close(path);
     writeFileSync(`${path}.private`, readFileSync(path), { mode: 0o600 });
     const target = sqlite.path();
-    await writeCopy(`${path}.private`, target);
+    await backUpDatabase(`${path}.private`, target);
     expect(statSync(target).mode & 0o777).to.equal(0o600);
   });
 
@@ -142,11 +142,11 @@ describe('keep, a copy of a database', () => {
     writeFileSync(`${target}.part`, left);
     const other = openSync(`${target}.part`, 'r+');
     expect(tryLock(other)).to.equal(true);
-    const refused: unknown = await writeCopy(path, target).catch((error: unknown) => error);
+    const refused: unknown = await backUpDatabase(path, target).catch((error: unknown) => error);
     expect(refused).to.be.instanceOf(KeepError).that.includes({ code: 'in-use' });
     expect(readFileSync(`${target}.part`, 'utf8')).to.equal(left);
     closeSync(other);
-    await writeCopy(path, target);
+    await backUpDatabase(path, target);
     expect(readFileSync(target).equals(readFileSync(path))).to.equal(true);
     expect(existsSync(`${target}.part`)).to.equal(false);
   });

@@ -3,7 +3,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { createInterface } from 'node:readline';
-import { Listener, listeningIn } from '../../src/keep/program/port-owner.js';
+import { PortOwner, listeningIn } from '../../src/keep/program/port-owner.js';
 
 /** Listens by itself, or has a child do so. */
 const PROGRAM = `
@@ -40,7 +40,7 @@ describe('keep, who listens at a port', () => {
       start('itself', '::'),
     ]);
     const found = programs.map(({ port }) =>
-      programs.map(({ pid }) => new Listener(port, '/notes/data.db').belongsTo(pid)),
+      programs.map(({ pid }) => new PortOwner(port, '/notes/data.db').belongsTo(pid)),
     );
     expect(found).to.deep.equal([
       [true, false, false],
@@ -68,9 +68,9 @@ describe('keep, who listens at a port', () => {
     await once(server, 'listening');
     const { port } = server.address() as { port: number };
     const { pid } = await start('itself', '127.0.0.1');
-    expect(new Listener(port, '/notes/data.db').belongsTo(pid)).to.equal(false);
+    expect(new PortOwner(port, '/notes/data.db').belongsTo(pid)).to.equal(false);
     server.close();
     await once(server, 'close');
-    expect(new Listener(port, '/notes/data.db').belongsTo(pid)).to.equal(false);
+    expect(new PortOwner(port, '/notes/data.db').belongsTo(pid)).to.equal(false);
   });
 });

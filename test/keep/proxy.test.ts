@@ -3,12 +3,12 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { Front, MIN_PAUSE_MS, type Way } from '../../src/keep/proxy/proxy.js';
+import { ProxyServer, MIN_PAUSE_MS, type Upstream } from '../../src/keep/proxy/proxy.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { eventually } from '../support/process.js';
 
 describe('keep, the front of a program', () => {
-  const open: (Server | Socket | Front)[] = [];
+  const open: (Server | Socket | ProxyServer)[] = [];
   afterEach(() => {
     for (const one of open.splice(0)) {
       if ('destroy' in one) one.destroy();
@@ -29,12 +29,18 @@ describe('keep, the front of a program', () => {
 
   async function front(
     port: number,
-    way: () => Way | undefined,
+    upstream: () => Upstream | undefined,
     isProgram = () => true,
   ): Promise<() => Socket> {
     const [own = 0] = await freePorts(1);
     const listen = { address: '127.0.0.1', port: String(own) };
-    const opened = await Front.open({ listen, port, way, isProgram, onSaid: (_, leave) => leave() });
+    const opened = await ProxyServer.open({
+      listen,
+      port,
+      upstream,
+      isProgram,
+      onOutput: (_, leave) => leave(),
+    });
     open.push(opened);
     setInterval(() => opened.leaveEarlier(), 5).unref();
     return () => {
@@ -106,15 +112,15 @@ describe('keep, the front of a program', () => {
 
     it('has one client try for all, as long as nobody listens', async () => {
       const [port = 0] = await freePorts(1);
-      let looks = 0;
+      let polls = 0;
       const visit = await front(port, () => {
-        looks++;
+        polls++;
         return { type: 'here', epoch: 1 };
       });
       const before = sockets.length;
       const start_ms = performance.now();
       const clients = Array.from({ length: 20 }, visit);
-      await eventually('the clients to have waited for a while', () => (looks > 400 ? true : undefined));
+      await eventually('the clients to have waited for a while', () => (polls > 400 ? true : undefined));
       const most = (performance.now() - start_ms) / MIN_PAUSE_MS + 1;
       // Of each client there are two ends.
       expect(sockets.length - before - 2 * clients.length).to.be.within(2, most);
@@ -130,7 +136,7 @@ describe('keep, the front of a program', () => {
       const held = await eventually('the program to be read no further', () =>
         sockets.find((socket) => socket.remotePort === port && socket.isPaused()),
       );
-      const opened = open.find((one) => one instanceof Front);
+      const opened = open.find((one) => one instanceof ProxyServer);
       opened?.pause();
       opened?.resume();
       expect(held.isPaused()).to.equal(true);

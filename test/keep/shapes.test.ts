@@ -12,8 +12,8 @@ import {
   readSync,
   writeSync,
 } from 'node:fs';
-import { FollowedDatabase } from '../../src/keep/sqlite/wal-reader.js';
-import { writeCopy } from '../../src/keep/sqlite/online-backup.js';
+import { WalReader } from '../../src/keep/sqlite/wal-reader.js';
+import { backUpDatabase } from '../../src/keep/sqlite/online-backup.js';
 import { itWith } from '../support/it-with.js';
 import { runToEnd } from '../support/process.js';
 import { applyChange, Followed, useSqlite } from './support.js';
@@ -93,7 +93,7 @@ describe('keep, databases of all shapes', () => {
       writeSync(fd, header, 0, header.length, 0);
       ftruncateSync(fd, size * page);
     }
-    const database = await FollowedDatabase.open(path, { is_logged: true });
+    const database = await WalReader.open(path, { is_logged: true });
     await program.run(path, 'insert into t values (randomblob(100000))');
     const change = database.take();
     if (change === undefined) throw new Error('Nothing was committed.');
@@ -166,7 +166,7 @@ describe('keep, databases of all shapes', () => {
     await program.run(path, rows(300, 20));
     const reader = sqlite.another();
     await reader.runAll(path, 'begin', 'select count(*) from t');
-    await writeCopy(path, `${path}.copy`);
+    await backUpDatabase(path, `${path}.copy`);
     await program.run(path, 'update t set v = randomblob(20) where k % 3 = 0');
     // What the reader sees may be copied; SQLite leaves out the pages that were written again.
     await program.run(path, 'pragma wal_checkpoint(passive)');
@@ -198,10 +198,10 @@ describe('keep, databases of all shapes', () => {
     const run = async (file: string, ...statements: readonly string[]): Promise<string> => {
       const program = spawn('sqlcipher', [file], { stdio: ['pipe', 'pipe', 'inherit'] });
       program.stdin.end(`pragma key='secret';\n${statements.join(';\n')};\n`);
-      let said = '';
-      program.stdout.setEncoding('utf8').on('data', (text: string) => (said += text));
+      let output = '';
+      program.stdout.setEncoding('utf8').on('data', (text: string) => (output += text));
       await once(program, 'close');
-      return said.trim();
+      return output.trim();
     };
     await run(path, 'pragma journal_mode=wal', 'create table t (k integer primary key, v)');
     copyFileSync(path, `${path}.copy`);

@@ -13,21 +13,21 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { writeAt } from '../../src/keep/sqlite/pages.js';
-import { MIN_TWIN_BYTES, takeTwin, Twin, twinOf } from '../../src/keep/replica/spare-copy.js';
+import { MIN_SPARE_BYTES, takeSpare, SpareCopy, sparePath } from '../../src/keep/replica/spare-copy.js';
 import { eventually } from '../support/process.js';
 
 const PAGE_BYTES = 4_096;
-const PAGES = MIN_TWIN_BYTES / PAGE_BYTES;
+const PAGES = MIN_SPARE_BYTES / PAGE_BYTES;
 
 describe('keep, the twin of a large database', () => {
   let folder = '';
   let file = 0;
-  let twin: Twin | undefined;
+  let spare: SpareCopy | undefined;
   const path = (name: string): string => join(folder, name);
 
   beforeEach(function () {
     folder = mkdtempSync(join(tmpdir(), 'paxosd-twin-'));
-    writeFileSync(path('data.db'), Buffer.alloc(MIN_TWIN_BYTES, 'page'));
+    writeFileSync(path('data.db'), Buffer.alloc(MIN_SPARE_BYTES, 'page'));
     file = openSync(path('data.db'), 'r+');
     try {
       copyFileSync(path('data.db'), path('shared'), constants.COPYFILE_FICLONE_FORCE);
@@ -37,7 +37,7 @@ describe('keep, the twin of a large database', () => {
     this.skip();
   });
   afterEach(() => {
-    twin?.close();
+    spare?.close();
     closeSync(file);
     rmSync(folder, { recursive: true });
   });
@@ -45,25 +45,25 @@ describe('keep, the twin of a large database', () => {
   /** Changes a page as a copy does. */
   function change(number: number, text: string): void {
     const page = Buffer.alloc(PAGE_BYTES, text);
-    twin?.look();
+    spare?.poll();
     writeAt(file, (number - 1) * page.length, page);
-    twin?.write((number - 1) * page.length, page);
+    spare?.write((number - 1) * page.length, page);
   }
 
   const whole = (): Promise<true> =>
-    eventually('the twin', () => (existsSync(twinOf(path('data.db'))) ? true : undefined));
+    eventually('the twin', () => (existsSync(sparePath(path('data.db'))) ? true : undefined));
   const isEqual = (name: string): boolean => readFileSync(path(name)).equals(readFileSync(path('data.db')));
 
   it('has all changes, until a program begins with it; then there is another one', async () => {
-    twin = new Twin(path('data.db'), file);
+    spare = new SpareCopy(path('data.db'), file);
     change(1, 'before');
     await eventually('its beginning', () => (existsSync(path('data.db.twin.part')) ? true : undefined));
-    expect(takeTwin(path('data.db'), path('program.db')), 'it is not whole').to.equal(false);
+    expect(takeSpare(path('data.db'), path('program.db')), 'it is not whole').to.equal(false);
     for (const number of [1, PAGES / 2, PAGES, PAGES + 1]) change(number, 'meanwhile');
     await whole();
     change(2, 'afterwards');
     expect(isEqual('data.db.twin')).to.equal(true);
-    expect(takeTwin(path('data.db'), path('program.db'))).to.equal(true);
+    expect(takeSpare(path('data.db'), path('program.db'))).to.equal(true);
     change(3, 'by the program');
     expect(isEqual('program.db'), 'what the program has').to.equal(false);
     await whole();

@@ -3,8 +3,8 @@ import { execFileSync, spawn } from 'node:child_process';
 import { closeSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Listener } from '../../src/keep/program/port-owner.js';
-import { markOf } from '../../src/keep/common/process-tags.js';
+import { PortOwner } from '../../src/keep/program/port-owner.js';
+import { newProcessTag } from '../../src/keep/common/process-tags.js';
 import { Program } from '../../src/keep/program/supervisor.js';
 import { eventually, isAlive, isOnPath } from '../support/process.js';
 import { needsPython } from '../support/python.js';
@@ -55,8 +55,8 @@ describe('keep, what a program has started', () => {
 
   it('is its own, and ends with it', async () => {
     const { main, pid, port } = await start();
-    expect(new Listener(port, join(folder, 'data.db')).belongsTo(main)).to.equal(true);
-    expect(new Listener(port, join(folder, 'other.db')).belongsTo(main)).to.equal(false);
+    expect(new PortOwner(port, join(folder, 'data.db')).belongsTo(main)).to.equal(true);
+    expect(new PortOwner(port, join(folder, 'other.db')).belongsTo(main)).to.equal(false);
     program?.kill();
     await gone(pid);
   });
@@ -83,7 +83,7 @@ describe('keep, what a program has started', () => {
 
   it('ends before the next one starts, if its node could not end it', async () => {
     const database = join(folder, 'data.db');
-    const { pid = 0 } = spawn('sleep', ['60'], { env: { ...process.env, ...markOf(database).env } });
+    const { pid = 0 } = spawn('sleep', ['60'], { env: { ...process.env, ...newProcessTag(database).env } });
     const next = new Program('true', database, () => {});
     expect(next.clear(false), 'another node may have it').to.equal(true);
     expect(next.clear(true)).to.equal(false);
@@ -96,7 +96,7 @@ describe('keep, what a program has started', () => {
     'is taken for nobody else, and for there, while its node has no descriptor left to look',
     async () => {
       const { main, port } = await start();
-      const listener = new Listener(port, join(folder, 'data.db'));
+      const listener = new PortOwner(port, join(folder, 'data.db'));
       const ended: string[] = [];
       await withoutDescriptors(async () => {
         expect(listener.belongsTo(main)).to.equal(undefined);

@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
-import { ChangeCheck, writeChange } from '../../src/keep/sqlite/changeset.js';
-import type { Change } from '../../src/keep/sqlite/captured-changeset.js';
-import { FollowedDatabase } from '../../src/keep/sqlite/wal-reader.js';
+import { ChangesetCheck, writeChangeset } from '../../src/keep/sqlite/changeset.js';
+import type { Changeset } from '../../src/keep/sqlite/captured-changeset.js';
+import { WalReader } from '../../src/keep/sqlite/wal-reader.js';
 
 /** Runs SQL from lines of JSON with the SQLite of Python: an ordinary program that knows nothing of who follows it. */
 const INTERPRETER = `
@@ -30,9 +30,9 @@ for line in sys.stdin:
 
 /** Gives a copy of a database a change, as a node does. */
 export function applyChange(fd: number, parts: Iterable<Buffer>): void {
-  const check = new ChangeCheck(fd);
+  const check = new ChangesetCheck(fd);
   for (const part of parts) check.take(part);
-  writeChange(fd, check.end(parts));
+  writeChangeset(fd, check.end(parts));
 }
 
 /** The patience of SQLite in a program that is used to waiting. */
@@ -97,12 +97,12 @@ export class Followed {
   readonly path: string;
   readonly copy: string;
   readonly #copy: number;
-  readonly database: FollowedDatabase;
+  readonly database: WalReader;
   /** Bytes of all changes. */
   bytes = 0;
   changes = 0;
 
-  private constructor(path: string, copy: string, database: FollowedDatabase) {
+  private constructor(path: string, copy: string, database: WalReader) {
     this.path = path;
     this.copy = copy;
     this.#copy = openSync(copy, 'r+');
@@ -112,25 +112,25 @@ export class Followed {
   /** From the beginning: the copy is empty, and the first change is the whole database. */
   static async whole(path: string, copy = `${path}.copy`): Promise<Followed> {
     closeSync(openSync(copy, 'w'));
-    return new Followed(path, copy, await FollowedDatabase.open(path, { is_logged: false }));
+    return new Followed(path, copy, await WalReader.open(path, { is_logged: false }));
   }
 
   /** From a copy of the copy, as each epoch begins. */
   static async fresh(path: string, copy = `${path}.copy`): Promise<Followed> {
     for (const end of ['', '-wal', '-shm']) rmSync(path + end, { force: true });
     copyFileSync(copy, path);
-    return new Followed(path, copy, await FollowedDatabase.open(path, { is_logged: true }));
+    return new Followed(path, copy, await WalReader.open(path, { is_logged: true }));
   }
 
   /** Takes what was committed, and has it confirmed at once. Whether there was anything. */
   ship(): boolean {
-    if (!this.database.look()) return false;
+    if (!this.database.poll()) return false;
     const change = this.database.take();
     if (change !== undefined) this.apply(change);
     return change !== undefined;
   }
 
-  apply(change: Change): void {
+  apply(change: Changeset): void {
     const parts = [...change.parts];
     applyChange(this.#copy, parts);
     for (const { length } of parts) this.bytes += length;

@@ -2,14 +2,14 @@ import { mkdirSync, mkdtempSync, rmSync, truncateSync, utimesSync, writeFileSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { Unkept } from '../../src/keep/program/unreplicated-files.js';
+import { UnreplicatedFiles } from '../../src/keep/program/unreplicated-files.js';
 
 const MINUTE_MS = 60_000;
 
 describe("keep: what of a program isn't kept", () => {
   let folder: string;
   let lines: string[];
-  let unkept: Unkept;
+  let unkept: UnreplicatedFiles;
   const file = (name: string): string => join(folder, name);
 
   /** Writes a file, as if that were so much later. */
@@ -23,7 +23,7 @@ describe("keep: what of a program isn't kept", () => {
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), 'paxosd-unkept-'));
     lines = [];
-    unkept = new Unkept({
+    unkept = new UnreplicatedFiles({
       ...{
         run: 'notes.py',
         files: [file('data.db'), file('log.db')],
@@ -43,11 +43,11 @@ describe("keep: what of a program isn't kept", () => {
     expect(lines.splice(0)).to.eql(["mails and other calls that notes.py makes itself aren't held back"]);
     for (const name of ['data.db', 'data.db-wal', 'data.db.held', 'log.db', 'log.db-wal']) write(name);
     for (const name of ['nodes', '__pycache__']) mkdirSync(file(name));
-    unkept.look(Date.now());
+    unkept.poll(Date.now());
     expect(lines).to.eql([]);
     write('uploads');
-    unkept.look(Date.now());
-    unkept.look(Date.now());
+    unkept.poll(Date.now());
+    unkept.poll(Date.now());
     expect(lines.splice(0)).to.eql([
       "notes/uploads isn't kept: after a takeover it is what lies on that machine",
     ]);
@@ -57,14 +57,14 @@ describe("keep: what of a program isn't kept", () => {
 
   it('is everything if the program makes its database elsewhere', () => {
     unkept.started(false);
-    unkept.look(Date.now());
+    unkept.poll(Date.now());
     expect(lines).to.eql([]);
-    unkept.look(Date.now() + MINUTE_MS);
+    unkept.poll(Date.now() + MINUTE_MS);
     expect(lines).to.have.length(2);
     expect(lines[0]).to.match(/^notes.py has made no database at notes\/data.db, .*--keep/);
     expect(unkept.lines).to.eql(lines);
     for (const name of ['data.db', 'log.db']) write(name);
-    unkept.look(Date.now() + MINUTE_MS);
+    unkept.poll(Date.now() + MINUTE_MS);
     expect(unkept.lines).to.eql([]);
   });
 
@@ -72,8 +72,8 @@ describe("keep: what of a program isn't kept", () => {
     write('data.db', 0, 5 * 2 ** 30);
     write('log.db', 0, 2 ** 30);
     unkept.started(false);
-    unkept.look(Date.now());
-    unkept.look(Date.now());
+    unkept.poll(Date.now());
+    unkept.poll(Date.now());
     expect(lines).to.have.length(1);
     expect(lines[0]).to.match(/^notes\/data.db has 5\.0 GiB: /);
   });
@@ -83,17 +83,17 @@ describe("keep: what of a program isn't kept", () => {
     write('data.db-wal', 0, 100 * 2 ** 20);
     unkept.started(false);
     unkept.committed();
-    unkept.look(Date.now());
+    unkept.poll(Date.now());
     write('data.db-wal', 5_000, 100 * 2 ** 20);
-    unkept.look(Date.now() + 5_000);
+    unkept.poll(Date.now() + 5_000);
     write('data.db-wal', 2 * MINUTE_MS, 100 * 2 ** 20);
     unkept.committed();
-    unkept.look(Date.now() + 2 * MINUTE_MS);
+    unkept.poll(Date.now() + 2 * MINUTE_MS);
     expect(lines).to.eql([]);
     write('data.db-wal', 2 * MINUTE_MS + 5_000, 100 * 2 ** 20);
-    unkept.look(Date.now() + 2 * MINUTE_MS + 5_000);
+    unkept.poll(Date.now() + 2 * MINUTE_MS + 5_000);
     write('data.db-wal', 4 * MINUTE_MS, 100 * 2 ** 20);
-    unkept.look(Date.now() + 4 * MINUTE_MS);
+    unkept.poll(Date.now() + 4 * MINUTE_MS);
     expect(lines.join()).to.match(
       /^notes.py has had a transaction open for 1\d\d s: 100 MiB wait in notes\/data.db-wal$/,
     );

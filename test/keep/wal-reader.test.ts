@@ -11,8 +11,8 @@ import {
   writeSync,
 } from 'node:fs';
 import { KeepError, type KeepErrorCode } from '../../src/keep/common/errors.js';
-import type { Change } from '../../src/keep/sqlite/captured-changeset.js';
-import { FollowedDatabase } from '../../src/keep/sqlite/wal-reader.js';
+import type { Changeset } from '../../src/keep/sqlite/captured-changeset.js';
+import { WalReader } from '../../src/keep/sqlite/wal-reader.js';
 import { sumsOf } from '../../src/keep/sqlite/wal-index.js';
 import { eventually } from '../support/process.js';
 import { Followed, useSqlite } from './support.js';
@@ -58,10 +58,10 @@ describe('keep, a followed database', () => {
     followed.ship();
     await insert(path, 5);
     const first = followed.database.take();
-    expect(followed.database.look()).to.equal(false);
+    expect(followed.database.poll()).to.equal(false);
     expect(followed.database.take()).to.equal(undefined);
     await insert(path);
-    expect(followed.database.look()).to.equal(true);
+    expect(followed.database.poll()).to.equal(true);
     const second = followed.database.take();
     // Both are under way.
     for (const change of [first, second]) if (change !== undefined) followed.apply(change);
@@ -75,7 +75,7 @@ describe('keep, a followed database', () => {
     const { database } = followed;
     const readAhead = (): number => {
       let steps = 0;
-      database.look();
+      database.poll();
       while (database.readAhead()) steps++;
       return steps;
     };
@@ -90,7 +90,7 @@ describe('keep, a followed database', () => {
 
     // What was read counts for nothing when the -wal has begun anew.
     await sqlite.program.run(path, `${series} ${large}`);
-    expect(database.look() && database.readAhead()).to.equal(true);
+    expect(database.poll() && database.readAhead()).to.equal(true);
     expect(followed.ship()).to.equal(true);
     await followed.shipWhile(sqlite.program.run(path, 'pragma wal_checkpoint(restart)'));
     await insert(path);
@@ -128,7 +128,7 @@ describe('keep, a followed database', () => {
     await sqlite.program.run(path, 'update t set v = v || 1');
     changes.push(followed.database.take() ?? expect.fail('no change'));
     for (const change of changes) {
-      expect([...change.parts]).to.have.length(change.part_count);
+      expect([...change.parts]).to.have.length(change.chunk_count);
       followed.apply(change);
     }
     await followed.expectEqual(sqlite.program);
@@ -264,7 +264,7 @@ describe('keep, a followed database', () => {
     await program.run(path, 'create table t (k integer primary key, v)');
     const followed = await Followed.whole(path);
     followed.ship();
-    let last: Change | undefined;
+    let last: Changeset | undefined;
     for (let i = 0; i < 60; i++) {
       await program.run(path, 'insert into t (v) select randomblob(400) from pragma_function_list limit 100');
       const next = followed.database.take();
@@ -325,8 +325,8 @@ describe('keep, a followed database', () => {
     const shm = openSync(`${path}-shm`, 'r+');
     writeSync(shm, bytes, 0, COPY_BYTES, 0);
     closeSync(shm);
-    expect(followed.database.look()).to.equal(true);
-    for (const use of [() => followed.database.take(), () => followed.database.look()]) {
+    expect(followed.database.poll()).to.equal(true);
+    for (const use of [() => followed.database.take(), () => followed.database.poll()]) {
       expect(use)
         .to.throw(KeepError, 'were overwritten before they were read')
         .that.includes({ code: 'missed', endsEpoch: true });
@@ -341,7 +341,7 @@ describe('keep, a followed database', () => {
     followed.ship();
     copyFileSync(path, `${path}.new`);
     renameSync(`${path}.new`, path);
-    expect(() => followed.database.look())
+    expect(() => followed.database.poll())
       .to.throw(KeepError, 'replaced by another file')
       .that.includes({ code: 'replaced', endsEpoch: true });
     followed.close();
@@ -375,7 +375,7 @@ describe('keep, a followed database', () => {
   });
 
   async function expectRefused(path: string, code: KeepErrorCode, words: string | RegExp): Promise<void> {
-    const error: unknown = await FollowedDatabase.open(path, { is_logged: false, patience_ms: 0 }).then(
+    const error: unknown = await WalReader.open(path, { is_logged: false, timeout_ms: 0 }).then(
       () => undefined,
       (reason: unknown) => reason,
     );
@@ -411,7 +411,7 @@ describe('keep, a followed database', () => {
 
   it('is refused as a copy of what the log has if a program has opened it', async () => {
     const path = await made();
-    const error: unknown = await FollowedDatabase.open(path, { is_logged: true, patience_ms: 0 }).then(
+    const error: unknown = await WalReader.open(path, { is_logged: true, timeout_ms: 0 }).then(
       () => undefined,
       (reason: unknown) => reason,
     );

@@ -11,10 +11,10 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { encodeChange } from '../../src/keep/sqlite/changeset.js';
-import { KeptCopy } from '../../src/keep/replica/replica.js';
-import { writeHold, writePart } from '../../src/keep/common/log-entries.js';
-import { ProgramFiles } from '../../src/keep/program/working-files.js';
+import { encodeChangeset } from '../../src/keep/sqlite/changeset.js';
+import { Replica } from '../../src/keep/replica/replica.js';
+import { formatHold, formatChunk } from '../../src/keep/common/log-entries.js';
+import { WorkingFiles } from '../../src/keep/program/working-files.js';
 
 const SESSION = 7;
 
@@ -22,13 +22,13 @@ const SESSION = 7;
 const [USER, OTHER] = [65_001, 65_002];
 
 /** A copy of a database with one page, in epoch 1. */
-function copyIn(folder: string): KeptCopy {
-  const copy = new KeptCopy(folder);
-  copy.handle(writeHold({ epoch: 1, node: 1, session: SESSION }), SESSION, 0);
+function copyIn(folder: string): Replica {
+  const copy = new Replica(folder);
+  copy.handle(formatHold({ epoch: 1, node: 1, session: SESSION }), SESSION, 0);
   const page = { number: 1, before: undefined, after: Buffer.alloc(512) };
-  const [part] = encodeChange({ page_size: 512, size: 1, pages: [page] });
+  const [part] = encodeChangeset({ page_size: 512, size: 1, pages: [page] });
   const content = part?.toString('base64url') ?? '';
-  copy.handle(writePart({ epoch: 1, no: 1, is_last: true, content }), SESSION, 0);
+  copy.handle(formatChunk({ epoch: 1, no: 1, is_last: true, content }), SESSION, 0);
   return copy;
 }
 
@@ -41,8 +41,8 @@ describe('keep, the files of a program', () => {
     const path = join(folder, 'data.db');
     const copy = copyIn(join(folder, 'kept'));
     const place = async (epoch: number, cluster?: string): Promise<string | undefined> => {
-      copy.handle(writeHold({ epoch, node: 1, session: SESSION }), SESSION, 0);
-      const moved = await new ProgramFiles([path], cluster).replace(join(folder, 'kept'), epoch);
+      copy.handle(formatHold({ epoch, node: 1, session: SESSION }), SESSION, 0);
+      const moved = await new WorkingFiles([path], cluster).replace(join(folder, 'kept'), epoch);
       return moved?.map(({ to }) => to).join();
     };
     const write = (text: string): void => writeFileSync(path, text);
@@ -62,7 +62,7 @@ describe('keep, the files of a program', () => {
   it('can lie in folders that nobody has made yet', async () => {
     copyIn(join(folder, 'kept'));
     const paths = ['pb_data/data.db', 'pb_log/auxiliary.db'].map((name) => join(folder, name));
-    const files = new ProgramFiles(paths);
+    const files = new WorkingFiles(paths);
     files.unlock(files.lock() ?? expect.fail('somebody has it'));
     expect(await files.replace(join(folder, 'kept'), 1)).to.deep.equal([]);
     expect(readdirSync(join(folder, 'pb_data'))).to.include('data.db');
@@ -74,9 +74,9 @@ describe('keep, the files of a program', () => {
     mkdirSync(notes);
     chownSync(notes, USER, USER);
     const copy = copyIn(kept);
-    const files = new ProgramFiles([join(notes, 'data.db')]);
+    const files = new WorkingFiles([join(notes, 'data.db')]);
     for (const [epoch, owner] of [USER, OTHER, OTHER].entries()) {
-      copy.handle(writeHold({ epoch: epoch + 1, node: 1, session: SESSION }), SESSION, 0);
+      copy.handle(formatHold({ epoch: epoch + 1, node: 1, session: SESSION }), SESSION, 0);
       expect(await files.replace(kept, epoch + 1)).to.deep.equal([]);
       expect(statSync(join(notes, 'data.db')).uid).to.equal(owner);
       chownSync(join(notes, 'data.db'), OTHER, OTHER);

@@ -3,7 +3,7 @@ import { join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { formatAddress, OptionError, parseAddress, type AgentOptions, type Log } from '../../index.js';
 import { MAX_FILES } from '../../keep/common/log-entries.js';
-import { Keeper, type FrontPorts } from '../../keep/program-manager.js';
+import { ProgramManager, type ProxyPorts } from '../../keep/program-manager.js';
 import { joinWords } from '../../process/shell-words.js';
 import type { NodeFlags } from './node-flags.js';
 import { packageFolder } from '../../server/common/version.js';
@@ -12,7 +12,7 @@ import { packageFolder } from '../../server/common/version.js';
 export interface KeepFlags {
   readonly keep?: readonly string[];
   readonly run?: string;
-  readonly front?: readonly FrontPorts[];
+  readonly front?: readonly ProxyPorts[];
 }
 
 /** The format of the copies' log: nodes on which it differs would fold the log otherwise. */
@@ -34,7 +34,7 @@ export function addKeepFlags(command: Command): Command {
     .option(
       '--front <host:port=port>',
       'where clients of the program come in at every node, and where it listens on its machine; may be repeated',
-      (text: string, before?: readonly FrontPorts[]) => [...(before ?? []), readFront(text)],
+      (text: string, before?: readonly ProxyPorts[]) => [...(before ?? []), readFront(text)],
     );
 }
 
@@ -49,7 +49,7 @@ function addKept(before: readonly string[], file: string): readonly string[] {
 }
 
 /** `0.0.0.0:8090=8000`; without a host only this machine is served. */
-function readFront(text: string): FrontPorts {
+function readFront(text: string): ProxyPorts {
   const [, outer = '', port = ''] = /^(.*)=([1-9][0-9]{0,4})$/.exec(text) ?? [];
   if (Number(port) < 1 || Number(port) > MAX_PORT)
     throw new OptionError(`--front: "${text}" is not HOST:PORT=PORT, such as 0.0.0.0:8090=8000`);
@@ -84,7 +84,7 @@ export function checkKeepFlags(
 }
 
 /** What the node runs as its application: the copy of the database. */
-export function copyOptions({ keep }: KeepFlags, data_dir: string): Partial<AgentOptions> {
+export function replicaOptions({ keep }: KeepFlags, data_dir: string): Partial<AgentOptions> {
   if (keep === undefined) return {};
   const script = join(packageFolder(), 'dist', 'src', 'keep', 'replica', 'main.js');
   const app = joinWords([process.execPath, script, copyFolder(data_dir)]);
@@ -95,9 +95,13 @@ function copyFolder(data_dir: string): string {
   return resolve(data_dir, 'kept');
 }
 
-export function keeperFrom({ keep, run, front }: KeepFlags, data_dir: string, log: Log): Keeper | undefined {
+export function programManagerFrom(
+  { keep, run, front }: KeepFlags,
+  data_dir: string,
+  log: Log,
+): ProgramManager | undefined {
   if (keep === undefined || run === undefined || front === undefined) return undefined;
-  return new Keeper({
+  return new ProgramManager({
     folder: copyFolder(data_dir),
     files: keep.map((file) => resolve(file)),
     names: keep,

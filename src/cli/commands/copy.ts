@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { writeCopy } from '../../keep/sqlite/online-backup.js';
+import { backUpDatabase } from '../../keep/sqlite/online-backup.js';
 import { print } from '../terminal/print.js';
 import { sizeText } from '../terminal/task.js';
 
@@ -24,7 +24,7 @@ export function addCopy(program: Command): void {
     .argument('<file>', 'a new file for the copy')
     .addHelpText('after', EXAMPLES)
     .action(async (database: string, file: string) => {
-      const bytes = await writeCopy(database, file);
+      const bytes = await backUpDatabase(database, file);
       print(`${file} has what ${database} held: ${sizeText(bytes)}\n`);
     });
 }

@@ -1,7 +1,7 @@
 import { isatty } from 'node:tty';
 import { Option, type Command } from 'commander';
 import { createAgent, createLogger, logThrough, type Address, type Agent, type Log } from '../../index.js';
-import type { Keeper } from '../../keep/program-manager.js';
+import type { ProgramManager } from '../../keep/program-manager.js';
 import { levelFrom } from '../../server/common/log.js';
 import { standardError } from '../../server/common/output.js';
 import { Exit, exitCodeOf } from '../terminal/failure.js';
@@ -10,8 +10,8 @@ import { addNodeFlags, agentOptionsFrom, type NodeFlags } from '../arguments/nod
 import {
   addKeepFlags,
   checkKeepFlags,
-  copyOptions,
-  keeperFrom,
+  replicaOptions,
+  programManagerFrom,
   type KeepFlags,
 } from '../arguments/keep-flags.js';
 import { barOn, throttled, linesIn, ProgressWatch, type Display } from '../terminal/progress.js';
@@ -98,7 +98,7 @@ async function start(flags: StartFlags): Promise<Exit> {
   const progress = new ProgressWatch(displayFor(flags, log));
   const agent = createAgent({
     ...agentOptionsFrom(flags),
-    ...copyOptions(flags, data_dir),
+    ...replicaOptions(flags, data_dir),
     data_dir,
     ...(listen !== undefined && { listen }),
     ...(http !== undefined && { http }),
@@ -108,7 +108,7 @@ async function start(flags: StartFlags): Promise<Exit> {
     onRecovery: (done_bytes, total_bytes) => progress.update(recovery(done_bytes, total_bytes)),
   });
   running.agent = agent;
-  const keeper = keeperFrom(flags, data_dir, log);
+  const keeper = programManagerFrom(flags, data_dir, log);
   const ended = endOf(agent);
   if (process.pid === 1 && flags.app !== undefined) {
     log(
@@ -162,7 +162,7 @@ function endOf(agent: Agent): Promise<Exit> {
  */
 function stopper(
   agent: Agent,
-  keeper: Keeper | undefined,
+  keeper: ProgramManager | undefined,
   log: Log,
   progress: ProgressWatch,
 ): { because(reason: string): void; started(): void } {

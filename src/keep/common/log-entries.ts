@@ -48,7 +48,7 @@ export interface Hold {
 }
 
 /** A part of a change, and most often all of it. */
-export interface Part {
+export interface Chunk {
   readonly epoch: number;
   /** Counted from 1 in each epoch. */
   readonly no: number;
@@ -61,30 +61,30 @@ export interface Part {
 }
 
 /** The content of a part, and the number of the database that it is about. */
-export interface FilePart {
+export interface FileChunk {
   readonly file: number;
   readonly content: string;
 }
 
 /** What a copy has to do with an entry that counts. */
-export type Deed =
+export type Action =
   /** An epoch begins: forget the parts that are kept. If this node is named, its holder has to hear of it. */
   | { readonly type: 'begin' }
   /** Keep this behind the other parts. They may be as large as the database: they belong on the disk. */
-  | ({ readonly type: 'keep' } & FilePart)
+  | ({ readonly type: 'keep' } & FileChunk)
   /** Apply the parts that are kept, and this one, as one change. */
-  | ({ readonly type: 'apply' } & FilePart);
+  | ({ readonly type: 'apply' } & FileChunk);
 
-export interface Folded {
+export interface Applied {
   readonly epochs: Epochs;
   /** What the sender is told. */
   readonly answer: string;
   /** Undefined: the entry changes nothing. */
-  readonly deed: Deed | undefined;
+  readonly action: Action | undefined;
 }
 
 /** What the log answers. `over`: what was asked didn't count, as that epoch is the present one. */
-export type Answer =
+export type LogResponse =
   | { readonly type: 'counts'; readonly epoch: number }
   | { readonly type: 'over'; readonly epoch: number; readonly node: number };
 
@@ -101,7 +101,7 @@ const PART = new RegExp(
   `^\\{"hold":${FROM_ONE},"no":${FROM_ONE}(?:,"file":([1-${MAX_FILES - 1}]))?,"(pages|part)":"`,
 );
 const PART_END = '"}';
-const QUESTION = new RegExp(`^\\{"holds":${NUMBER}\\}$`);
+const EPOCH_CHECK = new RegExp(`^\\{"holds":${NUMBER}\\}$`);
 const COUNTS = new RegExp(`^\\{"counts":${NUMBER}\\}$`);
 const OVER = new RegExp(`^\\{"over":${NUMBER},"node":${NUMBER}\\}$`);
 const NO_CONTENT = /[^\w-]/;
@@ -111,28 +111,28 @@ const FOREIGN = JSON.stringify({
   error: 'this log belongs to a program that is kept: use another cluster for other values',
 });
 
-export function writeHold({ epoch, node, session, files = 1 }: Hold): string {
+export function formatHold({ epoch, node, session, files = 1 }: Hold): string {
   const more = files === 1 ? '' : `,"files":${files}`;
   return `{"hold":${epoch},"node":${node},"session":${session}${more}}`;
 }
 
-export function writePart({ epoch, no, is_last, content, file = 0 }: Part): string {
+export function formatChunk({ epoch, no, is_last, content, file = 0 }: Chunk): string {
   const which = file === 0 ? '' : `"file":${file},`;
   return `{"hold":${epoch},"no":${no},${which}"${is_last ? 'pages' : 'part'}":"${content}"}`;
 }
 
 /** Asks whether this is still the present epoch. An epoch that was never there asks for the present one. */
-export function writeQuestion(epoch: number): string {
+export function formatEpochCheck(epoch: number): string {
   return `{"holds":${epoch}}`;
 }
 
-export function readHold(text: string): Hold | undefined {
+export function parseHold(text: string): Hold | undefined {
   const [epoch, node, session, files] = numbersOf(HOLD, text) ?? [];
   if (epoch === undefined || node === undefined || session === undefined) return undefined;
   return { epoch, node, session, ...(files !== undefined && { files }) };
 }
 
-export function readPart(text: string): Part | undefined {
+export function parseChunk(text: string): Chunk | undefined {
   const [opening, epoch = '', no = '', file, word] = PART.exec(text) ?? [];
   const rest = text.slice(opening?.length);
   if (opening === undefined || !rest.endsWith(PART_END)) return undefined;
@@ -144,7 +144,7 @@ export function readPart(text: string): Part | undefined {
 }
 
 /** Reads what the log has answered; undefined: it is no answer to an entry of a kept program. */
-export function readAnswer(text: string): Answer | undefined {
+export function parseResponse(text: string): LogResponse | undefined {
   const [counts] = numbersOf(COUNTS, text) ?? [];
   if (counts !== undefined) return { type: 'counts', epoch: counts };
   const [epoch, node] = numbersOf(OVER, text) ?? [];
@@ -158,17 +158,17 @@ function numbersOf(form: RegExp, text: string): number[] | undefined {
 }
 
 /** What one value of the log does to the state. `session`: who has sent it. Any text at all has an answer. */
-export function fold(epochs: Epochs, value: string, session: number): Folded {
-  const hold = readHold(value);
-  if (hold !== undefined) return foldHold(epochs, hold);
-  const part = readPart(value);
-  if (part !== undefined) return foldPart(epochs, part, session);
-  return unchanged(epochs, answerQuestion(epochs, value));
+export function applyEntry(epochs: Epochs, value: string, session: number): Applied {
+  const hold = parseHold(value);
+  if (hold !== undefined) return applyHold(epochs, hold);
+  const part = parseChunk(value);
+  if (part !== undefined) return applyChunk(epochs, part, session);
+  return unchanged(epochs, respondToEpochCheck(epochs, value));
 }
 
 /** Answers a value that was asked beside the log, and changes nothing. */
-export function answerQuestion(epochs: Epochs, value: string): string {
-  const [asked] = numbersOf(QUESTION, value) ?? [];
+export function respondToEpochCheck(epochs: Epochs, value: string): string {
+  const [asked] = numbersOf(EPOCH_CHECK, value) ?? [];
   if (asked === undefined) return FOREIGN;
   return asked === epochs.epoch ? counts(epochs) : over(epochs);
 }
@@ -177,7 +177,7 @@ export function answerQuestion(epochs: Epochs, value: string): string {
  * R1: epoch e + 1 begins only while the epoch is e. Who asks again for the epoch that it has got is told so again. A node that was started with
  * fewer databases than the log has, or with more, can't go on with the program.
  */
-function foldHold(epochs: Epochs, hold: Hold): Folded {
+function applyHold(epochs: Epochs, hold: Hold): Applied {
   const { epoch, node, session, files = 1 } = hold;
   const isMine = epoch === epochs.epoch && node === epochs.node && session === epochs.session;
   if (isMine) return unchanged(epochs, counts(epochs));
@@ -185,12 +185,12 @@ function foldHold(epochs: Epochs, hold: Hold): Folded {
   const hasAll = epochs.epoch === 0 || files === epochs.files;
   if (!isNext || !hasAll) return unchanged(epochs, over(epochs));
   const begun = { ...epochs, epoch, node, session, files, no: 0, unfinished: 0 };
-  const deed = mutants.unfinished_parts_stay ? undefined : ({ type: 'begin' } as const);
-  return { epochs: begun, answer: counts(begun), deed };
+  const action = mutants.unfinished_parts_stay ? undefined : ({ type: 'begin' } as const);
+  return { epochs: begun, answer: counts(begun), action };
 }
 
 /** R2: a part counts in its epoch only, from the session that holds it, and as the next in turn. */
-function foldPart(epochs: Epochs, part: Part, session: number): Folded {
+function applyChunk(epochs: Epochs, part: Chunk, session: number): Applied {
   const { epoch, no, is_last, content, file = 0 } = part;
   if (file >= epochs.files) return unchanged(epochs, over(epochs));
   const isHolder = session === epochs.session || mutants.any_session_counts;
@@ -207,11 +207,11 @@ function foldPart(epochs: Epochs, part: Part, session: number): Folded {
     unfinished: is_last ? 0 : epochs.unfinished + 1,
     has_files: epochs.has_files || is_last,
   };
-  return { epochs: next, answer: counts(next), deed: { type: is_last ? 'apply' : 'keep', content, file } };
+  return { epochs: next, answer: counts(next), action: { type: is_last ? 'apply' : 'keep', content, file } };
 }
 
-function unchanged(epochs: Epochs, answer: string): Folded {
-  return { epochs, answer, deed: undefined };
+function unchanged(epochs: Epochs, answer: string): Applied {
+  return { epochs, answer, action: undefined };
 }
 
 function counts({ epoch }: Epochs): string {
@@ -254,4 +254,4 @@ function notSaved(text: string): RangeError {
 }
 
 /** So many parts of a large change are on their way to the log at a time. */
-export const PARTS_ON_THE_WAY = 8;
+export const MAX_CHUNKS_IN_FLIGHT = 8;

@@ -9,7 +9,7 @@ const RUN = 'PAXOSD_KEPT_RUN';
 const RUN_BYTES = 8;
 
 /** The environment by which the processes of a program are known, and the word in it that is this run's own. */
-export function markOf(database: string): {
+export function newProcessTag(database: string): {
   readonly env: Readonly<Record<string, string>>;
   readonly mark: string;
 } {
@@ -31,12 +31,12 @@ export function statOf(pid: number): readonly string[] {
 }
 
 /** The processes of the program that has this database. */
-export function markedBy(database: string): number[] {
-  return markedWith(`${NAME}=${database}`);
+export function taggedFor(database: string): number[] {
+  return taggedWith(`${NAME}=${database}`);
 }
 
 /** The processes with this word in their environment. */
-export function markedWith(mark: string): number[] {
+export function taggedWith(mark: string): number[] {
   const word = `\0${mark}\0`;
   return readdirSync('/proc')
     .map(Number)
@@ -53,7 +53,7 @@ function environmentOf(pid: number): string {
 }
 
 /** Ends them all, wherever they are. Whether there were none. */
-export function endMarked(pids: readonly number[]): boolean {
+export function killAll(pids: readonly number[]): boolean {
   for (const pid of pids) {
     try {
       process.kill(pid, 'SIGKILL');

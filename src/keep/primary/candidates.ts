@@ -1,9 +1,9 @@
 import { formatAddress, type Address } from '../../core/types/address.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { Log } from '../../common/logging.js';
-import type { KeepingMember, Keepers } from '../../server/members/replication-peers.js';
+import type { ReplicationMember, ReplicationPeers } from '../../server/members/replication-peers.js';
 import type { Epochs } from '../common/log-entries.js';
-import { patienceOf, type Member } from './state-machine.js';
+import { timeoutsFor, type Member } from './state-machine.js';
 
 /** A leader that doesn't run the program offers the lead to the node that does, so often at most. */
 const GIVE_LEAD_MS = 2_000;
@@ -16,7 +16,7 @@ const GONE_MS = 1_000;
 
 /** Which members could run the program, and where it runs now. */
 export class Candidates {
-  readonly #keepers: Keepers;
+  readonly #replication: ReplicationPeers;
   readonly #log: Log;
   /** Since when this node leads; undefined: it doesn't. */
   #leads_ms: number | undefined;
@@ -24,31 +24,31 @@ export class Candidates {
   #told_ms = performance.now();
   #holder = '';
 
-  constructor(keepers: Keepers, log: Log) {
-    this.#keepers = keepers;
+  constructor(replication: ReplicationPeers, log: Log) {
+    this.#replication = replication;
     this.#log = log;
   }
 
-  get #heard(): KeepingMember[] {
-    const { members, leader_timeout_ms } = this.#keepers;
-    const { takeover_ms } = patienceOf(leader_timeout_ms);
-    return members.filter(({ heard_ms_ago }) => heard_ms_ago <= takeover_ms);
+  get #heard(): ReplicationMember[] {
+    const { members, leader_timeout_ms } = this.#replication;
+    const { failover_ms } = timeoutsFor(leader_timeout_ms);
+    return members.filter(({ heard_ms_ago }) => heard_ms_ago <= failover_ms);
   }
 
   /** Whether enough members are there for the log to answer. */
   get hasMajority(): boolean {
-    const { members, voters } = this.#keepers;
+    const { members, voters } = this.#replication;
     const there = members.filter(({ role, heard_ms_ago }) => role === 'voter' && heard_ms_ago <= GONE_MS);
     return there.length >= quorumSize(voters);
   }
 
   /** Those who could run the program, the best first: this node, and then those that lack least of the log. */
-  able({ has_files }: Epochs): Member[] {
+  eligible({ has_files }: Epochs): Member[] {
     const heard = this.#heard.filter(({ role }) => role === 'voter');
     const fit = has_files ? heard : this.#withFile(heard);
     this.#tell(typeof fit === 'string' ? fit : undefined);
     if (typeof fit === 'string') return [];
-    const { self } = this.#keepers;
+    const { self } = this.#replication;
     return fit
       .filter(({ session, is_failing }) => session > 0 && !is_failing)
       .toSorted(
@@ -58,8 +58,8 @@ export class Candidates {
   }
 
   /** The program begins with the database that is there. So all members have to say first whether they have one. A text says what is in the way. */
-  #withFile(heard: readonly KeepingMember[]): readonly KeepingMember[] | string {
-    const missing = this.#keepers.voters - heard.length;
+  #withFile(heard: readonly ReplicationMember[]): readonly ReplicationMember[] | string {
+    const missing = this.#replication.voters - heard.length;
     if (missing > 0)
       return `the program starts for the first time when all members run with --keep: ${missing} are missing`;
     const odd = heard.find(({ file }) => countIn(file) !== countIn(heard[0]?.file ?? ''));
@@ -86,7 +86,7 @@ export class Candidates {
 
   /** Where clients reach the program at another node; undefined: it runs nowhere, as far as this node has heard. */
   frontOfHolder(number: number): { readonly epoch: number; readonly address: Address } | undefined {
-    const { self, members } = this.#keepers;
+    const { self, members } = this.#replication;
     const [holder] = members
       .filter(({ node, runs }) => node !== self && runs > 0)
       .toSorted((a, b) => b.runs - a.runs);
@@ -97,7 +97,7 @@ export class Candidates {
 
   /** What the program says waits for the leader, so the lead follows the program. */
   giveLead(): void {
-    const { self, leads } = this.#keepers;
+    const { self, leads } = this.#replication;
     const holder = this.#heard.find(({ runs }) => runs > 0);
     this.#tellHolder(holder);
     const now_ms = performance.now();
@@ -107,15 +107,15 @@ export class Candidates {
     if (now_ms - holder.heard_ms_ago < this.#leads_ms) return;
     if (now_ms - this.#gave_lead_ms < GIVE_LEAD_MS) return;
     this.#gave_lead_ms = now_ms;
-    void this.#keepers.handLeadTo(holder.node);
+    void this.#replication.handLeadTo(holder.node);
   }
 
-  #tellHolder(holder: KeepingMember | undefined): void {
+  #tellHolder(holder: ReplicationMember | undefined): void {
     if (holder === undefined) return;
     const text = `the program runs at ${formatAddress(holder.address)} (epoch ${holder.runs})`;
     if (text === this.#holder) return;
     this.#holder = text;
-    if (holder.node !== this.#keepers.self)
+    if (holder.node !== this.#replication.self)
       this.#log('info', 'keep-follows', `${text}; this node has a copy`);
   }
 }

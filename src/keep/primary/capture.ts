@@ -1,12 +1,12 @@
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
-import type { FilePart } from '../common/log-entries.js';
+import type { FileChunk } from '../common/log-entries.js';
 import { KeepError } from '../common/errors.js';
-import { Outgoing } from './chunk-window.js';
+import { ChunkWindow } from './chunk-window.js';
 import { sizeOf } from '../replica/snapshot.js';
-import type { Change } from '../sqlite/captured-changeset.js';
-import { FollowedDatabase } from '../sqlite/wal-reader.js';
+import type { Changeset } from '../sqlite/captured-changeset.js';
+import { WalReader } from '../sqlite/wal-reader.js';
 
 /** Between two tries to follow a database that a program has for itself. */
 const RETRY_MS = 20;
@@ -24,7 +24,7 @@ const MAX_LOOKS = 100;
 /** No program has made a table yet, so it has committed nothing. */
 const NOTHING_YET = new Set(['missing', 'empty']);
 
-export interface DatabasesOptions {
+export interface ChangeCaptureOptions {
   readonly paths: readonly string[];
   readonly log: Log;
   /** Nobody can say any more what the program has committed. */
@@ -34,30 +34,30 @@ export interface DatabasesOptions {
 /** What was found in one database, on its way to the log. */
 interface Found {
   readonly file: number;
-  readonly change: Change;
-  readonly parts: Outgoing;
+  readonly change: Changeset;
+  readonly parts: ChunkWindow;
 }
 
 /** The databases of a kept program in one epoch: what was committed, in parts for the log. */
-export class Databases {
-  readonly #options: DatabasesOptions;
-  readonly #followed: (FollowedDatabase | undefined)[] = [];
+export class ChangeCapture {
+  readonly #options: ChangeCaptureOptions;
+  readonly #followed: (WalReader | undefined)[] = [];
   #found: Found[] = [];
   #is_closed = false;
   #told_ms = 0;
 
-  constructor(options: DatabasesOptions) {
+  constructor(options: ChangeCaptureOptions) {
     this.#options = options;
   }
 
   /** The files are fresh copies of what the log has. Where there is none, the program hasn't made that database yet. */
   async follow(): Promise<void> {
     for (const [file, path] of this.#options.paths.entries())
-      if (sizeOf(path) > 0) this.#use(file, await FollowedDatabase.open(path, { is_logged: true }));
+      if (sizeOf(path) > 0) this.#use(file, await WalReader.open(path, { is_logged: true }));
   }
 
   /** How many parts the log lacks of what was committed before; undefined: nobody waits for that any more. */
-  async look(): Promise<number | undefined> {
+  async poll(): Promise<number | undefined> {
     this.#found = [];
     try {
       for (const [file, path] of this.#options.paths.entries())
@@ -88,7 +88,7 @@ export class Databases {
     try {
       return paths.every((path, file) => {
         const followed = this.#followed[file];
-        return followed === undefined ? sizeOf(path) === 0 : !followed.look();
+        return followed === undefined ? sizeOf(path) === 0 : !followed.poll();
       });
     } catch {
       // The next look says why.
@@ -102,10 +102,10 @@ export class Databases {
    */
   #lookAtAll(): (boolean | undefined)[] {
     const all = this.#followed;
-    if (all.length === 1) return all.map((one) => one?.look());
+    if (all.length === 1) return all.map((one) => one?.poll());
     let are_new: (boolean | undefined)[] = [];
-    for (let looks = 0, seen = ''; looks < MAX_LOOKS; looks++) {
-      are_new = all.map((one) => one?.look());
+    for (let polls = 0, seen = ''; polls < MAX_LOOKS; polls++) {
+      are_new = all.map((one) => one?.poll());
       const now = all.map((one) => one?.seen).join();
       if (now === seen) break;
       seen = now;
@@ -117,18 +117,18 @@ export class Databases {
   #take(are_new: readonly (boolean | undefined)[]): number {
     for (const [file, one] of this.#followed.entries()) {
       const change = are_new[file] === true ? one?.takeSeen() : undefined;
-      if (change !== undefined) this.#found.push({ file, change, parts: new Outgoing(change) });
+      if (change !== undefined) this.#found.push({ file, change, parts: new ChunkWindow(change) });
     }
     this.#told_ms = performance.now();
     return this.count;
   }
 
   /** The database that a program has made by itself, with all that is in it; undefined if there is none yet. */
-  async #meet(path: string): Promise<FollowedDatabase | undefined> {
+  async #meet(path: string): Promise<WalReader | undefined> {
     const { log } = this.#options;
     for (let tries = 1; !this.#is_closed; tries++) {
       try {
-        return await FollowedDatabase.open(path, { is_logged: false });
+        return await WalReader.open(path, { is_logged: false });
       } catch (error) {
         if (!(error instanceof KeepError)) throw error;
         if (NOTHING_YET.has(error.code)) return undefined;
@@ -140,7 +140,7 @@ export class Databases {
   }
 
   /** Whoever has closed this meanwhile wants no locks on the files any more. */
-  #use(file: number, followed: FollowedDatabase | undefined): void {
+  #use(file: number, followed: WalReader | undefined): void {
     if (this.#is_closed) followed?.close();
     else this.#followed[file] = followed;
   }
@@ -151,7 +151,7 @@ export class Databases {
   }
 
   /** A part of what was found last; undefined if it can't be had any more. */
-  part(number: number): FilePart | undefined {
+  part(number: number): FileChunk | undefined {
     this.#tellProgress(number);
     try {
       let first = 0;

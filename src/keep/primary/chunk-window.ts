@@ -1,19 +1,19 @@
-import { PARTS_ON_THE_WAY } from '../common/log-entries.js';
-import type { Change } from '../sqlite/captured-changeset.js';
+import { MAX_CHUNKS_IN_FLIGHT } from '../common/log-entries.js';
+import type { Changeset } from '../sqlite/captured-changeset.js';
 
 /**
  * The parts of one change on their way to the log, as text. A change may be as large as the database. So each part is made when it is asked for
  * the first time, in its turn, and only the last ones can be had again.
  */
-export class Outgoing {
+export class ChunkWindow {
   readonly length: number;
   readonly #parts: Iterator<Buffer>;
   readonly #made = new Map<number, string>();
   #count = 0;
 
-  constructor({ parts, part_count }: Pick<Change, 'parts' | 'part_count'>) {
+  constructor({ parts, chunk_count }: Pick<Changeset, 'parts' | 'chunk_count'>) {
     this.#parts = parts[Symbol.iterator]();
-    this.length = part_count;
+    this.length = chunk_count;
   }
 
   part(number: number): string {
@@ -27,6 +27,6 @@ export class Outgoing {
     const next = this.#parts.next();
     if (next.done === true) throw new RangeError('the change has fewer parts than it should');
     this.#made.set(this.#count++, next.value.toString('base64url'));
-    this.#made.delete(this.#count - 1 - PARTS_ON_THE_WAY);
+    this.#made.delete(this.#count - 1 - MAX_CHUNKS_IN_FLIGHT);
   }
 }

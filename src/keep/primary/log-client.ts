@@ -2,7 +2,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Client } from 'paxosd/client';
 import { InProcessClient, type Session } from '../../server/common/in-process-client.js';
 import { openSession } from '../../server/http/requests/request-forwarder.js';
-import type { Keepers } from '../../server/members/replication-peers.js';
+import type { ReplicationPeers } from '../../server/members/replication-peers.js';
 
 /** Between two tries to get a session. */
 const RETRY_MS = 50;
@@ -10,7 +10,7 @@ const RETRY_MS = 50;
 /** The log has that much time to answer; the holder asks again. */
 const TIMEOUT_MS = 5_000;
 
-type Node = Pick<Keepers, 'leads' | 'servers' | 'shown_cluster' | 'credentials' | 'ownClient'>;
+type Node = Pick<ReplicationPeers, 'leads' | 'servers' | 'shown_cluster' | 'credentials' | 'ownClient'>;
 
 /**
  * A node's line to the log of the program that it keeps, in one session of its own. A usual client finds the leader, and sees to all that goes
@@ -55,14 +55,14 @@ export class LogClient {
     for (;;) {
       await openSession(client);
       if (this.#closed || client !== this.#client) return;
-      this.#look();
+      this.#poll();
       if (client.session !== undefined) return;
       await Promise.all([this.#renewCredentials(), pause(RETRY_MS)]);
     }
   }
 
   /** Whether the session is another one than before. */
-  #look(): void {
+  #poll(): void {
     const { session } = this.#client;
     if (session === undefined || session.id === this.#session) return;
     this.#session = session.id;
@@ -81,7 +81,7 @@ export class LogClient {
 
   #ask(text: string, read: boolean): Promise<string | undefined> {
     const client = this.#client;
-    if (!(client instanceof InProcessClient)) return this.#askUsually(client, text, read);
+    if (!(client instanceof InProcessClient)) return this.#askOverSocket(client, text, read);
     if (this.#closed || (client.is_open && this.#node.leads)) return client.ask(text, read);
     client.close();
     try {
@@ -90,7 +90,7 @@ export class LogClient {
       // The client file can't be read. The closed client keeps the session until the next try.
       return this.#renewCredentials().then(() => undefined);
     }
-    return this.#askUsually(this.#client, text, read);
+    return this.#askOverSocket(this.#client, text, read);
   }
 
   /** The key may have been exchanged. A client looks at its file for each connection. */
@@ -98,13 +98,13 @@ export class LogClient {
     await this.#node.credentials().catch(() => undefined);
   }
 
-  async #askUsually(client: Client, text: string, read: boolean): Promise<string | undefined> {
+  async #askOverSocket(client: Client, text: string, read: boolean): Promise<string | undefined> {
     this.#open++;
     const answer = await (read ? client.read(text) : client.request(text)).catch(() => undefined);
     this.#open--;
     if (this.#closed) return answer?.value;
     if (answer === undefined) void this.#renewCredentials();
-    this.#look();
+    this.#poll();
     const { session } = client;
     if (session === undefined) void this.#introduce(client);
     else if (answer !== undefined && this.#open === 0 && this.#node.leads) {

@@ -1,17 +1,5 @@
-import { NO_EPOCH, readAnswer, writeHold, type Epochs } from '../common/log-entries.js';
+import { NO_EPOCH, formatEpochCheck, parseResponse, formatHold, type Epochs } from '../common/log-entries.js';
 import { mutants } from '../common/mutants.js';
-import {
-  arrive,
-  hear,
-  isAwaited,
-  look,
-  onLooked,
-  rest,
-  somethingWaits,
-  tryAgain,
-  type Covered,
-  type Trip,
-} from './trips.js';
 
 /**
  * Decides on each node whether the kept program runs there, and when it is heard (docs/explanation/sqlite-replication.md, by whose numbers R3 to R7 the rules
@@ -39,22 +27,22 @@ import {
  *
  * What `isFailing` says belongs into what this node tells other members.
  */
-export type HolderEvent =
+export type ProgramEvent =
   | { readonly type: 'session'; readonly session: number }
   | { readonly type: 'epoch'; readonly epochs: Epochs }
-  | { readonly type: 'members'; readonly leads: boolean; readonly able: readonly Member[] }
+  | { readonly type: 'members'; readonly leads: boolean; readonly eligible: readonly Member[] }
   | { readonly type: 'prepared'; readonly epoch: number }
   | { readonly type: 'unprepared'; readonly epoch: number }
-  | { readonly type: 'said'; readonly no: number; readonly bytes: number }
-  | { readonly type: 'looked'; readonly ask: number; readonly parts: number; readonly is_latest: boolean }
+  | { readonly type: 'output'; readonly no: number; readonly bytes: number }
+  | { readonly type: 'polled'; readonly ask: number; readonly parts: number; readonly is_latest: boolean }
   | { readonly type: 'answered'; readonly ask: number; readonly answer: string; readonly is_latest: boolean }
   | { readonly type: 'failed'; readonly ask: number }
   | { readonly type: 'move'; readonly to: Member }
   | { readonly type: 'lost-track' }
   | { readonly type: 'ended' }
-  | { readonly type: 'timer'; readonly timer: HolderTimer };
+  | { readonly type: 'timer'; readonly timer: ProgramTimer };
 
-export type HolderEffect =
+export type ProgramEffect =
   /**
    * Put this node's copy, as it is now or later, in the place of all files that the program has left; or with `is_first` leave the
    * files as they are, and begin to follow them from nothing. Wait until the program's port is free. Takes the place of an earlier
@@ -70,7 +58,7 @@ export type HolderEffect =
   /** Tell the program to end, and kill it if it takes too long. */
   | { readonly type: 'stop' }
   /** Look for commits after those that were `confirmed`. It must begin now, and see all that was committed before. */
-  | { readonly type: 'look'; readonly ask: number }
+  | { readonly type: 'poll'; readonly ask: number }
   /** Read beside the log, linearizably: `text` asks it whether an epoch lasts. */
   | { readonly type: 'ask'; readonly ask: number; readonly text: string }
   /** Log a part of what was found last, counted from 0, with this epoch and number. */
@@ -87,21 +75,21 @@ export type HolderEffect =
   /** All that was found last counts, and may be copied into the database file. */
   | { readonly type: 'confirmed' }
   /** What waits up to this number leaves, in its order. */
-  | { readonly type: 'let-go'; readonly upto: number }
+  | { readonly type: 'release'; readonly upto: number }
   /** Drop what waits, cut all connections to the program, and take no new ones; `start` takes them again. */
-  | { readonly type: 'silence' }
+  | { readonly type: 'disconnect' }
   /** Read nothing from the program for now, as too much waits; and go on. */
   | { readonly type: 'pause' }
   | { readonly type: 'resume' }
-  | { readonly type: 'set-timer'; readonly timer: HolderTimer; readonly after_ms: number }
-  | { readonly type: 'clear-timer'; readonly timer: HolderTimer };
+  | { readonly type: 'set-timer'; readonly timer: ProgramTimer; readonly after_ms: number }
+  | { readonly type: 'clear-timer'; readonly timer: ProgramTimer };
 
 /**
  * `look`: commits are looked for though the program has said nothing. `again`: a request that failed is repeated. `doubt`: the log has
  * not confirmed the epoch for long. `takeover`: nobody able has held for long. `steady`: failures of the program are forgotten. `able`: what
  * was in the way of its files or its port may be gone.
  */
-export type HolderTimer = 'look' | 'again' | 'doubt' | 'takeover' | 'steady' | 'able';
+export type ProgramTimer = 'poll' | 'retry' | 'freeze' | 'failover' | 'steady' | 'prepare';
 
 export interface Member {
   readonly node: number;
@@ -109,27 +97,27 @@ export interface Member {
 }
 
 /** A program whose epoch wasn't confirmed for so long is frozen; a member that was silent for longer isn't able to run it. */
-export const DOUBT_MS = 300;
-const TAKEOVER_MS = 400;
+export const FREEZE_MS = 300;
+const FAILOVER_MS = 400;
 
 /** Both, where leaders have so much time: on slow machines they get more, and so do programs. */
-export function patienceOf(leader_timeout_ms: number): {
-  readonly doubt_ms: number;
-  readonly takeover_ms: number;
+export function timeoutsFor(leader_timeout_ms: number): {
+  readonly freeze_ms: number;
+  readonly failover_ms: number;
 } {
-  const takeover_ms = Math.max(TAKEOVER_MS, leader_timeout_ms);
-  return { doubt_ms: (takeover_ms * DOUBT_MS) / TAKEOVER_MS, takeover_ms };
+  const failover_ms = Math.max(FAILOVER_MS, leader_timeout_ms);
+  return { freeze_ms: (failover_ms * FREEZE_MS) / FAILOVER_MS, failover_ms };
 }
 
 /** A node that has just begun to lead may not have heard from everybody yet. */
-export const SURE_MS = 200;
+export const FAILOVER_DELAY_MS = 200;
 
 /** A program that has failed so often within that time is left to another node, or has a rest. */
 const MAX_FAILURES = 3;
 const STEADY_MS = 60_000;
 
 /** What is in the way of its files or its port may be gone soon: a node on this machine that was stopped for a moment goes on, and ends its program. */
-const ABLE_MS = 3_000;
+const PREPARE_RETRY_MS = 3_000;
 
 type Stage =
   /** For the end of an earlier program. */
@@ -137,7 +125,7 @@ type Stage =
   /** The files and the port. */
   | 'preparing'
   /** They can't be had for now. */
-  | 'unable'
+  | 'unprepared'
   /** That the epoch lasts, and that the log has all that is in the files. Then the program is started. */
   | 'confirming'
   | 'running'
@@ -149,83 +137,83 @@ type Stage =
   | 'left';
 
 /** An epoch that this node holds. */
-export interface Tenure {
+export interface PrimaryState {
   readonly epoch: number;
   readonly is_first: boolean;
   stage: Stage;
   /** Number of the last part that counts. */
   no: number;
   /** The last number under which something waits, and the bytes of all that was said. */
-  said: number;
+  output: number;
   said_bytes: number;
-  let_go: Covered;
+  released: OutputPosition;
   is_paused: boolean;
-  trip: Trip | undefined;
+  round: SyncRound | undefined;
   /** Commits are to be looked for though nothing waits. */
   is_due: boolean;
   /** Looks since the log was asked last. */
-  looks: number;
+  polls: number;
   /** Who goes on with the program, if somebody wants that. */
-  heir: Member | undefined;
+  target: Member | undefined;
 }
 
-export interface HolderState {
+export interface ProgramState {
   readonly node: number;
   /** How many databases the program has here. */
   readonly files: number;
-  readonly doubt_ms: number;
+  readonly freeze_ms: number;
   session: number;
   /** As this node's copy has them. */
   epochs: Epochs;
   /** The last epoch that this node has held. */
   last_held: number;
   leads: boolean;
-  able: readonly Member[];
+  eligible: readonly Member[];
   /** The epoch that this node holds, as far as it has heard. */
-  tenure: Tenure | undefined;
+  primary: PrimaryState | undefined;
   program: 'none' | 'running' | 'frozen' | 'dying';
   /** How often the program has failed here within the time of `steady`. */
   failures: number;
   /** Whether its files or its port could not be had here a moment ago. */
-  is_unable: boolean;
+  is_unprepared: boolean;
   /** The number of the last request to the log. */
   asks: number;
   /** The request by which this node has called a holder. */
   call: (Member & { readonly ask: number; readonly epoch: number }) | undefined;
-  awaits_takeover: boolean;
+  awaits_failover: boolean;
 }
 
-export function newHolder(node: number, { files = 1, doubt_ms = DOUBT_MS } = {}): HolderState {
+export function newProgramState(node: number, { files = 1, freeze_ms = FREEZE_MS } = {}): ProgramState {
   return {
     node,
     files,
-    doubt_ms,
+    freeze_ms,
     session: 0,
     epochs: NO_EPOCH,
     last_held: 0,
     leads: false,
-    able: [],
-    tenure: undefined,
+    eligible: [],
+    primary: undefined,
     program: 'none',
     failures: 0,
-    is_unable: false,
+    is_unprepared: false,
     asks: 0,
     call: undefined,
-    awaits_takeover: false,
+    awaits_failover: false,
   };
 }
 
 /** What follows from an event. */
-export function step(state: HolderState, event: HolderEvent): HolderEffect[] {
-  const out: HolderEffect[] = [];
+export function step(state: ProgramState, event: ProgramEvent): ProgramEffect[] {
+  const out: ProgramEffect[] = [];
   handle(state, out, event);
-  followTenure(state, out);
-  watchHolder(state, out);
+  advancePrimary(state, out);
+  watchPrimary(state, out);
   return out;
 }
 
-function handle(state: HolderState, out: HolderEffect[], event: HolderEvent): void {
-  const { tenure } = state;
+function handle(state: ProgramState, out: ProgramEffect[], event: ProgramEvent): void {
+  const { primary } = state;
   switch (event.type) {
     case 'session':
       state.session = event.session;
@@ -235,35 +223,35 @@ function handle(state: HolderState, out: HolderEffect[], event: HolderEvent): vo
       return onEpoch(state, out, event.epochs);
     case 'members':
       state.leads = event.leads;
-      state.able = event.able;
+      state.eligible = event.eligible;
       return;
     case 'prepared':
-      if (tenure?.stage !== 'preparing' || tenure.epoch !== event.epoch) return;
-      tenure.stage = 'confirming';
-      state.is_unable = false;
+      if (primary?.stage !== 'preparing' || primary.epoch !== event.epoch) return;
+      primary.stage = 'confirming';
+      state.is_unprepared = false;
       return;
     case 'unprepared':
-      if (tenure?.stage !== 'preparing' || tenure.epoch !== event.epoch) return;
-      tenure.stage = 'unable';
-      state.is_unable = true;
-      out.push({ type: 'set-timer', timer: 'able', after_ms: ABLE_MS });
+      if (primary?.stage !== 'preparing' || primary.epoch !== event.epoch) return;
+      primary.stage = 'unprepared';
+      state.is_unprepared = true;
+      out.push({ type: 'set-timer', timer: 'prepare', after_ms: PREPARE_RETRY_MS });
       return;
-    case 'said':
-      if (tenure !== undefined) hear(out, tenure, event.no, event.bytes);
+    case 'output':
+      if (primary !== undefined) onOutput(out, primary, event.no, event.bytes);
       return;
-    case 'looked':
+    case 'polled':
       return onFound(state, out, event);
     case 'move':
-      if (tenure !== undefined) tenure.heir = event.to;
+      if (primary !== undefined) primary.target = event.to;
       return;
     case 'answered':
-      return onAnswered(state, out, event);
+      return onResponse(state, out, event);
     case 'failed':
       return onFailed(state, out, event.ask);
     case 'lost-track':
-      if (tenure === undefined) return;
+      if (primary === undefined) return;
       countFailures(state, out, 1);
-      return endTenure(state, out);
+      return endEpoch(state, out);
     case 'ended':
       return onEnded(state, out);
     case 'timer':
@@ -274,219 +262,390 @@ function handle(state: HolderState, out: HolderEffect[], event: HolderEvent): vo
 /* --- who holds ----------------------------------------------------------------------------------------------------- */
 
 /** R3: only this node's own copy says that it holds. An epoch of an earlier life has another session, and is nobody's. */
-function onEpoch(state: HolderState, out: HolderEffect[], epochs: Epochs): void {
-  const { tenure, node, session } = state;
-  if (tenure !== undefined && epochs.epoch > tenure.epoch) endTenure(state, out);
+function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): void {
+  const { primary, node, session } = state;
+  if (primary !== undefined && epochs.epoch > primary.epoch) endEpoch(state, out);
   const isMine = epochs.node === node && (epochs.session === session || mutants.earlier_life_holds);
   if (!isMine || epochs.epoch <= state.last_held) return;
   state.last_held = epochs.epoch;
-  state.tenure = {
+  state.primary = {
     epoch: epochs.epoch,
     is_first: !epochs.has_files || mutants.own_files_read,
     stage: 'waiting',
     no: 0,
-    said: 0,
+    output: 0,
     said_bytes: 0,
-    let_go: { said: 0, bytes: 0 },
+    released: { output: 0, bytes: 0 },
     is_paused: false,
-    trip: undefined,
+    round: undefined,
     is_due: false,
-    looks: 0,
-    heir: undefined,
+    polls: 0,
+    target: undefined,
   };
 }
 
 /** R6: nothing that waits is ever said, and the program ends. */
-function endTenure(state: HolderState, out: HolderEffect[]): void {
-  state.tenure = undefined;
-  out.push({ type: 'silence' });
-  for (const timer of ['look', 'again', 'doubt'] as const) out.push({ type: 'clear-timer', timer });
+function endEpoch(state: ProgramState, out: ProgramEffect[]): void {
+  state.primary = undefined;
+  out.push({ type: 'disconnect' });
+  for (const timer of ['poll', 'retry', 'freeze'] as const) out.push({ type: 'clear-timer', timer });
   if (state.program === 'none' || state.program === 'dying') return;
   state.program = 'dying';
   out.push({ type: 'kill' });
 }
 
 /** Another holder is called when the present one has not been able to run the program for a while, or has given it up. */
-function watchHolder(state: HolderState, out: HolderEffect[]): void {
-  if (!isHolderMissing(state)) {
-    if (state.awaits_takeover) out.push({ type: 'clear-timer', timer: 'takeover' });
-    state.awaits_takeover = false;
+function watchPrimary(state: ProgramState, out: ProgramEffect[]): void {
+  if (!isPrimaryMissing(state)) {
+    if (state.awaits_failover) out.push({ type: 'clear-timer', timer: 'failover' });
+    state.awaits_failover = false;
     return;
   }
-  if (state.awaits_takeover || state.call !== undefined) return;
-  state.awaits_takeover = true;
-  out.push({ type: 'set-timer', timer: 'takeover', after_ms: SURE_MS });
+  if (state.awaits_failover || state.call !== undefined) return;
+  state.awaits_failover = true;
+  out.push({ type: 'set-timer', timer: 'failover', after_ms: FAILOVER_DELAY_MS });
 }
 
-function isHolderMissing(state: HolderState): boolean {
-  const { leads, able, epochs } = state;
+function isPrimaryMissing(state: ProgramState): boolean {
+  const { leads, eligible, epochs } = state;
   const holds = ({ node, session }: Member): boolean => node === epochs.node && session === epochs.session;
-  const hasGivenUp = holds(state) && state.tenure === undefined && state.last_held === epochs.epoch;
-  return hasGivenUp || (leads && able.length > 0 && !able.some(holds));
+  const hasGivenUp = holds(state) && state.primary === undefined && state.last_held === epochs.epoch;
+  return hasGivenUp || (leads && eligible.length > 0 && !eligible.some(holds));
 }
 
-function callHolder(state: HolderState, out: HolderEffect[]): void {
-  const [best] = state.able;
-  state.awaits_takeover = false;
-  if (!isHolderMissing(state)) return;
+function promoteBest(state: ProgramState, out: ProgramEffect[]): void {
+  const [best] = state.eligible;
+  state.awaits_failover = false;
+  if (!isPrimaryMissing(state)) return;
   call(state, out, (state.leads && best) || state);
 }
 
-function call(state: HolderState, out: HolderEffect[], { node, session }: Member): void {
+function call(state: ProgramState, out: ProgramEffect[], { node, session }: Member): void {
   const epoch = state.epochs.epoch + 1;
   const files = epoch === 1 ? state.files : state.epochs.files;
   const ask = ++state.asks;
   state.call = { ask, epoch, node, session };
-  out.push({ type: 'call', ask, text: writeHold({ epoch, node, session, files }) });
+  out.push({ type: 'call', ask, text: formatHold({ epoch, node, session, files }) });
 }
 
 /* --- when the program runs ----------------------------------------------------------------------------------------- */
 
 /** Takes the next step towards a program that runs, and to the log for what waits. */
-function followTenure(state: HolderState, out: HolderEffect[]): void {
-  const { tenure, program } = state;
-  if (tenure === undefined) return;
+function advancePrimary(state: ProgramState, out: ProgramEffect[]): void {
+  const { primary, program } = state;
+  if (primary === undefined) return;
   // R7: what an earlier program says, or writes into its files, is of no epoch that lasts.
-  if (tenure.stage === 'waiting' && (program === 'none' || mutants.earlier_program_stays)) {
-    tenure.stage = 'preparing';
-    out.push({ type: 'prepare', epoch: tenure.epoch, is_first: tenure.is_first });
+  if (primary.stage === 'waiting' && (program === 'none' || mutants.earlier_program_stays)) {
+    primary.stage = 'preparing';
+    out.push({ type: 'prepare', epoch: primary.epoch, is_first: primary.is_first });
   }
-  if (tenure.heir !== undefined) leave(state, out, tenure);
-  if (tenure.trip === undefined && (tenure.stage === 'confirming' || tenure.is_due || somethingWaits(tenure)))
-    look(state, out, tenure);
+  if (primary.target !== undefined) leave(state, out, primary);
+  if (
+    primary.round === undefined &&
+    (primary.stage === 'confirming' || primary.is_due || hasBufferedOutput(primary))
+  )
+    poll(state, out, primary);
 }
 
 /** Before another node goes on with it, the program ends, and the log gets everything. */
-function leave({ program }: HolderState, out: HolderEffect[], tenure: Tenure): void {
-  if (tenure.stage === 'running') {
-    tenure.stage = 'leaving';
+function leave({ program }: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
+  if (primary.stage === 'running') {
+    primary.stage = 'leaving';
     out.push({ type: 'stop' });
   }
-  if (program !== 'none' || (tenure.stage !== 'leaving' && tenure.stage !== 'resting')) return;
-  tenure.stage = 'left';
-  tenure.is_due = true;
+  if (program !== 'none' || (primary.stage !== 'leaving' && primary.stage !== 'resting')) return;
+  primary.stage = 'left';
+  primary.is_due = true;
 }
 
 function onFound(
-  state: HolderState,
-  out: HolderEffect[],
-  found: Extract<HolderEvent, { type: 'looked' }>,
+  state: ProgramState,
+  out: ProgramEffect[],
+  found: Extract<ProgramEvent, { type: 'polled' }>,
 ): void {
-  const { tenure } = state;
-  const trip = tenure?.trip;
-  if (tenure === undefined || trip?.ask !== found.ask) return;
-  onLooked(state, out, tenure, found);
-  const isEmpty = trip.is_last && tenure.trip === undefined;
-  if (!isEmpty || tenure.heir === undefined || state.call !== undefined) return;
-  if (tenure.heir.node === state.node) endTenure(state, out);
-  else call(state, out, tenure.heir);
+  const { primary } = state;
+  const round = primary?.round;
+  if (primary === undefined || round?.ask !== found.ask) return;
+  onPolled(state, out, primary, found);
+  const isEmpty = round.is_last && primary.round === undefined;
+  if (!isEmpty || primary.target === undefined || state.call !== undefined) return;
+  if (primary.target.node === state.node) endEpoch(state, out);
+  else call(state, out, primary.target);
 }
 
-function startProgram(state: HolderState, out: HolderEffect[], tenure: Tenure): void {
-  tenure.stage = hasFailed(state) ? 'resting' : 'running';
-  if (tenure.stage === 'resting') return;
+function startProgram(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
+  primary.stage = hasFailed(state) ? 'resting' : 'running';
+  if (primary.stage === 'resting') return;
   state.program = 'running';
   out.push({ type: 'start' });
 }
 
 /** A program that has ended by itself goes on in the same epoch, with its own files, as on any machine. */
-function onEnded(state: HolderState, out: HolderEffect[]): void {
+function onEnded(state: ProgramState, out: ProgramEffect[]): void {
   state.program = 'none';
-  if (state.tenure?.stage !== 'running') return;
-  state.tenure.stage = 'confirming';
+  if (state.primary?.stage !== 'running') return;
+  state.primary.stage = 'confirming';
   countFailures(state, out, 1);
 }
 
-function countFailures(state: HolderState, out: HolderEffect[], more: number): void {
+function countFailures(state: ProgramState, out: ProgramEffect[], more: number): void {
   if (state.failures === 0) out.push({ type: 'set-timer', timer: 'steady', after_ms: STEADY_MS });
   state.failures += more;
 }
 
 /** Whether the program ends here in order: to call another holder meanwhile would cut it off. */
-export function isLeaving({ tenure }: HolderState): boolean {
-  return tenure?.stage === 'leaving' || tenure?.stage === 'left';
+export function isLeaving({ primary }: ProgramState): boolean {
+  return primary?.stage === 'leaving' || primary?.stage === 'left';
 }
 
 /** Whether another node should run the program, if there is one. */
-export function isFailing(state: HolderState): boolean {
-  return state.is_unable || hasFailed(state) || hasOtherFiles(state);
+export function isFailing(state: ProgramState): boolean {
+  return state.is_unprepared || hasFailed(state) || hasOtherFiles(state);
 }
 
 /** Whether this node was started with fewer databases than the log has, or with more. */
-export function hasOtherFiles({ epochs, files }: HolderState): boolean {
+export function hasOtherFiles({ epochs, files }: ProgramState): boolean {
   return epochs.epoch > 0 && epochs.files !== files;
 }
 
 /** Whether the program was started here so often for nothing that it has to rest. */
-function hasFailed({ failures }: HolderState): boolean {
+function hasFailed({ failures }: ProgramState): boolean {
   return failures >= MAX_FAILURES;
 }
 
 /* --- what others say ----------------------------------------------------------------------------------------------- */
 
-function onAnswered(
-  state: HolderState,
-  out: HolderEffect[],
-  { ask, answer: text, is_latest }: Extract<HolderEvent, { type: 'answered' }>,
+function onResponse(
+  state: ProgramState,
+  out: ProgramEffect[],
+  { ask, answer: text, is_latest }: Extract<ProgramEvent, { type: 'answered' }>,
 ): void {
-  const { tenure, call } = state;
-  const answer = readAnswer(text);
+  const { primary, call } = state;
+  const answer = parseResponse(text);
   if (call?.ask === ask) {
     state.call = undefined;
     if (mutants.copy_not_awaited && answer?.type === 'counts')
       onEpoch(state, out, { ...state.epochs, ...call });
   }
-  if (tenure === undefined) return;
-  const isLater = answer?.type === 'over' && answer.epoch > tenure.epoch;
-  if (isLater && !mutants.end_ignored) return endTenure(state, out);
-  if (!isAwaited(tenure, ask)) return;
-  const isOver = answer?.type !== 'counts' || answer.epoch !== tenure.epoch;
-  if (isOver && !mutants.end_ignored) return endTenure(state, out);
-  onCounts(state, out, tenure, is_latest);
+  if (primary === undefined) return;
+  const isLater = answer?.type === 'over' && answer.epoch > primary.epoch;
+  if (isLater && !mutants.end_ignored) return endEpoch(state, out);
+  if (!isAwaited(primary, ask)) return;
+  const isOver = answer?.type !== 'counts' || answer.epoch !== primary.epoch;
+  if (isOver && !mutants.end_ignored) return endEpoch(state, out);
+  onAccepted(state, out, primary, is_latest);
 }
 
 /** The epoch lasts, and what was sent counts. */
-function onCounts(state: HolderState, out: HolderEffect[], tenure: Tenure, is_latest: boolean): void {
-  out.push({ type: 'set-timer', timer: 'doubt', after_ms: state.doubt_ms });
+function onAccepted(
+  state: ProgramState,
+  out: ProgramEffect[],
+  primary: PrimaryState,
+  is_latest: boolean,
+): void {
+  out.push({ type: 'set-timer', timer: 'freeze', after_ms: state.freeze_ms });
   if (state.program === 'frozen') {
     state.program = 'running';
     out.push({ type: 'thaw' });
   }
-  arrive(state, out, tenure, is_latest);
-  if (tenure.stage === 'confirming' && tenure.trip === undefined) startProgram(state, out, tenure);
+  onAcknowledged(state, out, primary, is_latest);
+  if (primary.stage === 'confirming' && primary.round === undefined) startProgram(state, out, primary);
 }
 
 /** Nobody knows whether it has happened. The program's epoch lasts until the log says otherwise. */
-function onFailed(state: HolderState, out: HolderEffect[], ask: number): void {
-  const { tenure, call } = state;
+function onFailed(state: ProgramState, out: ProgramEffect[], ask: number): void {
+  const { primary, call } = state;
   if (call?.ask === ask) state.call = undefined;
-  if (tenure === undefined || !isAwaited(tenure, ask)) return;
-  if (mutants.error_counts) return onCounts(state, out, tenure, false);
-  rest(out, tenure);
+  if (primary === undefined || !isAwaited(primary, ask)) return;
+  if (mutants.error_counts) return onAccepted(state, out, primary, false);
+  scheduleRetry(out, primary);
 }
 
-function onTimer(state: HolderState, out: HolderEffect[], timer: HolderTimer): void {
-  const { tenure } = state;
+function onTimer(state: ProgramState, out: ProgramEffect[], timer: ProgramTimer): void {
+  const { primary } = state;
   switch (timer) {
-    case 'look':
-      if (tenure !== undefined) tenure.is_due = true;
+    case 'poll':
+      if (primary !== undefined) primary.is_due = true;
       return;
-    case 'again':
-      if (tenure !== undefined) tryAgain(state, out, tenure);
+    case 'retry':
+      if (primary !== undefined) retry(state, out, primary);
       return;
-    case 'doubt':
+    case 'freeze':
       if (state.program !== 'running') return;
       state.program = 'frozen';
       out.push({ type: 'freeze' });
       return;
-    case 'takeover':
-      return callHolder(state, out);
+    case 'failover':
+      return promoteBest(state, out);
     case 'steady':
       state.failures = 0;
-      if (tenure?.stage === 'resting') tenure.stage = 'confirming';
+      if (primary?.stage === 'resting') primary.stage = 'confirming';
       return;
-    case 'able':
-      state.is_unable = false;
-      if (tenure?.stage === 'unable') tenure.stage = 'waiting';
+    case 'prepare':
+      state.is_unprepared = false;
+      if (primary?.stage === 'unprepared') primary.stage = 'waiting';
   }
+}
+
+/**
+ * When the kept program is heard (docs/explanation/sqlite-replication.md, R4). What it says waits for one way to the log and back: somebody looks for commits,
+ * and sends them to the log, or asks it whether the epoch lasts. There is never more than one under way. What the program says or
+ * commits meanwhile shares the next.
+ */
+export interface SyncRound extends OutputPosition {
+  readonly type: 'poll' | 'ask' | 'send';
+  /** Undefined between an error and the next try. */
+  readonly ask: number | undefined;
+  /** Of the change that was found, `part` is sent. */
+  readonly part: number;
+  readonly parts: number;
+  /** Whether the program had ended for another node before. */
+  readonly is_last: boolean;
+  /** Up to there only connections have ended, behind what this trip covers. */
+  readonly ends: number;
+}
+
+/** What the program had said when its commits were looked for last: an answer that was asked for afterwards lets it go. */
+export interface OutputPosition {
+  readonly output: number;
+  readonly bytes: number;
+}
+
+/** What the program commits without speaking is logged after that. */
+const POLL_INTERVAL_MS = 50;
+
+/** So many looks that find nothing to ask about, then the log is asked all the same whether the epoch lasts. */
+const POLLS_PER_EPOCH_CHECK = 2;
+
+/** Between an error of the log and the next try. */
+const RETRY_MS = 50;
+
+/** More than that is not read from the program while it waits. */
+export const MAX_WAITING_BYTES = 16 * 1024 * 1024;
+
+function onOutput(out: ProgramEffect[], primary: PrimaryState, no: number, bytes: number): void {
+  primary.output = no;
+  primary.said_bytes += bytes;
+  const { round } = primary;
+  if (bytes === 0 && round?.ends === no - 1) primary.round = { ...round, ends: no };
+  if (primary.is_paused || primary.said_bytes - primary.released.bytes <= MAX_WAITING_BYTES) return;
+  primary.is_paused = true;
+  out.push({ type: 'pause' });
+}
+
+function hasBufferedOutput({ output, released }: PrimaryState): boolean {
+  return output > released.output;
+}
+
+/** Whether the program has said more than the trip under way covers: only then `is_latest` makes a difference. */
+export function hasOutputSincePoll(primary: PrimaryState | undefined): boolean {
+  return primary?.round !== undefined && primary.output > primary.round.output;
+}
+
+/** R4: commits are looked for after the bytes were read, and the log is asked after that. */
+function poll(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
+  const ask = ++state.asks;
+  const { output, said_bytes: bytes } = primary;
+  const is_last = primary.stage === 'left';
+  primary.is_due = false;
+  primary.round = { type: 'poll', ask, output, bytes, part: 0, parts: 0, is_last, ends: output };
+  out.push({ type: 'poll', ask });
+}
+
+/**
+ * Goes on with what was found: so many parts of a change. `is_latest`: it is also all that was committed up to now, so what the program has said
+ * meanwhile goes with it. Most programs say a page in two or three pieces, some microseconds apart.
+ */
+function onPolled(
+  state: ProgramState,
+  out: ProgramEffect[],
+  primary: PrimaryState,
+  { parts, is_latest }: { readonly parts: number; readonly is_latest: boolean },
+): void {
+  if (primary.round === undefined) return;
+  const { output, said_bytes: bytes } = primary;
+  const covers_all = is_latest || mutants.later_words_unchecked;
+  const round = covers_all ? { ...primary.round, output, bytes, ends: output } : primary.round;
+  const waits = round.output > primary.released.output;
+  if (mutants.answer_not_awaited) out.push({ type: 'release', upto: round.output });
+  if (parts > 0 && !(mutants.commits_not_awaited && waits))
+    return sendPart(state, out, primary, { ...round, parts });
+  const isConfirmed = ++primary.polls < POLLS_PER_EPOCH_CHECK && primary.stage !== 'confirming';
+  if (!waits && (isConfirmed || round.is_last)) return endRound(out, primary);
+  const ask = ++state.asks;
+  primary.round = { ...round, type: 'ask', ask };
+  out.push({ type: 'ask', ask, text: formatEpochCheck(primary.epoch) });
+}
+
+function sendPart(state: ProgramState, out: ProgramEffect[], primary: PrimaryState, round: SyncRound): void {
+  const { part, parts } = round;
+  const ask = ++state.asks;
+  primary.round = { ...round, type: 'send', ask };
+  out.push({
+    type: 'send',
+    ask,
+    epoch: primary.epoch,
+    no: primary.no + 1,
+    part,
+    is_last: part === parts - 1,
+  });
+}
+
+/** Whether this is the request to the log that is under way. An answer after an error is none to what was asked since. */
+function isAwaited({ round }: PrimaryState, ask: number): boolean {
+  if (round === undefined || round.type === 'poll') return false;
+  return round.ask === ask || (mutants.late_answer_counts && round.type === 'ask');
+}
+
+/**
+ * The log has answered that the epoch lasts, and that what was sent counts. The end of a connection says no more of the database than that all was
+ * committed before it; so it needs no answer that was asked for later, if nothing was committed since the look (`is_latest`).
+ */
+function onAcknowledged(
+  state: ProgramState,
+  out: ProgramEffect[],
+  primary: PrimaryState,
+  is_latest: boolean,
+): void {
+  const { round } = primary;
+  if (round === undefined) return;
+  primary.polls = 0;
+  if (round.type === 'send') {
+    primary.no++;
+    const part = round.part + 1;
+    if (part < round.parts) return sendPart(state, out, primary, { ...round, part });
+  }
+  const { output, said_bytes: bytes } = primary;
+  const covered = is_latest || mutants.later_words_unchecked ? { ...round, output: round.ends } : round;
+  release(out, primary, mutants.earlier_question_counts ? { output, bytes } : covered);
+  if (round.type === 'send') out.push({ type: 'confirmed' });
+  endRound(out, primary);
+  primary.is_due ||= primary.stage === 'left';
+}
+
+function release(out: ProgramEffect[], primary: PrimaryState, { output, bytes }: OutputPosition): void {
+  if (output > primary.released.output) out.push({ type: 'release', upto: output });
+  primary.released = { output, bytes };
+  if (!primary.is_paused || primary.said_bytes - bytes > MAX_WAITING_BYTES / 2) return;
+  primary.is_paused = false;
+  out.push({ type: 'resume' });
+}
+
+function endRound(out: ProgramEffect[], primary: PrimaryState): void {
+  primary.round = undefined;
+  out.push({ type: 'set-timer', timer: 'poll', after_ms: POLL_INTERVAL_MS });
+}
+
+/** After an error of the log. */
+function scheduleRetry(out: ProgramEffect[], primary: PrimaryState): void {
+  if (primary.round !== undefined) primary.round = { ...primary.round, ask: undefined };
+  out.push({ type: 'set-timer', timer: 'retry', after_ms: RETRY_MS });
+}
+
+/** A question comes anew, for all that waits by now. A part is sent as it was, under its number: it may count already. */
+function retry(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
+  const { round } = primary;
+  if (round === undefined || round.ask !== undefined) return;
+  if (round.type === 'ask' || mutants.other_change_repeated) poll(state, out, primary);
+  else sendPart(state, out, primary, round);
 }

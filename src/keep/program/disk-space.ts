@@ -10,7 +10,7 @@ const LEAST_BYTES = 8 * MIB;
 const ENOUGH_BYTES = 64 * MIB;
 
 /** How often the disk is asked. */
-const LOOK_MS = 1_000;
+const POLL_INTERVAL_MS = 1_000;
 
 /** So many bytes can still be written where this file lies. */
 async function freeBytes(file: string): Promise<number> {
@@ -20,7 +20,7 @@ async function freeBytes(file: string): Promise<number> {
 }
 
 /** Whether the program has room for its database here. Without it, its writes fail, and another machine may have some. */
-export class Room {
+export class DiskSpace {
   readonly #file: string;
   readonly #log: Log;
   readonly #free: (file: string) => Promise<number>;
@@ -34,8 +34,8 @@ export class Room {
   }
 
   /** To be called now and then. */
-  async look(now_ms = performance.now()): Promise<void> {
-    if (now_ms - this.#asked_ms < LOOK_MS) return;
+  async poll(now_ms = performance.now()): Promise<void> {
+    if (now_ms - this.#asked_ms < POLL_INTERVAL_MS) return;
     this.#asked_ms = now_ms;
     try {
       const free_bytes = await this.#free(this.#file);

@@ -1,7 +1,7 @@
 import { readdirSync, readlinkSync } from 'node:fs';
 import { hasCode } from '../../common/errors.js';
 import { linesOf } from '../common/lines.js';
-import { markedBy, statOf } from '../common/process-tags.js';
+import { taggedFor, statOf } from '../common/process-tags.js';
 
 /** The state of a socket that listens, as the system writes it. */
 const LISTENING = '0A';
@@ -22,7 +22,7 @@ const PROCESS = { session: 3 } as const;
 const FRESH_MS = 500;
 
 /** Says whether a program, or a process that it has started, listens at a port of this machine. */
-export class Listener {
+export class PortOwner {
   readonly #port: number;
   readonly #database: string;
   #found: { readonly session: number; readonly is_own: boolean; readonly until_ms: number } | undefined;
@@ -58,7 +58,7 @@ function isOwn(sockets: ReadonlySet<string>, session: number, database: string):
     if (left.size === 0) return true;
   }
   // Some have sessions of their own.
-  for (const pid of markedBy(database)) for (const link of socketsOf(pid) ?? []) left.delete(link);
+  for (const pid of taggedFor(database)) for (const link of socketsOf(pid) ?? []) left.delete(link);
   return left.size === 0;
 }
 

@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { isTaken } from '../proxy/proxy.js';
-import type { ProgramFiles } from './working-files.js';
+import type { WorkingFiles } from './working-files.js';
 import type { Program } from './supervisor.js';
 
 /** Between two looks whether the files and the ports of the program are free. */
@@ -9,8 +9,8 @@ const FREE_MS = 10;
 /** If that takes longer, another node has to run the program. */
 const MAX_FREE_MS = 3_000;
 
-export interface PlaceOptions {
-  readonly files: Pick<ProgramFiles, 'lock' | 'unlock' | 'lock_path'>;
+export interface StartLockOptions {
+  readonly files: Pick<WorkingFiles, 'lock' | 'unlock' | 'lock_path'>;
   readonly program: Pick<Program, 'clear'>;
   readonly run: string;
   /** At which the program listens on this machine. */
@@ -18,11 +18,11 @@ export interface PlaceOptions {
 }
 
 /** What the program needs for itself on this machine: its files and its ports. */
-export class Place {
-  readonly #options: PlaceOptions;
+export class StartLock {
+  readonly #options: StartLockOptions;
   #lock: number | undefined;
 
-  constructor(options: PlaceOptions) {
+  constructor(options: StartLockOptions) {
     this.#options = options;
   }
 

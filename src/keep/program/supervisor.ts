@@ -4,7 +4,7 @@ import { AppPipes } from '../../process/app-pipes.js';
 import { missingProgram } from '../../process/program-files.js';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
-import { endMarked, markedBy, markedWith, markOf } from '../common/process-tags.js';
+import { killAll, taggedFor, taggedWith, newProcessTag } from '../common/process-tags.js';
 
 /** Runs the program that is kept, in a process group of its own; what it prints goes to the log. */
 export class Program {
@@ -54,7 +54,7 @@ export class Program {
       return;
     }
     // What Python prints is shown at once.
-    const { mark, env: marked } = markOf(this.#database);
+    const { mark, env: marked } = newProcessTag(this.#database);
     this.#mark = mark;
     const env = { PYTHONUNBUFFERED: '1', ...inheritedEnvironment(this.#command), ...marked };
     this.#child = new AppChild({
@@ -106,8 +106,8 @@ export class Program {
    */
   clear(has_lock: boolean): boolean {
     try {
-      const own = this.#mark === undefined ? [] : markedWith(this.#mark);
-      return endMarked(has_lock ? markedBy(this.#database) : own);
+      const own = this.#mark === undefined ? [] : taggedWith(this.#mark);
+      return killAll(has_lock ? taggedFor(this.#database) : own);
     } catch {
       // The node has no descriptor left to look at the processes.
       return false;

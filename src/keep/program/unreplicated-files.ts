@@ -3,7 +3,7 @@ import { basename, dirname, join, relative, resolve } from 'node:path';
 import type { Log } from '../../common/logging.js';
 
 /** Between two looks at what the program has written. */
-const LOOK_MS = 5_000;
+const POLL_INTERVAL_MS = 5_000;
 
 /** Of a large folder so many files are looked at. */
 const MAX_FILES = 500;
@@ -26,7 +26,7 @@ const LARGE_BYTES = 4 * GIB;
 /** What Python writes beside a program; it makes that again on any machine. */
 const OF_NO_INTEREST = new Set(['__pycache__']);
 
-export interface UnkeptOptions {
+export interface UnreplicatedFilesOptions {
   /** The program's command; its databases, and what the user calls them. */
   readonly run: string;
   readonly files: readonly string[];
@@ -47,15 +47,15 @@ interface KeptFile {
 }
 
 /** Says what of a program isn't kept, when that happens. It reads the databases' folders now and then, and nothing below them. */
-export class Unkept {
-  readonly #options: UnkeptOptions;
+export class UnreplicatedFiles {
+  readonly #options: UnreplicatedFilesOptions;
   readonly #files: readonly KeptFile[];
   /** What was told of, each with its line. */
   readonly #told = new Map<string, string>();
   #started_ms = 0;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(options: UnkeptOptions) {
+  constructor(options: UnreplicatedFilesOptions) {
     this.#options = options;
     this.#files = options.files.map((file, i) => {
       return { file, name: options.names[i] ?? file, open_ms: undefined, written_ms: 0 };
@@ -75,7 +75,7 @@ export class Unkept {
     this.committed();
     if (is_first)
       log('info', 'keep-calls', `mails and other calls that ${run} makes itself aren't held back`);
-    this.#timer = setInterval(() => this.look(Date.now()), LOOK_MS).unref();
+    this.#timer = setInterval(() => this.poll(Date.now()), POLL_INTERVAL_MS).unref();
   }
 
   ended(): void {
@@ -92,7 +92,7 @@ export class Unkept {
     }
   }
 
-  look(now_ms: number): void {
+  poll(now_ms: number): void {
     for (const kept of this.#files) {
       this.#lookForDatabase(kept, now_ms);
       this.#lookAtSize(kept);

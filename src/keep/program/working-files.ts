@@ -13,7 +13,7 @@ import {
 import { rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { tryLock } from '../../journal/native-lock.js';
-import { takeCopy } from '../replica/replica.js';
+import { checkOutReplica } from '../replica/replica.js';
 import { sizeOf } from '../replica/snapshot.js';
 
 /** What SQLite puts beside a database. */
@@ -29,7 +29,7 @@ const USUAL_RIGHTS = 0o644;
  * Beside the first one lies `….held`. Processes of the program have it open, with a lock that ends with the last of them. So nodes that share a
  * machine, and name the same files, don't get in each other's way.
  */
-export class ProgramFiles {
+export class WorkingFiles {
   readonly #files: readonly ProgramFile[];
   readonly #folders: readonly string[];
   readonly lock_path: string;
@@ -67,7 +67,7 @@ export class ProgramFiles {
    */
   async replace(folder: string, epoch: number): Promise<readonly Moved[] | undefined> {
     const fresh = this.#files.map((file) => file.prepare());
-    if (!(await takeCopy(folder, epoch, fresh))) return undefined;
+    if (!(await checkOutReplica(folder, epoch, fresh))) return undefined;
     const moved: Moved[] = [];
     for (const file of this.#files) moved.push(...(await file.renew()));
     this.own();

@@ -6,10 +6,10 @@ interface Said {
 }
 
 /** What a kept program has said, in its order, as long as it waits for the log. */
-export class Speech {
+export class OutputGate {
   /** Told of everything that leaves, and how long it has waited. */
   readonly #onLeaves: (waited_ms: number) => void;
-  #said: Said[] = [];
+  #output: Said[] = [];
   #last = 0;
 
   constructor(onLeaves: (waited_ms: number) => void) {
@@ -19,14 +19,14 @@ export class Speech {
   /** Gives back the number under which it waits. */
   add(leave: () => void): number {
     const no = ++this.#last;
-    this.#said.push({ no, at_ms: performance.now(), leave });
+    this.#output.push({ no, at_ms: performance.now(), leave });
     return no;
   }
 
-  letGo(upto: number): void {
-    const first = this.#said.findIndex(({ no }) => no > upto);
+  release(upto: number): void {
+    const first = this.#output.findIndex(({ no }) => no > upto);
     const now_ms = performance.now();
-    for (const { at_ms, leave } of this.#said.splice(0, first < 0 ? this.#said.length : first)) {
+    for (const { at_ms, leave } of this.#output.splice(0, first < 0 ? this.#output.length : first)) {
       this.#onLeaves(now_ms - at_ms);
       leave();
     }
@@ -34,6 +34,6 @@ export class Speech {
 
   /** Nobody will hear what waits. */
   drop(): void {
-    this.#said = [];
+    this.#output = [];
   }
 }

@@ -13,7 +13,7 @@ const FIRST_DIAL_MS = 200;
 const MAX_DIAL_MS = 3_000;
 
 /** A client waits for so long until the program can be reached: a takeover, and a slow start. */
-const PATIENCE_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 
 /** After that the system asks a silent client whether it is still there: the program can't, as its connections end here. */
 const KEEP_ALIVE_MS = 30_000;
@@ -24,7 +24,7 @@ const OPTIONS = {
 } as const;
 
 /** Where connections lead for now; undefined: nobody can say yet. */
-export type Way =
+export type Upstream =
   /** To the program here. What it says is held back. */
   | { readonly type: 'here'; readonly epoch: number }
   /** To the member that runs it, which holds back what has to wait. */
@@ -32,7 +32,7 @@ export type Way =
 
 /** Where a connection leads. */
 interface Lead {
-  readonly way: Way;
+  readonly upstream: Upstream;
   readonly program: Socket;
 }
 
@@ -43,30 +43,30 @@ interface Door {
   is_open: boolean;
   /** If not: when somebody may try again, and how long that may take. */
   next_ms: number;
-  patience_ms: number;
+  timeout_ms: number;
 }
 
 function newDoor(epoch: number): Door {
-  return { epoch, is_open: false, next_ms: 0, patience_ms: FIRST_DIAL_MS };
+  return { epoch, is_open: false, next_ms: 0, timeout_ms: FIRST_DIAL_MS };
 }
 
-export interface FrontOptions {
+export interface ProxyOptions {
   readonly listen: Address;
   /** Where the program listens on this machine. */
   readonly port: number;
-  readonly way: () => Way | undefined;
+  readonly upstream: () => Upstream | undefined;
   /** Whether it is the program that listens at `port`. */
   readonly isProgram: () => boolean;
   /** Bytes of the program were read, or the end of what it says: `leave` hands them on to the client. */
-  readonly onSaid: (bytes: number, leave: () => void) => void;
+  readonly onOutput: (bytes: number, leave: () => void) => void;
 }
 
 /**
  * Where clients of a kept program come in. Connections are passed on one to one, whatever is spoken over them. What the program says
  * waits until somebody lets it go.
  */
-export class Front {
-  readonly #options: FrontOptions;
+export class ProxyServer {
+  readonly #options: ProxyOptions;
   readonly #server: Server;
   /** Connections, each with the one that it leads to as soon as there is one. */
   readonly #pairs = new Map<Socket, Lead | undefined>();
@@ -75,15 +75,15 @@ export class Front {
   /** The latest epoch to which connections have led. */
   #epoch = 0;
 
-  private constructor(options: FrontOptions) {
+  private constructor(options: ProxyOptions) {
     this.#options = options;
     // Until it is known where a connection leads, its bytes wait in the system.
     this.#server = createServer({ ...OPTIONS, pauseOnConnect: true }, (client) => void this.#serve(client));
   }
 
   /** Rejects with a ListenError if it can't listen there. */
-  static async open(options: FrontOptions): Promise<Front> {
-    const front = new Front(options);
+  static async open(options: ProxyOptions): Promise<ProxyServer> {
+    const front = new ProxyServer(options);
     const { address, port } = options.listen;
     await new Promise<void>((resolve, reject) => {
       // Listened to for ever: later it says that a connection was refused, for want of descriptors.
@@ -100,11 +100,11 @@ export class Front {
 
   /** Breaks off connections to where the program doesn't run any more: a machine that is off never does so itself. */
   leaveEarlier(): void {
-    const { epoch = 0 } = this.#options.way() ?? {};
+    const { epoch = 0 } = this.#options.upstream() ?? {};
     if (epoch <= this.#epoch) return;
     this.#epoch = epoch;
     for (const [client, lead] of this.#pairs)
-      if (lead !== undefined && lead.way.epoch < epoch) client.resetAndDestroy();
+      if (lead !== undefined && lead.upstream.epoch < epoch) client.resetAndDestroy();
   }
 
   /** Reads nothing more from the program until `resume`. */
@@ -136,11 +136,11 @@ export class Front {
       client.destroy();
       return;
     }
-    const { way, program } = found;
+    const { upstream, program } = found;
     this.#pairs.set(client, found);
     program.on('error', () => program.destroy());
     client.pipe(program);
-    if (way.type === 'here') {
+    if (upstream.type === 'here') {
       this.#holdBack(program, client);
       return;
     }
@@ -154,12 +154,12 @@ export class Front {
 
   /** The connection that this one leads to, as soon as somebody takes it. */
   async #find(client: Socket): Promise<Lead | undefined> {
-    const until_ms = performance.now() + PATIENCE_MS;
+    const until_ms = performance.now() + TIMEOUT_MS;
     const isThere = (): boolean => !client.destroyed;
     while (isThere() && performance.now() < until_ms) {
-      const way = this.#options.way();
-      const program = way && (await this.#reach(way));
-      if (way !== undefined && program !== undefined && isThere()) return { way, program };
+      const upstream = this.#options.upstream();
+      const program = upstream && (await this.#reach(upstream));
+      if (upstream !== undefined && program !== undefined && isThere()) return { upstream, program };
       program?.destroy();
       await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
     }
@@ -170,41 +170,43 @@ export class Front {
    * Undefined: nobody is there yet, as far as is known. Until somebody is, one client tries for all: after a takeover thousands may wait, and would
    * leave the node no time for anything else.
    */
-  async #reach(way: Way): Promise<Socket | undefined> {
-    if (this.#door.epoch !== way.epoch) this.#door = newDoor(way.epoch);
+  async #reach(upstream: Upstream): Promise<Socket | undefined> {
+    if (this.#door.epoch !== upstream.epoch) this.#door = newDoor(upstream.epoch);
     const door = this.#door;
     if (!door.is_open && performance.now() < door.next_ms) return undefined;
     door.next_ms = Infinity;
-    const program = await dial(this.#addressOf(way), door.patience_ms);
-    door.is_open = program !== undefined && this.#isStill(way);
+    const program = await dial(this.#addressOf(upstream), door.timeout_ms);
+    door.is_open = program !== undefined && this.#isStill(upstream);
     if (door.is_open) return program;
     program?.destroy();
     door.next_ms = performance.now() + MIN_PAUSE_MS;
-    door.patience_ms = Math.min(2 * door.patience_ms, MAX_DIAL_MS);
+    door.timeout_ms = Math.min(2 * door.timeout_ms, MAX_DIAL_MS);
     return undefined;
   }
 
   /** The program may have ended while somebody connected to it, and another one may listen in its place. */
-  #isStill({ type, epoch }: Way): boolean {
-    const now = this.#options.way();
+  #isStill({ type, epoch }: Upstream): boolean {
+    const now = this.#options.upstream();
     return now?.type === type && now.epoch === epoch && (type === 'there' || this.#options.isProgram());
   }
 
-  #addressOf(way: Way): Address {
-    return way.type === 'there' ? way.address : { address: '127.0.0.1', port: String(this.#options.port) };
+  #addressOf(upstream: Upstream): Address {
+    return upstream.type === 'there'
+      ? upstream.address
+      : { address: '127.0.0.1', port: String(this.#options.port) };
   }
 
   #holdBack(program: Socket, client: Socket): void {
-    const { onSaid } = this.#options;
+    const { onOutput } = this.#options;
     client.on('drain', () => this.#is_paused || program.resume());
     program.on('data', (bytes: Buffer) =>
-      onSaid(bytes.length, () => {
+      onOutput(bytes.length, () => {
         if (!client.destroyed && !client.write(bytes)) program.pause();
       }),
     );
     let has_left = false;
     program.on('end', () =>
-      onSaid(0, () => {
+      onOutput(0, () => {
         has_left = true;
         client.end();
         if (program.destroyed) client.destroySoon();
@@ -213,17 +215,17 @@ export class Front {
     // Behind its end a connection tells nothing that would have to wait.
     program.on('close', () => {
       if (has_left) client.destroySoon();
-      else if (!program.readableEnded) onSaid(0, () => client.destroySoon());
+      else if (!program.readableEnded) onOutput(0, () => client.destroySoon());
     });
     if (this.#is_paused) program.pause();
   }
 }
 
 /** Undefined if nobody listens there, or nobody says so in time. */
-function dial({ address, port }: Address, patience_ms = FIRST_DIAL_MS): Promise<Socket | undefined> {
+function dial({ address, port }: Address, timeout_ms = FIRST_DIAL_MS): Promise<Socket | undefined> {
   return new Promise((resolve) => {
     const socket = connect({ host: address, port: Number(port), ...OPTIONS });
-    const timer = setTimeout(() => end(undefined), patience_ms);
+    const timer = setTimeout(() => end(undefined), timeout_ms);
     const end = (found: Socket | undefined): void => {
       clearTimeout(timer);
       if (found === undefined) socket.destroy();

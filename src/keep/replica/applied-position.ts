@@ -90,7 +90,7 @@ export class PositionFile {
 const STARTED = 19;
 
 /** A process, by its number and the moment of its start: in a container each node has the same number as the one before. */
-export function lifeOf(pid: number): string {
+export function processIdentity(pid: number): string {
   return `${pid} ${statOf(pid)[STARTED] ?? ''}`.trimEnd();
 }
 

@@ -1,17 +1,17 @@
 import { rmSync, writeFileSync } from 'node:fs';
-import { ChangeCheck, type CheckedChange } from '../sqlite/changeset.js';
-import type { FilePart } from '../common/log-entries.js';
+import { ChangesetCheck, type CheckedChangeset } from '../sqlite/changeset.js';
+import type { FileChunk } from '../common/log-entries.js';
 import { linesOf } from '../common/lines.js';
 
 /**
  * The parts of a change that isn't whole yet, at a copy. They may be as large as the database, so they wait in a file, one in each line: its
  * content, and before it the number of its database, if that isn't the first.
  */
-export class KeptParts {
+export class ChunkSpool {
   readonly #path: string;
   readonly #database: (number: number) => number;
   /** By number of the database, with all parts of the file; undefined: the file has to be read for that. */
-  #checks: Map<number, ChangeCheck> | undefined;
+  #checks: Map<number, ChangesetCheck> | undefined;
   /** Whether there may be a file. */
   #has_file = true;
 
@@ -21,7 +21,7 @@ export class KeptParts {
     this.#database = database;
   }
 
-  keep(part: FilePart): void {
+  keep(part: FileChunk): void {
     const { file, content } = part;
     this.#take(part);
     this.#has_file = true;
@@ -32,11 +32,11 @@ export class KeptParts {
   }
 
   /** The change that ends with this part, by number of the database. Throws a ChangeError if it doesn't fit one of them. */
-  check(last: FilePart): Map<number, CheckedChange> {
+  check(last: FileChunk): Map<number, CheckedChangeset> {
     const checks = this.#take(last);
     // The last part of a change that was refused may come again.
     this.#checks = undefined;
-    const checked = new Map<number, CheckedChange>();
+    const checked = new Map<number, CheckedChangeset>();
     for (const [number, check] of checks) checked.set(number, check.end(this.#bytesOf(number, last)));
     return checked;
   }
@@ -54,23 +54,23 @@ export class KeptParts {
     this.#checks = undefined;
   }
 
-  #take({ file, content }: FilePart): ReadonlyMap<number, ChangeCheck> {
+  #take({ file, content }: FileChunk): ReadonlyMap<number, ChangesetCheck> {
     let checks = this.#checks;
     if (checks === undefined) {
-      checks = this.#checks = new Map<number, ChangeCheck>();
+      checks = this.#checks = new Map<number, ChangesetCheck>();
       for (const part of this.#kept()) this.#take(part);
     }
-    const check = checks.get(file) ?? new ChangeCheck(this.#database(file));
+    const check = checks.get(file) ?? new ChangesetCheck(this.#database(file));
     check.take(Buffer.from(content, 'base64url'));
     return checks.set(file, check);
   }
 
-  *#bytesOf(number: number, last: FilePart): Generator<Buffer> {
+  *#bytesOf(number: number, last: FileChunk): Generator<Buffer> {
     for (const parts of [this.#kept(), [last]])
       for (const { file, content } of parts) if (file === number) yield Buffer.from(content, 'base64url');
   }
 
-  *#kept(): Generator<FilePart> {
+  *#kept(): Generator<FileChunk> {
     for (const line of linesOf(this.#path))
       yield line[1] === ' ' ? { file: Number(line[0]), content: line.slice(2) } : { file: 0, content: line };
   }

@@ -3,10 +3,10 @@
  * holds up the node.
  */
 import { runApp, type AppHandler } from 'paxosd/client';
-import { KeptCopy } from './replica.js';
+import { Replica } from './replica.js';
 
 const [folder = ''] = process.argv.slice(2);
-const copy = new KeptCopy(folder);
+const copy = new Replica(folder);
 const handle: AppHandler = (value, { id, entry }) => {
   const answer = copy.answer(value, id, entry);
   // Somebody waits for the answer, and nobody for the rest.

@@ -16,29 +16,29 @@ import {
 } from 'node:fs';
 import { copyFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { ArrivingDatabase, ChangeError, writeChange } from '../sqlite/changeset.js';
+import { InitialDatabaseWriter, ChangesetError, writeChangeset } from '../sqlite/changeset.js';
 import {
-  answerQuestion,
-  fold,
+  respondToEpochCheck,
+  applyEntry,
   loadEpochs,
   MAX_FILES,
   NO_EPOCH,
-  readPart,
+  parseChunk,
   saveEpochs,
-  writeQuestion,
-  type Deed,
+  formatEpochCheck,
+  type Action,
   type Epochs,
-  type FilePart,
+  type FileChunk,
 } from '../common/log-entries.js';
-import { KeptParts } from './chunk-spool.js';
+import { ChunkSpool } from './chunk-spool.js';
 import { linesOf } from '../common/lines.js';
-import { lifeOf, PositionFile } from './applied-position.js';
-import { takeTwin, Twin, twinOf } from './spare-copy.js';
-import { PARTS_ON_THE_WAY } from '../common/log-entries.js';
-import { loadCopy, saveCopy, sizeOf, type CopyFiles } from './snapshot.js';
+import { processIdentity, PositionFile } from './applied-position.js';
+import { takeSpare, SpareCopy, sparePath } from './spare-copy.js';
+import { MAX_CHUNKS_IN_FLIGHT } from '../common/log-entries.js';
+import { loadSnapshot, saveSnapshot, sizeOf, type ReplicaFiles } from './snapshot.js';
 
 /** The files of a kept copy, in a folder of its own. */
-export const COPY_FILES = {
+export const REPLICA_FILES = {
   /** The database, as the log has it; the first one, if there are several. */
   database: 'data.db',
   /** The epoch that the copy has got to; absent while it isn't known. In a folder by itself: whoever watches that isn't woken for each change. */
@@ -52,13 +52,13 @@ export const COPY_FILES = {
 } as const;
 
 /** Where a copy has the database of this number. */
-export function copyPath(folder: string, number: number): string {
-  return join(folder, number === 0 ? COPY_FILES.database : `data-${number + 1}.db`);
+export function replicaPath(folder: string, number: number): string {
+  return join(folder, number === 0 ? REPLICA_FILES.database : `data-${number + 1}.db`);
 }
 
 /** How large the databases of a copy are together. */
-export function copyBytes(folder: string): number {
-  const sizes = Array.from({ length: MAX_FILES }, (_, number) => sizeOf(copyPath(folder, number)));
+export function replicaBytes(folder: string): number {
+  const sizes = Array.from({ length: MAX_FILES }, (_, number) => sizeOf(replicaPath(folder, number)));
   return sizes.reduce((sum, bytes) => sum + bytes, 0);
 }
 
@@ -66,15 +66,15 @@ export function copyBytes(folder: string): number {
  * The copy of a kept program's database: what a node's application does with the log of such a program (docs/explanation/sqlite-replication.md). All that it needs
  * is in the log, or in a saved state; so the files of an earlier life are thrown away, unless `position.ts` says that they are whole.
  */
-export class KeptCopy {
+export class Replica {
   readonly #folder: string;
   /** Those that were opened, by number. */
   readonly #databases: (number | undefined)[] = [];
-  readonly #twins: Twin[] = [];
+  readonly #spares: SpareCopy[] = [];
   /** Those that come for the first time, by number. */
-  #arriving: (ArrivingDatabase | undefined)[] = [];
+  #arriving: (InitialDatabaseWriter | undefined)[] = [];
   /** The parts of a later change, until its last one comes. */
-  readonly #parts: KeptParts;
+  readonly #parts: ChunkSpool;
   #epochs: Epochs = NO_EPOCH;
   readonly #unfit: Set<string>;
   /** Writes the change of the present value; and what else is left to be done of it. */
@@ -85,29 +85,29 @@ export class KeptCopy {
   readonly first: number;
 
   /** `node`: the process for which it is run. */
-  constructor(folder: string, node = lifeOf(process.ppid)) {
+  constructor(folder: string, node = processIdentity(process.ppid)) {
     this.#folder = folder;
     mkdirSync(dirname(this.#path('epoch')), { recursive: true });
-    this.#parts = new KeptParts(this.#path('parts'), (number) => this.#database(number));
+    this.#parts = new ChunkSpool(this.#path('parts'), (number) => this.#database(number));
     this.#unfit = new Set(linesOf(this.#path('unfit')));
-    this.#position = new PositionFile(this.#path('position'), (number) => copyPath(folder, number), node);
-    this.first = this.#goOn();
-    if (this.first === 0) this.#beginAnew();
+    this.#position = new PositionFile(this.#path('position'), (number) => replicaPath(folder, number), node);
+    this.first = this.#resume();
+    if (this.first === 0) this.#reset();
   }
 
-  #beginAnew(): void {
+  #reset(): void {
     this.#forget();
     this.#position.forget();
     for (const name of ['epoch', 'parts'] as const) rmSync(this.#path(name), { force: true });
     for (let number = 0; number < MAX_FILES; number++) {
-      const path = copyPath(this.#folder, number);
-      for (const file of [path, twinOf(path)]) rmSync(file, { force: true });
+      const path = replicaPath(this.#folder, number);
+      for (const file of [path, sparePath(path)]) rmSync(file, { force: true });
     }
     this.#database(0);
   }
 
   /** Goes on with the files that are there. Gives back the first entry that they lack, or 0 if they can't be used. */
-  #goOn(): number {
+  #resume(): number {
     const position = this.#position.read();
     const parts = this.#path('parts');
     if (position === undefined || sizeOf(parts) < position.parts_bytes) return 0;
@@ -122,8 +122,8 @@ export class KeptCopy {
     else truncateSync(parts, parts_bytes);
     this.#epochs = epochs;
     for (let number = 0; number < epochs.files; number++)
-      this.#twins[number] = new Twin(copyPath(this.#folder, number), this.#database(number), true);
-    this.#tellEpoch();
+      this.#spares[number] = new SpareCopy(replicaPath(this.#folder, number), this.#database(number), true);
+    this.#publishEpoch();
     return entry;
   }
 
@@ -138,7 +138,7 @@ export class KeptCopy {
   answer(value: string, session: number, entry: number): string {
     this.finish();
     const before = this.#epochs;
-    return this.#orForget(() => {
+    return this.#invalidateOnError(() => {
       const answer = this.#handle(value, session);
       const write = this.#write;
       this.#write = undefined;
@@ -154,11 +154,11 @@ export class KeptCopy {
   finish(): void {
     const rest = this.#rest;
     this.#rest = undefined;
-    if (rest !== undefined) this.#orForget(rest);
+    if (rest !== undefined) this.#invalidateOnError(rest);
   }
 
   /** After an error nobody knows how the files are. */
-  #orForget<T>(act: () => T): T {
+  #invalidateOnError<T>(act: () => T): T {
     try {
       return act();
     } catch (error) {
@@ -175,13 +175,13 @@ export class KeptCopy {
 
   #handle(value: string, session: number): string {
     const before = this.#epochs;
-    const { epochs, answer, deed } = fold(before, value, session);
+    const { epochs, answer, action } = applyEntry(before, value, session);
     this.#epochs = epochs;
     try {
-      if (deed !== undefined) this.#carryOut(deed, !before.has_files);
+      if (action !== undefined) this.#execute(action, !before.has_files);
       return answer;
     } catch (error) {
-      if (!(error instanceof ChangeError)) throw error;
+      if (!(error instanceof ChangesetError)) throw error;
       this.#epochs = before;
       return this.#refuse(error);
     } finally {
@@ -193,53 +193,53 @@ export class KeptCopy {
    * Throws at the first time: somebody may have spoilt this copy, and it begins anew from what the log has. A change that doesn't fit then
    * either fits no copy. So it counts nowhere, and its holder hears that its epoch is over.
    */
-  #refuse(error: ChangeError): string {
+  #refuse(error: ChangesetError): string {
     const { epoch, no } = this.#epochs;
     const change = `${epoch} ${no + 1}`;
     if (!this.#unfit.has(change)) {
       writeFileSync(this.#path('unfit'), `${change}\n`, { flag: 'a', mode: 0o600 });
       throw error;
     }
-    return answerQuestion(this.#epochs, writeQuestion(0));
+    return respondToEpochCheck(this.#epochs, formatEpochCheck(0));
   }
 
   /** A holder goes on only when its last change counts. If that was refused here, it is this copy that is wrong, and nobody may go on with it. */
   #checkRefused(value: string, session: number): void {
     const { epoch, no, session: holder, has_files } = this.#epochs;
     if (session !== holder || !this.#unfit.has(`${epoch} ${no + 1}`)) return;
-    const part = readPart(value);
+    const part = parseChunk(value);
     // The first change may be refused at any part, when others are on their way behind it; a later one at its last part only.
-    const on_the_way = has_files ? 1 : PARTS_ON_THE_WAY;
-    if (part?.epoch === epoch && part.no > no + on_the_way)
-      throw new ChangeError(
+    const in_flight = has_files ? 1 : MAX_CHUNKS_IN_FLIGHT;
+    if (part?.epoch === epoch && part.no > no + in_flight)
+      throw new ChangesetError(
         'This copy of the database differs from the others, and so does the state that it began with. ' +
           'Replace this node: paxosd replace.',
       );
   }
 
   read(value: string): string {
-    return answerQuestion(this.#epochs, value);
+    return respondToEpochCheck(this.#epochs, value);
   }
 
-  #carryOut(deed: Deed, is_first: boolean): void {
-    if (deed.type === 'begin') {
+  #execute(action: Action, is_first: boolean): void {
+    if (action.type === 'begin') {
       this.#parts.drop();
       if (is_first) this.#dropArriving();
-      this.#tellEpoch();
-    } else if (is_first) this.#arrive(deed);
-    else if (deed.type === 'keep') this.#parts.keep(deed);
-    else this.#write = this.#apply(deed);
+      this.#publishEpoch();
+    } else if (is_first) this.#arrive(action);
+    else if (action.type === 'keep') this.#parts.keep(action);
+    else this.#write = this.#apply(action);
   }
 
   /** A part of the first change, which has the whole databases. */
-  #arrive({ type, file, content }: Exclude<Deed, { type: 'begin' }>): void {
-    const database = (this.#arriving[file] ??= new ArrivingDatabase(this.#database(file)));
+  #arrive({ type, file, content }: Exclude<Action, { type: 'begin' }>): void {
+    const database = (this.#arriving[file] ??= new InitialDatabaseWriter(this.#database(file)));
     database.take(Buffer.from(content, 'base64url'));
     if (type === 'keep') return;
     for (const one of this.#arriving) one?.end();
     this.#arriving = [];
     // From now on any member can go on with the program.
-    this.#tellEpoch();
+    this.#publishEpoch();
   }
 
   #dropArriving(): void {
@@ -248,26 +248,29 @@ export class KeptCopy {
   }
 
   /** All databases get the whole change, or none of them anything. Gives back what writes it. */
-  #apply(last: FilePart): () => void {
+  #apply(last: FileChunk): () => void {
     const checked = this.#parts.check(last);
     return () => {
       for (const [number, change] of checked) {
-        const twin = this.#twin(number);
-        twin.look();
-        writeChange(this.#database(number), change, twin);
+        const spare = this.#spare(number);
+        spare.poll();
+        writeChangeset(this.#database(number), change, spare);
       }
       this.#parts.drop();
     };
   }
 
-  #twin(number: number): Twin {
-    return (this.#twins[number] ??= new Twin(copyPath(this.#folder, number), this.#database(number)));
+  #spare(number: number): SpareCopy {
+    return (this.#spares[number] ??= new SpareCopy(
+      replicaPath(this.#folder, number),
+      this.#database(number),
+    ));
   }
 
   /** The node waits for the epoch that names it. A new file in the place of the old one tells that something has changed. */
-  #tellEpoch(): void {
+  #publishEpoch(): void {
     if (this.#epochs.has_files)
-      for (let number = 0; number < this.#epochs.files; number++) this.#twin(number).look();
+      for (let number = 0; number < this.#epochs.files; number++) this.#spare(number).poll();
     const path = this.#path('epoch');
     writeFileSync(`${path}.new`, saveEpochs(this.#epochs), { mode: 0o600 });
     renameSync(`${path}.new`, path);
@@ -278,7 +281,7 @@ export class KeptCopy {
     const epochs = this.#epochs;
     const arrived = Array.from(this.#arriving, (one) => one?.arrived ?? null);
     const saved = { epochs, arrived: arrived.length > 0 ? arrived : undefined };
-    return saveCopy(path, saved, this.#files(epochs.files));
+    return saveSnapshot(path, saved, this.#files(epochs.files));
   }
 
   async load(path: string): Promise<void> {
@@ -286,53 +289,53 @@ export class KeptCopy {
     this.#position.forget();
     rmSync(this.#path('epoch'), { force: true });
     this.#forget();
-    const { epochs, arrived = [] } = await loadCopy(path, (count) => this.#files(count));
+    const { epochs, arrived = [] } = await loadSnapshot(path, (count) => this.#files(count));
     this.#arriving = arrived.map((one, number) =>
-      one === null ? undefined : new ArrivingDatabase(this.#database(number), one),
+      one === null ? undefined : new InitialDatabaseWriter(this.#database(number), one),
     );
     // Earlier releases have kept the parts of the first change, too.
     if (!epochs.has_files)
       for (const content of linesOf(this.#path('parts'))) this.#arrive({ type: 'keep', file: 0, content });
     // Not before it has all: a copy without an epoch holds none.
     this.#epochs = epochs;
-    this.#tellEpoch();
+    this.#publishEpoch();
   }
 
-  #files(count: number): CopyFiles {
-    const databases = Array.from({ length: count }, (_, i) => copyPath(this.#folder, i));
+  #files(count: number): ReplicaFiles {
+    const databases = Array.from({ length: count }, (_, i) => replicaPath(this.#folder, i));
     return { parts: this.#path('parts'), databases };
   }
 
   /** Closes the databases: others take their places. */
   #forget(): void {
     this.#parts.forget();
-    for (const twin of this.#twins.splice(0)) twin.close();
+    for (const spare of this.#spares.splice(0)) spare.close();
     for (const file of this.#databases.splice(0)) if (file !== undefined) closeSync(file);
   }
 
   #database(number: number): number {
     return (this.#databases[number] ??= openSync(
-      copyPath(this.#folder, number),
+      replicaPath(this.#folder, number),
       constants.O_RDWR | constants.O_CREAT,
       0o600,
     ));
   }
 
-  #path(name: keyof typeof COPY_FILES): string {
-    return join(this.#folder, COPY_FILES[name]);
+  #path(name: keyof typeof REPLICA_FILES): string {
+    return join(this.#folder, REPLICA_FILES[name]);
   }
 }
 
 /** What a node knows of its own copy. */
-export interface CopyState {
+export interface ReplicaState {
   readonly epochs: Epochs;
   /** Another one when the copy has begun anew, or has got to another epoch. */
   readonly version: string;
 }
 
 /** What the copy in this folder has told last; undefined while it tells nothing. */
-export function readCopyState(folder: string): CopyState | undefined {
-  const path = join(folder, COPY_FILES.epoch);
+export function readReplicaState(folder: string): ReplicaState | undefined {
+  const path = join(folder, REPLICA_FILES.epoch);
   try {
     const { ino, mtimeNs } = statSync(path, { bigint: true });
     return { epochs: loadEpochs(readFileSync(path, 'utf8')), version: `${ino} ${mtimeNs}` };
@@ -342,11 +345,11 @@ export function readCopyState(folder: string): CopyState | undefined {
 }
 
 /** Tells when the copy in this folder has told something. Undefined if the system refuses that: it has few watches, and other programs may have them all. */
-export function watchCopyState(folder: string, onTold: () => void): FSWatcher | undefined {
-  const told = dirname(join(folder, COPY_FILES.epoch));
+export function watchReplicaState(folder: string, onChange: () => void): FSWatcher | undefined {
+  const told = dirname(join(folder, REPLICA_FILES.epoch));
   try {
     mkdirSync(told, { recursive: true });
-    return watch(told, onTold).on('error', () => undefined);
+    return watch(told, onChange).on('error', () => undefined);
   } catch {
     return undefined;
   }
@@ -356,14 +359,18 @@ export function watchCopyState(folder: string, onTold: () => void): FSWatcher | 
  * Puts the copy's databases to these paths, in their order; one that nobody has made yet leaves its path empty. False if the copy isn't at the
  * beginning of that epoch, or hasn't stood still: nobody writes to it then, but when the copy itself begins anew.
  */
-export async function takeCopy(folder: string, epoch: number, paths: readonly string[]): Promise<boolean> {
-  const before = readCopyState(folder);
+export async function checkOutReplica(
+  folder: string,
+  epoch: number,
+  paths: readonly string[],
+): Promise<boolean> {
+  const before = readReplicaState(folder);
   if (before?.epochs.epoch !== epoch) return false;
-  const isStill = (): boolean => readCopyState(folder)?.version === before.version;
+  const isStill = (): boolean => readReplicaState(folder)?.version === before.version;
   try {
     for (const [number, path] of paths.entries()) {
-      const copy = copyPath(folder, number);
-      if (takeTwin(copy, path)) continue;
+      const copy = replicaPath(folder, number);
+      if (takeSpare(copy, path)) continue;
       if (sizeOf(copy) > 0) await copyFile(copy, path, constants.COPYFILE_FICLONE);
       else rmSync(path, { force: true });
     }

@@ -9,25 +9,25 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { pipeline } from 'node:stream/promises';
-import type { Arrived } from '../sqlite/changeset.js';
+import type { InitialProgress } from '../sqlite/changeset.js';
 import { loadEpochs, saveEpochs, type Epochs } from '../common/log-entries.js';
 
 /**
  * The saved state of a copy: the length of what stands before the databases; the epochs in a line; if there are several databases, or they are still
  * arriving, a line that says more; the parts of a change that isn't whole yet, each in a line, the last one without an end; and the databases.
  */
-export interface SavedCopy {
+export interface SnapshotHeader {
   readonly epochs: Epochs;
   /** How much there is of each database, as long as the first change isn't whole; undefined: it is, or its parts are kept. */
-  readonly arrived: readonly (Arrived | null)[] | undefined;
+  readonly arrived: readonly (InitialProgress | null)[] | undefined;
 }
 
 interface More {
   readonly sizes: readonly number[];
-  readonly arrived?: SavedCopy['arrived'];
+  readonly arrived?: SnapshotHeader['arrived'];
 }
 
-export interface CopyFiles {
+export interface ReplicaFiles {
   readonly parts: string;
   /** Those that nobody has made yet are missing, or empty. */
   readonly databases: readonly string[];
@@ -41,10 +41,10 @@ const MAX_LINES_BYTES = 4_096;
 /** Read at a time of a file that is copied. */
 const CHUNK_BYTES = 1 << 20;
 
-export async function saveCopy(
+export async function saveSnapshot(
   path: string,
-  { epochs, arrived }: SavedCopy,
-  { parts, databases }: CopyFiles,
+  { epochs, arrived }: SnapshotHeader,
+  { parts, databases }: ReplicaFiles,
 ): Promise<void> {
   const sizes = databases.map(sizeOf);
   const more: More = { sizes, ...(arrived !== undefined && { arrived }) };
@@ -57,25 +57,28 @@ export async function saveCopy(
   writeFileSync(path, Buffer.concat([length, Buffer.from(lines)]), { mode: 0o600 });
   if (parts_bytes > 0) {
     writeFileSync(path, '\n', { flag: 'a' });
-    await copyStretch(parts, { start: 0, end: parts_bytes - 1 }, path);
+    await appendRange(parts, { start: 0, end: parts_bytes - 1 }, path);
   }
   for (const [i, database] of databases.entries())
-    await copyStretch(database, { start: 0, end: sizes[i] ?? 0 }, path);
+    await appendRange(database, { start: 0, end: sizes[i] ?? 0 }, path);
 }
 
 /** Puts all of it to new files. `filesOf`: where, for so many databases. */
-export async function loadCopy(path: string, filesOf: (count: number) => CopyFiles): Promise<SavedCopy> {
+export async function loadSnapshot(
+  path: string,
+  filesOf: (count: number) => ReplicaFiles,
+): Promise<SnapshotHeader> {
   const { epochs, more, parts_at, databases_at } = readHead(path);
   const { parts, databases } = filesOf(epochs.files);
   for (const file of [parts, ...databases]) rmSync(file, { force: true });
   if (parts_at < databases_at) {
-    await copyStretch(path, { start: parts_at, end: databases_at }, parts);
+    await appendRange(path, { start: parts_at, end: databases_at }, parts);
     writeFileSync(parts, '\n', { flag: 'a' });
   }
   let start = databases_at;
   for (const [i, database] of databases.entries()) {
     const end = more === undefined ? Infinity : start + (more.sizes[i] ?? 0);
-    await copyStretch(path, { start, end }, database);
+    await appendRange(path, { start, end }, database);
     start = end;
   }
   return { epochs, arrived: more?.arrived };
@@ -108,7 +111,7 @@ function readHead(path: string): {
 }
 
 /** Appends a stretch of one file to another, which is made if it isn't there. */
-function copyStretch(
+function appendRange(
   path: string,
   { start, end }: { readonly start: number; readonly end: number },
   to: string,

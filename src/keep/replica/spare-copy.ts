@@ -13,7 +13,7 @@ import {
 import { writeAt } from '../sqlite/pages.js';
 
 /** A smaller database is copied in the moment in which a program is to begin with it. */
-export const MIN_TWIN_BYTES = 32 * 2 ** 20;
+export const MIN_SPARE_BYTES = 32 * 2 ** 20;
 
 /** So much is copied at a time, with a pause behind it for whoever wants the processor and the disk. */
 const CHUNK_BYTES = 1 << 20;
@@ -26,7 +26,7 @@ const RETRY_MS = 600_000;
  * A second copy of a large database, which gets all changes as well. A program begins with it when this node takes over: that takes no time, while
  * to copy the database would take seconds for each GiB. It is made beside everything else, and has its name when it is whole. Who takes it moves it away.
  */
-export class Twin {
+export class SpareCopy {
   readonly #database: string;
   readonly #from: number;
   readonly #path: string;
@@ -44,17 +44,17 @@ export class Twin {
   constructor(database: string, from: number, is_equal = false) {
     this.#database = database;
     this.#from = from;
-    this.#path = twinOf(database);
-    const twin = is_equal ? statSync(this.#path, { throwIfNoEntry: false }) : undefined;
-    if (twin?.size === fstatSync(from).size) this.#to = openSync(this.#path, 'r+');
+    this.#path = sparePath(database);
+    const spare = is_equal ? statSync(this.#path, { throwIfNoEntry: false }) : undefined;
+    if (spare?.size === fstatSync(from).size) this.#to = openSync(this.#path, 'r+');
     else this.#drop();
   }
 
   /** To be called before a change. The database may have become large, or somebody has taken the twin, and then the next one is made. */
-  look(): void {
+  poll(): void {
     if (this.#to !== undefined && this.#copied === undefined && !isAt(this.#path, this.#to)) this.#drop();
     const is_due = this.#to === undefined && this.#timer === undefined && this.#is_needed;
-    if (is_due && fstatSync(this.#from).size >= MIN_TWIN_BYTES) this.#after(PAUSE_MS);
+    if (is_due && fstatSync(this.#from).size >= MIN_SPARE_BYTES) this.#after(PAUSE_MS);
   }
 
   write(offset: number, bytes: Buffer): void {
@@ -119,7 +119,7 @@ export class Twin {
 }
 
 /** Where the twin of this database is as soon as it is whole. */
-export function twinOf(database: string): string {
+export function sparePath(database: string): string {
   return `${database}.twin`;
 }
 
@@ -139,9 +139,9 @@ function isAt(path: string, file: number): boolean {
 }
 
 /** Moves the twin of a database to this path, if there is a whole one. */
-export function takeTwin(database: string, path: string): boolean {
+export function takeSpare(database: string, path: string): boolean {
   try {
-    renameSync(twinOf(database), path);
+    renameSync(sparePath(database), path);
     return true;
   } catch {
     // There is none, or the path is in another file system.

@@ -17,7 +17,7 @@ import {
   openToUse,
   readMode,
   readPageSize,
-  turnToWalMode,
+  switchToWalMode,
   type JournalMode,
 } from './database-file.js';
 import { KeepError } from '../common/errors.js';
@@ -40,12 +40,12 @@ const USUAL_PAGE_BYTES = 4_096;
 const MIN_PAGE_BYTES = 512;
 
 /** SQLite holds the locks that are in our way for moments: while a checkpoint copies, a transaction commits, or a connection closes. */
-export const PATIENCE_MS = 10_000;
+export const TIMEOUT_MS = 10_000;
 const RETRY_MS = 5;
 
 /** Tries again as long as locks are in the way. */
-export async function patiently<T>(patience_ms: number, attempt: () => T): Promise<T> {
-  const end_ms = performance.now() + patience_ms;
+export async function withRetry<T>(timeout_ms: number, attempt: () => T): Promise<T> {
+  const end_ms = performance.now() + timeout_ms;
   for (;;) {
     try {
       return attempt();
@@ -66,7 +66,7 @@ export function attach(path: string, is_logged: boolean): Attached {
   try {
     lockShared(path, db);
     const mode = readMode(path, db);
-    if (mode === 'rollback') turnToWalMode(path, db);
+    if (mode === 'rollback') switchToWalMode(path, db);
     shm = openIndex(path, db, mode !== undefined || is_logged);
     const is_first = tryLockRange(shm, OPEN, 'exclusive');
     if (is_first) makeIndex(path, shm);

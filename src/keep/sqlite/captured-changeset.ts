@@ -1,12 +1,12 @@
-import { encodeChange, partCount, type ChangedPage, type PageChanges } from './changeset.js';
+import { encodeChangeset, chunkCount, type ChangedPage, type PageChanges } from './changeset.js';
 import type { Frames, WalFile } from './wal-frames.js';
 import { readPage } from './pages.js';
 
 /** What was committed since the last change, or the whole database. */
-export interface Change extends PageChanges {
+export interface Changeset extends PageChanges {
   /** The change as bytes for the log, in parts of at most `MAX_PART_BYTES`. */
   readonly parts: Iterable<Buffer>;
-  readonly part_count: number;
+  readonly chunk_count: number;
 }
 
 /** The files of a database. */
@@ -16,7 +16,7 @@ export interface Sources {
 }
 
 /** Where in the files a change lies. */
-export interface Stretch {
+export interface FrameRange {
   readonly page_size: number;
   /** Pages that the database had before, 0 if the change is the whole database; and those that it has afterwards. */
   readonly old_size: number;
@@ -33,35 +33,37 @@ export interface Stretch {
 const MAX_SMALL_PAGES = 256;
 
 /** A change that was taken from the files of a program. */
-export class TakenChange implements Change {
+export class CapturedChangeset implements Changeset {
   readonly page_size: number;
   readonly size: number;
   readonly parts: Iterable<Buffer>;
-  readonly part_count: number;
+  readonly chunk_count: number;
   readonly frames: Frames;
   /** How many frames there were when it was taken. */
   readonly frame_count: number;
   /** Whether it needs the files no more. */
   readonly is_small: boolean;
   readonly #files: Sources;
-  readonly #stretch: Stretch;
+  readonly #range: FrameRange;
   /** The pages that were there before, and were written. Those by which the database has grown belong to the change, written or not. */
   readonly #written: Uint32Array;
   #is_over = false;
 
-  constructor(files: Sources, stretch: Stretch) {
-    const { page_size, old_size, size, frames, from, to } = stretch;
+  constructor(files: Sources, range: FrameRange) {
+    const { page_size, old_size, size, frames, from, to } = range;
     this.#files = files;
-    this.#stretch = stretch;
+    this.#range = range;
     this.#written = frames.pagesBetween(from, to, Math.min(old_size, size));
     this.page_size = page_size;
     this.size = size;
     this.frames = frames;
     this.frame_count = frames.count;
     const count = this.#written.length + Math.max(0, size - old_size);
-    this.part_count = partCount(count, page_size);
+    this.chunk_count = chunkCount(count, page_size);
     this.is_small = old_size > 0 && count <= MAX_SMALL_PAGES;
-    this.parts = this.is_small ? [...encodeChange(this)] : { [Symbol.iterator]: () => encodeChange(this) };
+    this.parts = this.is_small
+      ? [...encodeChangeset(this)]
+      : { [Symbol.iterator]: () => encodeChangeset(this) };
   }
 
   /** From now on the program's files may have something else. */
@@ -74,7 +76,7 @@ export class TakenChange implements Change {
   }
 
   *#read(): Generator<ChangedPage> {
-    const { page_size, old_size, size, frames, from, to, is_before_in_file } = this.#stretch;
+    const { page_size, old_size, size, frames, from, to, is_before_in_file } = this.#range;
     const [before, after] = [Buffer.allocUnsafe(page_size), Buffer.allocUnsafe(page_size)];
     for (const number of this.#written) {
       this.#readPage(number, frames.latestOf(number, to), after);

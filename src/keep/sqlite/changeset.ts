@@ -22,12 +22,12 @@ export interface PageChanges {
 }
 
 /** Why a change was not applied. The copy is as it was before. */
-export class ChangeError extends Error {
+export class ChangesetError extends Error {
   override readonly name = 'ChangeError';
 }
 
 /** A part has at most this many bytes, so that it makes at most 900 KB in base64, and fits into a value of the log. */
-export const MAX_PART_BYTES = 675_000;
+export const MAX_CHUNK_BYTES = 675_000;
 
 /**
  * What a part begins with: the format, whether it is the last one, its number from 0, and the size of pages; then, in the last one alone, pages
@@ -35,16 +35,16 @@ export const MAX_PART_BYTES = 675_000;
  */
 const FORMAT = 1;
 const PART = { format: 0, is_last: 1, number: 2, page_size: 6, size: 10, sum: 14 } as const;
-const PART_HEADER_BYTES = 18;
+const CHUNK_HEADER_BYTES = 18;
 
 /** Behind that, deflated: for each page its number and how many stretches of it differ, and each of these; or 0 stretches, and the whole page. */
 const PAGE_HEADER_BYTES = 6;
 /** Where a stretch begins and how long it is, counted in words. */
-const STRETCH_HEADER_BYTES = 4;
+const RANGE_HEADER_BYTES = 4;
 const WORD_BYTES = 4;
 
 /** Bytes of a part before they are deflated; what can't be deflated grows by a thousandth at most. */
-const MAX_INFLATED_BYTES = MAX_PART_BYTES - 1_000;
+const MAX_INFLATED_BYTES = MAX_CHUNK_BYTES - 1_000;
 
 /** Most changes are small, and most of the time would go into memory that isn't needed for them. */
 const SMALL_BODY_BYTES = 4_096;
@@ -75,14 +75,14 @@ const MAX_PAGE_BYTES = 65_536;
 const BODY = Buffer.allocUnsafeSlow(MAX_INFLATED_BYTES);
 
 /** The change as bytes, in parts. All but the last have the same number of pages, so each takes about as long to make. */
-export function* encodeChange({ page_size, size, pages }: PageChanges): Generator<Buffer> {
-  const most = pagesInPart(page_size);
+export function* encodeChangeset({ page_size, size, pages }: PageChanges): Generator<Buffer> {
+  const most = pagesPerChunk(page_size);
   let count = 0;
   let bytes = 0;
   let number = 0;
   let sum = 0;
   const part = (is_last: boolean): Buffer => {
-    const header = Buffer.alloc(PART_HEADER_BYTES);
+    const header = Buffer.alloc(CHUNK_HEADER_BYTES);
     header[PART.format] = FORMAT;
     header[PART.is_last] = is_last ? 1 : 0;
     header.writeUInt32LE(number++, PART.number);
@@ -105,12 +105,12 @@ export function* encodeChange({ page_size, size, pages }: PageChanges): Generato
 }
 
 /** How many parts `encodeChange` makes of so many pages. */
-export function partCount(pages: number, page_size: number): number {
-  return Math.max(1, Math.ceil(pages / pagesInPart(page_size)));
+export function chunkCount(pages: number, page_size: number): number {
+  return Math.max(1, Math.ceil(pages / pagesPerChunk(page_size)));
 }
 
 /** So many fit, though each is whole. */
-function pagesInPart(page_size: number): number {
+function pagesPerChunk(page_size: number): number {
   return Math.floor(MAX_INFLATED_BYTES / (PAGE_HEADER_BYTES + page_size));
 }
 
@@ -133,10 +133,10 @@ function addToSum(sum: number, number: number, page: Buffer): number {
 
 /** Writes a page into `BODY` from `start` on, and gives back where it ends. */
 function encodePage({ number, before, after }: ChangedPage, start: number): number {
-  const stretches = before === undefined ? undefined : stretchesOf(before, after);
-  let at = BODY.writeUInt16LE(stretches?.length ?? 0, BODY.writeUInt32LE(number, start));
-  if (stretches === undefined) return at + after.copy(BODY, at);
-  for (const [from, to] of stretches) {
+  const ranges = before === undefined ? undefined : changedRanges(before, after);
+  let at = BODY.writeUInt16LE(ranges?.length ?? 0, BODY.writeUInt32LE(number, start));
+  if (ranges === undefined) return at + after.copy(BODY, at);
+  for (const [from, to] of ranges) {
     at = BODY.writeUInt16LE(to - from, BODY.writeUInt16LE(from, at));
     at += after.copy(BODY, at, from * WORD_BYTES, to * WORD_BYTES);
   }
@@ -144,19 +144,19 @@ function encodePage({ number, before, after }: ChangedPage, start: number): numb
 }
 
 /** The stretches of words that differ, each from its first word to behind its last one; undefined if the whole page is cheaper. */
-function stretchesOf(before: Buffer, after: Buffer): [from: number, to: number][] | undefined {
+function changedRanges(before: Buffer, after: Buffer): [from: number, to: number][] | undefined {
   const [a, b] = [wordsOf(before), wordsOf(after)];
-  const stretches: [number, number][] = [];
+  const ranges: [number, number][] = [];
   let last: [number, number] | undefined;
   for (let i = 0; i < b.length; i++) {
     if (a[i] === b[i]) continue;
     if (last !== undefined && i - last[1] <= MAX_EQUAL_WORDS) last[1] = i + 1;
-    else stretches.push((last = [i, i + 1]));
+    else ranges.push((last = [i, i + 1]));
   }
-  const words = stretches.reduce((sum, [from, to]) => sum + 1 + to - from, 0);
+  const words = ranges.reduce((sum, [from, to]) => sum + 1 + to - from, 0);
   const is_worth_it = words <= b.length * MAX_DIFFERENT_SHARE;
   // A page that was written again as it was has one empty stretch, as 0 stretches mean the whole page.
-  return is_worth_it ? (last === undefined ? [[0, 0]] : stretches) : undefined;
+  return is_worth_it ? (last === undefined ? [[0, 0]] : ranges) : undefined;
 }
 
 function wordsOf(page: Buffer): Int32Array {
@@ -168,7 +168,7 @@ const OTHER_SUM =
   'the pages would have another checksum than they should. This copy differs from the one that the change was made for';
 
 /** A change that fits the copy for which it was checked. */
-export interface CheckedChange {
+export interface CheckedChangeset {
   /** So long is the database afterwards, and before. */
   readonly bytes: number;
   readonly old_bytes: number;
@@ -181,17 +181,17 @@ export interface CheckedChange {
  * Finds out whether a change fits a copy of the database, an open file. It reads each part as it comes, so that the last one is answered as soon as
  * any other. It writes nothing: the checksum is compared with what the pages would be.
  */
-export class ChangeCheck {
+export class ChangesetCheck {
   readonly #fd: number;
-  readonly #reader: PartsReader;
+  readonly #reader: ChunkReader;
   readonly #pages = new Map<number, Buffer>();
   #count = 0;
   #sum = 0;
-  #refusal: ChangeError | undefined;
+  #refusal: ChangesetError | undefined;
 
   constructor(fd: number) {
     this.#fd = fd;
-    this.#reader = new PartsReader(fd, (number, page) => {
+    this.#reader = new ChunkReader(fd, (number, page) => {
       this.#sum = addToSum(this.#sum, number, page);
       if (++this.#count <= MAX_REMEMBERED_PAGES) this.#pages.set(number, Buffer.from(page));
     });
@@ -202,13 +202,13 @@ export class ChangeCheck {
     try {
       if (this.#refusal === undefined) this.#reader.take(part);
     } catch (error) {
-      if (!(error instanceof ChangeError)) throw error;
+      if (!(error instanceof ChangesetError)) throw error;
       this.#refusal = error;
     }
   }
 
   /** Throws a ChangeError if the change doesn't fit, whatever its bytes are. `parts`: the same once more, which `writeChange` may go through. */
-  end(parts: Iterable<Buffer>): CheckedChange {
+  end(parts: Iterable<Buffer>): CheckedChangeset {
     if (this.#refusal !== undefined) throw this.#refusal;
     const { page_size, size, sum } = this.#reader.end();
     const [bytes, old_bytes] = [size * page_size, fstatSync(this.#fd).size];
@@ -220,34 +220,34 @@ export class ChangeCheck {
 }
 
 /** Gives a copy a change that was checked. One that was interrupted by a crash can be checked and written once more. */
-export function writeChange(fd: number, change: CheckedChange, twin?: AnotherCopy): void {
+export function writeChangeset(fd: number, change: CheckedChangeset, spare?: Mirror): void {
   const { bytes, old_bytes, pages, parts } = change;
   const write = (offset: number, run: Buffer): void => {
     writeAt(fd, offset, run);
-    twin?.write(offset, run);
+    spare?.write(offset, run);
   };
   if (pages === undefined) writeParts(fd, parts, new PageWriter(write));
   else for (const [number, page] of pages) write((number - 1) * page.length, page);
   if (bytes === old_bytes) return;
   ftruncateSync(fd, bytes);
-  twin?.truncate(bytes);
+  spare?.truncate(bytes);
 }
 
 function writeParts(fd: number, parts: Iterable<Buffer>, writer: PageWriter): void {
-  const reader = new PartsReader(fd, (number, page) => writer.add(number, page));
+  const reader = new ChunkReader(fd, (number, page) => writer.add(number, page));
   for (const part of parts) reader.take(part);
   reader.end();
   writer.flush();
 }
 
 /** Gets what is written to a copy, too. */
-interface AnotherCopy {
+interface Mirror {
   write(offset: number, bytes: Buffer): void;
   truncate(bytes: number): void;
 }
 
-function refusal(reason: string, options?: ErrorOptions): ChangeError {
-  return new ChangeError(`The change can't be applied to the copy of the database: ${reason}.`, options);
+function refusal(reason: string, options?: ErrorOptions): ChangesetError {
+  return new ChangesetError(`The change can't be applied to the copy of the database: ${reason}.`, options);
 }
 
 /** What the last part says. */
@@ -258,7 +258,7 @@ interface Outcome {
 }
 
 /** Where somebody stands who reads parts in turn. */
-export interface ReadParts {
+export interface ChunkProgress {
   /** How many were read, and the last page in them. */
   readonly parts: number;
   readonly last_page: number;
@@ -267,7 +267,7 @@ export interface ReadParts {
 }
 
 /** Shows each page as it is after the change. */
-class PartsReader {
+class ChunkReader {
   readonly #fd: number;
   readonly #show: (number: number, page: Buffer) => void;
   #parts: number;
@@ -278,7 +278,7 @@ class PartsReader {
   constructor(
     fd: number,
     show: (number: number, page: Buffer) => void,
-    { parts, last_page, outcome }: ReadParts = { parts: 0, last_page: 0 },
+    { parts, last_page, outcome }: ChunkProgress = { parts: 0, last_page: 0 },
   ) {
     this.#fd = fd;
     this.#show = show;
@@ -287,13 +287,13 @@ class PartsReader {
     this.#outcome = outcome;
   }
 
-  get stands(): ReadParts {
+  get progress(): ChunkProgress {
     return { parts: this.#parts, last_page: this.#last_page, outcome: this.#outcome };
   }
 
   take(part: Buffer): void {
     if (this.#outcome !== undefined) throw refusal('there are parts behind the last one');
-    if (part.length < PART_HEADER_BYTES || part[PART.format] !== FORMAT)
+    if (part.length < CHUNK_HEADER_BYTES || part[PART.format] !== FORMAT)
       throw refusal('it is no change, or one of a later release');
     if (part.readUInt32LE(PART.number) !== this.#parts++) throw refusal(`part ${this.#parts} is missing`);
     const page_size = part.readUInt32LE(PART.page_size);
@@ -313,7 +313,7 @@ class PartsReader {
 }
 
 /** How much of a database has arrived. */
-export interface Arrived extends ReadParts {
+export interface InitialProgress extends ChunkProgress {
   readonly pages: number;
   readonly sum: number;
 }
@@ -322,21 +322,24 @@ export interface Arrived extends ReadParts {
  * Writes a database that a copy doesn't have yet, each part as it comes: it may be large, and nobody reads it before its end. Both throw a
  * ChangeError if it isn't what it should be; what was written is of no use then.
  */
-export class ArrivingDatabase {
+export class InitialDatabaseWriter {
   readonly #writer: PageWriter;
-  readonly #reader: PartsReader;
+  readonly #reader: ChunkReader;
   #pages: number;
   #sum: number;
 
-  constructor(fd: number, { pages, sum, ...read }: Arrived = { parts: 0, last_page: 0, pages: 0, sum: 0 }) {
+  constructor(
+    fd: number,
+    { pages, sum, ...read }: InitialProgress = { parts: 0, last_page: 0, pages: 0, sum: 0 },
+  ) {
     this.#writer = new PageWriter((offset, bytes) => writeAt(fd, offset, bytes));
     this.#pages = pages;
     this.#sum = sum;
-    this.#reader = new PartsReader(fd, (number, page) => this.#write(number, page), read);
+    this.#reader = new ChunkReader(fd, (number, page) => this.#write(number, page), read);
   }
 
-  get arrived(): Arrived {
-    return { ...this.#reader.stands, pages: this.#pages, sum: this.#sum };
+  get arrived(): InitialProgress {
+    return { ...this.#reader.progress, pages: this.#pages, sum: this.#sum };
   }
 
   #write(number: number, page: Buffer): void {
@@ -363,7 +366,7 @@ function requirePageSize(bytes: number): number {
 }
 
 function inflate(part: Buffer): Buffer {
-  const body = part.subarray(PART_HEADER_BYTES);
+  const body = part.subarray(CHUNK_HEADER_BYTES);
   const stored = body.subarray(STORED.bytes);
   if (stored.length <= MAX_STORED_BYTES && storedHeader(stored.length).equals(body.subarray(0, STORED.bytes)))
     return stored;
@@ -393,15 +396,15 @@ function readPages(
   while (at < bytes.length) {
     const header = take(PAGE_HEADER_BYTES);
     const number = bytes.readUInt32LE(header);
-    const stretches = bytes.readUInt16LE(header + 4);
+    const ranges = bytes.readUInt16LE(header + 4);
     if (number <= last) throw refusal('its pages are out of order');
     last = number;
-    if (stretches === 0) {
+    if (ranges === 0) {
       const from = take(page.length);
       bytes.copy(page, 0, from, at);
     } else readPage(fd, number, page);
-    for (let i = 0; i < stretches; i++) {
-      const where = take(STRETCH_HEADER_BYTES);
+    for (let i = 0; i < ranges; i++) {
+      const where = take(RANGE_HEADER_BYTES);
       const offset = bytes.readUInt16LE(where) * WORD_BYTES;
       const from = take(bytes.readUInt16LE(where + 2) * WORD_BYTES);
       if (offset + at - from > page.length) throw refusal('it writes behind the end of a page');

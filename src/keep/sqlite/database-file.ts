@@ -74,14 +74,14 @@ export function readPageSize(db: number): number {
  * We have the shared lock, before and afterwards. Idle programs have none. When they read again they compare the change counter, and then take
  * the new mode from the header, without noticing.
  */
-export function turnToWalMode(path: string, db: number): void {
+export function switchToWalMode(path: string, db: number): void {
   if (!tryLockRange(db, ALL_OF_DATABASE, 'exclusive')) {
     throw new KeepError(
       'in-use',
       `${path} has to be turned to journal_mode=WAL, and its program reads or writes all the time. Set that in the program.`,
     );
   }
-  requireWhole(path);
+  requireNoHotJournal(path);
   const header = readHeader(db);
   const changes = header.readUInt32BE(HEADER.changes);
   const next = (changes + 1) >>> 0;
@@ -100,7 +100,7 @@ export function turnToWalMode(path: string, db: number): void {
  * Refuses a database whose last transaction was cut off by a crash, when nobody writes to it: the journal has what was there before
  * (fileformat2.html, "The Rollback Journal").
  */
-export function requireWhole(path: string): void {
+export function requireNoHotJournal(path: string): void {
   const journal = findJournal(path);
   if (journal === undefined) return;
   throw new KeepError(

@@ -75,14 +75,14 @@ export class Hold {
    * Lets checkpoints of the program pass; to be called every few ms. `frames` is the end of the `-wal`, as it was read; checkpoints begin to
    * pass when the log has all of it. Gives back whether it has to go on soon.
    */
-  letPass(salts: bigint, frames: number, is_logged: boolean): boolean {
-    if (this.#state === 'holding') this.#stepAside(salts, frames, is_logged);
-    else if (this.#state === 'aside') this.#stepBack(salts);
+  yieldToCheckpoint(salts: bigint, frames: number, is_logged: boolean): boolean {
+    if (this.#state === 'holding') this.#beginYield(salts, frames, is_logged);
+    else if (this.#state === 'aside') this.#endYield(salts);
     if (this.#state === 'returning' && this.#isEnd(salts, frames)) this.readToEnd();
     return this.#met > 0 || this.#state !== 'holding';
   }
 
-  #stepAside(salts: bigint, frames: number, is_logged: boolean): void {
+  #beginYield(salts: bigint, frames: number, is_logged: boolean): void {
     this.#met = this.#isCheckpointRunning() ? this.#met + 1 : 0;
     // Automatic checkpoints take that lock for a moment and give up at once. Only one that waits is met twice.
     if (this.#met < 2 || !is_logged || !this.#takePlace(frames)) return;
@@ -94,7 +94,7 @@ export class Hold {
     } else unlockRange(this.#shm, this.#placeLock());
   }
 
-  #stepBack(salts: bigint): void {
+  #endYield(salts: bigint): void {
     const mark = this.#index.refresh() ? this.#index.mark(this.#place) : 0;
     const is_waiting = this.#index.copied < mark && this.#isEnd(salts, mark) && this.#isCheckpointRunning();
     if (is_waiting || !tryLockRange(this.#shm, READ_FILE, 'shared')) return;
@@ -135,11 +135,11 @@ export class Hold {
    * older releases (3.15 is one) want all locks for it, ours too, and their programs would fail with `locking protocol`. Only a dead writer
    * leaves it so for two looks, and then nobody else can write.
    */
-  mend(): boolean {
+  repair(): boolean {
     this.#torn = this.#index.refresh() && this.#index.isTorn ? this.#torn + 1 : 0;
     if (this.#torn < 2 || !tryLockRange(this.#shm, WRITE, 'exclusive')) return this.#torn > 0;
     try {
-      if (this.#index.refresh() && this.#index.isTorn) this.#index.mend();
+      if (this.#index.refresh() && this.#index.isTorn) this.#index.repair();
     } finally {
       unlockRange(this.#shm, WRITE);
     }

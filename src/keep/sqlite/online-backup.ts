@@ -12,12 +12,19 @@ import {
 } from 'node:fs';
 import { describeError, hasCode } from '../../common/errors.js';
 import { tryClaim, tryLockRange, unlockRange } from '../../journal/native-lock.js';
-import { PATIENCE_MS, patiently } from './attach.js';
-import { findJournal, lockShared, openDatabase, openToUse, readMode, requireWhole } from './database-file.js';
+import { TIMEOUT_MS, withRetry } from './attach.js';
+import {
+  findJournal,
+  lockShared,
+  openDatabase,
+  openToUse,
+  readMode,
+  requireNoHotJournal,
+} from './database-file.js';
 import { KeepError } from '../common/errors.js';
 import { BEFORE_SHARED } from './locks.js';
 import { PageWriter, readPage, writeAt } from './pages.js';
-import { FollowedDatabase } from './wal-reader.js';
+import { WalReader } from './wal-reader.js';
 
 const CHUNK_BYTES = 1024 * 1024;
 
@@ -25,19 +32,19 @@ const CHUNK_BYTES = 1024 * 1024;
  * Writes what a database holds now into a new file, while its program goes on: all that was committed when the copying began, and nothing that
  * came later. Resolves to the number of bytes.
  */
-export async function writeCopy(path: string, target: string): Promise<number> {
+export async function backUpDatabase(path: string, target: string): Promise<number> {
   const db = openDatabase(path);
   const rights = fstatSync(db).mode & 0o777;
-  let followed: FollowedDatabase;
+  let followed: WalReader;
   try {
     if (existsSync(target)) throw exists(target);
     // With this lock nobody changes the journal mode.
-    await patiently(PATIENCE_MS, () => lockShared(path, db));
+    await withRetry(TIMEOUT_MS, () => lockShared(path, db));
     if (readMode(path, db) === 'rollback') {
       requireNoCrash(path, db);
       return writeNew(target, rights, (file) => copyFile(db, file));
     }
-    followed = await FollowedDatabase.open(path, { is_logged: false });
+    followed = await WalReader.open(path, { is_logged: false });
   } finally {
     closeSync(db);
   }
@@ -56,7 +63,7 @@ function exists(target: string): KeepError {
 function requireNoCrash(path: string, db: number): void {
   if (findJournal(path) === undefined || !tryLockRange(db, BEFORE_SHARED, 'exclusive')) return;
   try {
-    requireWhole(path);
+    requireNoHotJournal(path);
   } finally {
     unlockRange(db, BEFORE_SHARED);
   }
@@ -121,7 +128,7 @@ function copyFile(db: number, file: number): number {
   return size;
 }
 
-function copyPages(database: FollowedDatabase, file: number): number {
+function copyPages(database: WalReader, file: number): number {
   const change = database.take();
   if (change === undefined) throw new Error('The first change is the whole database.');
   const { page_size, size, pages } = change;

@@ -49,9 +49,9 @@ export function recoverIndex(wal: number | undefined): Buffer {
   while (readSync(wal, frame, 0, frame.length, frameOffset(pages.length + 1, page_size)) === frame.length) {
     sums = sumsOfWords(frame.subarray(0, FRAME.salts), sums, is_big_endian);
     sums = sumsOfWords(frame.subarray(FRAME_HEADER_BYTES), sums, is_big_endian);
-    const is_whole =
+    const is_complete =
       frame.subarray(FRAME.salts, FRAME.sums).equals(salts) && hasSums(frame, FRAME.sums, sums);
-    if (!is_whole) break;
+    if (!is_complete) break;
     pages.push(frame.readUInt32BE(FRAME.page));
     const size = frame.readUInt32BE(FRAME.size);
     if (size !== 0) committed = { frames: pages.length, size, sums };

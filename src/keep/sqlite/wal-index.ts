@@ -62,8 +62,8 @@ export class WalIndex {
     for (let reads = 0; reads < MAX_READS; reads++) {
       if (readSync(this.#fd, bytes, 0, INDEX_HEADER_BYTES, 0) < INDEX_HEADER_BYTES) return false;
       if (bytes[COPY.is_made] === 0 && bytes[COPY_BYTES + COPY.is_made] === 0) return false;
-      if (isWhole(bytes, 0)) this.#at = 0;
-      else if (isWhole(bytes, COPY_BYTES)) this.#at = COPY_BYTES;
+      if (isValidCopy(bytes, 0)) this.#at = 0;
+      else if (isValidCopy(bytes, COPY_BYTES)) this.#at = COPY_BYTES;
       else continue;
       this.#requireVersion();
       return true;
@@ -85,7 +85,7 @@ export class WalIndex {
   }
 
   /** Makes both copies what the one has that counts. Only for those who have the lock for writers. */
-  mend(): void {
+  repair(): void {
     const whole = Buffer.from(this.#bytes.subarray(this.#at, this.#at + COPY_BYTES));
     writeSync(this.#fd, Buffer.concat([whole, whole]), 0, 2 * COPY_BYTES, 0);
   }
@@ -209,7 +209,7 @@ function writeSums(bytes: Buffer, offset: number, [sum1, sum2]: Sums): void {
   bytes.writeUInt32LE(sum2, offset + 4);
 }
 
-function isWhole(bytes: Buffer, at: number): boolean {
+function isValidCopy(bytes: Buffer, at: number): boolean {
   if (bytes[at + COPY.is_made] !== 1) return false;
   const [sum1, sum2] = sumsOf(bytes.subarray(at, at + CHECKED_BYTES));
   return (

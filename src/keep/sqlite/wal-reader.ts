@@ -1,10 +1,10 @@
 import { fstatSync, ftruncateSync, statSync } from 'node:fs';
 import { describeError } from '../../common/errors.js';
-import { attach, detach, PATIENCE_MS, patiently, type Attached } from './attach.js';
+import { attach, detach, TIMEOUT_MS, withRetry, type Attached } from './attach.js';
 import { Frames, WalFile } from './wal-frames.js';
 import { KeepError } from '../common/errors.js';
 import { PageWriter, writeAt } from './pages.js';
-import { TakenChange, type Change } from './captured-changeset.js';
+import { CapturedChangeset, type Changeset } from './captured-changeset.js';
 
 /** How often we look whether a checkpoint of the program waits for us, and how often when one does, or we copy. */
 const IDLE_MS = 30;
@@ -32,7 +32,7 @@ const FRAMES_PER_TURN = 1_000;
 const LONG_WAL_FRAMES = 4_000;
 
 /** That is done in one go, and so not while more than this is left to be copied, as after a large transaction. */
-const MAX_HURRIED_FRAMES = 2 * LONG_WAL_FRAMES;
+const MAX_EARLY_FRAMES = 2 * LONG_WAL_FRAMES;
 
 /**
  * Follows a SQLite database in WAL mode, from outside the program that writes it, and says what each commit has changed.
@@ -67,7 +67,7 @@ const MAX_HURRIED_FRAMES = 2 * LONG_WAL_FRAMES;
  * All of them throw a KeepError, whose message says what to do. If its `endsEpoch` is true, some commit isn't known and won't be: what the
  * program says from then on must not leave, and the program has to be started again from the log's state. Its files are of no use then.
  */
-export class FollowedDatabase {
+export class WalReader {
   readonly #path: string;
   readonly #files: Attached;
   readonly #wal: WalFile;
@@ -86,7 +86,7 @@ export class FollowedDatabase {
   /** Bytes that the database had then; undefined if nothing was taken. */
   #length: number | undefined;
   /** What was taken and isn't confirmed yet. */
-  #open: TakenChange[] = [];
+  #open: CapturedChangeset[] = [];
   /** Why the database can't be followed any longer. */
   #failure: KeepError | undefined;
   #timer: NodeJS.Timeout | undefined;
@@ -105,13 +105,13 @@ export class FollowedDatabase {
   /** Waits for `patience_ms` at most until locks are free that programs hold for moments. */
   static async open(
     path: string,
-    { is_logged, patience_ms = PATIENCE_MS }: { readonly is_logged: boolean; readonly patience_ms?: number },
-  ): Promise<FollowedDatabase> {
-    const files = await patiently(patience_ms, () => attach(path, is_logged));
-    return new FollowedDatabase(path, files, is_logged);
+    { is_logged, timeout_ms = TIMEOUT_MS }: { readonly is_logged: boolean; readonly timeout_ms?: number },
+  ): Promise<WalReader> {
+    const files = await withRetry(timeout_ms, () => attach(path, is_logged));
+    return new WalReader(path, files, is_logged);
   }
 
-  look(): boolean {
+  poll(): boolean {
     this.#refresh();
     const { index } = this.#files;
     if (this.#length === undefined) return true;
@@ -131,13 +131,13 @@ export class FollowedDatabase {
     return last < this.#files.index.frames && this.#readUpTo(frames, last);
   }
 
-  take(): Change | undefined {
+  take(): Changeset | undefined {
     this.#refresh();
     return this.takeSeen();
   }
 
   /** Takes what `look` has seen last, and no later commit. To be called at once. */
-  takeSeen(): Change | undefined {
+  takeSeen(): Changeset | undefined {
     try {
       return this.#take();
     } catch (error) {
@@ -145,13 +145,13 @@ export class FollowedDatabase {
     }
   }
 
-  confirm(change: Change): void {
+  confirm(change: Changeset): void {
     const last = this.#open.findIndex((one) => one === change);
     for (const one of this.#open.splice(0, last + 1)) {
       one.end();
       if (one.frames === this.#frames) this.#logged = one.frame_count;
     }
-    this.#copyBack(this.#logged);
+    this.#checkpoint(this.#logged);
   }
 
   close(): void {
@@ -195,7 +195,7 @@ export class FollowedDatabase {
     );
   }
 
-  #take(): Change | undefined {
+  #take(): Changeset | undefined {
     const { index, hold, db } = this.#files;
     const frames = this.#present;
     const from = frames.count;
@@ -208,31 +208,31 @@ export class FollowedDatabase {
     // If others have copied frames that weren't taken, the database file no longer has what stood there before.
     const is_before_in_file = hold.isHolding && index.attempted <= from;
     frames.count = frames.read;
-    if (frames !== this.#frames) this.#beginAnew(frames);
+    if (frames !== this.#frames) this.#reset(frames);
     this.#commits = index.changes;
     hold.readToEnd();
-    const is_whole = this.#length === undefined;
-    if (frames.count === from && !is_whole) return undefined;
+    const is_complete = this.#length === undefined;
+    if (frames.count === from && !is_complete) return undefined;
     const old_size = (this.#length ?? 0) / page_size;
     const size = index.frames > 0 ? index.size : Math.ceil(fstatSync(db).size / page_size);
     this.#length = size * page_size;
     // If all of a whole database is in the file, the next writer may begin the -wal anew.
-    const to = is_whole && index.copied === index.frames ? 0 : frames.count;
-    const stretch = { page_size, old_size, size, frames, from, to, is_before_in_file };
-    const change = new TakenChange({ db, wal: this.#wal }, stretch);
+    const to = is_complete && index.copied === index.frames ? 0 : frames.count;
+    const range = { page_size, old_size, size, frames, from, to, is_before_in_file };
+    const change = new CapturedChangeset({ db, wal: this.#wal }, range);
     this.#open.push(change);
-    this.#hurry();
+    this.#checkpointEarly();
     return change;
   }
 
   /** Copies a long `-wal` to its end, with what the log doesn't have yet. */
-  #hurry(): void {
+  #checkpointEarly(): void {
     const { count } = this.#frames;
-    if (count < LONG_WAL_FRAMES || count - this.#files.index.copied > MAX_HURRIED_FRAMES) return;
+    if (count < LONG_WAL_FRAMES || count - this.#files.index.copied > MAX_EARLY_FRAMES) return;
     if (!this.#open.every(({ is_small }) => is_small)) return;
     for (const one of this.#open) one.end();
     this.#is_copying = true;
-    while (this.#copyBack(count)) continue;
+    while (this.#checkpoint(count)) continue;
   }
 
   /** What was read of the life that the `-wal` had at the last look. */
@@ -268,7 +268,7 @@ export class FollowedDatabase {
   }
 
   /** The `-wal` has begun anew: there must be no commit between what was taken and its first frame. */
-  #beginAnew(frames: Frames): void {
+  #reset(frames: Frames): void {
     // The count is smaller, if anything, when SQLite had to make the wal-index anew after a crash.
     const commits = (this.#files.index.changes - this.#commits) | 0;
     if (this.#length !== undefined && commits > frames.commits) {
@@ -286,7 +286,7 @@ export class FollowedDatabase {
    * Copies frames into the database file, if there are enough of them; whether it did. If the disk is full they stay in the `-wal`, which is as good, and
    * are tried again.
    */
-  #copyBack(frames: number): boolean {
+  #checkpoint(frames: number): boolean {
     const { index, hold } = this.#files;
     const from = index.copied;
     if (frames - from < (this.#is_copying ? 1 : MIN_COPIED_FRAMES)) return false;
@@ -328,11 +328,11 @@ export class FollowedDatabase {
     let is_passing = false;
     try {
       if (!isAt(`${this.#path}-shm`, fstatSync(shm))) throw this.#damaged();
-      is_passing = hold.letPass(this.#frames.salts, this.#frames.count, is_logged) || hold.mend();
+      is_passing = hold.yieldToCheckpoint(this.#frames.salts, this.#frames.count, is_logged) || hold.repair();
     } catch (error) {
       this.#fail(error);
     }
-    const is_busy = is_passing || this.#copyBack(this.#logged);
+    const is_busy = is_passing || this.#checkpoint(this.#logged);
     this.#tickAfter(is_busy ? BUSY_MS : IDLE_MS);
   }
 }

@@ -10,7 +10,7 @@ import type { Predecessor } from '../../journal/identity.js';
 import { REPORT } from '../../net/agents/queries.js';
 import type { ClientConnection } from '../../net/clients/client-connection.js';
 import type { ChangeResult } from './changes.js';
-import type { Keepers } from './replication-peers.js';
+import type { ReplicationPeers } from './replication-peers.js';
 import { whyNotServed } from './program-status.js';
 import type { Members } from './members.js';
 import type { Peers } from './peers.js';
@@ -43,7 +43,7 @@ export interface MemberRequestsOptions {
   readonly members: Members;
   readonly decisions: EntryDecisions;
   readonly peers: Pick<Peers, 'hosts' | 'command'>;
-  readonly keepers: Pick<Keepers, 'status' | 'holder' | 'move' | 'self'>;
+  readonly replication: Pick<ReplicationPeers, 'status' | 'holder' | 'move' | 'self'>;
   /** Returns this node's status report. */
   readonly report: () => object;
   readonly options: AgentOptions;
@@ -123,7 +123,7 @@ export class MemberRequests {
 
   /** `move-program` is handled by the primary, not by the leader. */
   #moveProgram(requester: Requester, message: MembersRequest, command: () => Promise<Outcome>): void {
-    const { status, holder, self } = this.#options.keepers;
+    const { status, holder, self } = this.#options.replication;
     if (holder?.node === self) return this.#execute(requester, message, command);
     if (holder !== undefined) return redirect(requester, holder.address);
     const why =
@@ -192,10 +192,10 @@ export class MemberRequests {
   }
 
   async #move(name: string): Promise<Outcome> {
-    const { members, keepers } = this.#options;
+    const { members, replication } = this.#options;
     const member = this.#memberNamed(name);
     if (name !== '' && member === undefined) return { ok: false, text: members.changes.unknown(name) };
-    const outcome = await keepers.move(member?.id);
+    const outcome = await replication.move(member?.id);
     return outcome.ok ? { ok: true, answer: { member: outcome.member } } : outcome;
   }
 

@@ -1,12 +1,12 @@
 import { formatAddress } from '../../core/types/address.js';
 import type { Durations } from '../../common/durations.js';
-import type { KeepingMember } from './replication-peers.js';
+import type { ReplicationMember } from './replication-peers.js';
 
 /** How a reason begins if the kept program is at fault. */
-export const RUNS_NOWHERE = 'the program runs nowhere';
+export const NOT_RUNNING = 'the program runs nowhere';
 
 /** What the keeper of this node says of the program that the cluster keeps, for people and in figures. */
-export interface KeeperReport {
+export interface ProgramReport {
   /** The program's command, and its database, as the user has named them. */
   readonly program: string;
   readonly file: string;
@@ -33,7 +33,7 @@ export interface HeldBack {
 }
 
 /** The program that a cluster keeps, as one of its nodes sees it: a part of `/status`. */
-export interface KeptStatus extends Omit<KeeperReport, 'wal_bytes' | 'held_back' | 'lately' | 'problem'> {
+export interface KeptStatus extends Omit<ProgramReport, 'wal_bytes' | 'held_back' | 'lately' | 'problem'> {
   /** The address of the node at which the program runs; null: it runs nowhere, as far as this one has heard. */
   readonly runs_on: string | null;
   /** For how long it runs there; null: it runs nowhere, or did so before this node listened. */
@@ -84,10 +84,10 @@ export class ProgramWatch {
   }
 
   /** To be called often: notes what has changed. */
-  look(members: readonly KeepingMember[]): void {
+  look(members: readonly ReplicationMember[]): void {
     const { self, now_ms, onRuns } = this.#options;
     const now = now_ms();
-    const holder = holderAmong(members);
+    const holder = primaryAmong(members);
     if (holder !== undefined) {
       const { node: member, runs: epoch, session, heard_ms_ago } = holder;
       const before = this.#last;
@@ -111,15 +111,18 @@ export class ProgramWatch {
 }
 
 /** The member at which the program runs. One that has fallen silent may still name an earlier epoch. */
-export function holderAmong(members: readonly KeepingMember[]): KeepingMember | undefined {
+export function primaryAmong(members: readonly ReplicationMember[]): ReplicationMember | undefined {
   return members
     .filter(({ runs, is_present }) => runs > 0 && is_present)
-    .reduce<KeepingMember | undefined>((best, one) => (one.runs > (best?.runs ?? 0) ? one : best), undefined);
+    .reduce<ReplicationMember | undefined>(
+      (best, one) => (one.runs > (best?.runs ?? 0) ? one : best),
+      undefined,
+    );
 }
 
 function movedFrom(
   before: Place | undefined,
-  members: readonly KeepingMember[],
+  members: readonly ReplicationMember[],
   self: number,
   now_ms: number,
 ): ProgramMoved {
@@ -132,12 +135,12 @@ function movedFrom(
 }
 
 export function keptStatus(
-  report: KeeperReport,
-  members: readonly KeepingMember[],
+  report: ProgramReport,
+  members: readonly ReplicationMember[],
   self: number,
   since_ms: (member: number) => number | null,
 ): KeptStatus {
-  const holder = holderAmong(members);
+  const holder = primaryAmong(members);
   const { program, file, bytes, epoch, starts, lately, problem } = report;
   const fronts = members.find(({ node }) => node === self)?.fronts ?? '';
   return {
@@ -154,5 +157,5 @@ export function keptStatus(
 /** Why clients of a program that the cluster keeps wouldn't be answered; undefined: they would, or it keeps none. */
 export function whyNotServed(kept: Pick<KeptStatus, 'runs_on' | 'problem'> | undefined): string | undefined {
   if (kept === undefined || kept.runs_on !== null) return undefined;
-  return kept.problem === null ? RUNS_NOWHERE : `${RUNS_NOWHERE}: ${kept.problem}`;
+  return kept.problem === null ? NOT_RUNNING : `${NOT_RUNNING}: ${kept.problem}`;
 }

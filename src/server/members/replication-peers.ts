@@ -5,22 +5,27 @@ import type { Greeting } from '../../core/types/message.js';
 import type { AgentState } from '../../core/state/state.js';
 import { InProcessClient, type InProcessDriver, type Session } from '../common/in-process-client.js';
 import {
-  holderAmong,
+  primaryAmong,
   keptStatus,
   ProgramWatch,
-  type KeeperReport,
+  type ProgramReport,
   type KeptStatus,
   type ProgramMoved,
 } from './program-status.js';
 import type { Members } from './members.js';
-import { Arrival, chooseHeir, type Heir, type ProgramOutcome } from './switchover.js';
+import {
+  SwitchoverMonitor,
+  chooseSwitchoverTarget,
+  type SwitchoverTarget,
+  type SwitchoverOutcome,
+} from './switchover.js';
 import type { Peers } from './peers.js';
 
 /** How a member stands to the program that the cluster keeps. */
-export type Keeps = NonNullable<Greeting['keeps']>;
+export type ReplicationReport = NonNullable<Greeting['keeps']>;
 
 /** A member with a part in keeping the program. */
-export interface KeepingMember extends Keeps {
+export interface ReplicationMember extends ReplicationReport {
   /** Its number among the members, from 1. */
   readonly node: number;
   readonly address: Address;
@@ -33,7 +38,7 @@ export interface KeepingMember extends Keeps {
   readonly behind: number;
 }
 
-export interface KeepersOptions {
+export interface ReplicationPeersOptions {
   readonly state: AgentState;
   readonly driver: InProcessDriver;
   readonly peers: Pick<Peers, 'peerState' | 'greetAll'>;
@@ -48,32 +53,32 @@ export interface KeepersOptions {
 }
 
 /** The part of this node that runs the program. */
-export interface ProgramKeeper {
-  readonly report: () => KeeperReport;
+export interface LocalProgram {
+  readonly report: () => ProgramReport;
   /** Ends the program here, and has that member go on with it. Resolves when it doesn't run here any more, or won't end in time. */
-  readonly moveTo: (heir: Heir) => Promise<void>;
+  readonly moveTo: (target: SwitchoverTarget) => Promise<void>;
 }
 
 /** Between two looks whether another member has started the program. */
 const LOOK_MS = 20;
 
 /** What the members tell one another of the program that the cluster keeps (docs/explanation/sqlite-replication.md). */
-export class Keepers {
-  readonly #options: KeepersOptions;
+export class ReplicationPeers {
+  readonly #options: ReplicationPeersOptions;
   #last = '';
-  #own: Keeps | undefined;
+  #own: ReplicationReport | undefined;
   readonly #watch: ProgramWatch;
-  #keeper: ProgramKeeper | undefined;
+  #keeper: LocalProgram | undefined;
   #is_moving = false;
 
-  constructor(options: KeepersOptions) {
+  constructor(options: ReplicationPeersOptions) {
     const { now_ms, onRuns } = options;
     this.#options = options;
     this.#watch = new ProgramWatch({ self: this.self, now_ms, onRuns });
   }
 
   /** This node can run the program from now on. */
-  attach(keeper: ProgramKeeper): void {
+  attach(keeper: LocalProgram): void {
     this.#keeper = keeper;
   }
 
@@ -83,7 +88,7 @@ export class Keepers {
   }
 
   /** What the keeper says; undefined: this node keeps no program. */
-  get report(): KeeperReport | undefined {
+  get report(): ProgramReport | undefined {
     return this.#keeper?.report();
   }
 
@@ -122,7 +127,7 @@ export class Keepers {
     return this.#options.state.learner.membership.members.filter(({ role }) => role === 'voter').length;
   }
 
-  get own(): Keeps | undefined {
+  get own(): ReplicationReport | undefined {
     return this.#own;
   }
 
@@ -140,7 +145,7 @@ export class Keepers {
   }
 
   /** Tells the others how this node stands to the program. */
-  tell(own: Keeps): void {
+  tell(own: ReplicationReport): void {
     const text = JSON.stringify(own);
     if (text === this.#last) return;
     this.#last = text;
@@ -148,7 +153,7 @@ export class Keepers {
     this.#options.peers.greetAll();
   }
 
-  get members(): KeepingMember[] {
+  get members(): ReplicationMember[] {
     const { state, peers } = this.#options;
     return state.learner.membership.members.flatMap((member) => {
       const { id: node, role, address } = member;
@@ -164,31 +169,31 @@ export class Keepers {
   }
 
   /** The member at which the program runs; undefined: it runs nowhere, as far as this node has heard. */
-  get holder(): KeepingMember | undefined {
-    return holderAmong(this.members);
+  get holder(): ReplicationMember | undefined {
+    return primaryAmong(this.members);
   }
 
   /** Has the program, which runs here, go on at this member, or at the best other one. */
-  async move(wanted: number | undefined): Promise<ProgramOutcome> {
+  async move(wanted: number | undefined): Promise<SwitchoverOutcome> {
     const { self } = this;
     if (wanted === self) return { ok: true, member: self };
     if (this.#keeper === undefined || this.#is_moving)
       return { ok: false, text: 'the program is being moved already; ask again when that is done' };
     const { members } = this.#options.state.learner.membership;
-    const heir = chooseHeir(members, this.members, self, wanted);
-    if (!heir.ok) return heir;
+    const target = chooseSwitchoverTarget(members, this.members, self, wanted);
+    if (!target.ok) return target;
     this.#is_moving = true;
     try {
-      await this.#keeper.moveTo(heir);
-      return await this.#arrival(heir.node);
+      await this.#keeper.moveTo(target);
+      return await this.#arrival(target.node);
     } finally {
       this.#is_moving = false;
     }
   }
 
-  async #arrival(wanted: number): Promise<ProgramOutcome> {
+  async #arrival(wanted: number): Promise<SwitchoverOutcome> {
     const { now_ms } = this.#options;
-    const arrival = new Arrival({ self: this.self, wanted, now_ms: now_ms() });
+    const arrival = new SwitchoverMonitor({ self: this.self, wanted, now_ms: now_ms() });
     for (;;) {
       const outcome = arrival.look(this.members, now_ms());
       if (outcome !== undefined) return outcome;

@@ -1,32 +1,32 @@
 import { formatAddress } from '../../core/types/address.js';
 import type { Member } from '../../core/types/membership.js';
-import type { KeepingMember } from './replication-peers.js';
-import { holderAmong } from './program-status.js';
+import type { ReplicationMember } from './replication-peers.js';
+import { primaryAmong } from './program-status.js';
 
 /** A member that is to go on with the program, by the session in which it would log what the program changes. */
-export interface Heir {
+export interface SwitchoverTarget {
   readonly node: number;
   readonly session: number;
 }
 
 /** What has come of a wish to move the program: where it runs now, or why it wasn't moved. */
-export type ProgramOutcome =
+export type SwitchoverOutcome =
   | { readonly ok: true; readonly member: number }
   | { readonly ok: false; readonly text: string };
 
 /** Chooses who goes on with the program: the member that is meant, or the one that lacks least of the log. */
-export function chooseHeir(
+export function chooseSwitchoverTarget(
   members: readonly Member[],
-  keeping: readonly KeepingMember[],
+  keeping: readonly ReplicationMember[],
   holder: number,
   wanted: number | undefined,
-): (Heir & { readonly ok: true }) | { readonly ok: false; readonly text: string } {
+): (SwitchoverTarget & { readonly ok: true }) | { readonly ok: false; readonly text: string } {
   const others = members.filter(({ id, role }) => id !== holder && role !== 'gone');
   const asked = others.filter(({ id }) => wanted === undefined || id === wanted);
-  const reasons = asked.flatMap((member) => whyNoHeir(member, keeping) ?? []);
+  const reasons = asked.flatMap((member) => whyNoTarget(member, keeping) ?? []);
   const able = keeping
     .filter(({ node }) =>
-      asked.some((member) => member.id === node && whyNoHeir(member, keeping) === undefined),
+      asked.some((member) => member.id === node && whyNoTarget(member, keeping) === undefined),
     )
     .toSorted((a, b) => a.behind - b.behind || a.node - b.node);
   const [best] = able;
@@ -41,7 +41,7 @@ const START_MS = 10_000;
 const STEADY_MS = 3_000;
 
 /** Tells whether a program that was moved has come to where it was to go, and stays there. */
-export class Arrival {
+export class SwitchoverMonitor {
   readonly #self: number;
   readonly #wanted: number;
   readonly #start_ms: number;
@@ -63,14 +63,14 @@ export class Arrival {
   }
 
   /** Undefined: that isn't known yet. */
-  look(members: readonly KeepingMember[], now_ms: number): ProgramOutcome | undefined {
+  look(members: readonly ReplicationMember[], now_ms: number): SwitchoverOutcome | undefined {
     const wanted = `member ${this.#wanted}`;
     if (members.some(({ node, is_failing }) => node === this.#wanted && is_failing))
       return {
         ok: false,
         text: `the program can't run at ${wanted}, and another one goes on: the log there says why`,
       };
-    const holder = holderAmong(members)?.node;
+    const holder = primaryAmong(members)?.node;
     if (holder !== undefined && holder !== this.#self) {
       this.#since_ms ??= now_ms;
       return now_ms - this.#since_ms < STEADY_MS ? undefined : { ok: true, member: holder };
@@ -85,7 +85,10 @@ export class Arrival {
   }
 }
 
-function whyNoHeir({ id, role, address }: Member, keeping: readonly KeepingMember[]): string | undefined {
+function whyNoTarget(
+  { id, role, address }: Member,
+  keeping: readonly ReplicationMember[],
+): string | undefined {
   const name = `member ${id}`;
   if (role !== 'voter') return `${name} doesn't vote, and only has a copy`;
   const there = keeping.find(({ node }) => node === id);

@@ -1,6 +1,6 @@
 import type { MemberList, MemberStatus } from '../members/member-list.js';
 import { whyNoTakeover } from '../app/app-summary.js';
-import type { KeeperReport } from '../members/program-status.js';
+import type { ProgramReport } from '../members/program-status.js';
 import type { AgentStatus } from './status.js';
 import type { DiskSpace } from './cluster-view.js';
 import type { Durations } from '../../common/durations.js';
@@ -30,7 +30,7 @@ export interface MetricSources {
   readonly status: AgentStatus;
   readonly list: MemberList;
   /** Undefined if the node has no managed program. */
-  readonly kept: KeeperReport | undefined;
+  readonly kept: ProgramReport | undefined;
   readonly stopwatch: Stopwatch;
   readonly alarm_delay: Durations;
   readonly disk: DiskSpace | null;

@@ -5,7 +5,7 @@ import type { AgentState } from '../../core/state/state.js';
 import { queryReport } from '../../net/agents/queries.js';
 import type { Durations } from '../../common/durations.js';
 import type { LocalEndpoint } from '../../net/common/hosts.js';
-import type { KeeperReport, ProgramMoved } from '../members/program-status.js';
+import type { ProgramReport, ProgramMoved } from '../members/program-status.js';
 import type { MemberList } from '../members/member-list.js';
 import type { Peers } from '../members/peers.js';
 import { NO_ALARMS } from '../time/format.js';
@@ -36,7 +36,7 @@ export interface MonitorOptions {
   readonly peers: Pick<Peers, 'peerState' | 'routes'>;
   readonly list: () => MemberList;
   /** The managed program's statistics; undefined if there is none. */
-  readonly kept: () => KeeperReport | undefined;
+  readonly kept: () => ProgramReport | undefined;
   /** Latency from an alarm's due time to its delivery to the local application. */
   readonly alarmDelay: () => Durations;
 }

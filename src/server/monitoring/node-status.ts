@@ -12,7 +12,7 @@ import type { Versions } from '../upgrade/versions.js';
 import type { Calls } from '../calls/calls.js';
 import type { NodeSnapshots } from '../snapshots/node-snapshots.js';
 import type { MemberList } from '../members/member-list.js';
-import type { Keepers } from '../members/replication-peers.js';
+import type { ReplicationPeers } from '../members/replication-peers.js';
 import type { Peers } from '../members/peers.js';
 import { versionLines } from '../members/version-lines.js';
 import type { Circumstances } from './readiness.js';
@@ -32,7 +32,7 @@ export interface NodeSources {
   readonly list: () => MemberList;
   readonly listener: ClientListener;
   readonly watches: Pick<Watches, 'size'>;
-  readonly keepers: Pick<Keepers, 'status'>;
+  readonly replication: Pick<ReplicationPeers, 'status'>;
   readonly due: Pick<AlarmScheduler, 'status'>;
   readonly calls: Pick<Calls, 'status'>;
   readonly security: Security;
@@ -60,7 +60,7 @@ export function readinessInputsOf({
 
 /** Returns the status served at `/status`. */
 export function nodeStatus(state: AgentState, sources: NodeSources): AgentStatus {
-  const { journal, peers, snapshots, listener, watches, keepers, due, calls } = sources;
+  const { journal, peers, snapshots, listener, watches, replication, due, calls } = sources;
   const { security, refused, started_ms } = sources;
   const { trust, is_open } = security;
   const { keys = {}, plain = [], anonymous = [] } = listener.speakers ?? {};
@@ -71,7 +71,7 @@ export function nodeStatus(state: AgentState, sources: NodeSources): AgentStatus
     snapshots: snapshots.status,
     ...readinessInputsOf(sources),
     versions: versionLines(sources.list()),
-    kept: keepers.status,
+    kept: replication.status,
     alarms: due.status,
     calls: calls.status,
     connections: listener.connections,

@@ -8,7 +8,7 @@ import { commandsVia, type CommandLine } from '../members/commands.js';
 import { alarmProblems, NO_ALARMS } from '../time/format.js';
 import { AGREEMENT_MS } from '../time/cluster-clock.js';
 import { callProblems } from '../calls/format.js';
-import { RUNS_NOWHERE } from '../members/program-status.js';
+import { NOT_RUNNING } from '../members/program-status.js';
 import { list as listed } from '../members/plan.js';
 import type { SelfReport, Problem } from './cluster-view.js';
 import { disksOf } from './format-events.js';
@@ -134,7 +134,7 @@ function condition(member: MemberStatus, report: SelfReport | undefined, finding
   const { leader } = findings.list;
   const isTold = leader === null || (behind ?? 0) >= CAUGHT_UP_ENTRIES;
   const isLeaders = id !== leader && findings.reports.get(leader ?? 0)?.ready === false;
-  const isProgram = reason?.startsWith(RUNS_NOWHERE) === true;
+  const isProgram = reason?.startsWith(NOT_RUNNING) === true;
   if (reason !== null && differs_at === null && !isTold && !isLeaders && !isProgram) {
     const advice =
       id === leader

@@ -3,7 +3,7 @@ import { knownLeader } from '../../core/liveness/election.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { AppSummary } from '../app/app-summary.js';
-import { RUNS_NOWHERE } from '../members/program-status.js';
+import { NOT_RUNNING } from '../members/program-status.js';
 
 /** Facts that decide whether a request would be answered, beside the protocol's state. */
 export interface Circumstances {
@@ -27,7 +27,7 @@ const NO_APPLICATION =
   'an application has answered the requests in the log, and this node runs none: start it with --app, or with --run, --keep and --front, as before';
 
 /** These name nobody, and nothing that a stranger could use. */
-const OPEN_REASONS: ReadonlySet<string> = new Set([NO_LEADER, BEHIND, FULL, RUNS_NOWHERE]);
+const OPEN_REASONS: ReadonlySet<string> = new Set([NO_LEADER, BEHIND, FULL, NOT_RUNNING]);
 
 /** The reason as it is told to who has shown no token, where the node has a key. */
 export function forStrangers(reason: string): string {

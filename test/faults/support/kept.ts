@@ -5,7 +5,7 @@ import { Agent, request as httpRequest } from 'node:http';
 import { join } from 'node:path';
 import { requestError } from '../../../clients/typescript/errors.js';
 import type { Answer } from '../../../clients/typescript/index.js';
-import { COPY_FILES } from '../../../src/keep/replica/replica.js';
+import { REPLICA_FILES } from '../../../src/keep/replica/replica.js';
 import type { Cluster, TestNode } from '../../support/cluster.js';
 import { eventually, PROJECT } from '../../support/process.js';
 import { SeededRandom } from '../../support/random.js';
@@ -67,7 +67,7 @@ export class KeepingMachine {
 
   /** Whether the copy has some parts of a change, and not the last one. */
   get is_within_change(): boolean {
-    return existsSync(join(this.#copy, COPY_FILES.parts));
+    return existsSync(join(this.#copy, REPLICA_FILES.parts));
   }
 
   /** The copy's bytes. */

@@ -1,4 +1,10 @@
-import { fold, loadEpochs, NO_EPOCH, saveEpochs, type Epochs } from '../../../src/keep/common/log-entries.js';
+import {
+  applyEntry,
+  loadEpochs,
+  NO_EPOCH,
+  saveEpochs,
+  type Epochs,
+} from '../../../src/keep/common/log-entries.js';
 import { applyChange, type Commit } from './judge.js';
 import type { Entry } from './log.js';
 
@@ -19,14 +25,14 @@ export class Copy {
 
   /** Applies the next entry, and returns whether an epoch has begun with it. */
   apply({ value, session }: Entry): boolean {
-    const { epochs, deed } = fold(this.epochs, value, session);
+    const { epochs, action } = applyEntry(this.epochs, value, session);
     const hasBegun = epochs.epoch !== this.epochs.epoch || epochs.session !== this.epochs.session;
     this.applied++;
     this.epochs = epochs;
-    if (deed?.type === 'begin') this.#parts = '';
-    if (deed?.type === 'keep') this.#parts += deed.content;
-    if (deed?.type === 'apply') {
-      this.commits = applyChange(this.commits, this.#parts + deed.content);
+    if (action?.type === 'begin') this.#parts = '';
+    if (action?.type === 'keep') this.#parts += action.content;
+    if (action?.type === 'apply') {
+      this.commits = applyChange(this.commits, this.#parts + action.content);
       this.#parts = '';
     }
     return hasBegun;

@@ -1,14 +1,14 @@
-import { readAnswer, writePart } from '../../../src/keep/common/log-entries.js';
+import { parseResponse, formatChunk } from '../../../src/keep/common/log-entries.js';
 import {
-  DOUBT_MS,
-  newHolder,
+  FREEZE_MS,
+  newProgramState,
   step,
-  type HolderEffect,
-  type HolderEvent,
-  type HolderTimer,
+  type ProgramEffect,
+  type ProgramEvent,
+  type ProgramTimer,
 } from '../../../src/keep/primary/state-machine.js';
 import { mutants } from '../../../src/keep/common/mutants.js';
-import { MAX_WAITING_BYTES } from '../../../src/keep/primary/trips.js';
+import { MAX_WAITING_BYTES } from '../../../src/keep/primary/state-machine.js';
 import type { ScheduledEvent } from '../../simulator/world/schedule.js';
 import type { Copy } from './copy.js';
 import { writeChange, type Message } from './judge.js';
@@ -45,10 +45,10 @@ export class Life {
   session = 0;
   program: Program | undefined;
   #is_over = false;
-  readonly #timers = new Map<HolderTimer, ScheduledEvent>();
+  readonly #timers = new Map<ProgramTimer, ScheduledEvent>();
   #waiting: Waiting[] = [];
   #waiting_bytes = 0;
-  #said = 0;
+  #output = 0;
   #is_paused = false;
   /** Whether the front connects clients to the program. */
   #is_heard = false;
@@ -68,7 +68,7 @@ export class Life {
     private readonly world: World,
     private readonly place: Place,
   ) {
-    this.holder = newHolder(place.machine.index);
+    this.holder = newProgramState(place.machine.index);
     this.renewSession();
   }
 
@@ -92,7 +92,7 @@ export class Life {
     this.handle({ type: 'session', session: this.session });
   }
 
-  handle(event: HolderEvent): void {
+  handle(event: ProgramEvent): void {
     if (this.#is_over) return;
     const { schedule, judge, trace } = this.world;
     const effects = step(this.holder, event);
@@ -100,8 +100,8 @@ export class Life {
       trace?.(
         `${schedule.now_ms.toFixed(1)} node ${this.holder.node} ${JSON.stringify(event)} → ${JSON.stringify(effects)}`,
       );
-    if (event.type === 'looked' && effects.some(({ type }) => type === 'call')) this.#expectEmpty();
-    for (const effect of effects) this.#carryOut(effect);
+    if (event.type === 'polled' && effects.some(({ type }) => type === 'call')) this.#expectEmpty();
+    for (const effect of effects) this.#execute(effect);
     const { program } = this;
     const isKept = program === undefined || program.is_condemned || program.epoch >= this.#heard_epoch;
     judge.expect(isKept, 'R6', () => `epoch ${program?.epoch} is over here, and its program goes on`);
@@ -114,7 +114,7 @@ export class Life {
     });
   }
 
-  #carryOut(effect: HolderEffect): void {
+  #execute(effect: ProgramEffect): void {
     const { random, counters } = this.world;
     switch (effect.type) {
       case 'prepare':
@@ -130,8 +130,8 @@ export class Life {
       case 'kill':
       case 'stop':
         return this.#endProgram(effect.type === 'kill');
-      case 'look':
-        this.later(random.between(0, 0.3), () => this.#look(effect.ask));
+      case 'poll':
+        this.later(random.between(0, 0.3), () => this.#poll(effect.ask));
         return;
       case 'ask':
         return this.#request(effect.ask, effect.text, true);
@@ -140,14 +140,14 @@ export class Life {
       case 'send': {
         const { epoch, no, part, is_last, ask } = effect;
         const content = this.#found.parts[part] ?? '';
-        return this.#request(ask, writePart({ epoch, no, is_last, content }), false);
+        return this.#request(ask, formatChunk({ epoch, no, is_last, content }), false);
       }
       case 'confirmed':
         this.#confirmed = this.#found.upto;
         return;
-      case 'let-go':
-        return this.#letGo(effect.upto);
-      case 'silence':
+      case 'release':
+        return this.#release(effect.upto);
+      case 'disconnect':
         return this.#silence();
       case 'pause':
         this.#is_paused = true;
@@ -170,7 +170,7 @@ export class Life {
     }
   }
 
-  #clear(timer: HolderTimer): void {
+  #clear(timer: ProgramTimer): void {
     const appointment = this.#timers.get(timer);
     if (appointment !== undefined) appointment.cancelled = true;
   }
@@ -195,7 +195,7 @@ export class Life {
   #start(): void {
     const { world, holder } = this;
     const { machine } = this.place;
-    const epoch = holder.tenure?.epoch ?? 0;
+    const epoch = holder.primary?.epoch ?? 0;
     if (this.#started !== epoch) world.judge.started(epoch, machine.file.commits);
     else world.counters.add('programs started again in their epoch');
     this.#started = epoch;
@@ -235,10 +235,10 @@ export class Life {
   #hear(program: Program): void {
     const { random, schedule, judge } = this.world;
     const silent_ms = schedule.now_ms - this.#heard_at;
-    const isSure = this.#is_over || program.is_condemned || silent_ms <= DOUBT_MS;
+    const isSure = this.#is_over || program.is_condemned || silent_ms <= FREEZE_MS;
     judge.expect(
       isSure,
-      'doubt',
+      'freeze',
       () => `a program runs though its epoch was last confirmed ${silent_ms} ms ago`,
     );
     schedule.after(random.between(0, 1), () => this.#read(program));
@@ -252,18 +252,18 @@ export class Life {
       const message = program.unread.shift();
       if (message === undefined) return;
       message.read_at = schedule.now_ms;
-      const no = ++this.#said;
+      const no = ++this.#output;
       const bytes = message.is_end ? 0 : random.chance(loudness) ? LARGEST_READ : 100;
       this.#waiting.push({ no, bytes, message });
       this.#waiting_bytes += bytes;
       const isBounded = this.#waiting_bytes <= MAX_WAITING_BYTES + LARGEST_READ;
       judge.expect(isBounded, 'bounds', () => `${this.#waiting_bytes} bytes of a program wait`);
-      this.handle({ type: 'said', no, bytes });
+      this.handle({ type: 'output', no, bytes });
     }
   }
 
-  #letGo(upto: number): void {
-    const epoch = this.holder.tenure?.epoch ?? 0;
+  #release(upto: number): void {
+    const epoch = this.holder.primary?.epoch ?? 0;
     for (;;) {
       const next = this.#waiting[0];
       if (next === undefined || next.no > upto) return;
@@ -284,7 +284,7 @@ export class Life {
   }
 
   /** Commits are found as they are when somebody looks, and each change may have several parts. The program goes on meanwhile. */
-  #look(ask: number): void {
+  #poll(ask: number): void {
     const { random } = this.world;
     const { commits } = this.place.machine.file;
     const upto = commits.length;
@@ -292,7 +292,7 @@ export class Life {
     const tell = (parts: number): void => {
       const isLatest = (): boolean => this.place.machine.file.commits.length === upto;
       this.later(random.between(0, 0.3), () =>
-        this.handle({ type: 'looked', ask, parts, is_latest: isLatest() }),
+        this.handle({ type: 'polled', ask, parts, is_latest: isLatest() }),
       );
     };
     if (upto === this.#confirmed) return tell(0);
@@ -311,7 +311,7 @@ export class Life {
     this.world.log.request(this, text, isRead, (answer) => {
       if (this.#is_over) return;
       if (answer === undefined) return this.handle({ type: 'failed', ask });
-      const heard = readAnswer(answer);
+      const heard = parseResponse(answer);
       if (heard?.type === 'over') this.#heard_epoch = Math.max(this.#heard_epoch, heard.epoch);
       else this.#heard_at = this.world.schedule.now_ms;
       const is_latest = this.place.machine.file.commits.length === this.#looked;

@@ -1,8 +1,8 @@
 import {
-  answerQuestion,
-  fold,
+  respondToEpochCheck,
+  applyEntry,
   NO_EPOCH,
-  readAnswer,
+  parseResponse,
   type Epochs,
 } from '../../../src/keep/common/log-entries.js';
 import type { Judge } from './judge.js';
@@ -22,7 +22,7 @@ export interface Asker {
 }
 
 /** Above this a client gives a request up, and reports an error. */
-const PATIENCE_MS = 80;
+const TIMEOUT_MS = 80;
 
 /**
  * The log as its clients know it: one list, which takes a value at some time between the request and the answer. It answers late or
@@ -48,7 +48,7 @@ export class Log {
     const asked_at = schedule.now_ms;
     let isGivenUp = false;
     let isAnswered = false;
-    const patience = schedule.after(PATIENCE_MS, () => {
+    const patience = schedule.after(TIMEOUT_MS, () => {
       isGivenUp = true;
       done(undefined);
     });
@@ -57,7 +57,7 @@ export class Log {
       isAnswered = true;
       if (isGivenUp) this.counters.add('answers after an error');
       patience.cancelled = true;
-      const heard = readAnswer(answer);
+      const heard = parseResponse(answer);
       if (heard?.type === 'counts') this.judge.confirmed(heard.epoch, asked_at);
       done(answer);
     };
@@ -68,7 +68,7 @@ export class Log {
         if (tries < 4 && random.chance(0.5)) schedule.after(random.between(20, 300), () => arrive(tries + 1));
         return;
       }
-      const answer = isRead ? answerQuestion(this.epochs, value) : this.append(value, session);
+      const answer = isRead ? respondToEpochCheck(this.epochs, value) : this.append(value, session);
       schedule.after(this.#delay(), () => reply(answer));
     };
     schedule.after(this.#delay(), () => arrive(0));
@@ -76,9 +76,10 @@ export class Log {
   }
 
   append(value: string, session: number): string {
-    const { epochs, answer, deed } = fold(this.epochs, value, session);
-    if (deed === undefined && answer.startsWith('{"counts":')) this.counters.add('entries that came twice');
-    if (deed?.type === 'begin' && this.epochs.unfinished > 0) this.counters.add('changes cut by a takeover');
+    const { epochs, answer, action } = applyEntry(this.epochs, value, session);
+    if (action === undefined && answer.startsWith('{"counts":')) this.counters.add('entries that came twice');
+    if (action?.type === 'begin' && this.epochs.unfinished > 0)
+      this.counters.add('changes cut by a takeover');
     this.epochs = epochs;
     this.entries.push({ value, session });
     this.judge.logged(value, session, answer);

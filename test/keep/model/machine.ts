@@ -51,7 +51,7 @@ export class Program {
     machine.listener = this;
     around.programs.add(this);
     if (around.programs.size > 1) around.counters.add('programs beside an earlier one');
-    this.#goOn();
+    this.#resume();
   }
 
   end(): void {
@@ -60,12 +60,12 @@ export class Program {
     if (this.machine.listener === this) this.machine.listener = undefined;
   }
 
-  #goOn(): void {
+  #resume(): void {
     const { random, schedule } = this.around;
     schedule.after(random.interval(PAUSE_MS), () => {
       if (this.state === 'gone') return;
       if (this.state === 'runs') this.#act();
-      this.#goOn();
+      this.#resume();
     });
   }
 

@@ -1,4 +1,4 @@
-import type { HolderEvent } from '../../../src/keep/primary/state-machine.js';
+import type { ProgramEvent } from '../../../src/keep/primary/state-machine.js';
 import { Copy } from './copy.js';
 import { Life, type World } from './life.js';
 import type { Machine } from './machine.js';
@@ -31,7 +31,7 @@ export class Node {
     this.life = undefined;
   }
 
-  handle(event: HolderEvent): void {
+  handle(event: ProgramEvent): void {
     this.life?.handle(event);
   }
 

@@ -143,10 +143,10 @@ class Run implements World {
       other === node || (!other.is_cut && !node.is_cut && other !== this.#unheard);
     const isOwner = (other: Node): boolean =>
       log.epochs.has_files || this.#owner === undefined || other === this.#owner;
-    const able = [node, ...nodes.filter((other) => other !== node)]
+    const eligible = [node, ...nodes.filter((other) => other !== node)]
       .filter((other) => isKnown(other) && isOwner(other))
       .flatMap(({ life }) => (life === undefined || isFailing(life.holder) ? [] : memberOf(life)));
-    node.handle({ type: 'members', leads: this.#leader === node || node.is_cut, able });
+    node.handle({ type: 'members', leads: this.#leader === node || node.is_cut, eligible });
   }
 
   #elect(): void {

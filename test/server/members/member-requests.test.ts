@@ -9,7 +9,7 @@ import {
   MemberRequests,
   type MemberRequestsOptions,
 } from '../../../src/server/members/member-requests.js';
-import type { ProgramOutcome } from '../../../src/server/members/switchover.js';
+import type { SwitchoverOutcome } from '../../../src/server/members/switchover.js';
 import { textOf } from '../../../src/core/types/value.js';
 import { config } from '../../support/make.js';
 import { OneAgent } from '../../support/one-agent.js';
@@ -20,7 +20,7 @@ interface Around {
   /** The member at which the program runs. */
   readonly holder?: number;
   readonly status?: Partial<KeptStatus>;
-  readonly outcome?: ProgramOutcome;
+  readonly outcome?: SwitchoverOutcome;
   readonly is_local?: boolean;
   readonly around?: Partial<MemberRequestsOptions>;
 }
@@ -31,9 +31,9 @@ async function saidBy(
   wish: string,
 ): Promise<Message> {
   const place = holder && { node: holder, address: { address: `10.0.0.${holder}`, port: '7001' } };
-  const keepers = { self: SELF, holder: place, status, move: () => Promise.resolve(outcome) };
+  const replication = { self: SELF, holder: place, status, move: () => Promise.resolve(outcome) };
   const options = {
-    ...{ state: newAgent(config(0)), options: {}, keepers, report: () => ({}) },
+    ...{ state: newAgent(config(0)), options: {}, replication, report: () => ({}) },
     ...{ peers: { hosts: [] }, members: { changes: { unknown: (name: string) => `who is ${name}?` } } },
     ...around,
   };

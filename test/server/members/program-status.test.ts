@@ -1,18 +1,18 @@
 import { expect } from 'chai';
 import type { ClientId } from '../../../src/core/types/ids.js';
 import { Durations } from '../../../src/common/durations.js';
-import type { KeepingMember } from '../../../src/server/members/replication-peers.js';
+import type { ReplicationMember } from '../../../src/server/members/replication-peers.js';
 import {
   keptStatus,
   ProgramWatch,
   whyNotServed,
-  type KeeperReport,
+  type ProgramReport,
   type ProgramMoved,
 } from '../../../src/server/members/program-status.js';
 
 const SELF = 2;
 
-const REPORT: KeeperReport = {
+const REPORT: ProgramReport = {
   program: 'python3 notes.py 8000',
   file: 'notes/data.db',
   bytes: 4_096,
@@ -25,7 +25,7 @@ const REPORT: KeeperReport = {
   problem: 'port 8000 is taken',
 };
 
-function member(node: number, changes: Partial<KeepingMember> = {}): KeepingMember {
+function member(node: number, changes: Partial<ReplicationMember> = {}): ReplicationMember {
   return {
     ...{ node, address: { address: `10.0.0.${node}`, port: '7001' }, role: 'voter' },
     ...{ is_present: true, heard_ms_ago: 0, behind: 0 },
@@ -36,14 +36,14 @@ function member(node: number, changes: Partial<KeepingMember> = {}): KeepingMemb
 
 /** Node 2, which looks at the members again and again. */
 function watching(): {
-  look: (after_ms: number, ...members: readonly KeepingMember[]) => void;
+  look: (after_ms: number, ...members: readonly ReplicationMember[]) => void;
   moves: ProgramMoved[];
   watch: ProgramWatch;
 } {
   let now_ms = 1_000;
   const moves: ProgramMoved[] = [];
   const watch = new ProgramWatch({ self: SELF, now_ms: () => now_ms, onRuns: (moved) => moves.push(moved) });
-  const look = (after_ms: number, ...members: readonly KeepingMember[]): void => {
+  const look = (after_ms: number, ...members: readonly ReplicationMember[]): void => {
     now_ms += after_ms;
     watch.look(members);
   };
@@ -86,7 +86,7 @@ describe('a kept program, as its nodes see it', () => {
 
   it('is where the latest epoch is, of those that answer', () => {
     const since_ms = (): number => 7;
-    const status = (...members: KeepingMember[]): ReturnType<typeof keptStatus> =>
+    const status = (...members: ReplicationMember[]): ReturnType<typeof keptStatus> =>
       keptStatus(REPORT, members, SELF, since_ms);
     const there = status(member(1, { runs: 3 }), member(2), member(3, { runs: 2 }));
     expect(there).to.include({ runs_on: '10.0.0.1:7001', since_ms: 7, held_back: null, problem: null });

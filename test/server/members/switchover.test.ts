@@ -1,14 +1,14 @@
 import { expect } from 'chai';
 import type { ClientId } from '../../../src/core/types/ids.js';
 import type { Member } from '../../../src/core/types/membership.js';
-import type { KeepingMember } from '../../../src/server/members/replication-peers.js';
-import { Arrival, chooseHeir } from '../../../src/server/members/switchover.js';
+import type { ReplicationMember } from '../../../src/server/members/replication-peers.js';
+import { SwitchoverMonitor, chooseSwitchoverTarget } from '../../../src/server/members/switchover.js';
 
 function member(id: number, role: Member['role'] = 'voter'): Member {
   return { id, role, address: { address: `10.0.0.${id}`, port: '7001' }, journal: '' };
 }
 
-function keeping(node: number, changes: Partial<KeepingMember> = {}): KeepingMember {
+function keeping(node: number, changes: Partial<ReplicationMember> = {}): ReplicationMember {
   return {
     ...{ node, address: member(node).address, role: 'voter', is_present: true, heard_ms_ago: 0, behind: 0 },
     ...{ session: node as ClientId, runs: 0, fronts: '', file: '', is_failing: false },
@@ -23,13 +23,13 @@ describe('a kept program that is moved', () => {
 
   it('goes to the member that is meant, or to the one that lacks least', () => {
     const all = [keeping(1), keeping(2, { behind: 5 }), keeping(3)];
-    expect(chooseHeir(members, all, HOLDER, 2)).to.eql({ ok: true, node: 2, session: 2 });
-    expect(chooseHeir(members, all, HOLDER, undefined)).to.eql({ ok: true, node: 3, session: 3 });
+    expect(chooseSwitchoverTarget(members, all, HOLDER, 2)).to.eql({ ok: true, node: 2, session: 2 });
+    expect(chooseSwitchoverTarget(members, all, HOLDER, undefined)).to.eql({ ok: true, node: 3, session: 3 });
   });
 
   it('stays where it is if nobody else could run it, and says for each why, and what to do', () => {
-    const refusal = (change: Partial<KeepingMember>): string => {
-      const chosen = chooseHeir(members, [keeping(1), keeping(2, change)], HOLDER, 2);
+    const refusal = (change: Partial<ReplicationMember>): string => {
+      const chosen = chooseSwitchoverTarget(members, [keeping(1), keeping(2, change)], HOLDER, 2);
       return chosen.ok ? '' : chosen.text;
     };
     expect(refusal({ is_present: false })).to.equal(
@@ -37,19 +37,24 @@ describe('a kept program that is moved', () => {
     );
     expect(refusal({ is_failing: true })).to.include('the log there says why');
     expect(refusal({ session: 0 as ClientId })).to.include('try again');
-    const none = chooseHeir(members, [keeping(1)], HOLDER, undefined);
+    const none = chooseSwitchoverTarget(members, [keeping(1)], HOLDER, undefined);
     expect(none.ok ? '' : none.text).to.match(/^member 2 keeps no program: .*--keep.*; member 3 keeps/);
-    const learner = chooseHeir([member(1), member(2, 'learner')], [keeping(1), keeping(2)], HOLDER, 2);
+    const learner = chooseSwitchoverTarget(
+      [member(1), member(2, 'learner')],
+      [keeping(1), keeping(2)],
+      HOLDER,
+      2,
+    );
     expect(learner).to.eql({ ok: false, text: 'member 2 is not a voter, and only has a copy' });
-    expect(chooseHeir([member(1)], [keeping(1)], HOLDER, undefined)).to.eql({
+    expect(chooseSwitchoverTarget([member(1)], [keeping(1)], HOLDER, undefined)).to.eql({
       ok: false,
       text: 'there is no other member',
     });
   });
 
   it('has arrived when it stays there, and not if it fails again and again', () => {
-    const look = (...steps: readonly [now_ms: number, ...all: KeepingMember[]][]): unknown[] => {
-      const arrival = new Arrival({ self: HOLDER, wanted: 2, now_ms: 0 });
+    const look = (...steps: readonly [now_ms: number, ...all: ReplicationMember[]][]): unknown[] => {
+      const arrival = new SwitchoverMonitor({ self: HOLDER, wanted: 2, now_ms: 0 });
       return steps.map(([now_ms, ...all]) => arrival.look(all, now_ms));
     };
     const there = keeping(2, { runs: 5 });
