@@ -12,8 +12,8 @@ describe('open calls in words', () => {
   it('say how it is with each name', () => {
     expect(callsText([])).to.equal('');
     expect(callsText([CALL])).to.equal('1 call: pay');
-    expect(callsText([{ ...CALL, tries: 1, next_in_ms: null }])).to.equal('1 call: pay, under way');
-    expect(callsText([FAILING])).to.equal('1 call: pay, tried twice, again in 3 s (503 Service Unavailable)');
+    expect(callsText([{ ...CALL, tries: 1, next_in_ms: null }])).to.equal('1 call: pay, in progress');
+    expect(callsText([FAILING])).to.equal('1 call: pay, tried twice, retry in 3 s (503 Service Unavailable)');
     const others = [
       { ...FAILING, open: 1200, tries: 4, next_in_ms: null },
       { ...CALL, name: 'ship', open: 2, is_named: false },

@@ -35,7 +35,7 @@ describe('what --call names', () => {
     const refusals: Readonly<Record<string, string>> = {
       'https://pay.example/': `--call: "https://pay.example/" has no name; expected NAME=COMMAND, such as --call pay=https://`,
       '=/bin/true': '--call: "" is not a valid name; use up to 64 letters',
-      'a b=/bin/true': '--call: "a b" is no name',
+      'a b=/bin/true': '--call: "a b" is not a valid name',
       'pay=': '--call pay: the command is empty; give a program, such as --call pay="python3',
       'pay=no-such-program': '--call pay: no such program "no-such-program" on PATH',
       'pay=echo a > b': `have one run it: --call pay="sh -c 'echo a > b'"`,

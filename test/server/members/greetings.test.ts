@@ -201,7 +201,7 @@ describe('greetings (spec.md, "Greetings")', () => {
         /different member list: 127\.0\.0\.1:7004 is missing at 127\.0\.0\.1:7002$/,
       );
       expect(b.works(7003) && c.works(7002), 'the majority goes on').to.equal(true);
-      expect(a.greetings.obstacle).to.match(/^127\.0\.0\.1:7002 and 127\.0\.0\.1:7003 take this node/);
+      expect(a.greetings.obstacle).to.match(/^127\.0\.0\.1:7002 and 127\.0\.0\.1:7003 treat this node/);
       expect(b.greetings.obstacle).to.equal(undefined);
     });
 

@@ -39,7 +39,7 @@ describe('the next step of a change', () => {
 
   it('gives a new member its vote when it has caught up, and enough others answer without it', () => {
     const joining = membership('1 voter', '2 voter', '3 voter', '4 joining');
-    expect(step(joining, 1, silent(4))).to.match(/^member 4 copies the log; /);
+    expect(step(joining, 1, silent(4))).to.match(/^member 4 is catching up with the log; /);
     expect(step(joining, 1, silent(3))).to.equal(
       'member 4 becomes a voter when 3 other voters are reachable; currently reachable: 2',
     );
@@ -61,7 +61,7 @@ describe('the next step of a change', () => {
 
   it('waits for a successor to catch up before the member goes whose place it takes', () => {
     const replaced = membership('1 voter', '2 voter leaving 4', '3 voter', '4 joining');
-    expect(step(replaced, 1, silent(2, 4))).to.match(/^member 4 copies the log; /);
+    expect(step(replaced, 1, silent(2, 4))).to.match(/^member 4 is catching up with the log; /);
     // A dead member goes first: four voters, one of them dead, are worse than two.
     expect(step(replaced, 1, silent(2))).to.equal('1 voter, 2 gone, 3 voter, 4 joining');
     // One that answers stays until the other votes.

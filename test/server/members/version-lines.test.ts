@@ -70,7 +70,7 @@ describe('server, what is said of versions', () => {
     const waits = { ...next, standby: 'matches 1 of 2 responses; the first difference is at entry 2' };
     const unanswered = 'no member has version old of the application any more. Type: paxosd rewrite 2';
     expect(told({ deciding: 'old', unanswered }, waits, waits, waits)).to.eql([
-      'Version old of the application has answered until now.',
+      'Version old of the application was active until now.',
       'Version new matches 1 of 2 responses; the first difference is at entry 2',
       `No requests are served: ${unanswered}`,
     ]);

@@ -17,7 +17,7 @@ describe('monitoring: EventLog', () => {
     const without = { others: new Map([[2, false]]) };
     expect(told([LEADING, without, without, LEADING])).to.eql([
       'node 2 became unreachable',
-      'node 2 is back',
+      'node 2 is reachable again',
     ]);
   });
 

@@ -128,7 +128,7 @@ describe('monitoring: StatusCollector', () => {
     const [late] = (await say({ late_ms: 7_500 })).troubles;
     expect(late?.text).to.equal('An alarm is overdue by 7 seconds.');
     const [unheard] = (await say({ is_heard: false })).troubles;
-    expect(unheard?.text).to.equal('2 alarms wait for another version of the application.');
+    expect(unheard?.text).to.equal('2 alarms are waiting for another version of the application.');
     const { collect } = surveying({ 2: JSON.stringify({ ...reportOf(2), alarms: undefined }) });
     expect((await collect()).alarms, 'of an older release').to.equal('');
   });
@@ -249,7 +249,7 @@ describe('monitoring: StatusCollector', () => {
     ]);
     const halted = surveying({}, { leader: null, answering: 1, may_fail: -1 });
     const [first] = (await halted.collect()).troubles;
-    expect(first?.text).to.equal('No quorum, so no requests are served: 1 more node has to.');
+    expect(first?.text).to.equal('No quorum, so no requests are served: 1 more node is needed.');
     expect(first?.command).to.match(/^paxosd recover/);
   });
 
@@ -294,7 +294,7 @@ describe('monitoring: StatusCollector', () => {
     const call = { name: 'pay', open: 2, is_named: true, tries: 9, next_in_ms: 3000, reason: '503 x' };
     const calls = [{ ...call, failing_ms: 90_000 }];
     const view = await surveying({ 2: JSON.stringify(reportOf(2, { calls })) }).collect();
-    expect(view.calls).to.equal('2 calls: 2 × pay, tried 9 times, again in 3 s (503 x)');
+    expect(view.calls).to.equal('2 calls: 2 × pay, tried 9 times, retry in 3 s (503 x)');
     expect(view.troubles.map(({ text }) => text)).to.eql([
       'Calls to pay have been failing for a minute: 503 x.',
     ]);

@@ -105,7 +105,7 @@ describe('server, why no version answers', () => {
     const harness = new Harness();
     harness.told.set(0, digestOf('another'));
     expect(harness.after(900)).to.equal(TAKES_OVER);
-    expect(harness.after(100)).to.match(/answers entry 0 otherwise .*, or type: paxosd rewrite 0$/);
+    expect(harness.after(100)).to.match(/diverges at entry 0\. .*, or type: paxosd rewrite 0$/);
     harness.away.add(2);
     expect(harness.after(9_000), 'it may have the old program').to.equal(TAKES_OVER);
     expect(harness.after(1_000)).to.match(

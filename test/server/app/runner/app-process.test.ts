@@ -436,7 +436,7 @@ describe('the life of an application (spec.md, "Applications")', () => {
       kind: 'not-started',
       text: `--app: no such program ${file}`,
     });
-    expect(harness.app.status.last_end).to.equal(`can't be run: --app: no such program ${file}`);
+    expect(harness.app.status.last_end).to.equal(`cannot be run: --app: no such program ${file}`);
     await writeFile(file, `#!/bin/sh\nexec ${programs.command('echo')} "$@"\n`);
     await chmod(file, 0o755);
     await harness.hears('0 = echo a');

@@ -99,7 +99,7 @@ describe('an application that runs as another user', () => {
 type Owning = typeof import('../../../../src/server/app/runner/owner-checked-listener.js') &
   typeof import('../../../../src/process/owner.js');
 
-const right: Owning = { openOwnerCheckedListener: openOwnerCheckedListener, ownerIn, ownerOf, userNumber };
+const right: Owning = { openOwnerCheckedListener, ownerIn, ownerOf, userNumber };
 
 /** What is heard, and answered, of somebody who says that he is the application. `find` is asked whose process he is. */
 async function heardOf(
@@ -162,7 +162,10 @@ const MISTAKES: Readonly<Record<string, { readonly guard: Guard; readonly change
 describe('who has connected over the loopback, deliberate mistakes', () => {
   for (const [name, { guard, changes }] of Object.entries(MISTAKES)) {
     it(`${name} is seen`, async () => {
-      const mistaken = await altered<Owning>(['net/app/own-listener', 'net/app/owner'], changes);
+      const mistaken = await altered<Owning>(
+        ['server/app/runner/owner-checked-listener', 'process/owner'],
+        changes,
+      );
       const error: unknown = await guard(mistaken).catch((reason: unknown) => reason);
       expect(error).to.be.instanceOf(Error).with.property('name', 'AssertionError');
     });

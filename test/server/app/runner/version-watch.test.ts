@@ -81,7 +81,9 @@ describe('the version of an application that runs', () => {
   it('is advised to be given by hand where the command names no file', async () => {
     await watching('python3 -m bank').open();
     expect(lines).to.have.lengthOf(1);
-    expect(lines[0]).to.match(/^info app-version: --app does not refer to a program file, .*--app-version$/);
+    expect(lines[0]).to.match(
+      /^info app-version: --app does not refer to a program file, .*set --app-version for each version/,
+    );
   });
 
   it('has a program started anew that is being copied, for as long as it is, and not one that writes its own files', async () => {
@@ -106,7 +108,9 @@ describe('the version of an application that runs', () => {
     await edit('written by itself once more');
     expect(await watch.wasCopied()).to.equal(false);
     expect(watch.version).to.equal(undefined);
-    expect(lines.at(-1)).to.match(/^warn app-version: the application modifies files .*--app-version$/);
+    expect(lines.at(-1)).to.match(
+      /^warn app-version: the application modifies files .*set --app-version for each version/,
+    );
     await watch.scan();
     expect([await watch.wasCopied(), watch.version]).to.deep.equal([false, undefined]);
   });
