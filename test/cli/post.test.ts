@@ -77,7 +77,7 @@ describe('paxosd post', () => {
     const refusals = {
       'pay.example/charges':
         '"pay.example/charges" is not an HTTP or HTTPS URL, such as https://pay.example/charges',
-      'ftp://127.0.0.1/': '"ftp://127.0.0.1/" is no URL',
+      'ftp://127.0.0.1/': '"ftp://127.0.0.1/" is not an HTTP or HTTPS URL',
       'http://ann:secret@127.0.0.1/': 'credentials in a URL are visible to all users of this machine',
     };
     await Promise.all(

@@ -140,7 +140,7 @@ describe('the addresses of a name', () => {
     expect(all.map(({ address }) => address)).to.eql(['1.2.3.4', '2a00::1']);
     for (const bad of ['10.0.0.1', '169.254.169.254', '::ffff:127.0.0.1', 'fe80::1']) {
       const refusal = await addressesOf('pay.example', false, found('1.2.3.4', bad)).catch(String);
-      expect(refusal).to.include(`pay.example leads to ${bad}`);
+      expect(refusal).to.include(`pay.example resolves to ${bad}`);
     }
     expect(await addressesOf('pay.example', false, found()).catch(String)).to.include('has no address');
   });

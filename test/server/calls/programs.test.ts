@@ -40,7 +40,8 @@ describe('what --call names', () => {
       'pay=no-such-program': '--call pay: no such program "no-such-program" on PATH',
       'pay=echo a > b': `have one run it: --call pay="sh -c 'echo a > b'"`,
       "pay=echo 'a": '--call pay: a quote or an escape is not finished',
-      'pay=ftp://pay.example/': '--call pay: "ftp://pay.example/" is no URL such as https://',
+      'pay=ftp://pay.example/':
+        '--call pay: "ftp://pay.example/" is not an HTTP or HTTPS URL, such as https://',
       'pay=https://pay.example/ --header x': `--call pay: Unknown option '--header'`,
       'pay=https://pay.example/ again': '--call pay: unexpected argument "again" after the URL',
       [`pay=https://pay.example/ --headers ${tmpdir()}/no/such`]:

@@ -45,7 +45,7 @@ describe('a kept program that is moved', () => {
       HOLDER,
       2,
     );
-    expect(learner).to.eql({ ok: false, text: 'member 2 is not a voter, and only has a copy' });
+    expect(learner).to.eql({ ok: false, text: "member 2 doesn't vote, and only has a copy" });
     expect(chooseSwitchoverTarget([member(1)], [keeping(1)], HOLDER, undefined)).to.eql({
       ok: false,
       text: 'there is no other member',
