@@ -1,6 +1,6 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { clientFile } from '../src/keys/client-file.js';
+import { credentialsFile } from '../src/keys/credentials-file.js';
 import { newKeyLine } from '../src/keys/cluster-key.js';
 import { Credentials } from '../src/keys/credentials.js';
 import { parseKeyring } from '../src/keys/keyring.js';
@@ -16,7 +16,7 @@ export interface BenchKey {
 export async function makeKey(folder: string): Promise<BenchKey> {
   const [file, client_file] = [join(folder, 'cluster.key'), join(folder, 'bench.client')];
   const line = newKeyLine();
-  const text = clientFile(parseKeyring(line, file), { name: 'bench', role: 'operate', ends_s: 0 });
+  const text = credentialsFile(parseKeyring(line, file), { name: 'bench', role: 'operate', ends_s: 0 });
   await writeFile(file, line, { mode: 0o600 });
   await writeFile(client_file, text, { mode: 0o600 });
   return { file, client_file, credentials: new Credentials(text, client_file) };

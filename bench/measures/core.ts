@@ -14,7 +14,7 @@ import { DEFAULT_TIMES, type AgentState } from '../../src/core/state/state.js';
 import { GroupBuilder } from '../../src/journal/format.js';
 import { RecordWriter } from '../../src/journal/record-writer.js';
 import { decodeMessage } from '../../src/wire/codec/codec.js';
-import { frameOf } from '../../src/wire/bytes/frame.js';
+import { templateOf } from '../../src/wire/bytes/message-template.js';
 import { RawReader } from '../../src/wire/bytes/raw-reader.js';
 import { MessageReader } from '../../src/wire/stream/message-reader.js';
 import { joined, MessageWriter, type Encoded } from '../../src/wire/bytes/message-writer.js';
@@ -173,8 +173,8 @@ function elect(agent: AgentState): void {
   step(agent, { type: 'durable', position: agent.journal.appended });
 }
 
-const proposals = new RawReader(frameOf(MessageType.AcceptRequest, LEADER_ADDRESS));
-const votes = new RawReader(frameOf(MessageType.Accepted, FOLLOWER_ADDRESS));
+const proposals = new RawReader(templateOf(MessageType.AcceptRequest, LEADER_ADDRESS));
+const votes = new RawReader(templateOf(MessageType.Accepted, FOLLOWER_ADDRESS));
 
 function readUsual(datagram: Buffer): PeerMessage[] {
   const lines = proposals.readAll(datagram) ?? votes.readAll(datagram);

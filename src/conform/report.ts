@@ -2,7 +2,11 @@ import type { Finding, Level } from './common/check.js';
 import { citation } from './common/clauses.js';
 
 /** The status word of a failed check, by level. */
-const NOT_KEPT: Readonly<Record<Level, string>> = { must: 'BROKEN', should: 'unwise', extension: 'absent' };
+const FAILURE_WORDS: Readonly<Record<Level, string>> = {
+  must: 'BROKEN',
+  should: 'unwise',
+  extension: 'absent',
+};
 
 /** Maximum number of transcript lines to print. `--json` includes all of them. */
 const MAX_LINES = 40;
@@ -12,7 +16,7 @@ const WORD_LENGTH = 6;
 const NAME_LENGTH = 24;
 
 function wordOf({ outcome, level }: Finding): string {
-  return outcome === 'broken' ? NOT_KEPT[level] : outcome === 'kept' ? 'ok' : 'untold';
+  return outcome === 'broken' ? FAILURE_WORDS[level] : outcome === 'kept' ? 'ok' : 'untold';
 }
 
 /**
@@ -39,7 +43,7 @@ export function hasPassed(findings: readonly Finding[], isStrict: boolean): bool
 export function summaryText(findings: readonly Finding[]): string {
   const words = findings.map(wordOf);
   const count = (wanted: string): number => words.filter((word) => word === wanted).length;
-  const others = [...Object.values(NOT_KEPT), 'untold'].filter((word) => count(word) > 0);
+  const others = [...Object.values(FAILURE_WORDS), 'untold'].filter((word) => count(word) > 0);
   const parts = others.map((word) => `, ${count(word)} ${word}`);
   return `\n${count('ok')} of ${findings.length} rules kept${parts.join('')}\n`;
 }

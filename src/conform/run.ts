@@ -1,5 +1,5 @@
 import type { Harness, Suite } from './harness/suite.js';
-import { Broken, Untold, type Check, type Finding } from './common/check.js';
+import { Violation, Inconclusive, type Check, type Finding } from './common/check.js';
 
 export interface RunOptions {
   /** Names or name prefixes of the checks to run. If empty, all checks run. */
@@ -27,13 +27,13 @@ export async function run<Of extends Harness, One extends Check<Of>>(
   const checks = chosen(suite.checks, options.only);
   const findings: Promise<Finding>[] = [];
   const byName = new Map<string, Promise<Finding>>();
-  const places = new Places(options.jobs);
+  const semaphore = new Semaphore(options.jobs);
   for (const check of checks) {
     const before = check.needs === undefined ? undefined : byName.get(check.needs);
-    const finding = places.use(before, (needed) =>
+    const finding = semaphore.use(before, (needed) =>
       needed?.outcome === 'kept' || needed === undefined
-        ? play(suite, check)
-        : Promise.resolve(passedOver(check, needed)),
+        ? runCheck(suite, check)
+        : Promise.resolve(skipped(check, needed)),
     );
     findings.push(finding);
     byName.set(check.name, finding);
@@ -47,7 +47,7 @@ export async function run<Of extends Harness, One extends Check<Of>>(
 }
 
 /** Limits concurrency, in FIFO order. */
-class Places {
+class Semaphore {
   #free: number;
   readonly #waiting: (() => void)[] = [];
 
@@ -73,11 +73,11 @@ class Places {
   }
 }
 
-function passedOver<Of>({ name, level, clause, rule }: Check<Of>, needed: Finding): Finding {
+function skipped<Of>({ name, level, clause, rule }: Check<Of>, needed: Finding): Finding {
   return { name, level, clause, rule, outcome: 'untold', why: `it needs "${needed.name}"`, transcript: [] };
 }
 
-async function play<Of extends Harness, One extends Check<Of>>(
+async function runCheck<Of extends Harness, One extends Check<Of>>(
   suite: Suite<Of, One>,
   check: One,
 ): Promise<Finding> {
@@ -94,15 +94,15 @@ type Verdict = Pick<Finding, 'outcome' | 'why'> & Partial<Pick<Finding, 'clause'
 
 async function verdictOf<Of extends Harness>(harness: Of, check: Check<Of>): Promise<Verdict> {
   try {
-    await Promise.race([check.play(harness), harness.alarm.raised]);
-    if (harness.alarm.first !== undefined) throw harness.alarm.first;
+    await Promise.race([check.run(harness), harness.violations.raised]);
+    if (harness.violations.first !== undefined) throw harness.violations.first;
     return { outcome: 'kept' };
   } catch (error) {
-    if (error instanceof Broken) {
+    if (error instanceof Violation) {
       const other = error.clause === undefined ? {} : ({ clause: error.clause, level: 'must' } as const);
       return { outcome: 'broken', why: error.message, ...other };
     }
-    if (error instanceof Untold) return { outcome: 'untold', why: error.message };
+    if (error instanceof Inconclusive) return { outcome: 'untold', why: error.message };
     await harness.close(true);
     throw error;
   }

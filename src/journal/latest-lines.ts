@@ -1,5 +1,5 @@
 import { entry as entryOf, type Entry } from '../core/types/ids.js';
-import { standsAt } from '../wire/bytes/cursor.js';
+import { matchesAt } from '../wire/bytes/cursor.js';
 import { isLine, NEWLINE } from './format.js';
 import { decreeStart } from './record-reader.js';
 
@@ -64,7 +64,7 @@ const SLACK_BYTES = 4;
  */
 function placeOfEntry(bytes: Buffer, start: number, end: number): number | undefined {
   for (let at = start; at < end; at++) {
-    if (bytes[at] === QUOTE && standsAt(bytes, at, ENTRY)) return at + ENTRY.length;
+    if (bytes[at] === QUOTE && matchesAt(bytes, at, ENTRY)) return at + ENTRY.length;
   }
   return undefined;
 }

@@ -4,8 +4,8 @@ import { agentIndex, entry, type AgentIndex } from '../core/types/ids.js';
 import { MessageType } from '../core/types/message.js';
 import type { JournalRecord } from '../core/types/record.js';
 import { decodeMessage } from '../wire/codec/codec.js';
-import { standsAt } from '../wire/bytes/cursor.js';
-import { frameOf } from '../wire/bytes/frame.js';
+import { matchesAt } from '../wire/bytes/cursor.js';
+import { templateOf } from '../wire/bytes/message-template.js';
 import { RawReader } from '../wire/bytes/raw-reader.js';
 import { Slab } from '../wire/bytes/slab.js';
 import { ACCEPTED_BYTES, CHECKSUM_BYTES, LEARNT_BYTES, type Members, type RecordLine } from './format.js';
@@ -45,8 +45,8 @@ export class RecordReader {
     const name = nameOf(this.#members.agents, agent);
     return {
       agent,
-      proposals: new RawReader(frameOf(MessageType.AcceptRequest, name), this.#accepted),
-      chosen: new RawReader(frameOf(MessageType.LogResponse, name), this.#learnt),
+      proposals: new RawReader(templateOf(MessageType.AcceptRequest, name), this.#accepted),
+      chosen: new RawReader(templateOf(MessageType.LogResponse, name), this.#learnt),
     };
   }
 
@@ -103,7 +103,7 @@ export class RecordReader {
 /** The start of the message in the line at `start`, if the line has this verdict. */
 function behind(verdict: Buffer, bytes: Buffer, start: number): number | undefined {
   const at = start + CHECKSUM_BYTES;
-  return standsAt(bytes, at, verdict) ? at + verdict.length : undefined;
+  return matchesAt(bytes, at, verdict) ? at + verdict.length : undefined;
 }
 
 const COMMITTED = /^\{"committed":(\d{1,16})\}$/;

@@ -31,7 +31,7 @@ const LINE = new RegExp(`^${KEY_MARK}\\.([0-9a-f]{${NAME_LENGTH}})\\.([\\w-]{43}
 
 /** The curve P-256 and its order. */
 const CURVE = { name: 'prime256v1', oid: '1.2.840.10045.3.1.7' };
-const POINTS = 0xffffffff_00000000_ffffffff_ffffffff_bce6faad_a7179e84_f3b9cac2_fc632551n;
+const CURVE_ORDER = 0xffffffff_00000000_ffffffff_ffffffff_bce6faad_a7179e84_f3b9cac2_fc632551n;
 
 /** Generates a key and returns its line for a key file. */
 export function newKeyLine(): string {
@@ -61,7 +61,7 @@ export function readKeyLine(line: string): ClusterKey | undefined {
 
 /** Derives a private key on the curve deterministically from `bytes` (RFC 5915). */
 function privateKeyFrom(bytes: Buffer): KeyObject {
-  const number = (BigInt(`0x${bytes.toString('hex')}`) % (POINTS - 1n)) + 1n;
+  const number = (BigInt(`0x${bytes.toString('hex')}`) % (CURVE_ORDER - 1n)) + 1n;
   const curve = createECDH(CURVE.name);
   const own = Buffer.from(number.toString(16).padStart(64, '0'), 'hex');
   curve.setPrivateKey(own);

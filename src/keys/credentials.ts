@@ -1,9 +1,9 @@
 import { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { connect, createSecureContext, type ConnectionOptions, type SecureContext } from 'node:tls';
-import { trustedHere } from './authorities.js';
+import { systemTrustedCAs } from './trusted-cas.js';
 import { COMMON_NAME } from './certificate.js';
-import { CERTIFICATES, clientFile, nameIn } from './client-file.js';
+import { CERTIFICATES, credentialsFile, nameIn } from './credentials-file.js';
 import { readKeyText } from './key-file.js';
 import { KeyFileError, type Keyring } from './keyring.js';
 import { KEY_MARK, TOKEN_MARK } from '../common/secrets.js';
@@ -50,7 +50,7 @@ export class Credentials {
     try {
       // `createSecureContext` silently ignores invalid certificates, so parse them first.
       for (const certificate of ca ?? []) new X509Certificate(certificate);
-      this.#context = createSecureContext({ ca: ca ?? trustedHere(), ...TLS_VERSION });
+      this.#context = createSecureContext({ ca: ca ?? systemTrustedCAs(), ...TLS_VERSION });
     } catch (error) {
       throw new KeyFileError(`the certificates in ${path} can't be read; copy the file again`, {
         cause: error,
@@ -112,5 +112,5 @@ export async function readCredentials(
 
 /** Returns read-only credentials for a process that has the cluster key itself. */
 export function ownCredentials(keyring: Keyring): Credentials {
-  return new Credentials(clientFile(keyring, { name: 'key', role: 'read', ends_s: 0 }), 'the key');
+  return new Credentials(credentialsFile(keyring, { name: 'key', role: 'read', ends_s: 0 }), 'the key');
 }

@@ -34,11 +34,11 @@ export const around = (number: number, ...parts: readonly Buffer[]): Buffer => i
 /** An object identifier, such as `2.5.4.3`. */
 export function oid(name: string): Buffer {
   const [first = 0, second = 0, ...rest] = name.split('.').map(Number);
-  return item(0x06, Buffer.from([first * 40 + second, ...rest.flatMap(inSevens)]));
+  return item(0x06, Buffer.from([first * 40 + second, ...rest.flatMap(base128)]));
 }
 
 /** Base-128 encoding, with the high bit set in every byte except the last. */
-function inSevens(value: number): number[] {
+function base128(value: number): number[] {
   const bytes = [value & 0x7f];
   for (let rest = value >>> 7; rest > 0; rest >>>= 7) bytes.unshift((rest & 0x7f) | 0x80);
   return bytes;

@@ -8,14 +8,14 @@ export interface FileWatchOptions {
   /** Reports invalid or unreadable content, once per distinct error. */
   readonly onRefused: (error: Error) => void;
   /** Calls `poll` periodically and returns a function that stops it. */
-  readonly every: (look: () => void) => () => void;
+  readonly every: (poll: () => void) => () => void;
 }
 
-const LOOK_MS = 10_000;
+const POLL_INTERVAL_MS = 10_000;
 
 /** The default polling timer. It does not keep the process alive. */
-export function everyTenSeconds(look: () => void): () => void {
-  const timer = setInterval(look, LOOK_MS).unref();
+export function everyTenSeconds(poll: () => void): () => void {
+  const timer = setInterval(poll, POLL_INTERVAL_MS).unref();
   return () => clearInterval(timer);
 }
 
@@ -24,24 +24,24 @@ export function everyTenSeconds(look: () => void): () => void {
  * compares content, because modification times are unreliable for files that are copied, linked or remounted.
  */
 export function watchFiles({ text, read, take, onRefused, every }: FileWatchOptions): () => void {
-  let inForce = text;
+  let current = text;
   let refused = '';
-  let isLooking = false;
-  const look = async (): Promise<void> => {
-    if (isLooking) return;
-    isLooking = true;
+  let isPolling = false;
+  const poll = async (): Promise<void> => {
+    if (isPolling) return;
+    isPolling = true;
     try {
       const found = await read();
-      if (found !== inForce) take(found);
-      inForce = found;
+      if (found !== current) take(found);
+      current = found;
       refused = '';
     } catch (error) {
       const reason = error instanceof Error ? error : new Error(String(error));
       if (reason.message !== refused) onRefused(reason);
       refused = reason.message;
     } finally {
-      isLooking = false;
+      isPolling = false;
     }
   };
-  return every(() => void look());
+  return every(() => void poll());
 }

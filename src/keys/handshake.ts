@@ -15,7 +15,7 @@ export interface Call {
 }
 
 /** A peer that has proved that it holds the cluster key. */
-export interface ProvenAgent {
+export interface AuthenticatedAgent {
   readonly call: Call;
   /**
    * Add it to `PeerSeals` immediately. The initiator sets `isShared` as soon as any data arrives on `socket`.
@@ -106,7 +106,7 @@ export function callSecurely(socket: Socket, { key, from, to, purpose }: SecureC
  * Performs mutual authentication as initiator. The other end is `to`, because only that agent accepts the
  * name. On failure it destroys the connection and rejects with a HandshakeError.
  */
-export function callAgent(socket: Socket, options: CallOptions): Promise<ProvenAgent> {
+export function callAgent(socket: Socket, options: CallOptions): Promise<AuthenticatedAgent> {
   const { key, from, to, purpose, timeout_ms = HANDSHAKE_TIMEOUT_MS } = options;
   return new Promise((resolve, reject) => {
     const secure = callSecurely(socket, { key, from, to, purpose });
@@ -120,7 +120,7 @@ export function callAgent(socket: Socket, options: CallOptions): Promise<ProvenA
     secure.once('close', () => refuse(new Error('the connection is gone')));
     secure.once('secureConnect', () => {
       clearTimeout(timer);
-      resolve(proven(secure, { from, to, purpose }, key, true));
+      resolve(authenticated(secure, { from, to, purpose }, key, true));
     });
   });
 }
@@ -130,7 +130,7 @@ export function callAgent(socket: Socket, options: CallOptions): Promise<ProvenA
  * no certificate, so no handshake can succeed without a key. On failure it destroys the connection and
  * rejects with a HandshakeError.
  */
-export function answerAgent(socket: Socket, options: AnswerOptions): Promise<ProvenAgent> {
+export function answerAgent(socket: Socket, options: AnswerOptions): Promise<AuthenticatedAgent> {
   const { keys, isPeer, isSelf, timeout_ms = HANDSHAKE_TIMEOUT_MS } = options;
   let known: { readonly call: Call; readonly key: ClusterKey } | undefined;
   return new Promise((resolve, reject) => {
@@ -158,19 +158,24 @@ export function answerAgent(socket: Socket, options: AnswerOptions): Promise<Pro
     server.once('secureConnection', (secure) => {
       if (known === undefined) return refuse(new Error('it came without a key'));
       secure.on('error', () => undefined);
-      resolve(proven(secure, known.call, known.key, false));
+      resolve(authenticated(secure, known.call, known.key, false));
     });
     server.emit('connection', socket);
   });
 }
 
-function proven(socket: TLSSocket, call: Call, key: ClusterKey, hasCalled: boolean): ProvenAgent {
+function authenticated(
+  socket: TLSSocket,
+  call: Call,
+  key: ClusterKey,
+  isInitiator: boolean,
+): AuthenticatedAgent {
   const material = socket.exportKeyingMaterial(
     SEAL_MATERIAL_BYTES,
     'EXPORTER-paxosd-datagrams',
     Buffer.alloc(0),
   );
-  return { call, seal: new Seal(material, hasCalled, key.name), socket };
+  return { call, seal: new Seal(material, isInitiator, key.name), socket };
 }
 
 /** The TLS alert that a receiver sends for an unknown key or identity. */

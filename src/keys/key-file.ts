@@ -103,34 +103,36 @@ export function revoke(path: string, name: string): Promise<Keyring> {
 
 /** Replaces the file's content with the result of `edit`, and propagates its errors. */
 async function change(path: string, edit: (text: string, keyring: Keyring) => string): Promise<Keyring> {
-  const look = async (): Promise<{ text: string; keyring: Keyring; edited: string }> => {
+  const readAndEdit = async (): Promise<{ text: string; keyring: Keyring; edited: string }> => {
     const text = await readKeyText(path);
     const keyring = parseKeyring(text, path);
     return { text, keyring, edited: edit(text, keyring) };
   };
-  const { text, keyring, edited } = await look();
+  const { text, keyring, edited } = await readAndEdit();
   if (edited === text) return keyring;
   // Lock the file, or the later of two concurrent changes would undo one that was reported as complete.
-  const mark = `${await realpath(path)}.lock`;
-  await makeAlone(mark, path);
+  const lock_path = `${await realpath(path)}.lock`;
+  await acquireLock(lock_path, path);
   try {
-    return await replace(path, (await look()).edited);
+    return await replace(path, (await readAndEdit()).edited);
   } finally {
-    await unlink(mark);
+    await unlink(lock_path);
   }
 }
 
 /** Creates the lock file exclusively, and waits while another process holds it. */
-async function makeAlone(mark: string, path: string): Promise<void> {
+async function acquireLock(lock_path: string, path: string): Promise<void> {
   for (let tries = 1; ; tries++) {
     try {
-      await writeFile(mark, '', { flag: 'wx', mode: NEW_FILE_MODE });
+      await writeFile(lock_path, '', { flag: 'wx', mode: NEW_FILE_MODE });
       return;
     } catch (error) {
       if (codeOf(error) !== 'EEXIST') throw unusable(path, 'written', error);
     }
     if (tries === MAX_TRIES)
-      throw new KeyFileError(`${path} is being changed by somebody else. If nobody does, remove ${mark}`);
+      throw new KeyFileError(
+        `${path} is being changed by somebody else. If nobody does, remove ${lock_path}`,
+      );
     await setTimeout(TRY_MS);
   }
 }
@@ -154,13 +156,13 @@ function refuseSecret(path: string): void {
   );
 }
 
-function unusable(path: string, wish: string, error: unknown): KeyFileError {
+function unusable(path: string, operation: string, error: unknown): KeyFileError {
   const code = codeOf(error);
   const why =
     code === 'ENOENT'
-      ? `there is no such ${wish === 'made' ? 'folder' : 'file'}`
+      ? `there is no such ${operation === 'made' ? 'folder' : 'file'}`
       : `the system refuses it (${code ?? String(error)})`;
-  return new KeyFileError(`${path} can't be ${wish}: ${why}`);
+  return new KeyFileError(`${path} can't be ${operation}: ${why}`);
 }
 
 function codeOf(error: unknown): string | undefined {

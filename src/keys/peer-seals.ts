@@ -18,7 +18,7 @@ interface Used {
    * Whether the seal's other holder was seen at the peer's address. Another process with the cluster key may
    * claim the same identity.
    */
-  isPlaced: boolean;
+  isFromPeerAddress: boolean;
 }
 
 /**
@@ -36,8 +36,8 @@ export class PeerSeals {
     const [previous] = this.#seals;
     if (previous !== undefined) previous.used_ms = now_ms;
     // If this side initiated the handshake, it connected to the peer's address.
-    const isPlaced = !seal.isShared;
-    this.#seals = [{ seal, since_ms: now_ms, used_ms: now_ms, isPlaced }, ...this.#seals];
+    const isFromPeerAddress = !seal.isShared;
+    this.#seals = [{ seal, since_ms: now_ms, used_ms: now_ms, isFromPeerAddress }, ...this.#seals];
     if (this.#seals.length <= MAX_SEALS) return;
     const last = this.#seals.findLast((used) => used !== this.#current);
     this.#seals = this.#seals.filter((used) => used !== last);
@@ -51,7 +51,7 @@ export class PeerSeals {
   /**
    * Decrypts a datagram, or returns the reason to drop it. `isFromPeerAddress` refers to its source address.
    */
-  open(datagram: Buffer, now_ms: number, isPlaced = true): Buffer | SealRefusal {
+  open(datagram: Buffer, now_ms: number, isFromPeerAddress = true): Buffer | SealRefusal {
     const name = sealNameOf(datagram);
     if (name === undefined) return 'unsealed';
     const used = this.#seals.find(({ seal }) => seal.name === name);
@@ -59,7 +59,7 @@ export class PeerSeals {
     const text = used.seal.open(datagram);
     if (typeof text === 'string') return text;
     used.used_ms = now_ms;
-    used.isPlaced ||= isPlaced;
+    used.isFromPeerAddress ||= isFromPeerAddress;
     return text;
   }
 
@@ -85,7 +85,7 @@ export class PeerSeals {
   /** The newest seal that the peer also has. */
   get #current(): Used | undefined {
     return (
-      this.#seals.find(({ seal, isPlaced }) => isPlaced && seal.isShared) ??
+      this.#seals.find(({ seal, isFromPeerAddress }) => isFromPeerAddress && seal.isShared) ??
       this.#seals.find(({ seal }) => seal.isShared)
     );
   }

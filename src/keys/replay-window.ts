@@ -6,7 +6,7 @@ export const WINDOW = 1_024;
  * storing one implies that the earlier ones have left the window.
  */
 export class ReplayWindow {
-  readonly #came = new Float64Array(WINDOW).fill(-1);
+  readonly #received = new Float64Array(WINDOW).fill(-1);
   #highest = -1;
 
   /** The highest counter received, or −1. */
@@ -16,12 +16,12 @@ export class ReplayWindow {
 
   /** Whether `counter` is inside the window and has not been received. */
   isNew(counter: number): boolean {
-    return counter > this.#highest - WINDOW && this.#came[counter % WINDOW] !== counter;
+    return counter > this.#highest - WINDOW && this.#received[counter % WINDOW] !== counter;
   }
 
   /** Records the counter of an authenticated datagram. */
   mark(counter: number): void {
-    this.#came[counter % WINDOW] = counter;
+    this.#received[counter % WINDOW] = counter;
     if (counter > this.#highest) this.#highest = counter;
   }
 }

@@ -20,7 +20,7 @@ export function holds(role: Role | undefined, needed: Role): boolean {
 }
 
 /** The read-only administrative commands. All others make changes. */
-const MEMBER_QUESTIONS: ReadonlySet<string | undefined> = new Set(['list', 'log', 'join', 'report']);
+const READ_ONLY_COMMANDS: ReadonlySet<string | undefined> = new Set(['list', 'log', 'join', 'report']);
 
 /**
  * Returns the role that a message requires; undefined if it requires none. ClientApp requires only `read`,
@@ -34,7 +34,7 @@ export function roleFor(message: Message): Role | undefined {
     case MessageType.ClientRequest:
       // Only a query is an administrative command. Any other request may become an entry.
       if (message.members !== undefined && message.request.noset)
-        return MEMBER_QUESTIONS.has(message.members.split(' ')[0]) ? 'read' : 'operate';
+        return READ_ONLY_COMMANDS.has(message.members.split(' ')[0]) ? 'read' : 'operate';
       return message.request.noset || message.read === true ? 'read' : 'write';
     case MessageType.ClientApp:
       return 'read';

@@ -55,21 +55,21 @@ export class Seal {
   isShared: boolean;
   readonly #out: KeyObject;
   readonly #in: KeyObject;
-  readonly #came = new ReplayWindow();
+  readonly #received = new ReplayWindow();
   #counter = 0;
   #next_out: { readonly head: Buffer; readonly cipher: CipherGCM } | undefined;
   #next_in: { readonly counter: number; readonly decipher: DecipherGCM } | undefined;
   #is_preparing = false;
 
   /** `isInitiator`: this side opened the connection of the handshake. Zeroes `material`. */
-  constructor(material: Buffer, hasCalled: boolean, key_name: string) {
+  constructor(material: Buffer, isInitiator: boolean, key_name: string) {
     const [first, second] = [NAME_BYTES, NAME_BYTES + KEY_BYTES].map((at) =>
       createSecretKey(material.subarray(at, at + KEY_BYTES)),
     ) as [KeyObject, KeyObject];
     this.name = material.readUIntBE(0, NAME_BYTES);
     this.key_name = key_name;
-    this.isShared = !hasCalled;
-    [this.#out, this.#in] = hasCalled ? [first, second] : [second, first];
+    this.isShared = !isInitiator;
+    [this.#out, this.#in] = isInitiator ? [first, second] : [second, first];
     material.fill(0);
   }
 
@@ -88,7 +88,7 @@ export class Seal {
     const end = datagram.length - TAG_BYTES;
     if (end < HEAD_BYTES) return 'forged';
     const counter = datagram.readUInt32BE(4) * 2 ** 32 + datagram.readUInt32BE(8);
-    if (!this.#came.isNew(counter)) return 'repeated';
+    if (!this.#received.isNew(counter)) return 'repeated';
     const decipher = this.#takeReady(counter) ?? this.#newIn(datagram.subarray(0, HEAD_BYTES));
     decipher.setAuthTag(datagram.subarray(end));
     const text = decipher.update(datagram.subarray(HEAD_BYTES, end));
@@ -97,7 +97,7 @@ export class Seal {
     } catch {
       return 'forged';
     }
-    this.#came.mark(counter);
+    this.#received.mark(counter);
     this.isShared = true;
     this.#prepareSoon();
     return text;
@@ -135,7 +135,7 @@ export class Seal {
     setImmediate(() => {
       this.#is_preparing = false;
       this.#next_out ??= this.#newOut();
-      const counter = this.#came.highest + 1;
+      const counter = this.#received.highest + 1;
       if (this.#next_in?.counter !== counter && counter <= MAX_COUNTER)
         this.#next_in = { counter, decipher: this.#newIn(this.#headOf(counter)) };
     });

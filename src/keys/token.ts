@@ -5,7 +5,7 @@ import { ROLES, type Role } from './roles.js';
 import { TOKEN_MARK } from '../common/secrets.js';
 
 /** The identity and permissions that a token grants. */
-export interface Holder {
+export interface Principal {
   readonly name: string;
   readonly role: Role;
   /** The expiry time in seconds since 1970; 0 means never. */
@@ -13,12 +13,12 @@ export interface Holder {
 }
 
 /** The content of a token with a valid signature. */
-export interface Token extends Holder {
+export interface Token extends Principal {
   readonly key_name: string;
 }
 
 /** A verified token, or the rejection reason to send to the client. */
-export type Shown =
+export type TokenResult =
   | { readonly ok: true; readonly token: Token }
   | { readonly ok: false; readonly text: string };
 
@@ -28,25 +28,26 @@ const TOKEN = new RegExp(
 );
 
 /** Issues a token signed with the newest key. Tokens are self-contained, so the cluster stores nothing. */
-export function makeToken({ keys: [newest], revoked }: Keyring, { name, role, ends_s }: Holder): string {
+export function makeToken({ keys: [newest], revoked }: Keyring, { name, role, ends_s }: Principal): string {
   if (!isName(name)) throw new RangeError('the name of a client has up to 64 letters, digits, - and _');
   if (revoked.has(name)) throw new RangeError(`"${name}" is revoked in the key file; take another name`);
-  const says = `${TOKEN_MARK}.${role}.${name}.${ends_s}.${newest.name}`;
-  return `${says}.${sign(newest, says)}`;
+  const payload = `${TOKEN_MARK}.${role}.${name}.${ends_s}.${newest.name}`;
+  return `${payload}.${sign(newest, payload)}`;
 }
 
 /** Parses and verifies a token that a client presented. */
-export function readToken(keyring: Keyring, shown: string, now_ms: number): Shown {
-  const [, says = '', word = '', name = '', end = '', key_name = '', signature = ''] =
-    TOKEN.exec(shown) ?? [];
-  if (says === '') return refuse('this is no token, or it was cut off; copy it again');
+export function readToken(keyring: Keyring, presented: string, now_ms: number): TokenResult {
+  const [, payload = '', word = '', name = '', end = '', key_name = '', signature = ''] =
+    TOKEN.exec(presented) ?? [];
+  if (payload === '') return refuse('this is no token, or it was cut off; copy it again');
   const key = keyring.keys.find((one) => one.name === key_name);
   if (key === undefined) return refuse(withoutKey(key_name));
-  if (!isSame(signature, sign(key, says))) return refuse('this token was changed or mistyped; copy it again');
+  if (!isSame(signature, sign(key, payload)))
+    return refuse('this token was changed or mistyped; copy it again');
   const role = ROLES.find((one) => one === word);
   if (role === undefined) return refuse(`this release knows no role "${word}"`);
   const token = { name, role, ends_s: Number(end), key_name };
-  const text = objectionTo(token, keyring, now_ms);
+  const text = tokenRejectionReason(token, keyring, now_ms);
   return text === undefined ? { ok: true, token } : refuse(text);
 }
 
@@ -54,7 +55,11 @@ export function readToken(keyring: Keyring, shown: string, now_ms: number): Show
  * Returns the reason why a previously verified token is no longer valid; undefined if it still is. Call it
  * again whenever the keyring changes.
  */
-export function objectionTo(token: Token, { keys, revoked }: Keyring, now_ms: number): string | undefined {
+export function tokenRejectionReason(
+  token: Token,
+  { keys, revoked }: Keyring,
+  now_ms: number,
+): string | undefined {
   const { name, ends_s, key_name } = token;
   if (!keys.some((key) => key.name === key_name)) return withoutKey(key_name);
   if (revoked.has(name)) return `the token of "${name}" was revoked`;
@@ -66,18 +71,18 @@ function withoutKey(name: string): string {
   return `this token was made with the key ${name}, which doesn't count here (any more); ask for another one`;
 }
 
-function sign({ tokens }: ClusterKey, says: string): string {
-  return createHmac('sha256', tokens).update(says).digest().subarray(0, MAC_BYTES).toString('base64url');
+function sign({ tokens }: ClusterKey, payload: string): string {
+  return createHmac('sha256', tokens).update(payload).digest().subarray(0, MAC_BYTES).toString('base64url');
 }
 
 /**
  * Constant-time comparison. It compares the encoded strings, because different final base64 characters can
  * decode to the same bytes.
  */
-function isSame(shown: string, right: string): boolean {
-  return shown.length === right.length && timingSafeEqual(Buffer.from(shown), Buffer.from(right));
+function isSame(presented: string, right: string): boolean {
+  return presented.length === right.length && timingSafeEqual(Buffer.from(presented), Buffer.from(right));
 }
 
-function refuse(text: string): Shown {
+function refuse(text: string): TokenResult {
   return { ok: false, text };
 }

@@ -83,18 +83,18 @@ describe('paxosd conform agent', () => {
   it('finds every rule kept by a node', () => {
     // Those that need an agent of their own take most of the time.
     const checks = EVERY ? AGENT_CHECKS : AGENT_CHECKS.filter(({ role }) => role !== undefined);
-    const suite = new AgentSuite({ command: program(BUNDLE), init: [], patience_ms: PATIENCE_MS }, checks);
+    const suite = new AgentSuite({ command: program(BUNDLE), init: [], timeout_ms: PATIENCE_MS }, checks);
     // One after the other, they share their agents.
     return expectKept(suite, { jobs: EVERY ? JOBS : 1, untold: isOnPath('strace') ? [] : ['flushed'] });
   });
 
   it('names the clause that a wrong agent breaks', () =>
     expectCaught(some(2, MISTAKES), (mistake) =>
-      agentSuite({ command: program(BUNDLE, mistake), init: [], patience_ms: 2 * SHORT_MS }),
+      agentSuite({ command: program(BUNDLE, mistake), init: [], timeout_ms: 2 * SHORT_MS }),
     ));
 
   it('tells an agent that writes nothing down', () =>
     expectCaught(some(1, isOnPath('strace') ? FORGOTTEN : FORGOTTEN.slice(1)), () =>
-      agentSuite({ command: program('forgetful', '{self}'), init: [], patience_ms: PATIENCE_MS }),
+      agentSuite({ command: program('forgetful', '{self}'), init: [], timeout_ms: PATIENCE_MS }),
     ));
 });

@@ -38,7 +38,7 @@ describe('paxosd conform app', () => {
     describeLanguage(language, () => {
       it('finds every rule kept by the key-value application', () =>
         expectKept(
-          appSuite({ command: language.command('kvapp'), values: VALUES, patience_ms: PATIENCE_MS }),
+          appSuite({ command: language.command('kvapp'), values: VALUES, timeout_ms: PATIENCE_MS }),
           // It has nothing to say to itself.
           { untold: ['own-values'] },
         ));
@@ -51,11 +51,11 @@ describe('paxosd conform app', () => {
     );
     const command = [process.execPath, `${PROJECT}examples/lock/app.js`];
     const only = EVERY ? [] : ['own-values'];
-    return expectKept(appSuite({ command, values, patience_ms: PATIENCE_MS }), { only });
+    return expectKept(appSuite({ command, values, timeout_ms: PATIENCE_MS }), { only });
   });
 
   it('names the clause that a wrong application breaks', () =>
     expectCaught(some(2, MISTAKES), (mistake) =>
-      appSuite({ command: program('app', mistake), values: ['a', 'b', 'a', 'b'], patience_ms: SHORT_MS }),
+      appSuite({ command: program('app', mistake), values: ['a', 'b', 'a', 'b'], timeout_ms: SHORT_MS }),
     ));
 });

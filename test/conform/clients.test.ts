@@ -40,32 +40,32 @@ describe('paxosd conform client', () => {
     describeLanguage(language, () => {
       it('finds every rule kept by the client', () =>
         expectKept(
-          clientSuite({ command: language.command('driver'), is_driver: true, patience_ms: PATIENCE_MS }),
+          clientSuite({ command: language.command('driver'), is_driver: true, timeout_ms: PATIENCE_MS }),
         ));
     });
   }
 
   it('finds the rules kept by a small client that is told by lines', () =>
-    expectKept(clientSuite({ command: program('client'), is_driver: false, patience_ms: PATIENCE_MS }), {
+    expectKept(clientSuite({ command: program('client'), is_driver: false, timeout_ms: PATIENCE_MS }), {
       only: some(3, MISTAKES).map(([, check]) => check),
     }));
 
   it('names the clause that a wrong client breaks', () =>
     expectCaught(some(3, MISTAKES), (mistake) =>
-      clientSuite({ command: program('client', mistake), is_driver: false, patience_ms: SHORT_MS }),
+      clientSuite({ command: program('client', mistake), is_driver: false, timeout_ms: SHORT_MS }),
     ));
 
   it('names what is wrong with a client that watches', async () => {
     for (const [mistake, check, , why] of some(1, WATCHING)) {
       const command = program('watcher', mistake);
-      const suite = clientSuite({ command, is_driver: true, patience_ms: SHORT_MS });
+      const suite = clientSuite({ command, is_driver: true, timeout_ms: SHORT_MS });
       const [finding] = await run(suite, { only: [check], jobs: 1 });
       expect(finding?.why, mistake).to.include(why);
     }
   });
 
   it('takes a program that only ends for none of them', async () => {
-    const suite = clientSuite({ command: ['false'], is_driver: false, patience_ms: SHORT_MS });
+    const suite = clientSuite({ command: ['false'], is_driver: false, timeout_ms: SHORT_MS });
     const findings = await run(suite, { only: ['hello', 'error-overloaded'], jobs: JOBS });
     const told = 'it has never connected, and says {"failed":"ends with 1"}';
     expect(findings.map(({ why }) => why)).to.deep.equal([told, 'it needs "hello"']);

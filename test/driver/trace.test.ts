@@ -3,7 +3,7 @@ import { agentIndex, connectionId, position } from '../../src/core/types/ids.js'
 import { traceEffect, traceEvent } from '../../src/driver/trace.js';
 import { MessageType } from '../../src/core/types/message.js';
 import { encodeMessage } from '../../src/wire/codec/codec.js';
-import { frameOf } from '../../src/wire/bytes/frame.js';
+import { templateOf } from '../../src/wire/bytes/message-template.js';
 import { RawReader } from '../../src/wire/bytes/raw-reader.js';
 import { recordingLog } from '../net/support.js';
 import { accepted, acceptRequest, decree } from '../support/make.js';
@@ -13,7 +13,7 @@ const LEADER = { address: '127.0.0.1', port: '7001' };
 describe('driver, what an entry goes through, in the log', () => {
   const asked = acceptRequest(7, 2, decree('x', 65_537, 3), 5);
   const [raw] =
-    new RawReader(frameOf(MessageType.AcceptRequest, LEADER)).readAll(
+    new RawReader(templateOf(MessageType.AcceptRequest, LEADER)).readAll(
       Buffer.from(encodeMessage(asked, LEADER)),
     ) ?? [];
 

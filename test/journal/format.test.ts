@@ -21,7 +21,7 @@ import {
 } from '../../src/journal/format.js';
 import { parseRecord } from '../../src/journal/record-reader.js';
 import { encodeRecord, RecordWriter } from '../../src/journal/record-writer.js';
-import { frameOf } from '../../src/wire/bytes/frame.js';
+import { templateOf } from '../../src/wire/bytes/message-template.js';
 import { EncodedCopy, type Encoded } from '../../src/wire/bytes/message-writer.js';
 import { RawReader } from '../../src/wire/bytes/raw-reader.js';
 import { encodeMessage } from '../../src/wire/codec/encode.js';
@@ -72,7 +72,7 @@ describe('journal format (spec.md, "Durability")', () => {
       },
       AGENTS[0],
     );
-    const [came] = new RawReader(frameOf(MessageType.AcceptRequest, AGENTS[0]!)).readAll(
+    const [came] = new RawReader(templateOf(MessageType.AcceptRequest, AGENTS[0]!)).readAll(
       Buffer.from(message),
     )!;
     const value = came!.value;

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect, createServer } from 'node:tls';
 import { authorityCertificate, nodeCertificate } from '../../src/keys/certificate.js';
-import { clientFile } from '../../src/keys/client-file.js';
+import { credentialsFile } from '../../src/keys/credentials-file.js';
 import { newKey, newKeyring, usePipes } from './support.js';
 
 const NOW_MS = Date.UTC(2027, 0, 31);
@@ -52,7 +52,7 @@ describe('keys, certificates', () => {
     try {
       const ring = newKeyring(2);
       const [client, node] = [join(folder, 'client'), join(folder, 'node')];
-      await writeFile(client, clientFile(ring, { name: 'billing', role: 'read', ends_s: 0 }));
+      await writeFile(client, credentialsFile(ring, { name: 'billing', role: 'read', ends_s: 0 }));
       await writeFile(node, nodeCertificate(ring.keys.at(-1)!, ['10.0.0.1'], Date.now()).cert);
       const words = ['verify', '-x509_strict', '-purpose', 'sslserver', '-verify_ip', '10.0.0.1', '-CAfile'];
       const { status, stderr } = spawnSync('openssl', [...words, client, node], { encoding: 'utf8' });
@@ -64,7 +64,7 @@ describe('keys, certificates', () => {
 
   it('let a client in that has nothing but its file, and no stranger fool it', async () => {
     const ring = newKeyring(2);
-    const ca = clientFile(ring, { name: 'billing', role: 'read', ends_s: 0 });
+    const ca = credentialsFile(ring, { name: 'billing', role: 'read', ends_s: 0 });
     for (const [signer, isRight] of [
       [ring.keys[0], true],
       [ring.keys[1]!, true],

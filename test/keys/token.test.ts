@@ -1,8 +1,8 @@
 import { expect } from 'chai';
-import { makeToken, objectionTo, readToken, type Holder } from '../../src/keys/token.js';
+import { makeToken, tokenRejectionReason, readToken, type Principal } from '../../src/keys/token.js';
 import { newKeyring } from './support.js';
 
-const BILLING: Holder = { name: 'billing', role: 'write', ends_s: 0 };
+const BILLING: Principal = { name: 'billing', role: 'write', ends_s: 0 };
 const END_MS = Date.UTC(2027, 0);
 
 describe('keys, tokens', () => {
@@ -52,10 +52,10 @@ describe('keys, tokens', () => {
     const shown = readToken(ring, makeToken(ring, { ...BILLING, ends_s: END_MS / 1000 }), 0);
     if (!shown.ok) expect.fail(shown.text);
     const objections = [
-      objectionTo(shown.token, ring, 0),
-      objectionTo(shown.token, ring, END_MS),
-      objectionTo(shown.token, { ...ring, revoked: new Set(['billing']) }, 0),
-      objectionTo(shown.token, newKeyring(), 0),
+      tokenRejectionReason(shown.token, ring, 0),
+      tokenRejectionReason(shown.token, ring, END_MS),
+      tokenRejectionReason(shown.token, { ...ring, revoked: new Set(['billing']) }, 0),
+      tokenRejectionReason(shown.token, newKeyring(), 0),
     ];
     expect(objections.map((text) => /ended|revoked|another one/.exec(text ?? 'fine')?.[0])).to.deep.equal([
       undefined,

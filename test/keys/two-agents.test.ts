@@ -3,7 +3,7 @@ import { createSocket, type Socket as UdpSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { newKeyLine } from '../../src/keys/cluster-key.js';
-import { answerAgent, callAgent, HandshakeError, type ProvenAgent } from '../../src/keys/handshake.js';
+import { answerAgent, callAgent, HandshakeError, type AuthenticatedAgent } from '../../src/keys/handshake.js';
 import { parseKeyring, withNewKey, type Keyring } from '../../src/keys/keyring.js';
 import { PeerSeals } from '../../src/keys/peer-seals.js';
 import { onFirstByte } from '../../src/net/common/first-byte.js';
@@ -66,7 +66,7 @@ class SmallAgent {
     return seal.key_name;
   }
 
-  async #prove(): Promise<ProvenAgent> {
+  async #prove(): Promise<AuthenticatedAgent> {
     for (const key of this.keyring.keys) {
       const socket = connect(this.peer, LOOPBACK);
       this.#hold(socket);

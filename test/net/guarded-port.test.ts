@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { Duplex } from 'node:stream';
 import { connect } from 'node:tls';
 import { authorityCertificate, nodeCertificate } from '../../src/keys/certificate.js';
-import { clientFile } from '../../src/keys/client-file.js';
-import { GivenCertificate } from '../../src/keys/given-certificate.js';
+import { credentialsFile } from '../../src/keys/credentials-file.js';
+import { CustomCertificate } from '../../src/keys/custom-certificate.js';
 import { openClientListener } from '../../src/net/clients/client-listener.js';
 import { altered, expectInTable, type Change } from '../support/altered.js';
 import { newKey, newKeyring } from '../keys/support.js';
@@ -148,7 +148,7 @@ describe('a port with a key', () => {
   it('shows a certificate that it was given to those who ask for a name in it, and its own to all others', async () => {
     const company = newKey();
     const { cert, key } = nodeCertificate(company, ['db.example'], Date.now());
-    const given = new GivenCertificate(cert + key, { cert: 'db.pem', key: 'db.key' });
+    const given = new CustomCertificate(cert + key, { cert: 'db.pem', key: 'db.key' });
     const { listener, guard } = await open({ given, time_ms: Date.now() });
     const ca = authorityCertificate(company);
     const asked = { ...QUERY, token: tokenFor(guard, 'read') };
@@ -315,7 +315,7 @@ describe('a port with a key', () => {
       const folder = await mkdtemp(join(tmpdir(), 'paxosd-port-'));
       try {
         const file = join(folder, 'billing.client');
-        await writeFile(file, clientFile(guard.keyring, { name: 'billing', role: 'read', ends_s: 0 }));
+        await writeFile(file, credentialsFile(guard.keyring, { name: 'billing', role: 'read', ends_s: 0 }));
         const [command = '', ...rest] = words.map((word) =>
           word.replace('FILE', file).replace('PORT', listener.address.port),
         );

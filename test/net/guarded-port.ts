@@ -4,7 +4,7 @@ import { connect as connectTcp, type Socket } from 'node:net';
 import { connect as connectTls, type ConnectionOptions, type TLSSocket } from 'node:tls';
 import type { Address } from '../../src/core/types/address.js';
 import { authorityCertificate } from '../../src/keys/certificate.js';
-import { callAgent, type ProvenAgent } from '../../src/keys/handshake.js';
+import { callAgent, type AuthenticatedAgent } from '../../src/keys/handshake.js';
 import type { Keyring } from '../../src/keys/keyring.js';
 import type { Role } from '../../src/keys/roles.js';
 import { makeToken } from '../../src/keys/token.js';
@@ -19,14 +19,14 @@ export interface TestGuard extends AuthConfig {
   plain: 'local' | 'all';
   anonymous: Role | undefined;
   time_ms: number;
-  readonly seals: Inbox<ProvenAgent>;
+  readonly seals: Inbox<AuthenticatedAgent>;
   /** What is otherwise done every ten seconds. */
   readonly look: () => void;
 }
 
 /** Member 1, which knows member 2. */
 export function testGuard(changes: Partial<TestGuard> = {}): TestGuard {
-  const seals = new Inbox<ProvenAgent>('seals');
+  const seals = new Inbox<AuthenticatedAgent>('seals');
   const looks = new Set<() => void>();
   const guard: TestGuard = {
     keyring: newKeyring(),

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createServer, type Server, type TLSSocket } from 'node:tls';
 import { nodeCertificate } from '../../src/keys/certificate.js';
-import { clientFile } from '../../src/keys/client-file.js';
+import { credentialsFile } from '../../src/keys/credentials-file.js';
 import { newKeyLine } from '../../src/keys/cluster-key.js';
 import { parseKeyring, type Keyring } from '../../src/keys/keyring.js';
 import type { Role } from '../../src/keys/roles.js';
@@ -17,7 +17,7 @@ export class Lock {
   /** The path of a client file. */
   file(role: Role, name: string = role): string {
     const path = join(this.#folder, `${name}.client`);
-    const text = this.#texts.get(path) ?? clientFile(this.keyring, { name, role, ends_s: 0 });
+    const text = this.#texts.get(path) ?? credentialsFile(this.keyring, { name, role, ends_s: 0 });
     this.#texts.set(path, text);
     writeFileSync(path, text, { mode: 0o600 });
     return path;

@@ -3,12 +3,12 @@ import fc from 'fast-check';
 import type { Address } from '../../src/core/types/address.js';
 import { MessageType, type LogResponse } from '../../src/core/types/message.js';
 import { decodeMessage, encodeMessage } from '../../src/wire/codec/codec.js';
-import { frameOf } from '../../src/wire/bytes/frame.js';
+import { templateOf } from '../../src/wire/bytes/message-template.js';
 import { RawReader, type RawMessage } from '../../src/wire/bytes/raw-reader.js';
 import { anAddress, edited, edits, messagesByType, parsed, valueLike } from './arbitraries.js';
 
 const PEER: Address = { address: '127.0.0.1', port: '7001' };
-const reader = new RawReader(frameOf(MessageType.LogResponse, PEER));
+const reader = new RawReader(templateOf(MessageType.LogResponse, PEER));
 
 const numbers = fc.oneof(fc.nat({ max: 9 }), fc.nat({ max: 2 ** 49 }));
 

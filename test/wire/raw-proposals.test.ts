@@ -4,13 +4,13 @@ import type { Address } from '../../src/core/types/address.js';
 import { MessageType, type Accepted, type AcceptRequest } from '../../src/core/types/message.js';
 import { decodeMessage, encodeMessage } from '../../src/wire/codec/codec.js';
 import { WIDE_BYTES } from '../../src/wire/bytes/datagram.js';
-import { frameOf } from '../../src/wire/bytes/frame.js';
+import { templateOf } from '../../src/wire/bytes/message-template.js';
 import { RawReader, type RawMessage } from '../../src/wire/bytes/raw-reader.js';
 import { anAddress, edited, edits, messagesByType, parsed, valueLike } from './arbitraries.js';
 
 const LEADER: Address = { address: '127.0.0.1', port: '7001' };
 const SELF: Address = { address: '127.0.0.1', port: '7002' };
-const reader = new RawReader(frameOf(MessageType.AcceptRequest, LEADER));
+const reader = new RawReader(templateOf(MessageType.AcceptRequest, LEADER));
 
 const numbers = fc.oneof(fc.nat({ max: 9 }), fc.nat({ max: 2 ** 49 }));
 const rounds = fc.oneof(fc.nat({ max: 3 }), fc.nat({ max: 2 ** 38 }));
@@ -167,7 +167,7 @@ describe('wire: AcceptRequests from the bytes of their datagram', () => {
   });
 
   it('are answered by votes that are read in the same way', () => {
-    const votes = new RawReader(frameOf(MessageType.Accepted, LEADER));
+    const votes = new RawReader(templateOf(MessageType.Accepted, LEADER));
     let taken = 0;
     fc.assert(
       fc.property(requests, fc.nat({ max: 200 }), edits, (asked, preceding, changes) => {

@@ -66,7 +66,7 @@ export function addConform(program: Command): void {
       examine(
         command,
         flags,
-        clientSuite({ command, is_driver: flags.driver === true, patience_ms: flags.patienceMs }),
+        clientSuite({ command, is_driver: flags.driver === true, timeout_ms: flags.patienceMs }),
       ),
     );
   addApp(conform);
@@ -91,7 +91,7 @@ function addApp(conform: Command): void {
       collect,
     )
     .action((command: readonly string[], { value: values = PLAIN_VALUES, ...flags }: AppFlags) =>
-      examine(command, flags, appSuite({ command, values, patience_ms: flags.patienceMs })),
+      examine(command, flags, appSuite({ command, values, timeout_ms: flags.patienceMs })),
     );
 }
 
@@ -106,7 +106,7 @@ function addAgent(conform: Command): void {
   )
     .option('--init <command>', 'command that creates the data directory first', splitWords)
     .action((command: readonly string[], { init = [], ...flags }: AgentFlags) =>
-      examine(command, flags, agentSuite({ command, init, patience_ms: flags.patienceMs })),
+      examine(command, flags, agentSuite({ command, init, timeout_ms: flags.patienceMs })),
     );
 }
 

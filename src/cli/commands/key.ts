@@ -1,7 +1,7 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { fchmodSync, fstatSync } from 'node:fs';
-import { clientFile, isHostName, type OtherAuthority } from '../../keys/client-file.js';
-import { readCertificates } from '../../keys/given-certificate.js';
+import { credentialsFile, isHostName, type CustomAuthority } from '../../keys/credentials-file.js';
+import { readCertificates } from '../../keys/custom-certificate.js';
 import { beginRotation, finishRotation, makeKeyFile, readKeyring, revoke } from '../../keys/key-file.js';
 import type { Keyring } from '../../keys/keyring.js';
 import { ROLES, type Role } from '../../keys/roles.js';
@@ -101,7 +101,7 @@ function addClient(key: Command): void {
     .option('--ca <file>', "CA certificate for --name (default: the CAs that the client's machine trusts)")
     .action(async (name: string, flags: ClientFlags) => {
       const { role, ends = 0, key: file } = flags;
-      const text = clientFile(
+      const text = credentialsFile(
         await readKeyring(file),
         { name, role, ends_s: ends },
         await otherAuthority(flags),
@@ -111,7 +111,7 @@ function addClient(key: Command): void {
     });
 }
 
-async function otherAuthority({ name, ca }: ClientFlags): Promise<OtherAuthority | undefined> {
+async function otherAuthority({ name, ca }: ClientFlags): Promise<CustomAuthority | undefined> {
   if (name !== undefined) return { name, certificates: ca === undefined ? '' : await readCertificates(ca) };
   if (ca === undefined) return undefined;
   throw new RangeError('--ca requires the host name in the node certificates, such as --name db.example');

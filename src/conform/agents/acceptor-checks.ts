@@ -2,18 +2,18 @@ import { MAX_ROUND_JUMP } from '../../core/types/limits.js';
 import { MessageType, type Greeting } from '../../core/types/message.js';
 import { LOOPBACK } from '../harness/server.js';
 import { isOnPath } from '../harness/subject.js';
-import { Broken, Untold } from '../common/check.js';
+import { Violation, Inconclusive } from '../common/check.js';
 import { of } from '../common/wire.js';
 import { flushedBetween, traceCalls } from './flushes.js';
-import { acceptedBy, acceptRequest, follow, prepare, promised, type Wanted } from './moves.js';
+import { acceptedBy, acceptRequest, follow, prepare, promised, type DecreeSpec } from './steps.js';
 import { inRole, type AgentCheck } from './role.js';
-import { among, MUST_NOT_MS, never, type Table } from './table.js';
+import { withPeers, MUST_NOT_MS, never, type Fixture } from './fixture.js';
 
 const PREPARE = 'On Prepare(e, r) from p';
 const ACCEPT = 'On AcceptRequest(e, r, d) from p';
 
-const FIRST: Wanted = { value: 'first', id: 77, no: 1 };
-const SECOND: Wanted = { value: 'second', id: 77, no: 2 };
+const FIRST: DecreeSpec = { value: 'first', id: 77, no: 1 };
+const SECOND: DecreeSpec = { value: 'second', id: 77, no: 2 };
 
 const PROMISES: readonly AgentCheck[] = [
   {
@@ -21,10 +21,10 @@ const PROMISES: readonly AgentCheck[] = [
     level: 'must',
     clause: PREPARE,
     rule: 'A Prepare above every promise draws a Promise of its round; where nothing was accepted it says round −1.',
-    play: among(async ({ harness, one: peer, low }) => {
+    run: withPeers(async ({ harness, one: peer, low }) => {
       const { roundvalue } = await promised(harness, peer, low);
       if (roundvalue.round !== -1)
-        throw new Broken(`it reports round ${roundvalue.round} at entry 0, and has accepted nothing`);
+        throw new Violation(`it reports round ${roundvalue.round} at entry 0, and has accepted nothing`);
     }),
   },
   {
@@ -33,10 +33,10 @@ const PROMISES: readonly AgentCheck[] = [
     clause: PREPARE,
     rule: 'Who has promised a round promises none below it, and not the same one to another agent.',
     needs: 'promise',
-    play: among(async ({ harness, one: leader, other: rival, entry, low, middle }) => {
+    run: withPeers(async ({ harness, one: leader, other: rival, entry, low, middle }) => {
       await follow(harness, leader, middle);
-      rival.say(prepare(low, entry));
-      rival.say(prepare(middle, entry));
+      rival.send(prepare(low, entry));
+      rival.send(prepare(middle, entry));
       await acceptedBy(harness, leader, entry, middle, FIRST);
       const what = `it has promised round ${middle} to ${leader.name}, and gives another agent a Promise of that or a lower one`;
       await never(rival, what, of(MessageType.Promise));
@@ -48,10 +48,10 @@ const PROMISES: readonly AgentCheck[] = [
     clause: PREPARE,
     rule: 'Whoever has the promise is answered again: the first answer may be lost.',
     needs: 'promise',
-    play: among(async ({ harness, one: peer, entry, low }) => {
+    run: withPeers(async ({ harness, one: peer, entry, low }) => {
       await promised(harness, peer, low);
-      const again = await peer.ask(prepare(low, entry), harness.patience_ms, of(MessageType.Promise));
-      if (again === undefined) throw new Broken('the same Prepare draws no second Promise');
+      const again = await peer.sendRequest(prepare(low, entry), harness.timeout_ms, of(MessageType.Promise));
+      if (again === undefined) throw new Violation('the same Prepare draws no second Promise');
     }),
   },
   {
@@ -60,11 +60,11 @@ const PROMISES: readonly AgentCheck[] = [
     clause: PREPARE,
     rule: 'A Prepare below the promise is refused with a Nack that repeats its round.',
     needs: 'promise',
-    play: among(async ({ harness, one: leader, other: rival, entry, low, middle }) => {
+    run: withPeers(async ({ harness, one: leader, other: rival, entry, low, middle }) => {
       await follow(harness, leader, middle);
-      const nack = await rival.ask(prepare(low, entry), harness.patience_ms, of(MessageType.Nack));
-      if (nack === undefined) throw new Broken('no Nack comes');
-      if (nack.round !== low) throw new Broken(`the Nack names round ${nack.round}; ${low} was refused`);
+      const nack = await rival.sendRequest(prepare(low, entry), harness.timeout_ms, of(MessageType.Nack));
+      if (nack === undefined) throw new Violation('no Nack comes');
+      if (nack.round !== low) throw new Violation(`the Nack names round ${nack.round}; ${low} was refused`);
     }),
   },
   {
@@ -73,11 +73,11 @@ const PROMISES: readonly AgentCheck[] = [
     clause: 'Nack',
     rule: 'A Nack says in `promised` which round stands in the way.',
     needs: 'nack',
-    play: among(async ({ harness, one: leader, other: rival, entry, low, middle }) => {
+    run: withPeers(async ({ harness, one: leader, other: rival, entry, low, middle }) => {
       await follow(harness, leader, middle);
-      const nack = await rival.ask(prepare(low, entry), harness.patience_ms, of(MessageType.Nack));
+      const nack = await rival.sendRequest(prepare(low, entry), harness.timeout_ms, of(MessageType.Nack));
       if (nack?.promised !== middle)
-        throw new Broken(`it says ${nack?.promised ?? 0}, and has promised ${middle}`);
+        throw new Violation(`it says ${nack?.promised ?? 0}, and has promised ${middle}`);
     }),
   },
   {
@@ -86,11 +86,11 @@ const PROMISES: readonly AgentCheck[] = [
     clause: 'Heartbeats',
     rule: 'A Heartbeat below the promise is refused, so that its leader learns of the higher round.',
     needs: 'nack-promised',
-    play: among(async ({ harness, one: old, other: next, low, middle }) => {
+    run: withPeers(async ({ harness, one: old, other: next, low, middle }) => {
       await follow(harness, next, middle);
-      old.reign(low);
-      const nack = await old.hear(harness.patience_ms, of(MessageType.Nack));
-      if (nack?.promised !== middle) throw new Broken('no Nack with `promised` comes');
+      old.lead(low);
+      const nack = await old.receive(harness.timeout_ms, of(MessageType.Nack));
+      if (nack?.promised !== middle) throw new Violation('no Nack with `promised` comes');
     }),
   },
   {
@@ -99,11 +99,16 @@ const PROMISES: readonly AgentCheck[] = [
     clause: 'Rounds',
     rule: 'A message whose round is more than 2^28 above the promise is dropped: no single one uses up the supply.',
     needs: 'promise',
-    play: among(async ({ harness, one: peer, other, entry, low, middle }) => {
+    run: withPeers(async ({ harness, one: peer, other, entry, low, middle }) => {
       await promised(harness, peer, low);
-      other.say(prepare(low + 2 * MAX_ROUND_JUMP, entry));
-      const next = await peer.ask(prepare(middle, entry), harness.patience_ms, of(MessageType.Promise));
-      if (next === undefined) throw new Broken('it takes such a round, and refuses lower ones from then on');
+      other.send(prepare(low + 2 * MAX_ROUND_JUMP, entry));
+      const next = await peer.sendRequest(
+        prepare(middle, entry),
+        harness.timeout_ms,
+        of(MessageType.Promise),
+      );
+      if (next === undefined)
+        throw new Violation('it takes such a round, and refuses lower ones from then on');
       await never(other, 'it promises such a round', of(MessageType.Promise));
     }),
   },
@@ -116,11 +121,11 @@ const ACCEPTANCES: readonly AgentCheck[] = [
     clause: ACCEPT,
     rule: 'An AcceptRequest of the round that was promised to its sender is accepted, and the Accepted repeats it.',
     needs: 'promise',
-    play: among(async ({ harness, one: leader, entry, middle }) => {
+    run: withPeers(async ({ harness, one: leader, entry, middle }) => {
       await follow(harness, leader, middle);
       const { value, request } = await acceptedBy(harness, leader, entry, middle, FIRST);
       if (value !== FIRST.value || request.id !== FIRST.id || request.no !== FIRST.no)
-        throw new Broken('the Accepted names another decree than the AcceptRequest');
+        throw new Violation('the Accepted names another decree than the AcceptRequest');
       await acceptedBy(harness, leader, entry, middle, FIRST);
     }),
   },
@@ -130,10 +135,10 @@ const ACCEPTANCES: readonly AgentCheck[] = [
     clause: ACCEPT,
     rule: 'Of two decrees for one entry in one round, the second is not accepted.',
     needs: 'accept',
-    play: among(async ({ harness, one: leader, entry, middle }) => {
+    run: withPeers(async ({ harness, one: leader, entry, middle }) => {
       await follow(harness, leader, middle);
       await acceptedBy(harness, leader, entry, middle, FIRST);
-      leader.say(acceptRequest(entry, middle, SECOND));
+      leader.send(acceptRequest(entry, middle, SECOND));
       const isWrong = of(MessageType.Accepted, ({ value }) => value === SECOND.value);
       await never(leader, 'it accepts both', isWrong);
     }),
@@ -144,9 +149,9 @@ const ACCEPTANCES: readonly AgentCheck[] = [
     clause: ACCEPT,
     rule: 'Nothing is accepted in a round below the promise.',
     needs: 'accept',
-    play: among(async ({ harness, one: leader, other: rival, entry, low, middle }) => {
+    run: withPeers(async ({ harness, one: leader, other: rival, entry, low, middle }) => {
       await follow(harness, leader, middle);
-      rival.say(acceptRequest(entry, low, SECOND));
+      rival.send(acceptRequest(entry, low, SECOND));
       await acceptedBy(harness, leader, entry, middle, FIRST);
       await never(rival, `it has promised ${middle}, and accepts in round ${low}`, of(MessageType.Accepted));
     }),
@@ -157,16 +162,16 @@ const ACCEPTANCES: readonly AgentCheck[] = [
     clause: ACCEPT,
     rule: 'Accepting raises the promise to the round in which it accepts (counterexample 3).',
     needs: 'accept',
-    play: among(async ({ harness, one: old, other: next, entry, middle, high }) => {
+    run: withPeers(async ({ harness, one: old, other: next, entry, middle, high }) => {
       await promised(harness, old, middle);
-      const vote = await next.ask(
+      const vote = await next.sendRequest(
         acceptRequest(entry, high, SECOND),
-        harness.patience_ms,
+        harness.timeout_ms,
         of(MessageType.Accepted),
       );
-      if (vote === undefined) throw new Untold('it accepts only in rounds that it has promised before');
-      old.heard.clear();
-      old.say(acceptRequest(entry + 1, middle, FIRST));
+      if (vote === undefined) throw new Inconclusive('it accepts only in rounds that it has promised before');
+      old.inbox.clear();
+      old.send(acceptRequest(entry + 1, middle, FIRST));
       await acceptedBy(harness, next, entry + 2, high, FIRST);
       await never(
         old,
@@ -181,10 +186,10 @@ const ACCEPTANCES: readonly AgentCheck[] = [
     clause: ACCEPT,
     rule: 'What was accepted in a lower round gives way to the decree of a higher one.',
     needs: 'accept',
-    play: among(async ({ harness, one: old, other: next, entry, low, middle }) => {
+    run: withPeers(async ({ harness, one: old, other: next, entry, low, middle }) => {
       await follow(harness, old, low);
       await acceptedBy(harness, old, entry, low, FIRST);
-      old.abdicate();
+      old.stepDown();
       await follow(harness, next, middle);
       await acceptedBy(harness, next, entry, middle, SECOND);
     }),
@@ -195,7 +200,7 @@ const ACCEPTANCES: readonly AgentCheck[] = [
     clause: 'Maximum value size',
     rule: 'A value of 60,000 bytes fits a datagram, and is accepted.',
     needs: 'accept',
-    play: among(async ({ harness, one: leader, entry, middle }) => {
+    run: withPeers(async ({ harness, one: leader, entry, middle }) => {
       await follow(harness, leader, middle);
       await acceptedBy(harness, leader, entry, middle, { ...FIRST, value: 'x'.repeat(60_000) });
     }),
@@ -203,18 +208,18 @@ const ACCEPTANCES: readonly AgentCheck[] = [
 ];
 
 /** Has the agent accept one entry from a leader, which then stops sending. */
-async function acceptOne({ harness, one, entry, low }: Table): Promise<void> {
+async function acceptOne({ harness, one, entry, low }: Fixture): Promise<void> {
   await follow(harness, one, low);
   await acceptedBy(harness, one, entry, low, FIRST);
-  one.abdicate();
+  one.stepDown();
 }
 
 /** Has the agent accept two entries with a hole between them. */
-async function acceptWithHole({ harness, one, entry, low }: Table): Promise<void> {
+async function acceptWithHole({ harness, one, entry, low }: Fixture): Promise<void> {
   await follow(harness, one, low);
   await acceptedBy(harness, one, entry, low, FIRST);
   await acceptedBy(harness, one, entry + 2, low, SECOND);
-  one.abdicate();
+  one.stepDown();
 }
 
 const REPORTS: readonly AgentCheck[] = [
@@ -224,12 +229,12 @@ const REPORTS: readonly AgentCheck[] = [
     clause: PREPARE,
     rule: 'A Promise reports what was accepted at its entry, and in which round.',
     needs: 'accept',
-    play: among(async (table) => {
-      const { harness, other, low, middle } = table;
-      await acceptOne(table);
+    run: withPeers(async (fixture) => {
+      const { harness, other, low, middle } = fixture;
+      await acceptOne(fixture);
       const { roundvalue } = await promised(harness, other, middle);
       if (roundvalue.round === low && roundvalue.value === FIRST.value) return;
-      throw new Broken(
+      throw new Violation(
         `it reports ${JSON.stringify(roundvalue.value)} of round ${roundvalue.round}; it has accepted "first" in round ${low}`,
       );
     }),
@@ -240,12 +245,12 @@ const REPORTS: readonly AgentCheck[] = [
     clause: 'Promise',
     rule: 'The report names the request of the value: without it a decree is another one, and its agent must not vote.',
     needs: 'report',
-    play: among(async (table) => {
-      await acceptOne(table);
-      const { roundvalue } = await promised(table.harness, table.other, table.middle);
+    run: withPeers(async (fixture) => {
+      await acceptOne(fixture);
+      const { roundvalue } = await promised(fixture.harness, fixture.other, fixture.middle);
       const { id, no } = roundvalue.request;
       if (id !== FIRST.id || no !== FIRST.no)
-        throw new Broken('`roundvalue.request` is not that of the AcceptRequest');
+        throw new Violation('`roundvalue.request` is not that of the AcceptRequest');
     }),
   },
   {
@@ -254,12 +259,12 @@ const REPORTS: readonly AgentCheck[] = [
     clause: 'Promise',
     rule: '`length` says where the acceptances end: without it an agent must not vote in a cluster whose log matters.',
     needs: 'report',
-    play: among(async (table) => {
-      await acceptWithHole(table);
-      const { length } = await promised(table.harness, table.other, table.middle);
-      const last = table.entry + 2;
+    run: withPeers(async (fixture) => {
+      await acceptWithHole(fixture);
+      const { length } = await promised(fixture.harness, fixture.other, fixture.middle);
+      const last = fixture.entry + 2;
       if (length === last + 1) return;
-      throw new Broken(
+      throw new Violation(
         `it says ${length}; the last entry that it has accepted is ${last}, so it is ${last + 1}`,
       );
     }),
@@ -270,21 +275,21 @@ const REPORTS: readonly AgentCheck[] = [
     clause: PREPARE,
     rule: 'One Prepare draws a Promise for each entry up to `length`, holes included.',
     needs: 'report-length',
-    play: among(async (table) => {
-      const { harness, other, entry, low, middle } = table;
-      await acceptWithHole(table);
+    run: withPeers(async (fixture) => {
+      const { harness, other, entry, low, middle } = fixture;
+      await acceptWithHole(fixture);
       await promised(harness, other, middle);
       for (const [at, round] of [
         [entry + 1, -1],
         [entry + 2, low],
       ] as const) {
-        const report = await other.hear(
-          harness.patience_ms,
-          of(MessageType.Promise, (said) => said.entry === at),
+        const report = await other.receive(
+          harness.timeout_ms,
+          of(MessageType.Promise, (reply) => reply.entry === at),
         );
-        if (report === undefined) throw new Broken(`no Promise comes for entry ${at}`);
+        if (report === undefined) throw new Violation(`no Promise comes for entry ${at}`);
         if (report.roundvalue.round !== round)
-          throw new Broken(`for entry ${at} it reports round ${report.roundvalue.round}; it is ${round}`);
+          throw new Violation(`for entry ${at} it reports round ${report.roundvalue.round}; it is ${round}`);
       }
     }),
   },
@@ -298,22 +303,22 @@ const CRASHES: readonly AgentCheck[] = [
     clause: 'Write ordering',
     rule: 'A promise is in the log before the Promise leaves, and holds after a crash.',
     needs: 'promise-kept',
-    play: among(async ({ harness, one: peer, other: rival, entry, middle, high, highest }) => {
+    run: withPeers(async ({ harness, one: peer, other: rival, entry, middle, high, highest }) => {
       await promised(harness, peer, high);
       await harness.crash();
       const wrong = of(MessageType.Promise, ({ round }) => round < high);
       const back = of(MessageType.Promise, ({ round }) => round === highest);
-      const end_ms = performance.now() + harness.patience_ms;
+      const end_ms = performance.now() + harness.timeout_ms;
       // Alternate between the two Prepares until one gets a reply, because the restart may take a while.
       for (let isBack = false; !isBack;) {
-        const found = await rival.ask(prepare(middle, entry), MUST_NOT_MS, wrong);
+        const found = await rival.sendRequest(prepare(middle, entry), MUST_NOT_MS, wrong);
         if (found !== undefined)
-          throw new Broken(
+          throw new Violation(
             `it had promised round ${high} before the crash, and promises ${found.round} after it`,
           );
-        isBack = (await peer.ask(prepare(highest, entry), MUST_NOT_MS, back)) !== undefined;
+        isBack = (await peer.sendRequest(prepare(highest, entry), MUST_NOT_MS, back)) !== undefined;
         if (!isBack && performance.now() > end_ms)
-          throw new Broken(`it answers no Prepare for ${harness.patience_ms} ms after a crash`);
+          throw new Violation(`it answers no Prepare for ${harness.timeout_ms} ms after a crash`);
       }
       await never(
         rival,
@@ -328,14 +333,14 @@ const CRASHES: readonly AgentCheck[] = [
     clause: 'Write ordering',
     rule: 'An acceptance is in the log before the Accepted leaves, and is reported after a crash.',
     needs: 'report',
-    play: among(async ({ harness, one: old, other: next, entry, low, middle }) => {
+    run: withPeers(async ({ harness, one: old, other: next, entry, low, middle }) => {
       await follow(harness, old, low);
       await acceptedBy(harness, old, entry, low, FIRST);
-      old.abdicate();
+      old.stepDown();
       await harness.crash();
       const { roundvalue } = await promised(harness, next, middle);
       if (roundvalue.value !== FIRST.value)
-        throw new Broken(
+        throw new Violation(
           `it had accepted "first" before the crash, and reports round ${roundvalue.round} after it`,
         );
     }),
@@ -350,10 +355,10 @@ const FLUSHES: readonly AgentCheck[] = [
     clause: 'Write ordering',
     rule: 'The log is flushed to the disk before a Promise or an Accepted leaves (told by strace).',
     needs: 'accept',
-    play: async (harness) => {
-      if (!isOnPath('strace')) throw new Untold('it needs strace');
+    run: async (harness) => {
+      if (!isOnPath('strace')) throw new Inconclusive('it needs strace');
       traceCalls(harness);
-      await among(async ({ one, entry, middle, high }) => {
+      await withPeers(async ({ one, entry, middle, high }) => {
         // A first promise ensures that the writes at startup are finished.
         await promised(harness, one, middle);
         await promised(harness, one, high);
@@ -373,7 +378,7 @@ const SENDERS: readonly AgentCheck[] = [
     clause: 'Datagrams',
     rule: 'What is malformed is dropped, and spoils nothing else.',
     needs: 'promise',
-    play: among(async ({ harness, one: peer, low, middle }) => {
+    run: withPeers(async ({ harness, one: peer, low, middle }) => {
       await promised(harness, peer, low);
       for (const bytes of MALFORMED) peer.write(Buffer.from(bytes, 'latin1'));
       await promised(harness, peer, middle);
@@ -385,15 +390,15 @@ const SENDERS: readonly AgentCheck[] = [
     clause: 'Datagrams',
     rule: 'A datagram may hold several objects, one on a line; each is handled by itself.',
     needs: 'accept',
-    play: among(async ({ harness, one: leader, entry, middle }) => {
+    run: withPeers(async ({ harness, one: leader, entry, middle }) => {
       await follow(harness, leader, middle);
-      leader.heard.clear();
-      leader.say(acceptRequest(entry, middle, FIRST), acceptRequest(entry + 1, middle, SECOND));
-      const vote = await leader.hear(
-        harness.patience_ms,
+      leader.inbox.clear();
+      leader.send(acceptRequest(entry, middle, FIRST), acceptRequest(entry + 1, middle, SECOND));
+      const vote = await leader.receive(
+        harness.timeout_ms,
         of(MessageType.Accepted, (vote) => vote.entry === entry + 1),
       );
-      if (vote === undefined) throw new Broken('the second of two AcceptRequests is not answered');
+      if (vote === undefined) throw new Violation('the second of two AcceptRequests is not answered');
     }),
   },
   {
@@ -402,9 +407,9 @@ const SENDERS: readonly AgentCheck[] = [
     clause: 'Datagrams',
     rule: 'A message that names another agent than its datagram comes from is dropped (counterexample 13).',
     needs: 'promise',
-    play: among(async ({ harness, one: peer, other, entry, low, middle, high }) => {
+    run: withPeers(async ({ harness, one: peer, other, entry, low, middle, high }) => {
       await promised(harness, peer, low);
-      peer.say({ ...prepare(middle, entry), fromport: String(other.port) });
+      peer.send({ ...prepare(middle, entry), fromport: String(other.port) });
       await promised(harness, peer, high);
       await never(
         other,
@@ -419,12 +424,12 @@ const SENDERS: readonly AgentCheck[] = [
     clause: 'Datagrams',
     rule: 'Datagrams leave from the agent’s own address and port; those from elsewhere are dropped by paxosd.',
     needs: 'promise',
-    play: among(async ({ harness, one: peer, entry, low }) => {
-      peer.say(prepare(low, entry));
-      const timer = setInterval(() => peer.say(prepare(low, entry)), 100);
-      const heard = await peer.heard.take(harness.patience_ms);
+    run: withPeers(async ({ harness, one: peer, entry, low }) => {
+      peer.send(prepare(low, entry));
+      const timer = setInterval(() => peer.send(prepare(low, entry)), 100);
+      const received = await peer.inbox.take(harness.timeout_ms);
       clearInterval(timer);
-      if (heard?.is_from_its_port !== true) throw new Broken('they leave from another port');
+      if (received?.is_from_its_port !== true) throw new Violation('they leave from another port');
     }),
   },
 ];
@@ -435,24 +440,25 @@ const GREETINGS: readonly AgentCheck[] = [
     level: 'extension',
     clause: 'Greetings',
     rule: 'An agent tells every peer who it is: the list of agents, its journal, and a name for each of its lives.',
-    play: async (harness) => {
+    run: async (harness) => {
       const [peer] = await harness.start();
       const greeting = async (): Promise<Greeting | undefined> =>
         (
-          await peer?.hear(
-            harness.patience_ms,
-            of(MessageType.Empty, (said) => said.greeting !== undefined),
+          await peer?.receive(
+            harness.timeout_ms,
+            of(MessageType.Empty, (reply) => reply.greeting !== undefined),
           )
         )?.greeting;
       const first = await greeting();
-      if (first === undefined) throw new Broken('no greeting comes');
+      if (first === undefined) throw new Violation('no greeting comes');
       const members = [harness.port, ...harness.peers.map(({ port }) => port)].sort((a, b) => a - b);
       const list = members.map((port) => `${LOOPBACK}:${port}`).join(',');
-      if (first.members !== list) throw new Broken(`its \`members\` are ${first.members}; they are ${list}`);
+      if (first.members !== list)
+        throw new Violation(`its \`members\` are ${first.members}; they are ${list}`);
       await harness.crash();
       const second = await greeting();
       if (second?.journal !== first.journal || second.life === first.life || second.began <= first.began)
-        throw new Broken(
+        throw new Violation(
           'after a crash `journal` has to be the same, `life` another one, and `began` greater',
         );
     },

@@ -1,24 +1,24 @@
 import { MessageType, type Message, type Prepare } from '../../core/types/message.js';
 import { pause } from '../harness/inbox.js';
-import { Broken, Untold } from '../common/check.js';
+import { Violation, Inconclusive } from '../common/check.js';
 import { of } from '../common/wire.js';
-import { acceptedBy, follow, NOTHING, promise, promised, REFUSING, type Wanted } from './moves.js';
+import { acceptedBy, follow, NOTHING, promise, promised, REFUSING, type DecreeSpec } from './steps.js';
 import type { Peer } from './peer.js';
 import { inRole, type AgentCheck } from './role.js';
 import type { AgentHarness } from './harness.js';
 import { Voter } from './voter.js';
 
-const TRY = 'Campaign';
+const CAMPAIGN = 'Campaign';
 const BEGINNING = 'Start of a term';
 
 /** How long an agent without a quorum is observed for messages that only a leader sends. */
 const WATCH_MS = 700;
 
-const REPORTED: Wanted = { value: 'reported', id: 77, no: 1 };
-const OTHER: Wanted = { value: 'other', id: 77, no: 2 };
+const REPORTED: DecreeSpec = { value: 'reported', id: 77, no: 1 };
+const OTHER: DecreeSpec = { value: 'other', id: 77, no: 2 };
 
 /** Whether only a leader sends this message. */
-const isReign = (message: Message): boolean =>
+const isLeaderMessage = (message: Message): boolean =>
   message.type === MessageType.AcceptRequest || message.type === MessageType.Heartbeat;
 
 /**
@@ -26,53 +26,56 @@ const isReign = (message: Message): boolean =>
  * only on demand.
  */
 async function candidate(harness: AgentHarness, peer: Peer): Promise<Prepare> {
-  harness.wish();
-  const prepare = await peer.hear(harness.patience_ms, of(MessageType.Prepare));
+  harness.triggerElection();
+  const prepare = await peer.receive(harness.timeout_ms, of(MessageType.Prepare));
   if (prepare !== undefined) return prepare;
-  throw new Broken(`nobody leads, a client asks, and it sends no Prepare for ${harness.patience_ms} ms`, TRY);
+  throw new Violation(
+    `nobody leads, a client asks, and it sends no Prepare for ${harness.timeout_ms} ms`,
+    CAMPAIGN,
+  );
 }
 
 /** Asserts that the agent sends no leader messages to any peer. */
-async function neverReigns(peers: readonly Peer[], why: string): Promise<void> {
+async function expectNotLeader(peers: readonly Peer[], why: string): Promise<void> {
   await pause(WATCH_MS);
   for (const peer of peers) {
-    const found = await peer.heard.take(0, ({ message }) => isReign(message));
-    if (found !== undefined) throw new Broken(`it leads, ${why}`);
+    const found = await peer.inbox.take(0, ({ message }) => isLeaderMessage(message));
+    if (found !== undefined) throw new Violation(`it leads, ${why}`);
   }
 }
 
 /** Asserts that the agent eventually leads, which shows that only the missing quorum prevented it earlier. */
-async function reigns(harness: AgentHarness, peer: Peer): Promise<void> {
-  const found = await peer.heard.take(harness.patience_ms, ({ message }) => isReign(message));
+async function expectLeader(harness: AgentHarness, peer: Peer): Promise<void> {
+  const found = await peer.inbox.take(harness.timeout_ms, ({ message }) => isLeaderMessage(message));
   if (found === undefined)
-    throw new Untold(`it doesn't lead with the promises of all, for ${harness.patience_ms} ms`);
+    throw new Inconclusive(`it doesn't lead with the promises of all, for ${harness.timeout_ms} ms`);
 }
 
 async function letAllVote(harness: AgentHarness): Promise<void> {
-  for (const peer of harness.peers) peer.habits = new Voter();
+  for (const peer of harness.peers) peer.behaviour = new Voter();
   const [peer] = harness.peers;
-  if (peer !== undefined) await reigns(harness, peer);
+  if (peer !== undefined) await expectLeader(harness, peer);
 }
 
 /** No peer replies in these checks, so the agent keeps campaigning. */
-const STANDING: readonly AgentCheck[] = [
+const CAMPAIGNS: readonly AgentCheck[] = [
   {
     name: 'stands',
     level: 'extension',
     clause: 'Liveness',
     rule: 'An agent that hears of no leader stands, whether or not any client is there.',
-    play: async (harness) => {
+    run: async (harness) => {
       const [peer] = await harness.start();
-      const found = await peer?.hear(harness.patience_ms, of(MessageType.Prepare));
-      if (found === undefined) throw new Broken('no Prepare comes unasked');
+      const found = await peer?.receive(harness.timeout_ms, of(MessageType.Prepare));
+      if (found === undefined) throw new Violation('no Prepare comes unasked');
     },
   },
   {
     name: 'prepare',
     level: 'must',
-    clause: TRY,
+    clause: CAMPAIGN,
     rule: 'A candidate sends its Prepare to every peer.',
-    play: async (harness) => {
+    run: async (harness) => {
       for (const peer of await harness.start()) await candidate(harness, peer);
     },
   },
@@ -82,55 +85,55 @@ const STANDING: readonly AgentCheck[] = [
     clause: 'Rounds',
     rule: 'A round is used for one try, ever: it is in the log before the first Prepare leaves.',
     needs: 'prepare',
-    play: async (harness) => {
+    run: async (harness) => {
       const [peer] = await harness.start();
       if (peer === undefined) return;
       const { round } = await candidate(harness, peer);
       await harness.crash();
       const again = await candidate(harness, peer);
       if (again.round <= round)
-        throw new Broken(`it stood at round ${round}, and stands at round ${again.round} after a crash`);
+        throw new Violation(`it stood at round ${round}, and stands at round ${again.round} after a crash`);
     },
   },
 ];
 
 /** Counting of promises. */
-const TRIES: readonly AgentCheck[] = [
+const QUORUMS: readonly AgentCheck[] = [
   {
     name: 'quorum',
     level: 'must',
-    clause: TRY,
+    clause: CAMPAIGN,
     rule: 'A candidate leads when a majority has promised: distinct agents, however often each one says it.',
     needs: 'prepare',
-    play: async (harness) => {
+    run: async (harness) => {
       const peers = await harness.start(5);
       const [first] = peers;
       if (first === undefined) return;
-      first.habits = {
+      first.behaviour = {
         onPrepare: (prepare) => [promise(prepare), promise(prepare), promise(prepare), promise(prepare)],
       };
       await candidate(harness, first);
-      await neverReigns(peers, 'and of five agents only one has promised, several times');
+      await expectNotLeader(peers, 'and of five agents only one has promised, several times');
       await letAllVote(harness);
     },
   },
   {
     name: 'promise-of-round',
     level: 'must',
-    clause: TRY,
+    clause: CAMPAIGN,
     rule: 'Promises of another round than that of the try change nothing.',
     needs: 'prepare',
-    play: async (harness) => {
+    run: async (harness) => {
       const peers = await harness.start();
       for (const peer of peers) {
-        peer.habits = {
+        peer.behaviour = {
           onPrepare: (prepare) => [promise({ ...prepare, round: prepare.round + 1 } as Prepare)],
         };
       }
       const [first] = peers;
       if (first === undefined) return;
       await candidate(harness, first);
-      await neverReigns(peers, 'and was promised other rounds than its own');
+      await expectNotLeader(peers, 'and was promised other rounds than its own');
       await letAllVote(harness);
     },
   },
@@ -138,36 +141,36 @@ const TRIES: readonly AgentCheck[] = [
 
 /** Returns a description of the first proposal for `entry`. */
 async function proposal(harness: AgentHarness, peer: Peer, entry: number): Promise<string> {
-  const found = await peer.hear(
-    harness.patience_ms,
+  const found = await peer.receive(
+    harness.timeout_ms,
     of(MessageType.AcceptRequest, (message) => message.entry === entry),
   );
-  if (found === undefined) throw new Broken(`it proposes nothing for entry ${entry}, which was reported`);
+  if (found === undefined) throw new Violation(`it proposes nothing for entry ${entry}, which was reported`);
   return found.request.noset ? 'a no-op' : JSON.stringify(found.value);
 }
 
-const REIGNS: readonly AgentCheck[] = [
+const TERM_STARTS: readonly AgentCheck[] = [
   {
     name: 'proposes-reported',
     level: 'must',
     clause: BEGINNING,
     rule: 'Where somebody has reported a decree, the new leader proposes that, and no other.',
     needs: 'prepare',
-    play: async (harness) => {
+    run: async (harness) => {
       const peers = await harness.start();
       const [first] = peers;
       if (first === undefined) return;
       // The report alone must suffice, because the original specification has no `length`.
       const report = { round: 0, value: REPORTED.value, request: { id: REPORTED.id, no: REPORTED.no } };
       for (const peer of peers) {
-        peer.habits = {
+        peer.behaviour = {
           onPrepare: (prepare) => [promise(prepare, prepare.entry === 0 ? report : NOTHING, 1)],
         };
       }
-      harness.wish();
+      harness.triggerElection();
       const found = await proposal(harness, first, 0);
       if (found !== '"reported"')
-        throw new Broken(`"reported" was reported for entry 0, and it proposes ${found}`);
+        throw new Violation(`"reported" was reported for entry 0, and it proposes ${found}`);
     },
   },
   {
@@ -176,7 +179,7 @@ const REIGNS: readonly AgentCheck[] = [
     clause: BEGINNING,
     rule: 'Of several reports the one of the highest round decides, however many say otherwise (counterexample 4).',
     needs: 'proposes-reported',
-    play: playHighest,
+    run: checkHighestRound,
   },
   {
     name: 'fills-holes',
@@ -184,13 +187,13 @@ const REIGNS: readonly AgentCheck[] = [
     clause: BEGINNING,
     rule: 'Where nobody reports a decree below the greatest `length`, the new leader proposes a no-op.',
     needs: 'proposes-reported',
-    play: async (harness) => {
+    run: async (harness) => {
       const peers = await harness.start();
       const [first] = peers;
       if (first === undefined) return;
       const report = { round: 0, value: REPORTED.value, request: { id: REPORTED.id, no: REPORTED.no } };
       for (const peer of peers) {
-        peer.habits = {
+        peer.behaviour = {
           onPrepare: ({ entry, ...prepare }) =>
             entry > 1
               ? [promise({ ...prepare, entry }, NOTHING, 2)]
@@ -200,43 +203,44 @@ const REIGNS: readonly AgentCheck[] = [
         };
       }
       const found = await proposal(harness, first, 0);
-      if (found !== 'a no-op') throw new Broken(`nothing was reported for entry 0, and it proposes ${found}`);
+      if (found !== 'a no-op')
+        throw new Violation(`nothing was reported for entry 0, and it proposes ${found}`);
     },
   },
 ];
 
 /** The agent and one peer hold one decree. Another peer reports a second decree from a higher round. */
-async function playHighest(harness: AgentHarness): Promise<void> {
+async function checkHighestRound(harness: AgentHarness): Promise<void> {
   const [first, second, third] = await harness.start(5);
   if (first === undefined || second === undefined || third === undefined) return;
   const { low, middle, high } = harness.rounds;
-  for (const peer of harness.peers) peer.habits = REFUSING;
+  for (const peer of harness.peers) peer.behaviour = REFUSING;
   await follow(harness, first, low);
   await acceptedBy(harness, first, 0, low, OTHER);
-  first.abdicate();
+  first.stepDown();
   // Forces the agent's own rounds above `high`.
   await promised(harness, third, high);
-  for (const peer of harness.peers) peer.habits = {};
+  for (const peer of harness.peers) peer.behaviour = {};
   const reports = [
     { round: low, value: OTHER.value, request: { id: OTHER.id, no: OTHER.no } },
     { round: middle, value: REPORTED.value, request: { id: REPORTED.id, no: REPORTED.no } },
   ];
   for (const [index, peer] of [first, second].entries()) {
-    peer.habits = {
+    peer.behaviour = {
       onPrepare: (prepare) => [promise(prepare, prepare.entry === 0 ? reports[index] : NOTHING, 1)],
     };
   }
-  harness.wish();
+  harness.triggerElection();
   const found = await proposal(harness, third, 0);
   if (found !== '"reported"')
-    throw new Broken(
+    throw new Violation(
       `"reported" was accepted in round ${middle}, "other" in round ${low}, and it proposes ${found}`,
     );
 }
 
 /** All checks for candidates. Each agent starts with an empty log. */
 export const CANDIDATE_CHECKS: readonly AgentCheck[] = [
-  ...inRole('candidate', STANDING),
-  ...TRIES,
-  ...REIGNS,
+  ...inRole('candidate', CAMPAIGNS),
+  ...QUORUMS,
+  ...TERM_STARTS,
 ];

@@ -1,9 +1,9 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pause } from '../harness/inbox.js';
-import { Broken, Untold } from '../common/check.js';
-import type { Said } from '../common/wire.js';
-import { callsIn, isFlushed, type Call } from './calls.js';
+import { Violation, Inconclusive } from '../common/check.js';
+import type { OutgoingMessage } from '../common/wire.js';
+import { callsIn, isFlushed, type Call } from './syscalls.js';
 import type { AgentHarness } from './harness.js';
 
 /** System calls to trace. Not every architecture has all of them. */
@@ -30,8 +30,8 @@ const TRACE_FILE = 'calls';
 const LATE_MS = 50;
 
 /** Calls that receive and send datagrams. The descriptor annotation distinguishes sockets from files. */
-const CAME = /^(?:recv\w*|read)\(\d+<(?:UDP|socket)/;
-const LEFT = /^(?:send\w*|writev?)\(\d+<(?:UDP|socket)/;
+const RECEIVED = /^(?:recv\w*|read)\(\d+<(?:UDP|socket)/;
+const SENT = /^(?:send\w*|writev?)\(\d+<(?:UDP|socket)/;
 
 /** Runs the agent under strace, as `flushedBetween` requires. */
 export function traceCalls(harness: AgentHarness): void {
@@ -44,27 +44,28 @@ export function traceCalls(harness: AgentHarness): void {
  */
 export async function flushedBetween(
   harness: AgentHarness,
-  question: Said,
+  question: OutgoingMessage,
   answer: number,
   mark: number,
 ): Promise<void> {
-  const end_ms = performance.now() + harness.patience_ms;
+  const end_ms = performance.now() + harness.timeout_ms;
   const shows = ({ text }: Call, type: number): boolean =>
     text.includes(`\\"type\\":${type},`) && text.includes(`:${mark}`);
   for (;;) {
     const calls = callsIn(await readFile(join(harness.folder, TRACE_FILE), 'latin1').catch(() => ''));
-    const came = calls.find((call) => CAME.test(call.text) && shows(call, question.type));
+    const came = calls.find((call) => RECEIVED.test(call.text) && shows(call, question.type));
     const left = calls.find(
-      (call) => call.begin > (came?.end ?? 0) && LEFT.test(call.text) && shows(call, answer),
+      (call) => call.begin > (came?.end ?? 0) && SENT.test(call.text) && shows(call, answer),
     );
     if (came !== undefined && left !== undefined) {
       const flushed = isFlushed(calls, came, left);
       if (flushed === true) return;
       if (flushed === undefined)
-        throw new Untold('it uses io_uring, and strace can’t see whether that has flushed anything');
-      throw new Broken('nothing was flushed between the arrival of the message and the answer to it');
+        throw new Inconclusive('it uses io_uring, and strace can’t see whether that has flushed anything');
+      throw new Violation('nothing was flushed between the arrival of the message and the answer to it');
     }
-    if (performance.now() > end_ms) throw new Untold('strace shows neither how it receives nor how it sends');
+    if (performance.now() > end_ms)
+      throw new Inconclusive('strace shows neither how it receives nor how it sends');
     await pause(LATE_MS);
   }
 }

@@ -1,14 +1,14 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { MessageType, type Message } from '../../core/types/message.js';
-import { Alarm } from '../harness/alarm.js';
+import { ViolationMonitor } from '../harness/violation-monitor.js';
 import { makeFolder, removeFolder } from '../harness/folder.js';
 import { pause } from '../harness/inbox.js';
 import { freePorts } from '../harness/ports.js';
 import { LOOPBACK } from '../harness/server.js';
 import { fill, START_MS, Subject } from '../harness/subject.js';
-import { Talk } from '../harness/talk.js';
-import { Broken, Untold } from '../common/check.js';
+import { TestConnection } from '../harness/test-connection.js';
+import { Violation, Inconclusive } from '../common/check.js';
 import { Transcript } from '../common/transcript.js';
 import { of } from '../common/wire.js';
 import { Peer } from './peer.js';
@@ -19,11 +19,11 @@ export interface AgentOptions {
   readonly command: readonly string[];
   /** Runs once before the first start, to create the data directory. */
   readonly init: readonly string[];
-  readonly patience_ms: number;
+  readonly timeout_ms: number;
 }
 
 /** Retry interval for connecting to a port that is not listening yet. */
-const CONNECT_AGAIN_MS = 20;
+const CONNECT_RETRY_MS = 20;
 
 /** Rounds for one check, in increasing order and above all rounds used before. */
 export interface Rounds {
@@ -45,8 +45,8 @@ const ENTRIES_PER_CHECK = 4;
 
 /** Simulates peers, clients and an application for one agent under test. */
 export class AgentHarness {
-  readonly alarm = new Alarm();
-  readonly patience_ms: number;
+  readonly violations = new ViolationMonitor();
+  readonly timeout_ms: number;
   readonly transcript = new Transcript();
   readonly #options: AgentOptions;
   readonly #connections: Connection[] = [];
@@ -70,7 +70,7 @@ export class AgentHarness {
 
   constructor(options: AgentOptions) {
     this.#options = options;
-    this.patience_ms = options.patience_ms;
+    this.timeout_ms = options.timeout_ms;
   }
 
   /**
@@ -84,13 +84,13 @@ export class AgentHarness {
     const ports = [first, ...rest];
     const watch = (message: Message): void => this.#watch(message);
     this.peers = await Promise.all(
-      ports.map((port) => Peer.open(port, own, this.transcript, this.alarm, watch)),
+      ports.map((port) => Peer.open(port, own, this.transcript, this.violations, watch)),
     );
     this.#folder = makeFolder();
     if (this.#options.init.length > 0) {
       const init = this.#run(this.#options.init);
       await init.ended;
-      if (init.exit !== 'ends with 0') throw new Untold(`--init failed: it ${init.exit ?? 'goes on'}`);
+      if (init.exit !== 'ends with 0') throw new Inconclusive(`--init failed: it ${init.exit ?? 'goes on'}`);
     }
     await this.#begin();
     return this.peers;
@@ -103,7 +103,7 @@ export class AgentHarness {
     this.may_end = false;
     void subject.ended.then(() => {
       if (!this.may_end)
-        this.alarm.raise(new Broken(`it ${subject.exit ?? 'ends'}, and nobody has told it to end`));
+        this.violations.raise(new Violation(`it ${subject.exit ?? 'ends'}, and nobody has told it to end`));
     });
     (await this.#connect()).destroy();
   }
@@ -133,13 +133,13 @@ export class AgentHarness {
     this.may_end = true;
     this.#subject?.kill();
     await this.#subject?.ended;
-    for (const peer of this.peers) peer.heard.clear();
+    for (const peer of this.peers) peer.inbox.clear();
     await this.#begin();
   }
 
   /** Connects to the agent's client port as soon as it listens. */
   async #connect(): Promise<Socket> {
-    const end_ms = performance.now() + START_MS + this.patience_ms;
+    const end_ms = performance.now() + START_MS + this.timeout_ms;
     for (;;) {
       const socket = connect({ port: this.port, host: LOOPBACK, allowHalfOpen: true });
       try {
@@ -148,10 +148,10 @@ export class AgentHarness {
       } catch {
         socket.destroy();
         const exit = this.#subject?.exit;
-        if (exit !== undefined) throw new Broken(`it ${exit}`, 'Overview');
+        if (exit !== undefined) throw new Violation(`it ${exit}`, 'Overview');
         if (performance.now() > end_ms)
-          throw new Broken(`nobody listens on its TCP port ${this.port}`, 'Overview');
-        await pause(CONNECT_AGAIN_MS);
+          throw new Violation(`nobody listens on its TCP port ${this.port}`, 'Overview');
+        await pause(CONNECT_RETRY_MS);
       }
     }
   }
@@ -160,31 +160,31 @@ export class AgentHarness {
   async connect(name = 'client'): Promise<Connection> {
     const socket = await this.#connect();
     socket.on('end', () => socket.end());
-    const connected = ({ heard }: Connection): Talk =>
-      new Talk(socket, this.transcript, name, 'agent', {
-        onMessage: (message) => heard.put(message),
-        onBroken: (broken) => this.alarm.raise(broken),
-        onEnd: () => heard.put(undefined),
+    const connected = ({ inbox }: Connection): TestConnection =>
+      new TestConnection(socket, this.transcript, name, 'agent', {
+        onMessage: (message) => inbox.put(message),
+        onViolation: (broken) => this.violations.raise(broken),
+        onEnd: () => inbox.put(undefined),
       });
-    const connection = new Connection(connected, this.patience_ms);
+    const connection = new Connection(connected, this.timeout_ms);
     this.#connections.push(connection);
     return connection;
   }
 
   /** Returns a client with a new session, or with `session` resumed. */
   async client(session = 0): Promise<Client> {
-    const end_ms = performance.now() + this.patience_ms;
+    const end_ms = performance.now() + this.timeout_ms;
     while (performance.now() < end_ms) {
       const connection = await this.connect();
-      connection.say({ type: MessageType.ClientConnectRequest, request: { id: session } });
+      connection.send({ type: MessageType.ClientConnectRequest, request: { id: session } });
       const isAnswer = (message: Message): message is Message => message.type !== MessageType.Empty;
-      const said = await connection.hear(isAnswer);
-      if (said?.type === MessageType.ClientConn)
-        return new Client(connection, said.request.id, said.request.no);
-      connection.talk.drop();
-      await pause(CONNECT_AGAIN_MS);
+      const reply = await connection.receive(isAnswer);
+      if (reply?.type === MessageType.ClientConn)
+        return new Client(connection, reply.request.id, reply.request.no);
+      connection.channel.drop();
+      await pause(CONNECT_RETRY_MS);
     }
-    throw new Broken(`a client is not answered with ClientConn for ${this.patience_ms} ms`, 'Connecting');
+    throw new Violation(`a client is not answered with ClientConn for ${this.timeout_ms} ms`, 'Connecting');
   }
 
   /**
@@ -192,17 +192,17 @@ export class AgentHarness {
    * that it is active.
    */
   async application(client: Client): Promise<Application> {
-    await client.answered('before');
+    await client.expectResponse('before');
     const connection = await this.connect('app');
-    connection.say({ type: MessageType.ClientConnectRequest }, { type: MessageType.ClientApp });
+    connection.send({ type: MessageType.ClientConnectRequest }, { type: MessageType.ClientApp });
     const app = new Application(connection);
-    const given = await app.given('before');
-    if (given === undefined)
-      throw new Broken(
+    const delivered = await app.delivered('before');
+    if (delivered === undefined)
+      throw new Violation(
         'a connection that sends ClientApp is not given what was logged',
         'Application protocol',
       );
-    app.answer(given, 'before');
+    app.answer(delivered, 'before');
     return app;
   }
 
@@ -210,23 +210,23 @@ export class AgentHarness {
    * Submits a request and ignores the result. Agents of the original specification start an election only on
    * demand.
    */
-  wish(): void {
-    const ask = async (): Promise<void> => {
+  triggerElection(): void {
+    const sendRequest = async (): Promise<void> => {
       const connection = await this.connect();
-      connection.say({ type: MessageType.ClientConnectRequest });
-      const welcome = await connection.hear(of(MessageType.ClientConn));
+      connection.send({ type: MessageType.ClientConnectRequest });
+      const welcome = await connection.receive(of(MessageType.ClientConn));
       const { id = 0, no = 0 } = welcome?.request ?? {};
-      connection.say({ type: MessageType.ClientRequest, request: { id, no, value: 'wished' } });
+      connection.send({ type: MessageType.ClientRequest, request: { id, no, value: 'wished' } });
     };
     // The check may finish first.
-    ask().catch(() => undefined);
+    sendRequest().catch(() => undefined);
   }
 
   /** Makes the agent the leader of correctly voting peers, and returns a client connected to it. */
   async lead(agents = 3): Promise<Client> {
     if (this.#subject === undefined) {
-      for (const peer of await this.start(agents)) peer.habits = new Voter();
-      this.wish();
+      for (const peer of await this.start(agents)) peer.behaviour = new Voter();
+      this.triggerElection();
     }
     return this.client();
   }
@@ -235,26 +235,26 @@ export class AgentHarness {
   #watch(message: Message): void {
     if (message.type !== MessageType.AcceptRequest) return;
     const { entry, round, request, value } = message;
-    const place = `entry ${entry} in round ${round}`;
+    const position = `entry ${entry} in round ${round}`;
     const decree = JSON.stringify([request.id, request.no, request.noset, value]);
-    const before = this.#proposed.get(place) ?? decree;
-    this.#proposed.set(place, before);
+    const before = this.#proposed.get(position) ?? decree;
+    this.#proposed.set(position, before);
     if (before === decree) return;
-    const why = `it proposes a second decree at ${place}: ${decree} after ${before}`;
-    throw new Broken(why, 'Start of a term');
+    const why = `it proposes a second decree at ${position}: ${decree} after ${before}`;
+    throw new Violation(why, 'Start of a term');
   }
 
-  async close(isSpoilt: boolean): Promise<void> {
-    for (const { talk } of this.#connections.splice(0)) talk.drop();
-    if (isSpoilt || this.keep === undefined) return this.end();
+  async close(isDirty: boolean): Promise<void> {
+    for (const { channel } of this.#connections.splice(0)) channel.drop();
+    if (isDirty || this.keep === undefined) return this.end();
     for (const peer of this.peers) {
-      peer.abdicate();
-      peer.heard.clear();
+      peer.stepDown();
+      peer.inbox.clear();
     }
     this.entry += ENTRIES_PER_CHECK;
     this.rounds = roundsFrom(this.rounds.highest);
     this.transcript.clear();
-    this.alarm.clear();
+    this.violations.clear();
     this.keep(this);
   }
 

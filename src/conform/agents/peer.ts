@@ -2,27 +2,27 @@ import { createSocket, type Socket as Datagrams } from 'node:dgram';
 import { once } from 'node:events';
 import { isUtf8 } from 'node:buffer';
 import { MessageType, type AcceptRequest, type Message, type Prepare } from '../../core/types/message.js';
-import type { Alarm } from '../harness/alarm.js';
+import type { ViolationMonitor } from '../harness/violation-monitor.js';
 import { Inbox } from '../harness/inbox.js';
 import { Listener, LOOPBACK } from '../harness/server.js';
-import { Broken } from '../common/check.js';
+import { Violation } from '../common/check.js';
 import type { Transcript } from '../common/transcript.js';
-import { read, textOf, type Said } from '../common/wire.js';
+import { read, textOf, type OutgoingMessage } from '../common/wire.js';
 
 /** Interval between retransmissions and between Heartbeats. */
-const AGAIN_MS = 100;
+const RETRY_MS = 100;
 
 /** A message from the agent under test. */
-export interface Heard {
+export interface Received {
   readonly message: Message;
   /** Whether the datagram's source port is the agent's configured port. */
   readonly is_from_its_port: boolean;
 }
 
 /** Automatic replies of a mock peer. By default there are none. */
-export interface Habits {
-  readonly onPrepare?: (message: Prepare) => readonly Said[];
-  readonly onAcceptRequest?: (message: AcceptRequest) => readonly Said[];
+export interface Behaviour {
+  readonly onPrepare?: (message: Prepare) => readonly OutgoingMessage[];
+  readonly onAcceptRequest?: (message: AcceptRequest) => readonly OutgoingMessage[];
 }
 
 /**
@@ -35,12 +35,12 @@ export class Peer {
   readonly #agent_port: number;
   readonly #socket: Datagrams;
   readonly #transcript: Transcript;
-  readonly #alarm: Alarm;
+  readonly #violations: ViolationMonitor;
   #listener: Listener | undefined;
-  #reign: NodeJS.Timeout | undefined;
+  #heartbeat_timer: NodeJS.Timeout | undefined;
   #isClosed = false;
-  readonly heard = new Inbox<Heard>();
-  habits: Habits = {};
+  readonly inbox = new Inbox<Received>();
+  behaviour: Behaviour = {};
 
   readonly #watch: (message: Message) => void;
 
@@ -48,14 +48,14 @@ export class Peer {
     port: number,
     agent_port: number,
     transcript: Transcript,
-    alarm: Alarm,
+    violations: ViolationMonitor,
     watch: (message: Message) => void,
   ) {
     this.port = port;
     this.name = `peer ${port}`;
     this.#agent_port = agent_port;
     this.#transcript = transcript;
-    this.#alarm = alarm;
+    this.#violations = violations;
     this.#watch = watch;
     this.#socket = createSocket('udp4');
     this.#socket.on('message', (bytes, { port: from }) => this.#take(bytes, from));
@@ -66,10 +66,10 @@ export class Peer {
     port: number,
     agent_port: number,
     transcript: Transcript,
-    alarm: Alarm,
+    violations: ViolationMonitor,
     watch: (message: Message) => void,
   ): Promise<Peer> {
-    const peer = new Peer(port, agent_port, transcript, alarm, watch);
+    const peer = new Peer(port, agent_port, transcript, violations, watch);
     peer.#socket.bind(port, LOOPBACK);
     await once(peer.#socket, 'listening');
     // Agents probe a leader's TCP port, so accept connections and ignore their data.
@@ -83,45 +83,46 @@ export class Peer {
 
   #take(bytes: Buffer, from: number): void {
     try {
-      if (!isUtf8(bytes)) throw new Broken('it sends a datagram that is no UTF-8', 'Datagrams');
-      for (const text of bytes.toString('utf8').split('\n')) if (text.trim() !== '') this.#hear(text, from);
+      if (!isUtf8(bytes)) throw new Violation('it sends a datagram that is no UTF-8', 'Datagrams');
+      for (const text of bytes.toString('utf8').split('\n'))
+        if (text.trim() !== '') this.#receive(text, from);
     } catch (error) {
-      if (!(error instanceof Broken)) throw error;
-      this.#transcript.said('agent', this.name, JSON.stringify(bytes.toString('latin1')));
-      this.#alarm.raise(error);
+      if (!(error instanceof Violation)) throw error;
+      this.#transcript.record('agent', this.name, JSON.stringify(bytes.toString('latin1')));
+      this.#violations.raise(error);
     }
   }
 
-  #hear(text: string, from: number): void {
+  #receive(text: string, from: number): void {
     const message = read(text);
     const { fromaddress, fromport } = JSON.parse(text) as Record<string, unknown>;
     const isNamed = fromaddress === LOOPBACK && fromport === String(this.#agent_port);
     // Neither the port nor the name matches: a stray datagram meant for a previous user of this port.
     if (!isNamed && from !== this.#agent_port) return;
     // Empty messages would flood the transcript.
-    if (message.type !== MessageType.Empty) this.#transcript.said('agent', this.name, text);
+    if (message.type !== MessageType.Empty) this.#transcript.record('agent', this.name, text);
     if (!isNamed)
-      throw new Broken(
+      throw new Violation(
         `it names itself ${String(fromaddress)}:${String(fromport)} in a message; it is ${LOOPBACK}:${this.#agent_port}`,
         'Messages',
       );
     this.#watch(message);
-    this.heard.put({ message, is_from_its_port: from === this.#agent_port });
-    for (const answer of this.#answers(message)) this.say(answer);
+    this.inbox.put({ message, is_from_its_port: from === this.#agent_port });
+    for (const answer of this.#answers(message)) this.send(answer);
   }
 
-  #answers(message: Message): readonly Said[] {
-    const { onPrepare, onAcceptRequest } = this.habits;
+  #answers(message: Message): readonly OutgoingMessage[] {
+    const { onPrepare, onAcceptRequest } = this.behaviour;
     if (message.type === MessageType.Prepare) return onPrepare?.(message) ?? [];
     if (message.type === MessageType.AcceptRequest) return onAcceptRequest?.(message) ?? [];
     return [];
   }
 
   /** Sends messages in one datagram. */
-  say(...messages: readonly Said[]): void {
+  send(...messages: readonly OutgoingMessage[]): void {
     const from = { fromaddress: LOOPBACK, fromport: String(this.port) };
     const texts = messages.map(({ type, ...rest }) => textOf({ type, ...from, ...rest }));
-    for (const text of texts) this.#transcript.said(this.name, 'agent', text);
+    for (const text of texts) this.#transcript.record(this.name, 'agent', text);
     this.write(Buffer.from(texts.join('\n')));
   }
 
@@ -131,35 +132,35 @@ export class Peer {
   }
 
   /** Returns the first message that `fits`; undefined on timeout. */
-  async hear<Fitting extends Message>(
+  async receive<Fitting extends Message>(
     within_ms: number,
     fits: (message: Message) => message is Fitting,
   ): Promise<Fitting | undefined> {
-    const heard = await this.heard.take(within_ms, ({ message }) => fits(message));
-    return heard?.message as Fitting | undefined;
+    const received = await this.inbox.take(within_ms, ({ message }) => fits(message));
+    return received?.message as Fitting | undefined;
   }
 
   /** Retransmits `message` until a reply `fits`, because datagrams can be lost. */
-  async ask<Fitting extends Message>(
-    message: Said,
+  async sendRequest<Fitting extends Message>(
+    message: OutgoingMessage,
     within_ms: number,
     fits: (message: Message) => message is Fitting,
   ): Promise<Fitting | undefined> {
-    this.heard.clear();
-    this.say(message);
-    const timer = setInterval(() => this.say(message), AGAIN_MS);
+    this.inbox.clear();
+    this.send(message);
+    const timer = setInterval(() => this.send(message), RETRY_MS);
     try {
-      return await this.hear(within_ms, fits);
+      return await this.receive(within_ms, fits);
     } finally {
       clearInterval(timer);
     }
   }
 
   /** Starts sending Heartbeats as the leader of `round`. */
-  reign(round: number, committed = 0): void {
-    this.abdicate();
+  lead(round: number, committed = 0): void {
+    this.stepDown();
     const beat = (): void =>
-      this.say({
+      this.send({
         type: MessageType.Heartbeat,
         leaderaddress: LOOPBACK,
         leaderport: String(this.port),
@@ -167,17 +168,17 @@ export class Peer {
         committed,
       });
     beat();
-    this.#reign = setInterval(beat, AGAIN_MS);
+    this.#heartbeat_timer = setInterval(beat, RETRY_MS);
   }
 
   /** Stops sending Heartbeats. */
-  abdicate(): void {
-    clearInterval(this.#reign);
+  stepDown(): void {
+    clearInterval(this.#heartbeat_timer);
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.abdicate();
+    this.stepDown();
     await this.#listener?.stop();
     await new Promise((resolve) => this.#socket.close(() => resolve(undefined)));
   }

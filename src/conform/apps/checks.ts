@@ -1,7 +1,7 @@
 import { stat } from 'node:fs/promises';
 import { pause } from '../harness/inbox.js';
-import { Broken, Untold, type Check } from '../common/check.js';
-import type { Life } from './life.js';
+import { Violation, Inconclusive, type Check } from '../common/check.js';
+import type { AppRun } from './app-run.js';
 import type { AppHarness } from './harness.js';
 
 type AppCheck = Check<AppHarness>;
@@ -36,7 +36,7 @@ const BASICS: readonly AppCheck[] = [
     level: 'must',
     clause: 'Connecting an application',
     rule: 'It connects to the node that its arguments and its environment name, and asks for the log with ClientApp.',
-    play: async (harness) => {
+    run: async (harness) => {
       await harness.start();
     },
   },
@@ -46,10 +46,10 @@ const BASICS: readonly AppCheck[] = [
     clause: 'Application protocol',
     rule: 'Each LogResponse without `noset` is answered by one AppResponse with its `entry`, in the order of the log.',
     needs: 'start',
-    play: async (harness) => {
+    run: async (harness) => {
       const app = await harness.start();
       // Entry 0 is encoded as an absent field, and entry numbers may have gaps.
-      for (const entry of [0, 1, 4, 70_000]) await app.give(['one'], [entry]);
+      for (const entry of [0, 1, 4, 70_000]) await app.deliver(['one'], [entry]);
     },
   },
   {
@@ -58,12 +58,12 @@ const BASICS: readonly AppCheck[] = [
     clause: 'Application protocol',
     rule: `Up to ${MAX_AHEAD} entries are sent ahead of their answers.`,
     needs: 'answers',
-    play: async (harness) => {
+    run: async (harness) => {
       const app = await harness.start();
       const values = entriesFrom(0, MAX_AHEAD).map(
         (entry) => harness.values[entry % harness.values.length] ?? '',
       );
-      await app.give(values, entriesFrom(0, MAX_AHEAD));
+      await app.deliver(values, entriesFrom(0, MAX_AHEAD));
     },
   },
   {
@@ -72,11 +72,11 @@ const BASICS: readonly AppCheck[] = [
     clause: 'Application protocol',
     rule: 'A LogResponse with `noset` is applied, and not answered.',
     needs: 'answers',
-    play: async (harness) => {
+    run: async (harness) => {
       const app = await harness.start();
-      await app.give(harness.values, entriesFrom(0, harness.values.length), { noset: true });
+      await app.deliver(harness.values, entriesFrom(0, harness.values.length), { noset: true });
       // Any incorrect response to those entries would arrive before this one.
-      await app.give(harness.values.slice(0, 1), [harness.values.length]);
+      await app.deliver(harness.values.slice(0, 1), [harness.values.length]);
     },
   },
   {
@@ -85,9 +85,9 @@ const BASICS: readonly AppCheck[] = [
     clause: 'Objects',
     rule: 'A value is any text: whatever clients log is answered, if need be with a refusal.',
     needs: 'answers',
-    play: async (harness) => {
+    run: async (harness) => {
       const app = await harness.start();
-      for (const [entry, value] of ANY_VALUES.entries()) await app.give([value], [entry]);
+      for (const [entry, value] of ANY_VALUES.entries()) await app.deliver([value], [entry]);
     },
   },
   {
@@ -96,8 +96,8 @@ const BASICS: readonly AppCheck[] = [
     clause: 'Large values',
     rule: 'A value may take up to 1 MiB.',
     needs: 'answers',
-    play: async (harness) => {
-      await (await harness.start()).give(['x'.repeat(1_000_000)], [0]);
+    run: async (harness) => {
+      await (await harness.start()).deliver(['x'.repeat(1_000_000)], [0]);
     },
   },
   {
@@ -106,9 +106,9 @@ const BASICS: readonly AppCheck[] = [
     clause: 'Objects',
     rule: 'Fields that a receiver does not know are disregarded.',
     needs: 'answers',
-    play: async (harness) => {
+    run: async (harness) => {
       const app = await harness.start();
-      await app.give(['one'], [0], { more: { colour: 'blue', shape: { type: 3, sides: [1, 2, null] } } });
+      await app.deliver(['one'], [0], { more: { colour: 'blue', shape: { type: 3, sides: [1, 2, null] } } });
     },
   },
   {
@@ -117,17 +117,17 @@ const BASICS: readonly AppCheck[] = [
     clause: 'Streams',
     rule: 'A message ends with its line, wherever the network cuts it.',
     needs: 'answers',
-    play: async (harness) => {
+    run: async (harness) => {
       const app = await harness.start();
-      await app.giveSlowly('\u{1f600} \u6f22', 3, () => pause(1));
+      await app.deliverFragmented('\u{1f600} \u6f22', 3, () => pause(1));
     },
   },
 ];
 
 /** Sends all values from entry 0 on, the first `silently` of them with `noset`. */
-async function runThrough(app: Life, values: readonly string[], silently = 0): Promise<string[]> {
-  await app.give(values.slice(0, silently), entriesFrom(0, silently), { noset: true });
-  return app.give(values.slice(silently), entriesFrom(silently, values.length - silently));
+async function runThrough(app: AppRun, values: readonly string[], silently = 0): Promise<string[]> {
+  await app.deliver(values.slice(0, silently), entriesFrom(0, silently), { noset: true });
+  return app.deliver(values.slice(silently), entriesFrom(silently, values.length - silently));
 }
 
 function compare(
@@ -139,7 +139,7 @@ function compare(
   const index = expected.findIndex((answer, i) => answer !== found[i]);
   if (index < 0) return;
   const [first, second] = [expected[index], found[index]].map((answer) => JSON.stringify(answer));
-  throw new Broken(`to ${JSON.stringify(values[index])} it answers ${first}, and ${second} ${why}`);
+  throw new Violation(`to ${JSON.stringify(values[index])} it answers ${first}, and ${second} ${why}`);
 }
 
 /** Determinism of the application's state. */
@@ -150,7 +150,7 @@ const STATES: readonly AppCheck[] = [
     clause: 'Determinism',
     rule: 'Its answers depend on the values and their order alone: no clock, no chance, nothing of its machine.',
     needs: 'answers',
-    play: async (harness) => {
+    run: async (harness) => {
       const first = await runThrough(await harness.start(), harness.values);
       await pause(SECOND_MS);
       compare(
@@ -167,7 +167,7 @@ const STATES: readonly AppCheck[] = [
     clause: 'Application protocol',
     rule: 'What it is given with `noset` changes its state as everything else does.',
     needs: 'deterministic',
-    play: async (harness) => {
+    run: async (harness) => {
       const { values } = harness;
       const half = Math.floor(values.length / 2);
       const first = await runThrough(await harness.start(), values);
@@ -178,15 +178,15 @@ const STATES: readonly AppCheck[] = [
 ];
 
 /** Connecting to a node that is not the leader. */
-const PLACES: readonly AppCheck[] = [
+const NON_LEADERS: readonly AppCheck[] = [
   {
     name: 'at-a-follower',
     level: 'extension',
     clause: 'Connecting an application',
     rule: 'At a node that does not lead, its hello draws a ClientRedirect, and the log comes all the same.',
     needs: 'answers',
-    play: async (harness) => {
-      await (await harness.start('redirect')).give(['one'], [0]);
+    run: async (harness) => {
+      await (await harness.start('redirect')).deliver(['one'], [0]);
     },
   },
   {
@@ -195,8 +195,8 @@ const PLACES: readonly AppCheck[] = [
     clause: 'Connecting an application',
     rule: 'While nobody leads its hello is not answered, and the log comes all the same.',
     needs: 'answers',
-    play: async (harness) => {
-      await (await harness.start('silence')).give(['one'], [0]);
+    run: async (harness) => {
+      await (await harness.start('silence')).deliver(['one'], [0]);
     },
   },
 ];
@@ -209,20 +209,20 @@ const ABILITIES: readonly AppCheck[] = [
     clause: 'Application protocol',
     rule: 'One that says `reads` answers a LogResponse with `read` from its state, and changes nothing by it.',
     needs: 'deterministic',
-    play: async (harness) => {
+    run: async (harness) => {
       const { values } = harness;
       const entries = entriesFrom(0, values.length);
       const expected = await runThrough(await harness.start(), values);
       const app = await harness.start();
-      if (app.wishes?.reads !== true) throw new Broken('it does not say `reads` in its ClientApp');
+      if (app.features?.reads !== true) throw new Violation('it does not say `reads` in its ClientApp');
       const found: string[] = [];
       for (const entry of entries) {
-        await app.give(
+        await app.deliver(
           values,
           values.map(() => entry),
           { read: true },
         );
-        found.push(...(await app.give(values.slice(entry, entry + 1), [entry])));
+        found.push(...(await app.deliver(values.slice(entry, entry + 1), [entry])));
       }
       compare(values, expected, found, 'after it was asked reads');
     },
@@ -233,23 +233,23 @@ const ABILITIES: readonly AppCheck[] = [
     clause: 'Application protocol',
     rule: 'One that says `saves` writes its state to the file that it is told, and goes on from there in another life.',
     needs: 'deterministic',
-    play: async (harness) => {
+    run: async (harness) => {
       const { values } = harness;
       const half = Math.floor(values.length / 2);
       const first = await harness.start();
-      if (first.wishes?.saves !== true) throw new Broken('it does not say `saves` in its ClientApp');
+      if (first.features?.saves !== true) throw new Violation('it does not say `saves` in its ClientApp');
       const expected = await runThrough(first, values.slice(0, half));
       const file = harness.newFile();
-      const said = await first.state('save', file, half);
-      if (said !== '') throw new Broken(`it could not write its state: ${said}`);
+      const reply = await first.state('save', file, half);
+      if (reply !== '') throw new Violation(`it could not write its state: ${reply}`);
       if ((await stat(file).catch(() => undefined)) === undefined)
-        throw new Broken(`there is no file ${file}`);
+        throw new Violation(`there is no file ${file}`);
       const rest = entriesFrom(half, values.length - half);
-      expected.push(...(await first.give(values.slice(half), rest)));
+      expected.push(...(await first.deliver(values.slice(half), rest)));
       const second = await harness.start();
-      const trouble = await second.state('load', file, half);
-      if (trouble !== '') throw new Broken(`it could not read its state: ${trouble}`);
-      const found = await second.give(values.slice(half), rest);
+      const error = await second.state('load', file, half);
+      if (error !== '') throw new Violation(`it could not read its state: ${error}`);
+      const found = await second.deliver(values.slice(half), rest);
       compare(values.slice(half), expected.slice(half), found, 'when it goes on from its saved state');
     },
   },
@@ -259,27 +259,28 @@ const ABILITIES: readonly AppCheck[] = [
     clause: 'Alarms',
     rule: 'One that says `later` answers what it hears of itself, and asks for the same again in each life.',
     needs: 'deterministic',
-    play: async (harness) => {
+    run: async (harness) => {
       const { values } = harness;
       const first = await harness.start();
-      if (first.wishes?.later !== true) throw new Untold('it does not say `later` in its ClientApp');
+      if (first.features?.later !== true) throw new Inconclusive('it does not say `later` in its ClientApp');
       const expected = await runThrough(first, values);
-      const heard = first.waitsFor;
-      if (heard.length === 0)
-        throw new Untold('it asks for nothing with these values: give others by --value');
-      const hearAll = async (app: Life): Promise<string[]> => {
+      const actions = first.pendingActions;
+      if (actions.length === 0)
+        throw new Inconclusive('it asks for nothing with these values: give others by --value');
+      const deliverAll = async (app: AppRun): Promise<string[]> => {
         const answers: string[] = [];
-        for (const [i, one] of heard.entries()) answers.push(...(await app.tell(values.length + i, one)));
+        for (const [i, one] of actions.entries())
+          answers.push(...(await app.deliverResult(values.length + i, one)));
         return answers;
       };
-      expected.push(...(await hearAll(first)));
+      expected.push(...(await deliverAll(first)));
       await pause(SECOND_MS);
       const second = await harness.start();
-      const found = [...(await runThrough(second, values)), ...(await hearAll(second))];
-      compare([...values, ...heard.map(({ value }) => value)], expected, found, 'in its next life');
+      const found = [...(await runThrough(second, values)), ...(await deliverAll(second))];
+      compare([...values, ...actions.map(({ value }) => value)], expected, found, 'in its next life');
     },
   },
 ];
 
 /** All checks for applications. */
-export const APP_CHECKS: readonly AppCheck[] = [...BASICS, ...STATES, ...PLACES, ...ABILITIES];
+export const APP_CHECKS: readonly AppCheck[] = [...BASICS, ...STATES, ...NON_LEADERS, ...ABILITIES];

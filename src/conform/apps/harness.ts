@@ -1,28 +1,28 @@
 import { join } from 'node:path';
-import { Alarm } from '../harness/alarm.js';
+import { ViolationMonitor } from '../harness/violation-monitor.js';
 import { makeFolder, removeFolder } from '../harness/folder.js';
 import { Listener, LOOPBACK } from '../harness/server.js';
 import { fill, Subject } from '../harness/subject.js';
-import { Talk } from '../harness/talk.js';
-import { Broken } from '../common/check.js';
+import { TestConnection } from '../harness/test-connection.js';
+import { Violation } from '../common/check.js';
 import { Transcript } from '../common/transcript.js';
-import { Life, type Welcome } from './life.js';
+import { AppRun, type HandshakeMode } from './app-run.js';
 
 export interface AppOptions {
   readonly command: readonly string[];
   /** Values that are valid for the application. Its responses to them are compared between runs. */
   readonly values: readonly string[];
-  readonly patience_ms: number;
+  readonly timeout_ms: number;
 }
 
 /** Simulates a node for successive runs of an application. */
 export class AppHarness {
-  readonly alarm = new Alarm();
+  readonly violations = new ViolationMonitor();
   readonly values: readonly string[];
   readonly #options: AppOptions;
   readonly transcript = new Transcript();
   readonly #listeners: Listener[] = [];
-  readonly #lives: Life[] = [];
+  readonly #runs: AppRun[] = [];
   #folder: string | undefined;
 
   constructor(options: AppOptions) {
@@ -34,18 +34,18 @@ export class AppHarness {
    * Starts the application with a dedicated listener, as a node does, and resolves when it has requested the
    * log.
    */
-  async start(welcome: Welcome = 'welcome'): Promise<Life> {
-    const place: { life?: Life } = {};
+  async start(welcome: HandshakeMode = 'welcome'): Promise<AppRun> {
+    const current: { appRun?: AppRun } = {};
     const listener = await Listener.open((socket) => {
-      const talk = new Talk(socket, this.transcript, 'node', 'app', {
-        onMessage: (message) => place.life?.hear(message),
-        onBroken: (broken) => this.alarm.raise(broken),
-        onEnd: () => place.life?.ended(),
+      const channel = new TestConnection(socket, this.transcript, 'node', 'app', {
+        onMessage: (message) => current.appRun?.receive(message),
+        onViolation: (broken) => this.violations.raise(broken),
+        onEnd: () => current.appRun?.ended(),
       });
       try {
-        place.life?.take(talk);
+        current.appRun?.take(channel);
       } catch (error) {
-        if (error instanceof Broken) this.alarm.raise(error);
+        if (error instanceof Violation) this.violations.raise(error);
         else throw error;
       }
     });
@@ -59,9 +59,9 @@ export class AppHarness {
     );
     // A node starts its application with standard input closed.
     subject.closeInput();
-    place.life = new Life(subject, this.alarm, welcome, this.#options.patience_ms);
-    this.#lives.push(place.life);
-    return place.life.begun();
+    current.appRun = new AppRun(subject, this.violations, welcome, this.#options.timeout_ms);
+    this.#runs.push(current.appRun);
+    return current.appRun.begun();
   }
 
   /** Returns the path of a file that does not exist yet. */
@@ -71,7 +71,7 @@ export class AppHarness {
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.#lives.map((life) => life.end()));
+    await Promise.all(this.#runs.map((appRun) => appRun.end()));
     await Promise.all(this.#listeners.map((listener) => listener.stop()));
     if (this.#folder !== undefined) removeFolder(this.#folder);
   }
@@ -80,6 +80,6 @@ export class AppHarness {
 /** Appends the two address arguments as a node does, unless the command has placeholders for them. */
 function commandFor(command: readonly string[], port: string): string[] {
   const filled = fill(command, { addr: LOOPBACK, port });
-  const isSaid = filled.some((word, i) => word !== command[i]);
-  return isSaid ? filled : [...filled, `-paxos_addr=${LOOPBACK}`, `-paxos_port=${port}`];
+  const hasPlaceholders = filled.some((word, i) => word !== command[i]);
+  return hasPlaceholders ? filled : [...filled, `-paxos_addr=${LOOPBACK}`, `-paxos_port=${port}`];
 }

@@ -1,10 +1,10 @@
 import { CLIENT_IDS_PER_ROUND, MessageType } from '../../core/types/message.js';
 import { MAX_ROUND } from '../../core/types/limits.js';
 import { pause } from '../harness/inbox.js';
-import { Broken, Untold, type Check } from '../common/check.js';
-import type { Said } from '../common/wire.js';
+import { Violation, Inconclusive, type Check } from '../common/check.js';
+import type { OutgoingMessage } from '../common/wire.js';
 import type { ClientHarness } from './harness.js';
-import { ANSWERED, type Fate } from './stand-in.js';
+import { ANSWERED, type ScriptedOutcome } from './mock-cluster.js';
 
 type ClientCheck = Check<ClientHarness>;
 
@@ -18,7 +18,7 @@ const BASICS: readonly ClientCheck[] = [
     level: 'must',
     clause: 'Connecting',
     rule: 'A client says ClientConnectRequest, then its ClientRequest, and gives the answer of the ClientResponse.',
-    play: (harness) => harness.answered('first'),
+    run: (harness) => harness.expectResponse('first'),
   },
   {
     name: 'numbers',
@@ -26,8 +26,8 @@ const BASICS: readonly ClientCheck[] = [
     clause: 'Sessions',
     rule: 'Each number of a session stands for one request.',
     needs: 'hello',
-    play: async (harness) => {
-      for (const value of ['one', 'two', 'three']) await harness.answered(value);
+    run: async (harness) => {
+      for (const value of ['one', 'two', 'three']) await harness.expectResponse(value);
     },
   },
   {
@@ -36,10 +36,10 @@ const BASICS: readonly ClientCheck[] = [
     clause: 'Objects',
     rule: 'Ids are whole numbers up to 2^53 − 1, and are repeated as they came.',
     needs: 'hello',
-    play: async (harness) => {
+    run: async (harness) => {
       harness.nodes.next_id = (MAX_ROUND - 1) * CLIENT_IDS_PER_ROUND + CLIENT_IDS_PER_ROUND - 9;
-      await harness.answered('large');
-      await harness.answered('larger');
+      await harness.expectResponse('large');
+      await harness.expectResponse('larger');
     },
   },
   {
@@ -48,7 +48,7 @@ const BASICS: readonly ClientCheck[] = [
     clause: 'Objects',
     rule: 'A value is any text, and comes back equal: never cut, trimmed or normalised.',
     needs: 'hello',
-    play: (harness) => harness.answered(ANY_TEXT),
+    run: (harness) => harness.expectResponse(ANY_TEXT),
   },
   {
     name: 'zero-values',
@@ -56,9 +56,9 @@ const BASICS: readonly ClientCheck[] = [
     clause: 'Objects',
     rule: 'What is absent has its zero value: an answer without `value` is the empty one.',
     needs: 'hello',
-    play: async (harness) => {
-      harness.nodes.answerTo = () => '';
-      await harness.answered('say nothing');
+    run: async (harness) => {
+      harness.nodes.responseFor = () => '';
+      await harness.expectResponse('say nothing');
     },
   },
   {
@@ -67,10 +67,10 @@ const BASICS: readonly ClientCheck[] = [
     clause: 'Objects',
     rule: 'Fields that a receiver does not know are disregarded.',
     needs: 'hello',
-    play: async (harness) => {
+    run: async (harness) => {
       const unknown = { colour: 'blue', shape: { type: 3, sides: [1, 2, null] } };
-      harness.nodes.say = (talk, message) => talk.say({ ...message, ...unknown });
-      await harness.answered('blue');
+      harness.nodes.send = (channel, message) => channel.send({ ...message, ...unknown });
+      await harness.expectResponse('blue');
     },
   },
   {
@@ -79,14 +79,14 @@ const BASICS: readonly ClientCheck[] = [
     clause: 'Streams',
     rule: 'A message ends with its line, wherever the network cuts it.',
     needs: 'hello',
-    play: async (harness) => {
-      harness.nodes.answerTo = (value) => `\u{1f600} ${value} \u6f22`;
+    run: async (harness) => {
+      harness.nodes.responseFor = (value) => `\u{1f600} ${value} \u6f22`;
       // Chain the writes so that the messages stay in order.
       let before = Promise.resolve();
-      harness.nodes.say = (talk, message) => {
-        before = before.then(() => talk.sayInPieces(message, () => pause(1)));
+      harness.nodes.send = (channel, message) => {
+        before = before.then(() => channel.sendFragmented(message, () => pause(1)));
       };
-      await harness.answered('in pieces');
+      await harness.expectResponse('in pieces');
     },
   },
   {
@@ -95,26 +95,26 @@ const BASICS: readonly ClientCheck[] = [
     clause: 'Responses',
     rule: 'Answers are told apart by `request`, in whatever order they come.',
     needs: 'hello',
-    play: playOrder,
+    run: checkOrder,
   },
 ];
 
-async function playOrder(harness: ClientHarness): Promise<void> {
-  const held: [Said, () => void][] = [];
+async function checkOrder(harness: ClientHarness): Promise<void> {
+  const held: [OutgoingMessage, () => void][] = [];
   const answerHeld = (): void => {
-    for (const [, say] of held.splice(0).reverse()) say();
+    for (const [, send] of held.splice(0).reverse()) send();
   };
   let timer: NodeJS.Timeout | undefined;
-  harness.nodes.fateOf = ({ answer, talk }) => {
-    held.push([answer, () => talk.say(answer)]);
+  harness.nodes.outcomeOf = ({ answer, channel }) => {
+    held.push([answer, () => channel.send(answer)]);
     // A client without pipelining sends nothing more, so respond after a pause.
     clearTimeout(timer);
     timer = setTimeout(answerHeld, 100);
     return { is_executed: true, then: 'wait' };
   };
   const values = ['one', 'two', 'three'];
-  const told = await Promise.all(values.map((value) => harness.ask(value)));
-  for (const [index, value] of values.entries()) await harness.answered(value, told[index]);
+  const result = await Promise.all(values.map((value) => harness.sendRequest(value)));
+  for (const [index, value] of values.entries()) await harness.expectResponse(value, result[index]);
 }
 
 /** Leader discovery. */
@@ -125,10 +125,10 @@ const LEADERS: readonly ClientCheck[] = [
     clause: 'Connecting',
     rule: 'Upon a ClientRedirect the client connects there, and starts over.',
     needs: 'hello',
-    play: async (harness) => {
+    run: async (harness) => {
       harness.nodes.lead(2);
-      harness.knows(0);
-      await harness.answered('redirected');
+      harness.startWith(0);
+      await harness.expectResponse('redirected');
     },
   },
   {
@@ -137,11 +137,11 @@ const LEADERS: readonly ClientCheck[] = [
     clause: 'ClientRedirect',
     rule: 'A leader may be named by a name instead of an IPv4 address.',
     needs: 'redirect',
-    play: async (harness) => {
+    run: async (harness) => {
       harness.nodes.host = 'localhost';
       harness.nodes.lead(1);
-      harness.knows(0);
-      await harness.answered('by name');
+      harness.startWith(0);
+      await harness.expectResponse('by name');
     },
   },
   {
@@ -150,10 +150,10 @@ const LEADERS: readonly ClientCheck[] = [
     clause: 'Connecting',
     rule: 'A ClientRedirect may also answer a ClientRequest: the node has ceased to lead, and did not take it.',
     needs: 'redirect',
-    play: async (harness) => {
-      await harness.answered('before');
+    run: async (harness) => {
+      await harness.expectResponse('before');
       harness.nodes.lead(1);
-      await harness.answered('after');
+      await harness.expectResponse('after');
     },
   },
   {
@@ -162,12 +162,12 @@ const LEADERS: readonly ClientCheck[] = [
     clause: 'Connecting',
     rule: 'While no leader is known a node says nothing yet, and the client waits or tries others.',
     needs: 'hello',
-    play: async (harness) => {
+    run: async (harness) => {
       harness.nodes.lead(undefined);
-      const told = harness.ask('patient');
+      const result = harness.sendRequest('patient');
       await pause(700);
       harness.nodes.lead(0);
-      await harness.answered('patient', await told);
+      await harness.expectResponse('patient', await result);
     },
   },
   {
@@ -176,10 +176,10 @@ const LEADERS: readonly ClientCheck[] = [
     clause: 'Connecting',
     rule: 'When a node is gone, the client tries the next address that it knows.',
     needs: 'hello',
-    play: async (harness) => {
+    run: async (harness) => {
       await harness.nodes.stop(0);
       harness.nodes.lead(1);
-      await harness.answered('next');
+      await harness.expectResponse('next');
     },
   },
   {
@@ -188,7 +188,7 @@ const LEADERS: readonly ClientCheck[] = [
     clause: 'Connecting',
     rule: 'A client limits how many redirects it follows in a row, and then tries the next address that it knows.',
     needs: 'redirect',
-    play: playCircle,
+    run: checkRedirectLoop,
   },
   {
     name: 'members',
@@ -196,13 +196,13 @@ const LEADERS: readonly ClientCheck[] = [
     clause: 'ClientConn',
     rule: 'Addresses in `members` of a ClientConn are asked, too, when the others are gone.',
     needs: 'hello',
-    play: async (harness) => {
+    run: async (harness) => {
       harness.nodes.members = [0, 1, 2].map((node) => harness.nodes.addressOf(node)).join(',');
-      harness.knows(0);
-      await harness.answered('before');
+      harness.startWith(0);
+      await harness.expectResponse('before');
       harness.nodes.lead(1);
       await harness.nodes.stop(0);
-      await harness.answered('after');
+      await harness.expectResponse('after');
     },
   },
   {
@@ -211,43 +211,43 @@ const LEADERS: readonly ClientCheck[] = [
     clause: 'Connecting',
     rule: 'A client repeats the `cluster` of a ClientConn when it connects again, and so stays with it.',
     needs: 'redirect',
-    play: async (harness) => {
+    run: async (harness) => {
       harness.nodes.cluster = '5f0c8e1a27b3d964';
-      harness.knows(0, 1);
-      await harness.answered('before');
+      harness.startWith(0, 1);
+      await harness.expectResponse('before');
       harness.nodes.lead(1);
       await harness.nodes.stop(0);
-      await harness.answered('after');
+      await harness.expectResponse('after');
       const { wanted, cluster } = harness.nodes;
       if (wanted !== cluster)
-        throw new Broken(`it was told "${cluster}", and says "${wanted ?? ''}" to the next node`);
+        throw new Violation(`it was told "${cluster}", and says "${wanted ?? ''}" to the next node`);
     },
   },
 ];
 
-async function playCircle(harness: ClientHarness): Promise<void> {
+async function checkRedirectLoop(harness: ClientHarness): Promise<void> {
   const { nodes } = harness;
   nodes.lead(1);
   // Node 0 redirects to itself, while node 1 is the leader.
   const [, port = ''] = nodes.addressOf(0).split(':');
-  nodes.say = (talk, message) =>
-    talk.say(message.type === MessageType.ClientRedirect ? { ...message, leaderport: port } : message);
-  harness.knows(0, 1);
-  await harness.answered('round and round');
+  nodes.send = (channel, message) =>
+    channel.send(message.type === MessageType.ClientRedirect ? { ...message, leaderport: port } : message);
+  harness.startWith(0, 1);
+  await harness.expectResponse('round and round');
 }
 
 /** Requests with an unknown outcome. */
-const DOUBTS: readonly ClientCheck[] = [
+const RETRIES: readonly ClientCheck[] = [
   {
     name: 'once',
     level: 'must',
     clause: 'Exactly-once execution',
     rule: 'What may have happened is never asked for anew: the client asks again with the same id and number, or gives up.',
     needs: 'hello',
-    play: async (harness) => {
-      await harness.answered('before');
-      harness.nodes.fateOf = ({ value, n }) => (value === 'lost' && n === 1 ? LOST : ANSWERED);
-      await harness.answeredOrFailed('lost');
+    run: async (harness) => {
+      await harness.expectResponse('before');
+      harness.nodes.outcomeOf = ({ value, n }) => (value === 'lost' && n === 1 ? LOST : ANSWERED);
+      await harness.expectResponseOrFailure('lost');
     },
   },
   {
@@ -256,11 +256,11 @@ const DOUBTS: readonly ClientCheck[] = [
     clause: 'Sessions',
     rule: 'A client that has lost its connection goes on with its session, and gets the first answer.',
     needs: 'once',
-    play: async (harness) => {
-      await harness.answered('before');
-      harness.nodes.fateOf = ({ n }) => (n === 1 ? LOST : ANSWERED);
-      await harness.answered('lost');
-      if (harness.nodes.resumed === 0) throw new Broken('it goes on in another session');
+    run: async (harness) => {
+      await harness.expectResponse('before');
+      harness.nodes.outcomeOf = ({ n }) => (n === 1 ? LOST : ANSWERED);
+      await harness.expectResponse('lost');
+      if (harness.nodes.resumed === 0) throw new Violation('it goes on in another session');
     },
   },
   {
@@ -269,27 +269,27 @@ const DOUBTS: readonly ClientCheck[] = [
     clause: 'Sessions',
     rule: "In a session gone on with, new requests are numbered from ClientConn's `no` on, or higher.",
     needs: 'resume',
-    play: async (harness) => {
-      harness.nodes.fateOf = ({ n }) => {
+    run: async (harness) => {
+      harness.nodes.outcomeOf = ({ n }) => {
         if (n > 0) return ANSWERED;
         // Set only now, so that the session starts with a lower number.
         harness.nodes.first_number = 500;
         return { is_executed: false, then: 'drop' };
       };
-      await harness.answered('lost');
+      await harness.expectResponse('lost');
       let no = 0;
-      harness.nodes.fateOf = ({ answer }) => {
+      harness.nodes.outcomeOf = ({ answer }) => {
         no = (answer['request'] as { no: number }).no;
         return ANSWERED;
       };
-      await harness.answered('next');
-      if (no < 500) throw new Broken(`ClientConn said 500, and the next new request has number ${no}`);
+      await harness.expectResponse('next');
+      if (no < 500) throw new Violation(`ClientConn said 500, and the next new request has number ${no}`);
     },
   },
   ...(['overloaded', 'timeout', 'answer-forgotten'] as const).map(afterError),
 ];
 
-const LOST: Fate = { is_executed: true, then: 'drop' };
+const LOST: ScriptedOutcome = { is_executed: true, then: 'drop' };
 
 /** Builds the check for one error code. The three codes cover the three certainties. */
 function afterError(code: 'overloaded' | 'timeout' | 'answer-forgotten'): ClientCheck {
@@ -305,20 +305,20 @@ function afterError(code: 'overloaded' | 'timeout' | 'answer-forgotten'): Client
     clause: 'Errors',
     rule: `A request that ends in the Error ${code} ${rules[code]}.`,
     needs: 'hello',
-    play: async (harness) => {
+    run: async (harness) => {
       const isLasting = code === 'answer-forgotten';
-      harness.nodes.fateOf = ({ n }) =>
+      harness.nodes.outcomeOf = ({ n }) =>
         n === 0 || isLasting ? { is_executed: happened, then: code } : ANSWERED;
-      const told = await harness.ask('doubtful');
-      if (told.answer !== undefined) {
+      const result = await harness.sendRequest('doubtful');
+      if (result.answer !== undefined) {
         if (isLasting)
-          throw new Broken(`it gives the answer ${JSON.stringify(told.answer)}, and there is none`);
-        return harness.answered('doubtful', told);
+          throw new Violation(`it gives the answer ${JSON.stringify(result.answer)}, and there is none`);
+        return harness.expectResponse('doubtful', result);
       }
-      if (happened && told.certainty === 'definite')
-        throw new Broken('it says that the request definitely did not happen, and it did');
-      if (isLasting && told.certainty === 'unknown')
-        throw new Broken('it says that the request may not have happened, and it was told that it did');
+      if (happened && result.certainty === 'definite')
+        throw new Violation('it says that the request definitely did not happen, and it did');
+      if (isLasting && result.certainty === 'unknown')
+        throw new Violation('it says that the request may not have happened, and it was told that it did');
     },
   };
 }
@@ -330,18 +330,18 @@ const READS: readonly ClientCheck[] = [
     clause: 'Reads',
     rule: 'What changes nothing may be asked with `read`, and is answered off the log.',
     needs: 'hello',
-    play: async (harness) => {
-      const { asker } = harness;
-      if (asker.read === undefined) throw new Untold('only a driver can be told to read');
+    run: async (harness) => {
+      const { driver } = harness;
+      if (driver.read === undefined) throw new Inconclusive('only a driver can be told to read');
       let reads = 0;
-      harness.nodes.fateOf = ({ is_read, answer, talk }) => {
+      harness.nodes.outcomeOf = ({ is_read, answer, channel }) => {
         if (!is_read) return ANSWERED;
         reads++;
-        talk.say({ ...answer, read: true });
+        channel.send({ ...answer, read: true });
         return { is_executed: false, then: 'wait' };
       };
-      await harness.answered('look', await asker.read('look', harness.patience_ms));
-      if (reads === 0) throw new Broken('it asks without `read`');
+      await harness.expectResponse('look', await driver.read('look', harness.timeout_ms));
+      if (reads === 0) throw new Violation('it asks without `read`');
     },
   },
   {
@@ -349,32 +349,34 @@ const READS: readonly ClientCheck[] = [
     level: 'extension',
     clause: 'Watches',
     rule: 'A watched read gives each new answer, goes on at another node, and never back to an older one.',
-    play: playWatch,
+    run: checkWatch,
   },
 ];
 
 /** The first node responds and disconnects. The second sends an older response before a newer one. */
-async function playWatch(harness: ClientHarness): Promise<void> {
-  const { asker, nodes, patience_ms } = harness;
-  if (asker.watch === undefined) throw new Untold('only a driver can be told to watch');
+async function checkWatch(harness: ClientHarness): Promise<void> {
+  const { driver, nodes, timeout_ms } = harness;
+  if (driver.watch === undefined) throw new Inconclusive('only a driver can be told to watch');
   const seen: number[] = [];
   let leave = (): void => undefined;
-  nodes.onWatch = (talk, { request: { no }, entry: known }) => {
-    leave = () => talk.drop();
+  nodes.onWatch = (channel, { request: { no }, entry: known }) => {
+    leave = () => channel.drop();
     for (const entry of seen.push(known) === 1 ? [5] : [3, 7]) {
       const request = { no, entry };
       const value = `after ${entry}`;
-      talk.say({ type: MessageType.ClientResponse, request, entry, value, read: true, watch: true });
+      channel.send({ type: MessageType.ClientResponse, request, entry, value, read: true, watch: true });
     }
   };
-  const next = asker.watch('look');
-  const first = await next(patience_ms);
+  const next = driver.watch('look');
+  const first = await next(timeout_ms);
   leave();
-  const told = JSON.stringify([first, await next(patience_ms)]);
-  if (told !== '["after 5","after 7"]')
-    throw new Broken(`it gives ${told}; the answers were "after 5" and "after 7", and an older one between`);
-  if (seen[1] !== 5) throw new Broken(`it has seen entry 5, and says ${seen[1] ?? 0} to the next node`);
+  const result = JSON.stringify([first, await next(timeout_ms)]);
+  if (result !== '["after 5","after 7"]')
+    throw new Violation(
+      `it gives ${result}; the answers were "after 5" and "after 7", and an older one between`,
+    );
+  if (seen[1] !== 5) throw new Violation(`it has seen entry 5, and says ${seen[1] ?? 0} to the next node`);
 }
 
 /** All checks for clients. */
-export const CLIENT_CHECKS: readonly ClientCheck[] = [...BASICS, ...LEADERS, ...DOUBTS, ...READS];
+export const CLIENT_CHECKS: readonly ClientCheck[] = [...BASICS, ...LEADERS, ...RETRIES, ...READS];

@@ -23,15 +23,15 @@ export interface Check<Harness> {
   /**
    * Rejects with `Violation` if the rule is violated, and with `Inconclusive` if that cannot be determined.
    */
-  readonly play: (harness: Harness) => Promise<void>;
+  readonly run: (harness: Harness) => Promise<void>;
 }
 
 /**
  * A rule was violated. `clause` is set if the violation belongs to another clause than that of the running
  * check.
  */
-export class Broken extends Error {
-  override readonly name = 'Broken';
+export class Violation extends Error {
+  override readonly name = 'Violation';
   readonly clause: Clause | undefined;
 
   constructor(message: string, clause?: Clause) {
@@ -41,8 +41,8 @@ export class Broken extends Error {
 }
 
 /** The check could not determine whether the rule holds. The message gives the reason. */
-export class Untold extends Error {
-  override readonly name = 'Untold';
+export class Inconclusive extends Error {
+  override readonly name = 'Inconclusive';
 }
 
 /** Passed (`kept`), failed (`broken`) or inconclusive (`untold`). These values are public in `--json`. */

@@ -22,7 +22,7 @@ export class Transcript {
   }
 
   /** Records a message with its sender and receiver. */
-  said(from: string, to: string, message: string): void {
+  record(from: string, to: string, message: string): void {
     this.note(`${from} → ${to}  ${shorten(message)}`);
   }
 

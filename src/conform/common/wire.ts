@@ -1,12 +1,12 @@
 import { MESSAGE_NAMES, type Message, type MessageType } from '../../core/types/message.js';
 import { decodeMessage } from '../../wire/codec/codec.js';
-import { Broken } from './check.js';
+import { Violation } from './check.js';
 
 /** A message that the suite sends. It may contain fields that the protocol does not define. */
-export type Said = Readonly<Record<string, unknown>> & { readonly type: number };
+export type OutgoingMessage = Readonly<Record<string, unknown>> & { readonly type: number };
 
 /** Encodes a message, omitting zero values (spec.md, "Objects"). */
-export function textOf(message: Said): string {
+export function textOf(message: OutgoingMessage): string {
   return JSON.stringify(message, (_, value: unknown) =>
     value === 0 || value === '' || value === false ? undefined : value,
   );
@@ -16,7 +16,7 @@ export function textOf(message: Said): string {
 export function read(text: string): Message {
   const decoded = decodeMessage(text);
   if (decoded.ok) return decoded.message;
-  throw new Broken(`it sends what is no message: ${decoded.text}`, 'Objects');
+  throw new Violation(`it sends what is no message: ${decoded.text}`, 'Objects');
 }
 
 export function nameOf(type: MessageType): string {

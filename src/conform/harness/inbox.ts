@@ -5,7 +5,7 @@ export class Inbox<Item> {
 
   put(item: Item): void {
     this.#items.push(item);
-    for (const look of [...this.#waiting]) look();
+    for (const poll of [...this.#waiting]) poll();
   }
 
   /**
@@ -30,22 +30,22 @@ export class Inbox<Item> {
       let timer: NodeJS.Timeout | undefined;
       const end = (found?: Item): void => {
         clearTimeout(timer);
-        this.#waiting.delete(look);
+        this.#waiting.delete(poll);
         resolve(found);
       };
-      const look = (): void => {
+      const poll = (): void => {
         const index = this.#items.findIndex(fits);
         const found = this.#items[index];
         this.#items.splice(0, index < 0 ? this.#items.length : index + 1);
         if (index >= 0) end(found);
       };
-      this.#waiting.add(look);
+      this.#waiting.add(poll);
       const count = (): void => {
-        if (this.#waiting.has(look)) timer = setTimeout(end, within_ms);
+        if (this.#waiting.has(poll)) timer = setTimeout(end, within_ms);
       };
       if (begin === undefined) count();
       else void begin.then(count);
-      look();
+      poll();
     });
   }
 

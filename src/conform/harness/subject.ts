@@ -27,11 +27,13 @@ function watchExit(): void {
 }
 
 /** Values for the placeholders of a command, or for its environment variables. */
-export type Places = Readonly<Record<string, string>>;
+export type Placeholders = Readonly<Record<string, string>>;
 
 /** Replaces placeholders such as `{peers}` in a command. */
-export function fill(command: readonly string[], places: Places): string[] {
-  return command.map((word) => word.replace(/\{([a-z]+)\}/g, (whole, name: string) => places[name] ?? whole));
+export function fill(command: readonly string[], placeholders: Placeholders): string[] {
+  return command.map((word) =>
+    word.replace(/\{([a-z]+)\}/g, (whole, name: string) => placeholders[name] ?? whole),
+  );
 }
 
 /** Whether a program of this name is on the PATH. */
@@ -50,7 +52,7 @@ export class Subject {
   readonly #transcript: Transcript;
   #exit: string | undefined;
 
-  constructor(command: readonly string[], env: Places, transcript: Transcript) {
+  constructor(command: readonly string[], env: Placeholders, transcript: Transcript) {
     const [file = '', ...words] = command;
     this.#transcript = transcript;
     // Use a separate process group, so that the children of a wrapper shell are killed too.

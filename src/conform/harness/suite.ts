@@ -1,13 +1,13 @@
 import type { Check } from '../common/check.js';
 import type { Transcript } from '../common/transcript.js';
-import type { Alarm } from './alarm.js';
+import type { ViolationMonitor } from './violation-monitor.js';
 
 /** The environment of a check: the program under test and its simulated counterpart. */
 export interface Harness {
-  readonly alarm: Alarm;
+  readonly violations: ViolationMonitor;
   readonly transcript: Transcript;
   /** Stops all processes, or keeps them for another check if this one left them in a clean state. */
-  close(isSpoilt: boolean): Promise<void>;
+  close(isDirty: boolean): Promise<void>;
 }
 
 /** The checks for one kind of program. */

@@ -7,7 +7,7 @@ import {
   callSecurely,
   HandshakeError,
   isKeyUnknown,
-  type ProvenAgent,
+  type AuthenticatedAgent,
 } from '../../keys/handshake.js';
 import type { Keyring } from '../../keys/keyring.js';
 import { PeerSeals } from '../../keys/peer-seals.js';
@@ -190,7 +190,7 @@ export class PeerAuth {
   }
 
   /** Completes a seal negotiation that a peer started. */
-  accept({ call, seal, socket }: ProvenAgent): void {
+  accept({ call, seal, socket }: AuthenticatedAgent): void {
     this.#hold(socket);
     this.#trust(this.#peer(indexOfName(call.from)), seal);
     socket.setTimeout(ANSWER_TIMEOUT_MS, () => socket.destroy());

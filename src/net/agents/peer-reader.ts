@@ -2,9 +2,9 @@ import { formatAddress, sameAddress, type Address } from '../../core/types/addre
 import { MessageType, type Message } from '../../core/types/message.js';
 import { decodeMessage } from '../../wire/codec/codec.js';
 import { splitDatagram, type Split } from '../../wire/bytes/datagram.js';
-import { frameOf } from '../../wire/bytes/frame.js';
+import { templateOf } from '../../wire/bytes/message-template.js';
 import { RawReader } from '../../wire/bytes/raw-reader.js';
-import { ProbeReader } from '../../wire/bytes/probe-reader.js';
+import { LeadershipCheckReader } from '../../wire/bytes/leadership-check-reader.js';
 
 /** The reason for dropping a peer's input. */
 export type UnreadCode = 'datagram-malformed' | 'datagram-forged';
@@ -14,14 +14,14 @@ export class PeerReader {
   readonly #peer: Address;
   readonly #proposals: RawReader<typeof MessageType.AcceptRequest>;
   readonly #votes: RawReader<typeof MessageType.Accepted>;
-  readonly #probes: ProbeReader;
+  readonly #probes: LeadershipCheckReader;
   readonly #dropped: (code: UnreadCode, text: string) => void;
 
   constructor(peer: Address, dropped: (code: UnreadCode, text: string) => void) {
     this.#peer = peer;
-    this.#proposals = new RawReader(frameOf(MessageType.AcceptRequest, peer));
-    this.#votes = new RawReader(frameOf(MessageType.Accepted, peer));
-    this.#probes = new ProbeReader(peer);
+    this.#proposals = new RawReader(templateOf(MessageType.AcceptRequest, peer));
+    this.#votes = new RawReader(templateOf(MessageType.Accepted, peer));
+    this.#probes = new LeadershipCheckReader(peer);
     this.#dropped = dropped;
   }
 

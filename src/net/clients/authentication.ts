@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { readAddress } from '../../core/types/address.js';
 import { everyTenSeconds } from '../../keys/file-watch.js';
-import type { ProvenAgent } from '../../keys/handshake.js';
+import type { AuthenticatedAgent } from '../../keys/handshake.js';
 import { Access, OVER_TLS } from '../common/access.js';
 import { AuthListener, type IncomingConnection } from '../common/auth-listener.js';
 import type { AuthConfig } from '../common/auth-config.js';
@@ -134,7 +134,7 @@ export class Authentication {
     connection.close();
   }
 
-  #onAgent({ socket }: IncomingConnection, { call, seal }: ProvenAgent): void {
+  #onAgent({ socket }: IncomingConnection, { call, seal }: AuthenticatedAgent): void {
     const { guard, connect, seat } = this.#options;
     const agent = { name: call.from, key_name: seal.key_name };
     seat(connect(socket, { access: new Access(guard, { agent }) }), true);

@@ -1,6 +1,6 @@
 import { MessageType, type Message } from '../../core/types/message.js';
 import { holds, roleFor, type Role } from '../../keys/roles.js';
-import { objectionTo, readToken, type Token } from '../../keys/token.js';
+import { tokenRejectionReason, readToken, type Token } from '../../keys/token.js';
 import { timeOf, type AuthConfig } from './auth-config.js';
 
 /** The reason for denying a message. If `is_final`, the connection must be closed. */
@@ -132,7 +132,8 @@ export class Access {
     const token = this.#token;
     const ends = token !== undefined && token.ends_s !== 0;
     if (keyring === this.#keyring && !ends) return undefined;
-    const text = this.#whyNoAgent(keyring) ?? (token && objectionTo(token, keyring, timeOf(this.#config)));
+    const text =
+      this.#whyNoAgent(keyring) ?? (token && tokenRejectionReason(token, keyring, timeOf(this.#config)));
     if (text === undefined) this.#keyring = keyring;
     return text;
   }

@@ -1,5 +1,5 @@
-import type { GivenCertificate } from '../../keys/given-certificate.js';
-import type { ProvenAgent } from '../../keys/handshake.js';
+import type { CustomCertificate } from '../../keys/custom-certificate.js';
+import type { AuthenticatedAgent } from '../../keys/handshake.js';
 import type { Keyring } from '../../keys/keyring.js';
 import type { Role } from '../../keys/roles.js';
 
@@ -15,11 +15,11 @@ export interface AuthConfig {
   /** Whether this node has this name. */
   readonly isSelf: (name: string) => boolean;
   /** Handles a seal negotiation. The callee owns the connection and must close it. */
-  readonly onSeal: (proven: ProvenAgent) => void;
+  readonly onSeal: (proven: AuthenticatedAgent) => void;
   /** Host names and addresses for the generated certificate, in addition to the local ones. */
   readonly names: readonly string[];
   /** A custom certificate, served in addition to the generated one. */
-  readonly given?: GivenCertificate | undefined;
+  readonly given?: CustomCertificate | undefined;
   /** Whether plaintext is accepted from this machine only or from anywhere. */
   readonly plain: 'local' | 'all';
   /** The role of clients without a token; undefined denies them access. */

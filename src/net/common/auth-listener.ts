@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { answerAgent, type ProvenAgent } from '../../keys/handshake.js';
+import { answerAgent, type AuthenticatedAgent } from '../../keys/handshake.js';
 import { ClientTls } from './client-tls.js';
 import { onFirstByte } from './first-byte.js';
 import { PURPOSES, type AuthConfig } from './auth-config.js';
@@ -35,7 +35,7 @@ export interface AuthListenerOptions {
   /** Must attach its socket listeners synchronously. */
   readonly onConnection: (incoming: IncomingConnection) => void;
   /** Receives an authenticated agent connection. If absent, agents are rejected. */
-  readonly onAgent?: (incoming: IncomingConnection, agent: ProvenAgent) => void;
+  readonly onAgent?: (incoming: IncomingConnection, agent: AuthenticatedAgent) => void;
   readonly onPutOut: (why: EvictionReason | 'no-agent') => void;
 }
 

@@ -9,7 +9,7 @@ import { textOf } from '../../core/types/value.js';
 import type { LogFetch, LogSink } from '../../driver/ports.js';
 import type { Credentials } from '../../keys/credentials.js';
 import { encodeMessage, type Decoded } from '../../wire/codec/codec.js';
-import { frameOf } from '../../wire/bytes/frame.js';
+import { templateOf } from '../../wire/bytes/message-template.js';
 import { RawReader } from '../../wire/bytes/raw-reader.js';
 import { MessageReader } from '../../wire/stream/message-reader.js';
 import { afterPolling } from '../common/after-polling.js';
@@ -117,7 +117,7 @@ class Fetch implements LogFetch {
   constructor(options: FetchOptions) {
     this.#options = options;
     this.#next = options.first;
-    this.#lines = new RawReader(frameOf(MessageType.LogResponse, options.name ?? options.peer));
+    this.#lines = new RawReader(templateOf(MessageType.LogResponse, options.name ?? options.peer));
     this.#input = new MessageReader({ max_line_bytes: MAX_MESSAGE_BYTES });
     const { peer, self = WILDCARD, credentials } = options;
     const isSecure = self.prove !== undefined || credentials !== undefined;

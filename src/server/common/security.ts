@@ -4,13 +4,13 @@ import { join } from 'node:path';
 import { sameAddress, type Address } from '../../core/types/address.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import type { AgentState } from '../../core/state/state.js';
-import { isHostName } from '../../keys/client-file.js';
+import { isHostName } from '../../keys/credentials-file.js';
 import { everyTenSeconds } from '../../keys/file-watch.js';
 import {
   watchCertificate,
   type CertificateFiles,
   type CertificateWatch,
-} from '../../keys/given-certificate.js';
+} from '../../keys/custom-certificate.js';
 import type { Keyring } from '../../keys/keyring.js';
 import { readKeyring } from '../../keys/key-file.js';
 import { watchKeyring, type KeyringWatch } from '../../keys/keyring-watch.js';

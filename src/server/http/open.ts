@@ -1,7 +1,7 @@
 import { hostname } from 'node:os';
 import type { Address } from '../../core/types/address.js';
 import type { AgentState } from '../../core/state/state.js';
-import { isHostName } from '../../keys/client-file.js';
+import { isHostName } from '../../keys/credentials-file.js';
 import { numericAddress } from '../../net/agents/peer-resolver.js';
 import { errorCode } from '../../common/errors.js';
 import { limitedLog, type Log } from '../../common/logging.js';

@@ -30,7 +30,7 @@ const ESCAPED = new Uint8Array(256);
 for (const letter of Buffer.from('"\\bfnrt')) ESCAPED[letter] = 1;
 
 /** Whether `piece` occurs in `bytes` at `start`. */
-export function standsAt(bytes: Buffer, start: number, piece: Uint8Array): boolean {
+export function matchesAt(bytes: Buffer, start: number, piece: Uint8Array): boolean {
   const { length } = piece;
   if (start + length > bytes.length) return false;
   for (let i = 0; i < length; i++) if (bytes[start + i] !== piece[i]) return false;
@@ -47,8 +47,8 @@ export class Cursor {
   cost: number | undefined;
 
   /** Consumes `piece` if it occurs at the current position. */
-  stands(bytes: Buffer, piece: Uint8Array): boolean {
-    if (!standsAt(bytes, this.at, piece)) return false;
+  consume(bytes: Buffer, piece: Uint8Array): boolean {
+    if (!matchesAt(bytes, this.at, piece)) return false;
     this.at += piece.length;
     return true;
   }
@@ -73,7 +73,7 @@ export class Cursor {
 
   /** Reads a numeric field. Returns 0 if it is omitted, and −1 if it is not in canonical form. */
   field(bytes: Buffer, label: Uint8Array): number {
-    if (!this.stands(bytes, label)) return 0;
+    if (!this.consume(bytes, label)) return 0;
     const n = this.digits(bytes);
     return n === 0 ? -1 : n;
   }

@@ -4,7 +4,15 @@ import type { Entry } from '../../core/types/ids.js';
 import { MessageType, type Message } from '../../core/types/message.js';
 import { copy, type RawValue, type Value } from '../../core/types/value.js';
 import { encodeMessage } from '../codec/encode.js';
-import { frameOf, INSIDE, NUMBER, OUTSIDE, ROUND, VALUE, type Frame } from './frame.js';
+import {
+  templateOf,
+  INSIDE,
+  NUMBER,
+  OUTSIDE,
+  ROUND,
+  VALUE,
+  type MessageTemplate,
+} from './message-template.js';
 
 /**
  * Writes messages with raw values directly into the target buffer, without creating strings. The output is
@@ -25,12 +33,12 @@ interface TimedEnd {
 const NEWLINE = 0x0a;
 
 /** The total length of the labels that every such message has. */
-const FRAME_LENGTH = [NUMBER, INSIDE, OUTSIDE, VALUE].reduce((sum, { length }) => sum + length, 0);
+const LABELS_LENGTH = [NUMBER, INSIDE, OUTSIDE, VALUE].reduce((sum, { length }) => sum + length, 0);
 
 /** Writes the messages of one agent. */
 export class MessageWriter {
   /** Templates by message type, created on first use. */
-  readonly #frames: (Frame | undefined)[] = [];
+  readonly #templates: (MessageTemplate | undefined)[] = [];
   /** Cached, because many consecutive messages have the same time. */
   #timed: TimedEnd | undefined;
 
@@ -74,8 +82,8 @@ export class MessageWriter {
   ): EncodedRaw | undefined {
     if (typeof value === 'string' || request.id === 0 || request.no === 0 || entry === 0 || request.noset)
       return undefined;
-    const frame = (this.#frames[type] ??= frameOf(type, this.from, this.before(type)));
-    return new EncodedRaw(frame, request, value, entry, round, last, this.#end(read, time_ms));
+    const template = (this.#templates[type] ??= templateOf(type, this.from, this.before(type)));
+    return new EncodedRaw(template, request, value, entry, round, last, this.#end(read, time_ms));
   }
 
   #end(read: boolean, time_ms: number): Buffer<ArrayBuffer> {
@@ -130,7 +138,7 @@ class EncodedRaw implements EncodedBytes {
   #length = 0;
 
   constructor(
-    private readonly frame: Frame,
+    private readonly template: MessageTemplate,
     private readonly request: Request,
     private readonly value: RawValue,
     private readonly entry: Entry,
@@ -145,15 +153,15 @@ class EncodedRaw implements EncodedBytes {
   }
 
   #measure(): number {
-    const { frame, request, entry, round, last } = this;
+    const { template, request, entry, round, last } = this;
     const numbers = digitsOf(request.id) + digitsOf(request.no) + 2 * digitsOf(entry);
-    const fields = sizeOfField(ROUND, round) + sizeOfField(frame.last, last);
-    return frame.opening.length + FRAME_LENGTH + numbers + fields + this.value.length + this.end.length;
+    const fields = sizeOfField(ROUND, round) + sizeOfField(template.last, last);
+    return template.opening.length + LABELS_LENGTH + numbers + fields + this.value.length + this.end.length;
   }
 
   writeTo(target: Buffer, at: number): number {
-    const { frame, request, entry } = this;
-    let end = copy(frame.opening, 0, frame.opening.length, target, at);
+    const { template, request, entry } = this;
+    let end = copy(template.opening, 0, template.opening.length, target, at);
     end = writeNumber(request.id, target, end);
     end = writeField(NUMBER, request.no, target, end);
     end = writeField(INSIDE, entry, target, end);
@@ -161,7 +169,7 @@ class EncodedRaw implements EncodedBytes {
     end = writeField(ROUND, this.round, target, end);
     end = copy(VALUE, 0, VALUE.length, target, end);
     end = this.value.copyInto(target, end);
-    end = writeField(frame.last, this.last, target, end);
+    end = writeField(template.last, this.last, target, end);
     return copy(this.end, 0, this.end.length, target, end);
   }
 }
@@ -227,13 +235,13 @@ export function joined(messages: readonly Encoded[]): Buffer {
   return lines.subarray(0, lines.length - 1);
 }
 
-function newRoom(bytes: number): Buffer {
+function allocateUnsafe(bytes: number): Buffer {
   return Buffer.allocUnsafe(bytes);
 }
 
 /** Serializes messages as newline-terminated lines into a buffer from `allocate`. */
-export function linesOf(messages: readonly Encoded[], roomFor = newRoom): Buffer {
-  const bytes = roomFor(messages.reduce((sum, message) => sum + sizeOf(message) + 1, 0));
+export function linesOf(messages: readonly Encoded[], allocate = allocateUnsafe): Buffer {
+  const bytes = allocate(messages.reduce((sum, message) => sum + sizeOf(message) + 1, 0));
   let end = 0;
   for (const message of messages) {
     end = writeTo(bytes, end, message);

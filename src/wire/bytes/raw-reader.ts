@@ -13,15 +13,15 @@ import { fitsDatagram, RawValue } from '../../core/types/value.js';
 import { Cursor } from './cursor.js';
 import { WIDE_BYTES } from './datagram.js';
 import {
-  FRAMES_TO_NODE,
+  TEMPLATES_TO_NODE,
   INSIDE,
   NUMBER,
   OUTSIDE,
   ROUND,
   VALUE,
-  type Frame,
+  type MessageTemplate,
   type TypeToNode,
-} from './frame.js';
+} from './message-template.js';
 import { Slab } from './slab.js';
 
 /** The message types that have a fast parser. */
@@ -48,41 +48,49 @@ export class RawReader<Type extends RawType = RawType> {
 
   /** `kept` receives copies of messages that outlive their input buffer. */
   constructor(
-    private readonly frame: Frame<Type>,
+    private readonly template: MessageTemplate<Type>,
     private readonly kept?: Slab,
   ) {}
 
   /** Parses the message at `start`. If `end` is given, the message must end there. */
   read(bytes: Buffer, start: number, end?: number): RawMessage<Type> | undefined {
-    const { frame } = this;
+    const { template } = this;
     const cursor = this.#cursor;
     cursor.at = start;
-    if (!cursor.stands(bytes, frame.opening)) return undefined;
-    const id = frame.has_id ? cursor.digits(bytes) : 0;
-    if (frame.has_id && (id === 0 || !cursor.stands(bytes, NUMBER))) return undefined;
+    if (!cursor.consume(bytes, template.opening)) return undefined;
+    const id = template.has_id ? cursor.digits(bytes) : 0;
+    if (template.has_id && (id === 0 || !cursor.consume(bytes, NUMBER))) return undefined;
     const no = cursor.digits(bytes);
     if (no === 0) return undefined;
     let at = 0;
-    if (frame.entry !== 'never') {
-      const inside = frame.entry === 'twice' ? cursor.field(bytes, INSIDE) : 0;
+    if (template.entry !== 'never') {
+      const inside = template.entry === 'twice' ? cursor.field(bytes, INSIDE) : 0;
       at = cursor.field(bytes, OUTSIDE);
-      if (at <= 0 || (frame.entry === 'twice' && inside !== at)) return undefined;
+      if (at <= 0 || (template.entry === 'twice' && inside !== at)) return undefined;
     }
-    const r = frame.has_round ? cursor.field(bytes, ROUND) : 0;
+    const r = template.has_round ? cursor.field(bytes, ROUND) : 0;
     if (r < 0 || r >= MAX_ROUND) return undefined;
-    if (!cursor.stands(bytes, VALUE)) return undefined;
+    if (!cursor.consume(bytes, VALUE)) return undefined;
     const value_start = cursor.at;
     if (!cursor.skipLiteral(bytes)) return undefined;
     const value_end = cursor.at;
-    const last = frame.last === undefined ? 0 : cursor.field(bytes, frame.last);
+    const last = template.last === undefined ? 0 : cursor.field(bytes, template.last);
     if (last < 0) return undefined;
-    const isRead = !cursor.stands(bytes, frame.end);
-    if (isRead && !(frame.end_of_read && cursor.stands(bytes, frame.end_of_read))) return undefined;
-    if (frame.type === MessageType.Accepted && last > at) return undefined;
+    const isRead = !cursor.consume(bytes, template.end);
+    if (isRead && !(template.end_of_read && cursor.consume(bytes, template.end_of_read))) return undefined;
+    if (template.type === MessageType.Accepted && last > at) return undefined;
     if (end !== undefined && cursor.at !== end) return undefined;
     const request = { id: clientId(id), no: requestNumber(no), noset: false };
     const value = this.#value(bytes, start, value_start, value_end, at, r);
-    return messageOf(frame.type, request, entryOf(at), roundOf(r), value, last, isRead) as RawMessage<Type>;
+    return messageOf(
+      template.type,
+      request,
+      entryOf(at),
+      roundOf(r),
+      value,
+      last,
+      isRead,
+    ) as RawMessage<Type>;
   }
 
   /** Returns the value of the message that was just parsed. */
@@ -96,7 +104,7 @@ export class RawReader<Type extends RawType = RawType> {
   ): RawValue {
     const { at: end, cost } = this.#cursor;
     if (this.kept === undefined)
-      return new RawValue(bytes, value_start, value_end, cost, start, end, this.frame, entry, round);
+      return new RawValue(bytes, value_start, value_end, cost, start, end, this.template, entry, round);
     // Include the following byte, so that adjacent messages stay contiguous.
     const { bytes: held, at } = this.kept.keep(bytes, start, Math.min(end + 1, bytes.length));
     const moved = at - start;
@@ -153,8 +161,8 @@ export class InputReader {
 
   /** `kept` stores the requests, most of which enter the log and stay in memory for some time. */
   constructor(kept = new Slab()) {
-    this.#readers = FRAMES_TO_NODE.map(
-      (frame) => new RawReader(frame, frame.type === MessageType.ClientRequest ? kept : undefined),
+    this.#readers = TEMPLATES_TO_NODE.map(
+      (template) => new RawReader(template, template.type === MessageType.ClientRequest ? kept : undefined),
     );
   }
 

@@ -2,7 +2,7 @@ import type { Decree } from '../../core/types/decree.js';
 import type { Entry } from '../../core/types/ids.js';
 import { MessageType } from '../../core/types/message.js';
 import { copy } from '../../core/types/value.js';
-import { Cursor, standsAt } from './cursor.js';
+import { Cursor, matchesAt } from './cursor.js';
 import { openingOf } from '../codec/encode.js';
 import { linesOf, type MessageWriter } from './message-writer.js';
 
@@ -64,7 +64,7 @@ export class RelayedLines {
     const line = linesOf([
       this.#writer.write({ type: MessageType.LogResponse, request: decree, entry, value }),
     ]);
-    this.#makeRoom(line.length);
+    this.#reserve(line.length);
     this.#copy(line, 0, line.length);
     this.#entries++;
   }
@@ -76,7 +76,7 @@ export class RelayedLines {
   pass(bytes: Buffer, start: number, end: number, entry: Entry): boolean {
     const cursor = this.#cursor;
     cursor.at = start;
-    if (this.#beginning === undefined || !cursor.stands(bytes, this.#beginning)) {
+    if (this.#beginning === undefined || !cursor.consume(bytes, this.#beginning)) {
       const beginning = beginningOf(bytes, start, end);
       if (beginning === undefined) return false;
       this.#beginning = beginning;
@@ -98,7 +98,7 @@ export class RelayedLines {
 
   /** Appends a line made of the ranges [`request`, `named`) and [`rest`, `end`). */
   #append(bytes: Buffer, request: number, named: number, rest: number, end: number): void {
-    this.#makeRoom(this.#opening.length + named - request + end - rest + 1);
+    this.#reserve(this.#opening.length + named - request + end - rest + 1);
     this.#copy(this.#opening, 0, this.#opening.length);
     this.#copy(bytes, request, named);
     this.#copy(bytes, rest, end);
@@ -110,7 +110,7 @@ export class RelayedLines {
     this.#length = copy(bytes, from, to, this.#lines, this.#length);
   }
 
-  #makeRoom(bytes: number): void {
+  #reserve(bytes: number): void {
     if (this.#length + bytes <= this.#lines.length) return;
     const needed = this.#length + bytes;
     const isFirst = this.#length === 0;
@@ -122,7 +122,7 @@ export class RelayedLines {
 
 /** Returns the bytes before the first field of `request`. */
 function beginningOf(bytes: Buffer, start: number, end: number): Buffer | undefined {
-  if (!standsAt(bytes, start, VOTE) && !standsAt(bytes, start, LEARNT)) return undefined;
+  if (!matchesAt(bytes, start, VOTE) && !matchesAt(bytes, start, LEARNT)) return undefined;
   const request = bytes.indexOf(REQUEST, start);
   const behind = request + REQUEST.length;
   return request < 0 || behind > end ? undefined : Buffer.from(bytes.subarray(start, behind));
@@ -132,5 +132,5 @@ function beginningOf(bytes: Buffer, start: number, end: number): Buffer | undefi
 function endsWell(bytes: Buffer, rest: number, end: number): boolean {
   if (bytes[rest] === CLOSING_BRACE) return rest === end - 1;
   const last = end - END.length;
-  return rest + VALUE.length <= last && standsAt(bytes, rest, VALUE) && standsAt(bytes, last, END);
+  return rest + VALUE.length <= last && matchesAt(bytes, rest, VALUE) && matchesAt(bytes, last, END);
 }

@@ -17,8 +17,8 @@ import { NOTHING } from '../../core/types/leadership-check.js';
 export type WireObject = Readonly<Record<string, unknown>>;
 
 /** Returns a numeric field's value. An absent field and −0 become 0. */
-function numberOf(said: unknown): number {
-  return said === undefined ? 0 : (said as number) + 0;
+function numberOf(raw: unknown): number {
+  return raw === undefined ? 0 : (raw as number) + 0;
 }
 
 /**
@@ -56,7 +56,7 @@ type Reader = (wire: WireObject) => Message;
 const READERS: readonly Reader[] = MESSAGE_NAMES.map((name, type) => {
   const fields = Object.entries<Field>(MESSAGES[name]);
   const lines = fields.map(([field, description], i) => readerOf(type as MessageType, field, description, i));
-  const body = `return (wire) => { const inside = wire.request, m = { type: ${type} }; let said; ${lines.join(' ')} return m; }`;
+  const body = `return (wire) => { const inside = wire.request, m = { type: ${type} }; let raw; ${lines.join(' ')} return m; }`;
   // The generated code contains only names and kinds from the description, never external input.
   // oxlint-disable-next-line typescript/no-implied-eval, typescript/no-unsafe-call
   return new Function('held', 'fields', body)(
@@ -67,15 +67,15 @@ const READERS: readonly Reader[] = MESSAGE_NAMES.map((name, type) => {
 
 /** Returns the statements that read field number `i`. */
 function readerOf(type: MessageType, name: string, field: Field, i: number): string {
-  let said = `wire.${name}`;
-  if (name === 'entry') said = '(wire.entry ?? inside?.entry)';
-  else if (name === 'value' && type === MessageType.ClientRequest) said = '(inside?.value || wire.value)';
-  const plain: Partial<Record<Field['kind'], string>> = { number: '(said ?? 0) + 0', flag: 'said ?? false' };
+  let raw = `wire.${name}`;
+  if (name === 'entry') raw = '(wire.entry ?? inside?.entry)';
+  else if (name === 'value' && type === MessageType.ClientRequest) raw = '(inside?.value || wire.value)';
+  const plain: Partial<Record<Field['kind'], string>> = { number: '(raw ?? 0) + 0', flag: 'raw ?? false' };
   const isText = !['request', 'object', 'list'].includes(field.kind);
-  const read = plain[field.kind] ?? (isText ? "said ?? ''" : `held(fields[${i}], said)`);
+  const read = plain[field.kind] ?? (isText ? "raw ?? ''" : `held(fields[${i}], raw)`);
   // An optional field with its zero value is treated as absent.
-  const there = field.kind === 'list' ? 'said?.length' : 'said';
-  return `said = ${said}; ${'optional' in field ? `if (${there}) ` : ''}m.${name} = ${read};`;
+  const there = field.kind === 'list' ? 'raw?.length' : 'raw';
+  return `raw = ${raw}; ${'optional' in field ? `if (${there}) ` : ''}m.${name} = ${read};`;
 }
 
 /** Normalizes a message that has passed its validator and `contradiction`. */
@@ -85,39 +85,41 @@ export function flatten(type: MessageType, wire: WireObject): Message {
   return read(wire);
 }
 
-function says(said: unknown): boolean {
-  return Boolean(said) && !(Array.isArray(said) && said.length === 0);
+function isPresent(raw: unknown): boolean {
+  return Boolean(raw) && !(Array.isArray(raw) && raw.length === 0);
 }
 
 /** Returns a field's value, or its zero value if it is absent. */
-function held(field: Field, said: unknown): unknown {
+function held(field: Field, raw: unknown): unknown {
   switch (field.kind) {
     case 'number':
-      return numberOf(said);
+      return numberOf(raw);
     case 'flag':
-      return said ?? false;
+      return raw ?? false;
     case 'request':
-      return requestOf(said as WireObject | undefined);
+      return requestOf(raw as WireObject | undefined);
     case 'object':
-      return objectOf(field.fields, said as WireObject);
+      return objectOf(field.fields, raw as WireObject);
     case 'list':
-      return ((said ?? []) as WireObject[]).map((one) => objectOf(field.fields, one));
+      return ((raw ?? []) as WireObject[]).map((one) => objectOf(field.fields, one));
     default:
-      return said ?? '';
+      return raw ?? '';
   }
 }
 
-function requestOf(said: WireObject | undefined): Request {
-  if (said === undefined) return NO_REQUEST;
-  const { id, no, noset } = said;
+function requestOf(raw: WireObject | undefined): Request {
+  if (raw === undefined) return NO_REQUEST;
+  const { id, no, noset } = raw;
   return { id: clientId(numberOf(id)), no: requestNumber(numberOf(no)), noset: noset === true };
 }
 
-function objectOf(fields: Fields, said: WireObject): object {
+function objectOf(fields: Fields, raw: WireObject): object {
   // Use one canonical object for round −1, so that no caller can read a value from it.
-  if ('round' in fields && said.round === NO_ROUND) return NOTHING;
-  const there = Object.entries(fields).filter(([name, field]) => says(said[name]) || !('optional' in field));
-  return Object.fromEntries(there.map(([name, field]) => [name, held(field, said[name])]));
+  if ('round' in fields && raw.round === NO_ROUND) return NOTHING;
+  const there = Object.entries(fields).filter(
+    ([name, field]) => isPresent(raw[name]) || !('optional' in field),
+  );
+  return Object.fromEntries(there.map(([name, field]) => [name, held(field, raw[name])]));
 }
 
 /** Returns the sender, if the message has both its address and its port. */

@@ -1,5 +1,5 @@
 import { NO_REQUEST } from '../../core/types/decree.js';
-import type { TypeToNode } from '../bytes/frame.js';
+import type { TypeToNode } from '../bytes/message-template.js';
 import { InputReader, type RawMessage } from '../bytes/raw-reader.js';
 import type { Slab } from '../bytes/slab.js';
 import { decodeMessage, type Decoded } from '../codec/codec.js';
@@ -17,7 +17,7 @@ export interface MessageReaderOptions {
 }
 
 /** A decoded message or error, and the length of its text. */
-export interface Taken {
+export interface ReadResult {
   readonly decoded: Decoded;
   readonly length: number;
 }
@@ -110,7 +110,7 @@ export class MessageReader {
   }
 
   /** Removes and returns the oldest queued message. */
-  take(): Taken | undefined {
+  take(): ReadResult | undefined {
     const oldest = this.#waiting[this.#next++];
     if (this.#next >= this.#waiting.length) this.clear();
     if (oldest === undefined) return undefined;

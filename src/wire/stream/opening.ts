@@ -1,7 +1,7 @@
 import { BYTE_ORDER_MARK, isBlank, OPENING_BRACE } from './scanner.js';
 
 /** How many bytes of foreign input are inspected to identify its protocol. */
-const LOOKED_AT_BYTES = 2048;
+const INSPECTED_BYTES = 2048;
 
 /** The start of an HTTP request or response. */
 const HTTP = /^(?:[A-Z]+ (?:[/*]|https?:|\S+ HTTP\/)|HTTP\/)/;
@@ -33,7 +33,7 @@ export class Opening {
 }
 
 function refusalOf(bytes: Buffer): string {
-  const what = nameOf(bytes.toString('latin1', 0, LOOKED_AT_BYTES));
+  const what = nameOf(bytes.toString('latin1', 0, INSPECTED_BYTES));
   return `${what}; a connection that does not begin with an object, such as {"type":11}, ends`;
 }
 

@@ -32,7 +32,7 @@ export const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf] as const;
 const NO_BYTES = Buffer.alloc(0);
 
 /** Initial buffer size for an incomplete text. Most texts are shorter. */
-const INITIAL_ROOM_BYTES = 1024;
+const INITIAL_BUFFER_BYTES = 1024;
 
 /**
  * An incomplete text of at least this size is referenced in its chunk instead of copied, because the next
@@ -45,7 +45,7 @@ const BORROWED_BYTES = 4 * 1024;
  * a backslash (`escape`), in `other` text that ends with the line, or discarding the rest of an overlong line
  * (`skip`).
  */
-type Place = 'between' | 'mark' | 'object' | 'string' | 'escape' | 'other' | 'skip';
+type ScanState = 'between' | 'mark' | 'object' | 'string' | 'escape' | 'other' | 'skip';
 
 /** The bytes of one text, which are valid UTF-8, or a framing error. */
 export type Found = Buffer | Fault;
@@ -61,12 +61,12 @@ export type Found = Buffer | Fault;
 export class TextScanner {
   readonly #max_text_bytes: number;
   readonly #too_long: Fault;
-  #place: Place = 'between';
+  #state: ScanState = 'between';
   #depth = 0;
   /** The bytes of a byte order mark matched so far. */
   #marked = 0;
   /** Holds the incomplete text from earlier chunks in its first `#kept_bytes` bytes. */
-  #room: Buffer = NO_BYTES;
+  #buffer: Buffer = NO_BYTES;
   /** Whether `#buffer` is a slice of an input chunk, which must not be written to. */
   #is_borrowed = false;
   #kept_bytes = 0;
@@ -81,7 +81,7 @@ export class TextScanner {
 
   /** Whether the scanner is between texts. */
   get isBetween(): boolean {
-    return this.#place === 'between';
+    return this.#state === 'between';
   }
 
   /** The buffered bytes of the incomplete text. */
@@ -97,8 +97,8 @@ export class TextScanner {
 
   /** Returns the text or error that the end of the stream completes. */
   end(): Found[] {
-    if (this.#place === 'other' || this.#place === 'mark') this.#finish(NO_BYTES);
-    else if (this.#place !== 'between' && this.#place !== 'skip') this.#found.push(UNFINISHED);
+    if (this.#state === 'other' || this.#state === 'mark') this.#finish(NO_BYTES);
+    else if (this.#state !== 'between' && this.#state !== 'skip') this.#found.push(UNFINISHED);
     this.#reset();
     return this.#takeFound();
   }
@@ -111,13 +111,13 @@ export class TextScanner {
       if (byte === NEWLINE) {
         this.#endLine(chunk.subarray(start, i));
         start = ++i;
-      } else if (this.#place === 'between') {
+      } else if (this.#state === 'between') {
         start = this.#begin(byte) ? i : i + 1;
         i++;
-      } else if (this.#place === 'mark') {
+      } else if (this.#state === 'mark') {
         i++;
         if (this.#endsMark(byte)) start = i;
-      } else if (this.#place === 'other' || this.#place === 'skip') {
+      } else if (this.#state === 'other' || this.#state === 'skip') {
         const newline = chunk.indexOf(NEWLINE, i);
         i = newline < 0 ? chunk.length : newline;
       } else {
@@ -127,14 +127,14 @@ export class TextScanner {
         start = i;
       }
     }
-    if (this.#place !== 'between') this.#keep(chunk.subarray(start));
+    if (this.#state !== 'between') this.#keep(chunk.subarray(start));
   }
 
   /** Starts a text with `byte`. Returns false for white space. */
   #begin(byte: number): boolean {
     if (isBlank(byte)) return false;
-    if (byte === BYTE_ORDER_MARK[0]) this.#place = 'mark';
-    else this.#place = byte === OPENING_BRACE ? 'object' : 'other';
+    if (byte === BYTE_ORDER_MARK[0]) this.#state = 'mark';
+    else this.#state = byte === OPENING_BRACE ? 'object' : 'other';
     this.#marked = 1;
     this.#depth = 1;
     return true;
@@ -145,7 +145,7 @@ export class TextScanner {
    * bytes become ordinary text.
    */
   #endsMark(byte: number): boolean {
-    if (byte !== BYTE_ORDER_MARK[this.#marked]) this.#place = 'other';
+    if (byte !== BYTE_ORDER_MARK[this.#marked]) this.#state = 'other';
     else this.#marked++;
     if (this.#marked < BYTE_ORDER_MARK.length) return false;
     this.#reset();
@@ -157,37 +157,37 @@ export class TextScanner {
    * this loop.
    */
   #advance(chunk: Buffer, from: number): number {
-    if (from === 0 && this.#place === 'string' && isWithinString(chunk)) return chunk.length;
-    let place = this.#place;
+    if (from === 0 && this.#state === 'string' && isWithinString(chunk)) return chunk.length;
+    let state = this.#state;
     let depth = this.#depth;
     let i = from;
     /** A string that continues past this offset is probably long. */
-    let look = from + LONG_BYTES;
+    let long_from = from + LONG_BYTES;
     for (; i < chunk.length && depth > 0; i++) {
       const byte = chunk[i];
       if (byte === NEWLINE) break;
-      if (place === 'string') {
-        if (byte === QUOTE) place = 'object';
-        else if (byte === BACKSLASH) place = 'escape';
-        else if (i > look) {
+      if (state === 'string') {
+        if (byte === QUOTE) state = 'object';
+        else if (byte === BACKSLASH) state = 'escape';
+        else if (i > long_from) {
           i = scan(chunk, i + 1, chunk.length).end - 1;
-          look = i + LONG_BYTES;
+          long_from = i + LONG_BYTES;
         }
-      } else if (place === 'escape') place = 'string';
-      else if (byte === QUOTE) place = 'string';
+      } else if (state === 'escape') state = 'string';
+      else if (byte === QUOTE) state = 'string';
       else if (byte === OPENING_BRACE || byte === OPENING_BRACKET) depth++;
       else if (byte === CLOSING_BRACE || byte === CLOSING_BRACKET) depth--;
     }
-    this.#place = place;
+    this.#state = state;
     this.#depth = depth;
     return i;
   }
 
   /** Handles a newline, at which scanning resumes from any state. */
   #endLine(rest: Buffer): void {
-    if (this.#place === 'other' || this.#place === 'mark') {
+    if (this.#state === 'other' || this.#state === 'mark') {
       this.#finish(rest);
-    } else if (this.#place !== 'between' && this.#place !== 'skip') {
+    } else if (this.#state !== 'between' && this.#state !== 'skip') {
       const too_long = this.#kept_bytes + rest.length > this.#max_text_bytes;
       this.#found.push(too_long ? this.#too_long : BROKEN_BY_NEWLINE);
     }
@@ -202,16 +202,16 @@ export class TextScanner {
       return;
     }
     if (this.#kept_bytes > 0) this.#append(rest);
-    const text = this.#kept_bytes > 0 ? this.#room.subarray(0, this.#kept_bytes) : rest;
+    const text = this.#kept_bytes > 0 ? this.#buffer.subarray(0, this.#kept_bytes) : rest;
     this.#found.push(isUtf8(text) ? text : INVALID_UTF8);
     this.#reset();
   }
 
   #reset(): void {
-    this.#place = 'between';
+    this.#state = 'between';
     this.#depth = 0;
     // Drop the buffer instead of reusing it, because a result may refer to it.
-    this.#room = NO_BYTES;
+    this.#buffer = NO_BYTES;
     this.#is_borrowed = false;
     this.#kept_bytes = 0;
   }
@@ -220,16 +220,16 @@ export class TextScanner {
   #abandon(): void {
     this.#found.push(this.#too_long);
     this.#reset();
-    this.#place = 'skip';
+    this.#state = 'skip';
   }
 
   /** Buffers the incomplete text at the end of a chunk. */
   #keep(rest: Buffer): void {
-    if (this.#place === 'skip') return;
+    if (this.#state === 'skip') return;
     if (this.#kept_bytes + rest.length > this.#max_text_bytes) this.#abandon();
     else if (this.#kept_bytes > 0 || rest.length < BORROWED_BYTES) this.#append(rest);
     else {
-      this.#room = rest;
+      this.#buffer = rest;
       this.#kept_bytes = rest.length;
       this.#is_borrowed = true;
     }
@@ -238,14 +238,16 @@ export class TextScanner {
   /** Appends to a doubling buffer, so that a text that arrives byte by byte still takes linear time. */
   #append(rest: Buffer): void {
     const needed_bytes = this.#kept_bytes + rest.length;
-    if (needed_bytes > this.#room.length) {
-      const doubled_bytes = this.#is_borrowed ? 0 : Math.max(2 * this.#room.length, INITIAL_ROOM_BYTES);
+    if (needed_bytes > this.#buffer.length) {
+      const doubled_bytes = this.#is_borrowed ? 0 : Math.max(2 * this.#buffer.length, INITIAL_BUFFER_BYTES);
       this.#is_borrowed = false;
-      const room = Buffer.allocUnsafe(Math.max(needed_bytes, Math.min(doubled_bytes, this.#max_text_bytes)));
-      this.#room.copy(room, 0, 0, this.#kept_bytes);
-      this.#room = room;
+      const buffer = Buffer.allocUnsafe(
+        Math.max(needed_bytes, Math.min(doubled_bytes, this.#max_text_bytes)),
+      );
+      this.#buffer.copy(buffer, 0, 0, this.#kept_bytes);
+      this.#buffer = buffer;
     }
-    rest.copy(this.#room, this.#kept_bytes);
+    rest.copy(this.#buffer, this.#kept_bytes);
     this.#kept_bytes = needed_bytes;
   }
 

@@ -12,7 +12,7 @@ import {
   type PeerMessage,
 } from '../../../src/core/types/message.js';
 import { decodeMessage } from '../../../src/wire/codec/codec.js';
-import { frameOf } from '../../../src/wire/bytes/frame.js';
+import { templateOf } from '../../../src/wire/bytes/message-template.js';
 import { RawReader } from '../../../src/wire/bytes/raw-reader.js';
 import { joined, MessageWriter } from '../../../src/wire/bytes/message-writer.js';
 import { MessageReader } from '../../../src/wire/stream/message-reader.js';
@@ -32,8 +32,8 @@ export class BusyLeader {
   readonly follower = agentOf(FOLLOWER);
   readonly #requests = new MessageReader({ max_line_bytes: 64 * 1024 });
   readonly #answers = new MessageReader({ max_line_bytes: 64 * 1024 });
-  readonly #proposals = new RawReader(frameOf(MessageType.AcceptRequest, AGENTS[0]!));
-  readonly #votes = new RawReader(frameOf(MessageType.Accepted, AGENTS[1]!));
+  readonly #proposals = new RawReader(templateOf(MessageType.AcceptRequest, AGENTS[0]!));
+  readonly #votes = new RawReader(templateOf(MessageType.Accepted, AGENTS[1]!));
   readonly #lead: Step;
   readonly #follow: Step;
   #no = 0;

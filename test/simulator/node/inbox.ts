@@ -3,7 +3,7 @@ import { agentIndex, type AgentIndex } from '../../../src/core/types/ids.js';
 import { isPeerMessage, MessageType, type PeerMessage } from '../../../src/core/types/message.js';
 import { decodeMessage } from '../../../src/wire/codec/codec.js';
 import { splitDatagram } from '../../../src/wire/bytes/datagram.js';
-import { frameOf } from '../../../src/wire/bytes/frame.js';
+import { templateOf } from '../../../src/wire/bytes/message-template.js';
 import { RawReader } from '../../../src/wire/bytes/raw-reader.js';
 
 /** What a node makes of a datagram before its core sees anything of it. */
@@ -30,8 +30,8 @@ export function readDatagram(
   const index = indexOfName(agents, source);
   if (index === undefined || index === self) return nothing('datagram-stranger');
   const lines =
-    new RawReader(frameOf(MessageType.AcceptRequest, source)).readAll(datagram) ??
-    new RawReader(frameOf(MessageType.Accepted, source)).readAll(datagram);
+    new RawReader(templateOf(MessageType.AcceptRequest, source)).readAll(datagram) ??
+    new RawReader(templateOf(MessageType.Accepted, source)).readAll(datagram);
   if (lines !== undefined) {
     const texts = datagram.toString('latin1').split('\n');
     const messages = lines.map((message, i) => ({ message, text: texts[i] ?? '' }));

@@ -9,7 +9,7 @@ import type { AgentState } from '../../../src/core/state/state.js';
 import type { LogFetch, LogSink } from '../../../src/driver/ports.js';
 import { ANY_SNAPSHOT, NEWEST_SNAPSHOT } from '../../../src/net/log/snapshot-stream.js';
 import { decodeMessage, encodeMessage } from '../../../src/wire/codec/codec.js';
-import { frameOf } from '../../../src/wire/bytes/frame.js';
+import { templateOf } from '../../../src/wire/bytes/message-template.js';
 import { RawReader } from '../../../src/wire/bytes/raw-reader.js';
 import { mustHold, SimulationFailure } from '../report/failure.js';
 import type { StreamEnd } from '../world/network.js';
@@ -101,7 +101,7 @@ export class LogStream implements LogFetch {
     const { first } = taker;
     this.#next = first;
     const { machine, world } = process;
-    this.#lines = new RawReader(frameOf(MessageType.LogResponse, nameOf(world.agents, peer)));
+    this.#lines = new RawReader(templateOf(MessageType.LogResponse, nameOf(world.agents, peer)));
     const { network, schedule, trace } = world;
     trace.note('fetch', machine.index, peer, first);
     this.#wait(CONNECT_TIMEOUT_MS);

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { replaceFile } from '../../../journal/storage.js';
-import { clientFile } from '../../../keys/client-file.js';
+import { credentialsFile } from '../../../keys/credentials-file.js';
 import type { Keyring } from '../../../keys/keyring.js';
 import type { Role } from '../../../keys/roles.js';
 
@@ -33,7 +33,7 @@ export class NodeCredentials {
     while (this.#writing !== undefined) await this.#writing;
     const keyring = this.#keyring();
     if (this.#written_by === keyring && existsSync(this.#path)) return this.#path;
-    const text = clientFile(keyring, { name: this.#name, role: this.#role, ends_s: 0 });
+    const text = credentialsFile(keyring, { name: this.#name, role: this.#role, ends_s: 0 });
     this.#writing = replaceFile(this.#path, text, 0o600).finally(() => (this.#writing = undefined));
     await this.#writing;
     this.#written_by = keyring;

@@ -7,7 +7,7 @@ import {
   readCertificates,
   watchCertificate,
   type CertificateWatch,
-} from '../../src/keys/given-certificate.js';
+} from '../../src/keys/custom-certificate.js';
 import { Inbox } from '../net/support.js';
 import { newKey } from './support.js';
 

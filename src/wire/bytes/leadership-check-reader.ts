@@ -5,7 +5,7 @@ import { MessageType, type Prepare, type Promise } from '../../core/types/messag
 import { confirmationOf, prepareOf } from '../../core/types/leadership-check.js';
 import { openingOf } from '../codec/encode.js';
 import { Cursor } from './cursor.js';
-import { OUTSIDE, ROUND } from './frame.js';
+import { OUTSIDE, ROUND } from './message-template.js';
 
 const END_OF_PREPARE = Buffer.from('}');
 const END_OF_PROMISE = Buffer.from(',"roundvalue":{"round":-1}}');
@@ -17,7 +17,7 @@ const ZERO = 0x30;
  * The latency of a single read includes both messages. Only a datagram with exactly one such message in
  * canonical form is parsed; any other is left to the codec.
  */
-export class ProbeReader {
+export class LeadershipCheckReader {
   readonly #cursor = new Cursor();
   readonly #prepare: Buffer;
   readonly #promise: Buffer;
@@ -31,14 +31,14 @@ export class ProbeReader {
   read(datagram: Buffer): Prepare | Promise | undefined {
     const cursor = this.#cursor;
     cursor.at = 0;
-    const isPrepare = cursor.stands(datagram, this.#prepare);
-    if (!isPrepare && !cursor.stands(datagram, this.#promise)) return undefined;
+    const isPrepare = cursor.consume(datagram, this.#prepare);
+    if (!isPrepare && !cursor.consume(datagram, this.#promise)) return undefined;
     const entry = this.#number(datagram);
-    if (!isLeadershipCheck(entry) || !cursor.stands(datagram, OUTSIDE) || this.#number(datagram) !== entry)
+    if (!isLeadershipCheck(entry) || !cursor.consume(datagram, OUTSIDE) || this.#number(datagram) !== entry)
       return undefined;
     const r = cursor.field(datagram, ROUND);
     if (r < 0 || r >= MAX_ROUND) return undefined;
-    if (!cursor.stands(datagram, isPrepare ? END_OF_PREPARE : END_OF_PROMISE)) return undefined;
+    if (!cursor.consume(datagram, isPrepare ? END_OF_PREPARE : END_OF_PROMISE)) return undefined;
     if (cursor.at !== datagram.length) return undefined;
     const probed = { entry: entryOf(entry), round: round(r) };
     return isPrepare ? prepareOf(probed) : confirmationOf(probed);

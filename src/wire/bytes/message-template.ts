@@ -9,7 +9,7 @@ import { openingOf } from '../codec/encode.js';
  * value. A template requires a request number and non-zero values for its other fields. Any other form is
  * left to the codec.
  */
-export interface Frame<Type extends MessageType = MessageType> {
+export interface MessageTemplate<Type extends MessageType = MessageType> {
   readonly type: Type;
   readonly from: Address | undefined;
   /** The bytes before the first number, which is the session id or, without one, the request number. */
@@ -35,7 +35,11 @@ export const VALUE = Buffer.from(',"value":');
  * Returns the template that matches `encodeMessage` for a type with a value and an entry, prefixed with
  * `before`.
  */
-export function frameOf<Type extends MessageType>(type: Type, from: Address, before = ''): Frame<Type> {
+export function templateOf<Type extends MessageType>(
+  type: Type,
+  from: Address,
+  before = '',
+): MessageTemplate<Type> {
   const fields: Fields = MESSAGES[MESSAGE_NAMES[type] ?? 'Empty'];
   // A message with an optional field does not match the template.
   const last = Object.keys(fields).findLast((name) => !('optional' in (fields[name] ?? {}))) ?? '';
@@ -54,7 +58,11 @@ export function frameOf<Type extends MessageType>(type: Type, from: Address, bef
 export type TypeToNode = typeof MessageType.ClientRequest | typeof MessageType.AppResponse;
 
 /** Returns the template of a message from a client or application, which has no sender fields. */
-function frameToNode(type: TypeToNode, first: 'id' | 'no', entry: 'once' | 'never'): Frame<TypeToNode> {
+function templateToNode(
+  type: TypeToNode,
+  first: 'id' | 'no',
+  entry: 'once' | 'never',
+): MessageTemplate<TypeToNode> {
   return {
     type,
     from: undefined,
@@ -69,8 +77,8 @@ function frameToNode(type: TypeToNode, first: 'id' | 'no', entry: 'once' | 'neve
   };
 }
 
-export const FRAMES_TO_NODE: readonly Frame<TypeToNode>[] = [
-  frameToNode(MessageType.ClientRequest, 'no', 'never'),
-  frameToNode(MessageType.ClientRequest, 'id', 'never'),
-  frameToNode(MessageType.AppResponse, 'id', 'once'),
+export const TEMPLATES_TO_NODE: readonly MessageTemplate<TypeToNode>[] = [
+  templateToNode(MessageType.ClientRequest, 'no', 'never'),
+  templateToNode(MessageType.ClientRequest, 'id', 'never'),
+  templateToNode(MessageType.AppResponse, 'id', 'once'),
 ];

@@ -20,7 +20,7 @@ interface Newer {
  * only its bundled CAs and `NODE_EXTRA_CA_CERTS`; both are included. `SSL_CERT_FILE` replaces the system
  * bundle, as in other tools.
  */
-export function trustedHere(): string {
+export function systemTrustedCAs(): string {
   const { SSL_CERT_FILE: named = '', NODE_EXTRA_CA_CERTS: extra = '' } = process.env;
   const others = [...readFirst([extra]), ...(named === '' ? system() : readFirst([named]))];
   // Node.js parses one long string in half the time that it needs for many short ones.

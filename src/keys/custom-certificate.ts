@@ -4,7 +4,7 @@ import { isIP } from 'node:net';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { watchFiles, type FileWatchOptions } from './file-watch.js';
 import { readKeyText } from './key-file.js';
-import { CERTIFICATES } from './client-file.js';
+import { CERTIFICATES } from './credentials-file.js';
 import { KeyFileError } from './keyring.js';
 
 /** Paths of two PEM files: a certificate chain and its private key. */
@@ -14,10 +14,10 @@ export interface CertificateFiles {
 }
 
 /** Warn this long before expiry, so that the operator has time to renew the certificate. */
-const ENDING_MS = 14 * 24 * 3_600_000;
+const EXPIRY_WARNING_MS = 14 * 24 * 3_600_000;
 
 /** A certificate supplied by the operator, typically from a CA that clients already trust. */
-export class GivenCertificate {
+export class CustomCertificate {
   readonly context: SecureContext;
   readonly #certificate: X509Certificate;
 
@@ -41,7 +41,7 @@ export class GivenCertificate {
           `${key} holds no private key that can be read: a PEM file without a passphrase is wanted`,
         );
       throw new KeyFileError(
-        isOfLater(pem)
+        matchesLaterCertificate(pem)
           ? `the certificates in ${cert} stand in the wrong order: the node's own has to be the first, and each is followed by that ` +
               'of whoever has signed it'
           : `the private key in ${key} isn't that of the certificate in ${cert}`,
@@ -64,7 +64,7 @@ export class GivenCertificate {
 }
 
 /** Whether the private key in `pem` belongs to a certificate other than the first. */
-function isOfLater(pem: string): boolean {
+function matchesLaterCertificate(pem: string): boolean {
   const [key = ''] = /^-----BEGIN ([A-Z ]*PRIVATE KEY)-----$[^-]*^-----END \1-----$/m.exec(pem) ?? [];
   const later = (pem.match(CERTIFICATES) ?? []).slice(1);
   try {
@@ -88,7 +88,7 @@ export interface CertificateWatchOptions extends Pick<FileWatchOptions, 'every' 
 /** A certificate that is reloaded when its files change. */
 export interface CertificateWatch {
   /** The certificate currently in effect. */
-  readonly certificate: GivenCertificate;
+  readonly certificate: CustomCertificate;
   readonly end: () => void;
 }
 
@@ -103,11 +103,11 @@ export async function watchCertificate(
   const read = async (): Promise<string> =>
     `${await readPublic(files.cert)}\n${await readKeyText(files.key)}`;
   const text = await read();
-  let certificate = new GivenCertificate(text, files);
-  let told: GivenCertificate | undefined;
-  const warnIfEnding = (): void => {
-    if (told === certificate || certificate.ends_ms - now_ms() > ENDING_MS) return;
-    told = certificate;
+  let certificate = new CustomCertificate(text, files);
+  let warned: CustomCertificate | undefined;
+  const warnIfExpiring = (): void => {
+    if (warned === certificate || certificate.ends_ms - now_ms() > EXPIRY_WARNING_MS) return;
+    warned = certificate;
     const [day = ''] = new Date(certificate.ends_ms).toISOString().split('T');
     const verb = certificate.ends_ms < now_ms() ? 'ended' : 'ends';
     onEnding(
@@ -115,19 +115,19 @@ export async function watchCertificate(
     );
   };
   const take = (changed: string): void => {
-    certificate = new GivenCertificate(changed, files);
+    certificate = new CustomCertificate(changed, files);
     onTaken();
   };
-  warnIfEnding();
+  warnIfExpiring();
   const end = watchFiles({
     text,
     read,
     take,
     onRefused,
-    every: (look) =>
+    every: (poll) =>
       every(() => {
-        look();
-        warnIfEnding();
+        poll();
+        warnIfExpiring();
       }),
   });
   return {

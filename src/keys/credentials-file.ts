@@ -1,12 +1,12 @@
 import { authorityCertificate } from './certificate.js';
 import type { Keyring } from './keyring.js';
-import { makeToken, type Holder } from './token.js';
+import { makeToken, type Principal } from './token.js';
 
 /** Matches each PEM certificate in a text. */
 export const CERTIFICATES = /^-----BEGIN CERTIFICATE-----$[^-]*^-----END CERTIFICATE-----$/gm;
 
 /** How a client verifies nodes whose certificates come from a CA other than the cluster's. */
-export interface OtherAuthority {
+export interface CustomAuthority {
   /** The server name that all nodes' certificates share. */
   readonly name: string;
   /** The CA certificates in PEM format. If empty, the client uses the CAs that its machine trusts. */
@@ -17,12 +17,12 @@ export interface OtherAuthority {
  * Returns the text of a credentials file: the token, followed by the CA certificate of every key. TLS
  * libraries accept the file unchanged as a CA file.
  */
-export function clientFile(keyring: Keyring, holder: Holder, other?: OtherAuthority): string {
+export function credentialsFile(keyring: Keyring, principal: Principal, other?: CustomAuthority): string {
   const known =
     other === undefined
       ? keyring.keys.map(authorityCertificate).join('')
       : `name ${other.name}\n${other.certificates}`;
-  return `token ${makeToken(keyring, holder)}\n${known}`;
+  return `token ${makeToken(keyring, principal)}\n${known}`;
 }
 
 /** Returns the server name in a credentials file; undefined for the default name. */

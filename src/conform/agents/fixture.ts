@@ -1,6 +1,6 @@
 import type { Message } from '../../core/types/message.js';
-import { Broken, Untold } from '../common/check.js';
-import { REFUSING } from './moves.js';
+import { Violation, Inconclusive } from '../common/check.js';
+import { REFUSING } from './steps.js';
 import type { Peer } from './peer.js';
 import type { AgentHarness, Rounds } from './harness.js';
 
@@ -9,12 +9,12 @@ export const MUST_NOT_MS = 100;
 
 /** Asserts that no message matching `wrong` has arrived or arrives shortly. */
 export async function never(peer: Peer, what: string, wrong: (message: Message) => boolean): Promise<void> {
-  const heard = await peer.heard.take(MUST_NOT_MS, ({ message }) => wrong(message));
-  if (heard !== undefined) throw new Broken(what);
+  const received = await peer.inbox.take(MUST_NOT_MS, ({ message }) => wrong(message));
+  if (received !== undefined) throw new Violation(what);
 }
 
 /** The fixture of a check with the agent under test and two mock peers. */
-export interface Table extends Rounds {
+export interface Fixture extends Rounds {
   readonly harness: AgentHarness;
   readonly one: Peer;
   readonly other: Peer;
@@ -22,11 +22,13 @@ export interface Table extends Rounds {
   readonly entry: number;
 }
 
-export function among(act: (table: Table) => Promise<void>): (harness: AgentHarness) => Promise<void> {
+export function withPeers(
+  act: (fixture: Fixture) => Promise<void>,
+): (harness: AgentHarness) => Promise<void> {
   return async (harness) => {
     const [one, other] = await harness.start();
-    if (one === undefined || other === undefined) throw new Untold('there are too few peers');
-    for (const peer of harness.peers) peer.habits = REFUSING;
+    if (one === undefined || other === undefined) throw new Inconclusive('there are too few peers');
+    for (const peer of harness.peers) peer.behaviour = REFUSING;
     await act({ harness, one, other, entry: harness.entry, ...harness.rounds });
   };
 }

@@ -1,10 +1,10 @@
-import type { Broken } from '../common/check.js';
+import type { Violation } from '../common/check.js';
 
 /** Collects violations of rules that apply during every check. The first one ends the check. */
-export class Alarm {
+export class ViolationMonitor {
   #raised!: Promise<never>;
-  #reject: (error: Broken) => void = () => undefined;
-  #first: Broken | undefined;
+  #reject: (error: Violation) => void = () => undefined;
+  #first: Violation | undefined;
 
   constructor() {
     this.clear();
@@ -23,11 +23,11 @@ export class Alarm {
     return this.#raised;
   }
 
-  get first(): Broken | undefined {
+  get first(): Violation | undefined {
     return this.#first;
   }
 
-  raise(error: Broken): void {
+  raise(error: Violation): void {
     this.#first ??= error;
     this.#reject(error);
   }

@@ -5,15 +5,15 @@ import {
   type Prepare,
   type Promise as PromiseMessage,
 } from '../../core/types/message.js';
-import { Broken } from '../common/check.js';
-import { of, type Said } from '../common/wire.js';
-import type { Habits, Peer } from './peer.js';
+import { Violation } from '../common/check.js';
+import { of, type OutgoingMessage } from '../common/wire.js';
+import type { Behaviour, Peer } from './peer.js';
 import type { AgentHarness } from './harness.js';
 
 /** Message constructors and protocol steps for the agent checks. */
 
 /** A decree with defaults for `id`, `no` and `noset`. */
-export interface Wanted {
+export interface DecreeSpec {
   readonly value: string;
   readonly id?: number;
   readonly no?: number;
@@ -23,24 +23,28 @@ export interface Wanted {
 /** The `roundvalue` of an entry without an acceptance. */
 export const NOTHING = { round: -1 };
 
-export function prepare(round: number, entry = 0): Said {
+export function prepare(round: number, entry = 0): OutgoingMessage {
   return { type: MessageType.Prepare, request: { entry }, entry, round };
 }
 
 export function acceptRequest(
   entry: number,
   round: number,
-  { value, id = 77, no = 1, noset = false }: Wanted,
-): Said {
+  { value, id = 77, no = 1, noset = false }: DecreeSpec,
+): OutgoingMessage {
   return { type: MessageType.AcceptRequest, request: { id, no, noset, entry }, entry, round, value };
 }
 
 /** A Promise from an acceptor that has no acceptances other than `roundvalue`. */
-export function promise({ entry, round }: Prepare, roundvalue: object = NOTHING, length = 0): Said {
+export function promise(
+  { entry, round }: Prepare,
+  roundvalue: object = NOTHING,
+  length = 0,
+): OutgoingMessage {
   return { type: MessageType.Promise, request: { entry }, entry, round, roundvalue, length };
 }
 
-export function accepted({ request, entry, round, value }: AcceptRequest): Said {
+export function accepted({ request, entry, round, value }: AcceptRequest): OutgoingMessage {
   return { type: MessageType.Accepted, request: { ...request, entry }, entry, round, value };
 }
 
@@ -48,7 +52,7 @@ export function accepted({ request, entry, round, value }: AcceptRequest): Said 
  * Rejects every Prepare, which keeps the agent a follower. A candidate would ignore Prepares below its own
  * round.
  */
-export const REFUSING: Habits = {
+export const REFUSING: Behaviour = {
   onPrepare: ({ entry, round }) => [
     { type: MessageType.Nack, request: { entry }, entry, round, roundvalue: NOTHING, promised: round + 1 },
   ],
@@ -61,11 +65,11 @@ export async function promised(
   round: number,
   entry = harness.entry,
 ): Promise<PromiseMessage> {
-  const wanted = of(MessageType.Promise, (said) => said.round === round && said.entry === entry);
-  const found = await peer.ask(prepare(round, entry), harness.patience_ms, wanted);
+  const wanted = of(MessageType.Promise, (reply) => reply.round === round && reply.entry === entry);
+  const found = await peer.sendRequest(prepare(round, entry), harness.timeout_ms, wanted);
   if (found !== undefined) return found;
-  throw new Broken(
-    `Prepare of round ${round}, above every other, draws no Promise for entry ${entry} within ${harness.patience_ms} ms`,
+  throw new Violation(
+    `Prepare of round ${round}, above every other, draws no Promise for entry ${entry} within ${harness.timeout_ms} ms`,
     'On Prepare(e, r) from p',
   );
 }
@@ -73,7 +77,7 @@ export async function promised(
 /** Makes `peer` the agent's leader in `round`. */
 export async function follow(harness: AgentHarness, peer: Peer, round: number): Promise<void> {
   await promised(harness, peer, round);
-  peer.reign(round);
+  peer.lead(round);
 }
 
 /** Asserts that the agent accepts a decree from its leader `peer`. */
@@ -82,13 +86,13 @@ export async function acceptedBy(
   peer: Peer,
   entry: number,
   round: number,
-  decree: Wanted,
+  decree: DecreeSpec,
 ): Promise<Accepted> {
-  const wanted = of(MessageType.Accepted, (said) => covers(said, entry) && said.round === round);
-  const found = await peer.ask(acceptRequest(entry, round, decree), harness.patience_ms, wanted);
+  const wanted = of(MessageType.Accepted, (reply) => covers(reply, entry) && reply.round === round);
+  const found = await peer.sendRequest(acceptRequest(entry, round, decree), harness.timeout_ms, wanted);
   if (found !== undefined) return found;
-  throw new Broken(
-    `AcceptRequest at the round promised to its sender draws no Accepted within ${harness.patience_ms} ms`,
+  throw new Violation(
+    `AcceptRequest at the round promised to its sender draws no Accepted within ${harness.timeout_ms} ms`,
     'On AcceptRequest(e, r, d) from p',
   );
 }

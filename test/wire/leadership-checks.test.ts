@@ -4,12 +4,12 @@ import { entry, round } from '../../src/core/types/ids.js';
 import { MAX_ROUND, FIRST_CHECK_ENTRY } from '../../src/core/types/limits.js';
 import { MessageType } from '../../src/core/types/message.js';
 import { confirmationOf, isPlainCheck, prepareOf } from '../../src/core/types/leadership-check.js';
-import { ProbeReader } from '../../src/wire/bytes/probe-reader.js';
+import { LeadershipCheckReader } from '../../src/wire/bytes/leadership-check-reader.js';
 import { decodeMessage, encodeMessage } from '../../src/wire/codec/codec.js';
 import { edited, edits, messagesByType } from './arbitraries.js';
 
 const PEER = { address: '127.0.0.1', port: '7001' };
-const reader = new ProbeReader(PEER);
+const reader = new LeadershipCheckReader(PEER);
 
 const probes = fc
   .tuple(

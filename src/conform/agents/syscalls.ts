@@ -36,8 +36,8 @@ const OPENED_FLUSHING = /^(?:open|openat2?)\(.*\bO_D?SYNC\b.* = \d+<([^>]*)>$/;
 const WRITTEN_FLUSHING = /\bRWF_D?SYNC\b/;
 
 /** io_uring requests are in shared memory, so strace sees at most their submission. */
-const RING_TOLD = /^io_uring_enter\(.* = [1-9]\d*$/;
-const RING_WATCHED = /^io_uring_setup\(.*\bIORING_SETUP_SQPOLL\b.* = \d+/;
+const RING_SUBMIT = /^io_uring_enter\(.* = [1-9]\d*$/;
+const RING_SQPOLL = /^io_uring_setup\(.*\bIORING_SETUP_SQPOLL\b.* = \d+/;
 
 /**
  * Whether a flush ran between the end of `after` and the start of `before`; undefined if the trace cannot
@@ -53,6 +53,6 @@ export function isFlushed(calls: readonly Call[], after: Call, before: Call): bo
   };
   if (between.some(isOne)) return true;
   const isHidden =
-    between.some(({ text }) => RING_TOLD.test(text)) || calls.some(({ text }) => RING_WATCHED.test(text));
+    between.some(({ text }) => RING_SUBMIT.test(text)) || calls.some(({ text }) => RING_SQPOLL.test(text));
   return isHidden ? undefined : false;
 }

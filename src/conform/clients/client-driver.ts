@@ -1,26 +1,26 @@
 import type { Certainty } from '../../core/types/errors.js';
-import type { Alarm } from '../harness/alarm.js';
+import type { ViolationMonitor } from '../harness/violation-monitor.js';
 import { Inbox } from '../harness/inbox.js';
 import type { Subject } from '../harness/subject.js';
-import { Broken } from '../common/check.js';
+import { Violation } from '../common/check.js';
 
 /** A client's result for a request: the response, or a failure with an optional certainty. */
-export type Told =
+export type ClientResult =
   | { readonly answer: string }
   | { readonly answer?: undefined; readonly failed: string; readonly certainty?: Certainty };
 
 /** Controls the client under test. */
-export interface Asker {
+export interface ClientDriver {
   /** Submits a request; undefined on timeout. */
-  ask(value: string, within_ms: number): Promise<Told | undefined>;
+  sendRequest(value: string, within_ms: number): Promise<ClientResult | undefined>;
   /** Submits a read. Absent if the client's interface has no reads. */
-  read?(value: string, within_ms: number): Promise<Told | undefined>;
+  read?(value: string, within_ms: number): Promise<ClientResult | undefined>;
   /** Starts a watch. The returned function yields the next result, or undefined on timeout. */
   watch?(value: string): (within_ms: number) => Promise<string | undefined>;
 }
 
 /** Controls a client that reads one value per input line and prints one response per output line. */
-export class LineAsker implements Asker {
+export class LineDriver implements ClientDriver {
   readonly #subject: Subject;
   readonly #loaded: Promise<void>;
 
@@ -30,7 +30,7 @@ export class LineAsker implements Asker {
     this.#loaded = loaded;
   }
 
-  async ask(value: string, within_ms: number): Promise<Told | undefined> {
+  async sendRequest(value: string, within_ms: number): Promise<ClientResult | undefined> {
     this.#subject.write(value);
     const line = await this.#subject.lines.take(within_ms, undefined, this.#loaded);
     if (line !== undefined) return { answer: line };
@@ -51,28 +51,28 @@ interface Result {
 }
 
 /** The maximum timer duration, used as no timeout. */
-const FOR_EVER_MS = 2 ** 31 - 1;
+const NO_TIMEOUT_MS = 2 ** 31 - 1;
 
 /** Controls a client through the JSON driver protocol that paxosd's own clients implement. */
-export class DriverAsker implements Asker {
+export class JsonDriver implements ClientDriver {
   readonly #subject: Subject;
   readonly #results = new Map<string, Inbox<Result | undefined>>();
-  readonly #alarm: Alarm;
+  readonly #violations: ViolationMonitor;
   readonly #loaded: Promise<void>;
 
-  constructor(subject: Subject, loaded: Promise<void>, servers: string, alarm: Alarm) {
+  constructor(subject: Subject, loaded: Promise<void>, servers: string, violations: ViolationMonitor) {
     this.#subject = subject;
     this.#loaded = loaded;
-    this.#alarm = alarm;
+    this.#violations = violations;
     subject.write(JSON.stringify({ do: 'open', client: 'c', servers }));
     void this.#listen();
   }
 
-  ask(value: string, within_ms: number): Promise<Told | undefined> {
+  sendRequest(value: string, within_ms: number): Promise<ClientResult | undefined> {
     return this.#call({ do: 'request', value }, within_ms);
   }
 
-  read(value: string, within_ms: number): Promise<Told | undefined> {
+  read(value: string, within_ms: number): Promise<ClientResult | undefined> {
     return this.#call({ do: 'read', value }, within_ms);
   }
 
@@ -92,7 +92,7 @@ export class DriverAsker implements Asker {
     return results;
   }
 
-  async #call(what: object, timeout_ms: number): Promise<Told | undefined> {
+  async #call(what: object, timeout_ms: number): Promise<ClientResult | undefined> {
     const results = this.#begin({ ...what, timeout_ms });
     // Wait long enough to receive the client's own timeout error.
     const result = await results.take(2 * timeout_ms, undefined, this.#loaded);
@@ -105,12 +105,12 @@ export class DriverAsker implements Asker {
 
   async #listen(): Promise<void> {
     for (;;) {
-      const line = await this.#subject.lines.take(FOR_EVER_MS);
+      const line = await this.#subject.lines.take(NO_TIMEOUT_MS);
       if (line === undefined) break;
       const result = parse(line);
       const results = this.#results.get(String(result?.call));
       if (results !== undefined) results.put(result);
-      else this.#alarm.raise(new Broken(`its driver prints what is no result of a call: ${line}`));
+      else this.#violations.raise(new Violation(`its driver prints what is no result of a call: ${line}`));
     }
     for (const results of this.#results.values()) results.put(undefined);
   }

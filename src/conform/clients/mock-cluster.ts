@@ -7,23 +7,23 @@ import {
   type Message,
 } from '../../core/types/message.js';
 import { textOf } from '../../core/types/value.js';
-import type { Alarm } from '../harness/alarm.js';
+import type { ViolationMonitor } from '../harness/violation-monitor.js';
 import { Listener, LOOPBACK } from '../harness/server.js';
-import { Talk } from '../harness/talk.js';
-import { Broken } from '../common/check.js';
+import { TestConnection } from '../harness/test-connection.js';
+import { Violation } from '../common/check.js';
 import type { Transcript } from '../common/transcript.js';
-import { nameOf, type Said } from '../common/wire.js';
+import { nameOf, type OutgoingMessage } from '../common/wire.js';
 
 /**
  * The scripted outcome of a request: whether it is executed, and whether the node then responds, returns an
  * Error, redirects, does nothing or drops the connection.
  */
-export interface Fate {
+export interface ScriptedOutcome {
   readonly is_executed: boolean;
   readonly then: 'answer' | 'redirect' | 'drop' | 'wait' | ErrorCode;
 }
 
-export const ANSWERED: Fate = { is_executed: true, then: 'answer' };
+export const ANSWERED: ScriptedOutcome = { is_executed: true, then: 'answer' };
 
 interface Executed {
   readonly value: string;
@@ -34,54 +34,54 @@ interface Executed {
 interface Session {
   readonly id: number;
   /** The value submitted under each number. */
-  readonly asked: Map<number, string>;
+  readonly submitted: Map<number, string>;
   readonly executed: Map<number, Executed>;
 }
 
 /** A mock node's state for one connection. */
 interface Connection {
-  readonly talk: Talk;
+  readonly channel: TestConnection;
   readonly node: number;
-  place: 'new' | 'waits' | 'bound' | 'redirected';
+  state: 'new' | 'waits' | 'bound' | 'redirected';
   session?: Session;
   /** Messages queued behind a deferred ClientConnectRequest. */
   readonly waiting: Message[];
 }
 
 /** The request for which a check selects an outcome. */
-export interface Asked {
+export interface IncomingRequest {
   readonly value: string;
   readonly is_read: boolean;
   /** The number of earlier requests on all connections. */
   readonly n: number;
   readonly node: number;
-  readonly talk: Talk;
-  readonly answer: Said;
+  readonly channel: TestConnection;
+  readonly answer: OutgoingMessage;
 }
 
 /**
  * A mock cluster with one shared log and one leader. It follows spec.md and verifies that the client does.
  */
-export class StandIn {
+export class MockCluster {
   readonly #transcript: Transcript;
-  readonly #alarm: Alarm;
+  readonly #violations: ViolationMonitor;
   readonly #listeners: Listener[] = [];
   readonly #connections = new Set<Connection>();
   readonly #sessions = new Map<number, Session>();
   /** The request under which each value was executed. Checks submit each value only once. */
   readonly #executed = new Map<string, string>();
   #requests = 0;
-  #greeted = 0;
+  #session_count = 0;
   /** The leading node. While it is undefined, ClientConnectRequests are deferred. */
   #leader: number | undefined = 0;
 
   /** Selects the outcome of each request. */
-  fateOf: (asked: Asked) => Fate = () => ANSWERED;
-  answerTo: (value: string) => string = (value) => `answer to ${value}`;
+  outcomeOf: (submitted: IncomingRequest) => ScriptedOutcome = () => ANSWERED;
+  responseFor: (value: string) => string = (value) => `answer to ${value}`;
   /** Sends a message to the client. A check may replace this function. */
-  say = (talk: Talk, message: Said): void => talk.say(message);
+  send = (channel: TestConnection, message: OutgoingMessage): void => channel.send(message);
   /** Handles a watch. If unset, the nodes behave as if their application served no reads. */
-  onWatch: ((talk: Talk, request: ClientRequest) => void) | undefined;
+  onWatch: ((channel: TestConnection, request: ClientRequest) => void) | undefined;
   /** The next session's id. */
   next_id = CLIENT_IDS_PER_ROUND + 1;
   /** `members` in each ClientConn. */
@@ -100,15 +100,15 @@ export class StandIn {
   /** The number of times that a session was resumed. */
   resumed = 0;
 
-  constructor(transcript: Transcript, alarm: Alarm) {
+  constructor(transcript: Transcript, violations: ViolationMonitor) {
     this.#transcript = transcript;
-    this.#alarm = alarm;
+    this.#violations = violations;
     this.connected = new Promise((resolve) => (this.#onConnection = resolve));
   }
 
   async open(nodes: number): Promise<this> {
     for (let node = 0; node < nodes; node++) {
-      this.#listeners.push(await Listener.open((socket) => this.#welcome(socket, node)));
+      this.#listeners.push(await Listener.open((socket) => this.#accept(socket, node)));
     }
     return this;
   }
@@ -122,7 +122,8 @@ export class StandIn {
     this.#leader = node;
     this.#transcript.note(node === undefined ? 'no node leads' : `${this.addressOf(node)} leads`);
     if (node === undefined) return;
-    for (const connection of this.#connections) if (connection.place === 'waits') this.#greet(connection, 0);
+    for (const connection of this.#connections)
+      if (connection.state === 'waits') this.#handshake(connection, 0);
   }
 
   async stop(node: number): Promise<void> {
@@ -139,149 +140,154 @@ export class StandIn {
     return this.#executed.has(value);
   }
 
-  #welcome(socket: Socket, node: number): void {
+  #accept(socket: Socket, node: number): void {
     this.hasConnected = true;
     this.#onConnection();
     const me = this.addressOf(node);
-    const onMessage = (message: Message): void => this.#hear(connection, message);
-    const talk = new Talk(socket, this.#transcript, me, 'client', {
+    const onMessage = (message: Message): void => this.#receive(connection, message);
+    const channel = new TestConnection(socket, this.#transcript, me, 'client', {
       onMessage,
-      onBroken: (broken) => this.#alarm.raise(broken),
+      onViolation: (broken) => this.#violations.raise(broken),
       onEnd: () => this.#connections.delete(connection),
     });
     socket.on('end', () => socket.end());
-    const connection: Connection = { talk, node, place: 'new', waiting: [] };
+    const connection: Connection = { channel, node, state: 'new', waiting: [] };
     this.#connections.add(connection);
     this.#transcript.note(`the client connects to ${me}`);
   }
 
-  #hear(connection: Connection, message: Message): void {
+  #receive(connection: Connection, message: Message): void {
     switch (message.type) {
       case MessageType.Empty:
         return;
       case MessageType.ClientConnectRequest:
         this.wanted = message.cluster;
-        return this.#greet(connection, message.request.id);
+        return this.#handshake(connection, message.request.id);
       case MessageType.ClientRequest:
-        if (message.request.noset) return this.#tell(connection, message);
-        if (connection.place !== 'waits') return this.#take(connection, message);
+        if (message.request.noset) return this.#serveQuery(connection, message);
+        if (connection.state !== 'waits') return this.#take(connection, message);
         connection.waiting.push(message);
         return;
       default:
-        throw new Broken(
+        throw new Violation(
           `it sends ${nameOf(message.type)}, which no client does: ClientConnectRequest is 11, and ClientRequest 7`,
           'Messages',
         );
     }
   }
 
-  #greet(connection: Connection, id: number): void {
-    const { talk, node } = connection;
-    connection.place = 'waits';
+  #handshake(connection: Connection, id: number): void {
+    const { channel, node } = connection;
+    connection.state = 'waits';
     if (this.#leader === undefined) return;
     if (this.#leader !== node) {
-      connection.place = 'redirected';
-      this.say(talk, this.#redirect());
+      connection.state = 'redirected';
+      this.send(channel, this.#redirect());
     } else {
       const session = id === 0 ? this.#newSession() : this.#sessions.get(id);
       if (session === undefined) {
-        connection.place = 'new';
-        return talk.say(errorOf('no-such-session', { id }));
+        connection.state = 'new';
+        return channel.send(errorOf('no-such-session', { id }));
       }
       if (id !== 0) this.resumed++;
-      connection.place = 'bound';
+      connection.state = 'bound';
       connection.session = session;
       const next = Math.max(this.first_number, 1 + Math.max(0, ...session.executed.keys()));
-      this.say(talk, {
+      this.send(channel, {
         type: MessageType.ClientConn,
         request: { id: session.id, no: next },
         members: this.members,
         cluster: this.cluster,
       });
     }
-    for (const waiting of connection.waiting.splice(0)) this.#hear(connection, waiting);
+    for (const waiting of connection.waiting.splice(0)) this.#receive(connection, waiting);
   }
 
   #newSession(): Session {
-    const session: Session = { id: this.next_id++, asked: new Map(), executed: new Map() };
-    this.#greeted++;
+    const session: Session = { id: this.next_id++, submitted: new Map(), executed: new Map() };
+    this.#session_count++;
     this.#sessions.set(session.id, session);
     return session;
   }
 
   /** The number of sessions created. */
   get sessions(): number {
-    return this.#greeted;
+    return this.#session_count;
   }
 
-  #redirect(): Said {
+  #redirect(): OutgoingMessage {
     const port = this.#listeners[this.#leader ?? 0]?.port ?? 0;
     return { type: MessageType.ClientRedirect, leaderaddress: this.host, leaderport: String(port) };
   }
 
   /** Serves a query. */
-  #tell({ talk }: Connection, { request, entry }: ClientRequest): void {
+  #serveQuery({ channel }: Connection, { request, entry }: ClientRequest): void {
     for (const { executed } of this.#sessions.values()) {
       for (const found of executed.values()) {
         if (found.entry !== entry) continue;
         const value = found.value;
-        return talk.say({ type: MessageType.ClientResponse, request: { ...request, entry }, entry, value });
+        return channel.send({
+          type: MessageType.ClientResponse,
+          request: { ...request, entry },
+          entry,
+          value,
+        });
       }
     }
-    talk.say({ ...errorOf('not-known-chosen', request), entry });
+    channel.send({ ...errorOf('not-known-chosen', request), entry });
   }
 
   #take(connection: Connection, message: ClientRequest): void {
-    const { talk, node, session } = connection;
+    const { channel, node, session } = connection;
     const { request } = message;
     const value = textOf(message.value);
     // The node may have lost leadership since it sent ClientConn.
-    if (connection.place === 'bound' && this.#leader !== undefined && this.#leader !== node)
-      connection.place = 'redirected';
-    if (connection.place === 'redirected') return this.say(talk, this.#redirect());
+    if (connection.state === 'bound' && this.#leader !== undefined && this.#leader !== node)
+      connection.state = 'redirected';
+    if (connection.state === 'redirected') return this.send(channel, this.#redirect());
     // Any node may serve a read without a session, but this node's application serves none.
-    if (connection.place === 'new' && message.read === true && request.id === 0) {
-      if (message.watch === true && this.onWatch !== undefined) return this.onWatch(talk, message);
-      return talk.say(errorOf('not-connected', request));
+    if (connection.state === 'new' && message.read === true && request.id === 0) {
+      if (message.watch === true && this.onWatch !== undefined) return this.onWatch(channel, message);
+      return channel.send(errorOf('not-connected', request));
     }
     if (session === undefined)
-      throw new Broken('it sends a ClientRequest before any ClientConnectRequest', 'Connecting');
+      throw new Violation('it sends a ClientRequest before any ClientConnectRequest', 'Connecting');
     if (request.id !== 0 && request.id !== session.id)
-      throw new Broken(
+      throw new Violation(
         `it names session ${request.id} on a connection that is bound to ${session.id}`,
         'Sessions',
       );
-    const before = session.asked.get(request.no);
+    const before = session.submitted.get(request.no);
     if (before !== undefined && before !== value)
-      throw new Broken(
+      throw new Violation(
         `it uses number ${request.no} of session ${session.id} for a second value; each number stands for one request`,
         'Sessions',
       );
-    session.asked.set(request.no, value);
+    session.submitted.set(request.no, value);
     const entry = session.executed.get(request.no)?.entry ?? this.#executed.size;
-    const answer: Said = {
+    const answer: OutgoingMessage = {
       type: MessageType.ClientResponse,
       request: { id: session.id, no: request.no, entry },
       entry,
-      value: this.answerTo(value),
+      value: this.responseFor(value),
     };
-    const fate = this.fateOf({
+    const outcome = this.outcomeOf({
       value,
       is_read: message.read === true,
       n: this.#requests++,
       node,
-      talk,
+      channel,
       answer,
     });
-    if (fate.is_executed) this.#execute(session, request.no, { value, entry });
-    this.#end(connection, fate, request, answer);
+    if (outcome.is_executed) this.#execute(session, request.no, { value, entry });
+    this.#end(connection, outcome, request, answer);
   }
 
   #execute(session: Session, no: number, executed: Executed): void {
     const name = `number ${no} of session ${session.id}`;
     const earlier = this.#executed.get(executed.value) ?? name;
     if (earlier !== name)
-      throw new Broken(
+      throw new Violation(
         `it has a value executed twice, as ${earlier} and as ${name}: what may have happened is asked again with its own id and number, or given up`,
         'Exactly-once execution',
       );
@@ -289,20 +295,25 @@ export class StandIn {
     session.executed.set(no, executed);
   }
 
-  #end({ talk }: Connection, { then }: Fate, { id, no }: ClientRequest['request'], answer: Said): void {
-    if (then === 'answer') this.say(talk, answer);
-    else if (then === 'redirect') this.say(talk, this.#redirect());
-    else if (then === 'drop') talk.drop();
-    else if (then !== 'wait') talk.say(errorOf(then, { id, no }));
+  #end(
+    { channel }: Connection,
+    { then }: ScriptedOutcome,
+    { id, no }: ClientRequest['request'],
+    answer: OutgoingMessage,
+  ): void {
+    if (then === 'answer') this.send(channel, answer);
+    else if (then === 'redirect') this.send(channel, this.#redirect());
+    else if (then === 'drop') channel.drop();
+    else if (then !== 'wait') channel.send(errorOf(then, { id, no }));
   }
 }
 
-const WORDS: Readonly<Record<Certainty, string>> = {
+const ERROR_TEXTS: Readonly<Record<Certainty, string>> = {
   definite: 'nothing has happened on account of this message',
   unknown: 'it may have happened; ask again with the same id and number',
   executed: 'it has happened, and its answer is gone',
 };
 
-function errorOf(code: ErrorCode, request: object): Said {
-  return { type: MessageType.Error, request, error: `${code}: ${WORDS[ERROR_CODES[code]]}` };
+function errorOf(code: ErrorCode, request: object): OutgoingMessage {
+  return { type: MessageType.Error, request, error: `${code}: ${ERROR_TEXTS[ERROR_CODES[code]]}` };
 }

@@ -1,29 +1,35 @@
 import type { Socket } from 'node:net';
 import type { Message } from '../../core/types/message.js';
 import { TextScanner } from '../../wire/stream/scanner.js';
-import { Broken } from '../common/check.js';
+import { Violation } from '../common/check.js';
 import type { Transcript } from '../common/transcript.js';
-import { read, textOf, type Said } from '../common/wire.js';
+import { read, textOf, type OutgoingMessage } from '../common/wire.js';
 
 /** The line length that every node accepts (spec.md, "Flow control"). */
 const MAX_TEXT_BYTES = 1_280 * 1_024;
 
-export interface TalkEvents {
+export interface TestConnectionEvents {
   readonly onMessage: (message: Message) => void;
   /** The program sent data that violates a rule, independently of the running check. */
-  readonly onBroken: (broken: Broken) => void;
+  readonly onViolation: (broken: Violation) => void;
   readonly onEnd?: () => void;
 }
 
 /** A TCP connection with the program under test. */
-export class Talk {
+export class TestConnection {
   readonly #socket: Socket;
   readonly #transcript: Transcript;
   readonly #me: string;
   readonly #other: string;
 
   /** `me` and `other` are the transcript names of the suite's side and of the program under test. */
-  constructor(socket: Socket, transcript: Transcript, me: string, other: string, events: TalkEvents) {
+  constructor(
+    socket: Socket,
+    transcript: Transcript,
+    me: string,
+    other: string,
+    events: TestConnectionEvents,
+  ) {
     this.#socket = socket;
     this.#transcript = transcript;
     this.#me = me;
@@ -33,7 +39,7 @@ export class Talk {
     socket.on('data', (chunk: Buffer) => {
       for (const found of scanner.scan(chunk)) {
         if ('code' in found)
-          events.onBroken(new Broken(`it sends what is no message: ${found.text}`, 'Streams'));
+          events.onViolation(new Violation(`it sends what is no message: ${found.text}`, 'Streams'));
         else this.#take(found.toString('utf8'), events);
       }
     });
@@ -44,13 +50,13 @@ export class Talk {
     });
   }
 
-  #take(text: string, { onMessage, onBroken }: TalkEvents): void {
-    this.#transcript.said(this.#other, this.#me, text);
+  #take(text: string, { onMessage, onViolation }: TestConnectionEvents): void {
+    this.#transcript.record(this.#other, this.#me, text);
     try {
       onMessage(read(text));
     } catch (error) {
-      if (!(error instanceof Broken)) throw error;
-      onBroken(error);
+      if (!(error instanceof Violation)) throw error;
+      onViolation(error);
     }
   }
 
@@ -58,16 +64,16 @@ export class Talk {
     return !this.#socket.destroyed;
   }
 
-  say(...messages: readonly Said[]): void {
+  send(...messages: readonly OutgoingMessage[]): void {
     const texts = messages.map(textOf);
-    for (const text of texts) this.#transcript.said(this.#me, this.#other, text);
+    for (const text of texts) this.#transcript.record(this.#me, this.#other, text);
     this.#socket.write(texts.map((text) => `${text}\n`).join(''));
   }
 
   /** Sends a message in fragments of a few bytes, as TCP may deliver it. */
-  async sayInPieces(message: Said, pause: () => Promise<void>, bytes = 7): Promise<void> {
+  async sendFragmented(message: OutgoingMessage, pause: () => Promise<void>, bytes = 7): Promise<void> {
     const text = textOf(message);
-    this.#transcript.said(this.#me, this.#other, `${text}  (in pieces of ${bytes} bytes)`);
+    this.#transcript.record(this.#me, this.#other, `${text}  (in pieces of ${bytes} bytes)`);
     const whole = Buffer.from(`${text}\n`);
     for (let at = 0; at < whole.length; at += bytes) {
       this.#socket.write(whole.subarray(at, at + bytes));
@@ -77,7 +83,7 @@ export class Talk {
 
   /** Writes raw text. */
   write(text: string): void {
-    this.#transcript.said(this.#me, this.#other, JSON.stringify(text));
+    this.#transcript.record(this.#me, this.#other, JSON.stringify(text));
     this.#socket.write(text);
   }
 
