@@ -57,12 +57,9 @@ export class NewDirectory {
     // An existing directory may be a mount point, which cannot be replaced and whose parent may not be
     // writable, so stage inside it.
     const name = `${basename(path)}.part`;
-    const isThere = await requireEmpty(path, 'Name an empty directory, or a new one.', [
-      ...HARMLESS_NAMES,
-      name,
-    ]);
+    const isThere = await requireEmpty(path, 'Specify an empty or new directory.', [...HARMLESS_NAMES, name]);
     const part = join(isThere ? path : dirname(path), name);
-    await requireEmpty(part, 'An earlier try has left it, or one is under way: remove it if none is.');
+    await requireEmpty(part, 'It belongs to an earlier or running attempt. Remove it if none is running.');
     await initialise(part, options);
     const identity = await readIdentity(part);
     const snapshots = await Snapshots.open({

@@ -42,7 +42,7 @@ export interface RecoveredLog {
 /** Combines the sources without modifying them. Throws if they belong to different clusters. */
 export function recoverLog(sources: readonly RecoverySource[]): RecoveredLog {
   const [first, ...others] = sources;
-  if (first === undefined) throw new RangeError('there is nothing to recover from');
+  if (first === undefined) throw new RangeError('recovery needs at least one data directory');
   for (const other of others) requireSameCluster(first, other);
   const best = sources.reduce((a, b) => (a.state.learner.committed >= b.state.learner.committed ? a : b));
   const known = best.state.learner.committed;
@@ -89,7 +89,7 @@ function requireSameCluster(one: RecoverySource, other: RecoverySource): void {
     one.identity.cluster !== other.identity.cluster ||
     (name(one) !== undefined && name(other) !== undefined && name(one) !== name(other));
   if (agents(one) === agents(other) && !differ) return;
-  const text = `${one.directory} and ${other.directory} are of different clusters. Name the directories of one.`;
+  const text = `${one.directory} and ${other.directory} belong to different clusters. Pass the directories of a single cluster.`;
   throw new JournalError('foreign', text, other.directory);
 }
 

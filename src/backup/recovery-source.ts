@@ -107,6 +107,6 @@ async function* entries(
 }
 
 function withoutSnapshot(directory: string, first: Entry): JournalError {
-  const text = `The log in ${directory} begins with entry ${first}, and no whole snapshot of what was before is there.`;
+  const text = `The log in ${directory} starts at entry ${first}, but no valid snapshot covers the earlier entries. Use another backup or data directory.`;
   return new JournalError('missing', text, directory);
 }

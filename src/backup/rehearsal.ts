@@ -169,14 +169,14 @@ function newProcess(
         const hang = (): void =>
           fail(
             new Error(
-              `${flag}: the program was still ${process.status.busy ?? 'busy with'} its state after ${hang_ms} ms`,
+              `${flag}: the application was still ${process.status.busy ?? 'busy with'} its snapshot after ${hang_ms} ms`,
             ),
           );
         if (busy) timer = setTimeout(hang, hang_ms);
       },
       onDetached: () => clearTimeout(timer),
       onAnswer: (entry, answer) => take(entry, textOf(answer)),
-      onAnswerTooLarge: (entry) => take(entry, 'an answer that is too large to be passed on'),
+      onAnswerTooLarge: (entry) => take(entry, 'a response that exceeds the size limit'),
       onTrouble: (trouble) => {
         if (trouble.kind === 'answer-too-large') return;
         fail(new Error(`${flag}: ${describeProblem(trouble, process.status.last_end)}`));
@@ -246,7 +246,7 @@ function savingHalfway(
       .then(onSaved, (error: unknown) => {
         // `onTrouble` reports an exit in more detail.
         if (process().status.state === 'connected')
-          fail(new Error(`--app: its state was not saved half-way: ${describeError(error)}`));
+          fail(new Error(`--app: cannot save a snapshot halfway through the log: ${describeError(error)}`));
       });
   };
   return { source: { ...source, read }, onAttached };
@@ -271,7 +271,7 @@ async function runUntilDone(
 /** `end` describes the application's last exit. */
 function describeProblem({ kind, text, entry }: AppProblem, end: string): string {
   if (kind !== 'exited') return text;
-  return `the program ${end}${entry === undefined ? '' : ` while entry ${entry.toLocaleString('en')} was unanswered`}`;
+  return `the program ${end}${entry === undefined ? '' : ` before responding to entry ${entry.toLocaleString('en')}`}`;
 }
 
 /** Presents the log of a backup as a node presents its log to the application. */
@@ -304,6 +304,6 @@ const NO_CLIENTS: Omit<AppProcessCallbacks, 'onAnswer' | 'onAnswerTooLarge' | 'o
     // An application may open a session like a client.
     if (type === MessageType.ClientConnectRequest)
       connection.send({ type: MessageType.ClientConn, request: { ...NO_REQUEST, id: SESSION } });
-    else connection.refuse('not-allowed', 'this is a rehearsal, in which nobody asks', NO_REQUEST);
+    else connection.refuse('not-allowed', 'requests are not accepted during a rehearsal', NO_REQUEST);
   },
 };

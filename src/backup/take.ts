@@ -58,7 +58,8 @@ export async function takeBackup(
     const copy = await readRecoverySource(made.part);
     await copy.close();
     const found = copy.state.learner.committed;
-    if (found !== made.next) throw new Error(`of ${made.next} entries only ${found} can be read back`);
+    if (found !== made.next)
+      throw new Error(`backup verification failed: only ${found} of ${made.next} entries are readable`);
     // Credentials imply that the cluster has a key.
     if (source.credentials !== undefined) await writeKeyMarker(made.part);
     await made.publish();
@@ -84,7 +85,7 @@ async function fill(
     const before = reached();
     const reason = await stream(made, source, transfer, onProgress);
     if (reason === undefined) return;
-    if (reached() === before) throw new Error(`the log did not come whole: ${reason}`);
+    if (reached() === before) throw new Error(`cannot fetch the complete log: ${reason}`);
   }
 }
 

@@ -126,7 +126,7 @@ export class AppChild {
     pipes.show(child, finishIfDone);
     child.once('exit', (code, signal) => {
       this.#code = code ?? undefined;
-      this.#reason = signal === null ? `exited with code ${code ?? 0}` : `was ended by ${signal}`;
+      this.#reason = signal === null ? `exited with code ${code ?? 0}` : `was killed by ${signal}`;
       finishIfDone();
     });
     child.on('error', (error) => {
@@ -163,7 +163,7 @@ export class AppChild {
 function startFailure(error: unknown): string {
   const code = error instanceof Error ? errorCode(error) : String(error);
   if (code === 'ENOENT') {
-    return 'could not be started (ENOENT): the interpreter that its first line names may be missing';
+    return 'could not be started (ENOENT): the interpreter in its #! line may be missing';
   }
   return `could not be started (${code})`;
 }

@@ -59,13 +59,13 @@ export async function checkCommand(options: CommandOptions): Promise<CheckedComm
     // A shell would not find a bundled program by its name.
     const isOurs = typeof found !== 'string' && found.length > 1;
     const line = isOurs ? command.replace(program, () => joinWords(found)) : command;
-    const text = `no shell runs the command, so ${printable(sign)} would do nothing; have one run it:`;
+    const text = `the command is not run by a shell, so ${printable(sign)} has no effect; use:`;
     return refusal(`${text} ${typed}${printable(withShell(line.trim()), Infinity)}`);
   }
   if (typeof found === 'string') return refusal(found);
   const [file = '', ...ownArgs] = found;
   const changed = changedByShell(command);
-  const note = `${about}: no shell runs the command: the ${flag === '--app' ? 'application' : 'program'} gets ${printable(changed ?? '')} as it is written`;
+  const note = `${about}: the command is not run by a shell: the ${flag === '--app' ? 'application' : 'program'} receives ${printable(changed ?? '')} literally`;
   return { ok: true, file, args: [...ownArgs, ...args], ...(changed !== undefined && { note }) };
 }
 
@@ -121,11 +121,11 @@ export function listenerFlags(listener: Address): readonly string[] {
 
 /** Returns the words of a command, or an error message. */
 export function splitCommand(command: string): readonly string[] | string {
-  if (command.includes('\0')) return 'the command holds a NUL character';
+  if (command.includes('\0')) return 'the command contains a NUL character';
   try {
     return splitWords(command);
   } catch {
-    return `a quote or an escape is not finished in: ${printable(command)}`;
+    return `unterminated quote or escape in: ${printable(command)}`;
   }
 }
 
@@ -146,7 +146,7 @@ async function findOnPath(program: string, path: string): Promise<string | undef
 async function faultOf(file: string): Promise<string | undefined> {
   try {
     const found = await stat(file);
-    if (!found.isFile()) return `${printable(file)} is no file that can be run`;
+    if (!found.isFile()) return `${printable(file)} is not a regular file`;
   } catch {
     return `no such program ${printable(file)}`;
   }
@@ -154,6 +154,6 @@ async function faultOf(file: string): Promise<string | undefined> {
     await access(file, constants.X_OK);
     return undefined;
   } catch {
-    return `${printable(file)} may not be executed; allow it with chmod +x, or name its interpreter first`;
+    return `${printable(file)} is not executable; run chmod +x on it, or start the command with its interpreter`;
   }
 }

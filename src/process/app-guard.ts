@@ -47,7 +47,7 @@ export class AppGuard {
       stdio: ['pipe', 'ignore', 'ignore'],
     });
     this.#shell.on('error', (error) => {
-      const text = `if this node is killed, its application may stay: no shell can watch over it (${errorCode(error)})`;
+      const text = `cannot start /bin/sh to guard the application (${errorCode(error)}); the application may keep running if this node is killed`;
       log('warn', 'app-unguarded', text);
     });
     this.#shell.stdin?.on('error', () => undefined); // the shell is gone: either that was told of, or it was dismissed

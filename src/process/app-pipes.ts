@@ -53,7 +53,11 @@ export class AppPipes {
       return new AppPipes(log, use, await openPipes());
     } catch (error) {
       const why = error instanceof Error ? errorCode(error) : String(error);
-      log('info', 'app-sockets', `the application can't open /dev/stdout by name: no pipes for it (${why})`);
+      log(
+        'info',
+        'app-sockets',
+        `cannot create output pipes (${why}); the application cannot open /dev/stdout by name`,
+      );
       return new AppPipes(log, use, []);
     }
   }

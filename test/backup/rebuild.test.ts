@@ -49,19 +49,19 @@ function source(self: number, cluster?: string): RecoverySource {
   };
 }
 
-describe('what is left of a cluster whose voters were about to change', () => {
-  it('is all where a majority of those before and of those after is there', () => {
+describe('recovery during a change of voters', () => {
+  it('is complete with a majority of both the old and the new voters', () => {
     expect(left(0, 1, 2)).to.deep.include({ is_all: true, known: 0 });
   });
 
-  it('may lack answers where the new voters could have gone on, and names who is missing of them', () => {
+  it('reports possible loss if the new voters could have continued, and lists the voters', () => {
     expect(left(0, 1)).to.deep.include({ is_all: false, voters: [1, 2, 3, 4], present: [1, 2] });
     expect(left(0)).to.deep.include({ is_all: false, voters: [1, 2, 3], present: [1] });
   });
 });
 
-describe('a cluster that was rebuilt', () => {
-  it('keeps its name, whatever the log or a snapshot says of the older one', () => {
+describe('a rebuilt cluster', () => {
+  it('keeps its name when the log or a snapshot names the original cluster', () => {
     const { state } = source(0, 'new');
     recover(state, { verdict: 'committed', committed: entry(1) });
     expect(state.learner).to.include({ committed: 1 });
@@ -72,7 +72,7 @@ describe('a cluster that was rebuilt', () => {
     expect(state.learner.configuration?.cluster).to.equal('new');
   });
 
-  it('knows whose log it goes on with, and up to where', () => {
+  it('records its predecessors and the ends of their logs', () => {
     const one = source(0);
     recover(one.state, { verdict: 'committed', committed: entry(1) });
     expect(predecessorsOf(one, 1)).to.eql([{ cluster: 'c', entry: 1 }]);
@@ -84,7 +84,7 @@ describe('a cluster that was rebuilt', () => {
     expect(predecessorsOf(source(0), 1)).to.eql([]);
   });
 
-  it('gives other session ids than any other one, also where both have come to the same round', () => {
+  it('issues session ids that differ from those of another rebuild in the same round', () => {
     const idsOf = (cluster: string): string[] => {
       const one = new OneAgent(0, 3, { cluster }).lead();
       const told = [1, 2].flatMap((n) => one.client(n, hello()).told(n));
@@ -98,13 +98,15 @@ describe('a cluster that was rebuilt', () => {
     expect(second).to.deep.equal(['connected 32768', 'connected 32769']);
   });
 
-  it('is recovered from directories of its own only', () => {
-    expect(() => recoverLog([source(0, 'new'), source(1)])).to.throw('d0 and d1 are of different clusters');
+  it('is recovered only from its own directories', () => {
+    expect(() => recoverLog([source(0, 'new'), source(1)])).to.throw(
+      'd0 and d1 belong to different clusters',
+    );
     expect(() => recoverLog([source(0, 'new'), source(1, 'other')])).to.throw('different clusters');
     expect(recoverLog([source(0, 'new'), source(1, 'new'), source(2, 'new')]).is_all).to.equal(true);
   });
 
-  it('is made in an empty directory, where a disk may be mounted, and beside nothing but what a new disk has', async () => {
+  it('is created in an empty directory, which may be a mount point', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'paxosd-rebuild-'));
     try {
       const [old, mounted] = ['old', 'mounted'].map((name) => join(folder, name)) as [string, string];
@@ -118,7 +120,7 @@ describe('a cluster that was rebuilt', () => {
         await mkdir(join(beside, 'journal'), { recursive: true });
         const refused = await rebuild([one], self, mounted).catch(String);
         expect(refused).to.include(
-          `${beside} is not empty. An earlier try has left it, or one is under way: remove it if none is.`,
+          `${beside} is not empty. It belongs to an earlier or running attempt. Remove it if none is running.`,
         );
         await rm(beside, { recursive: true });
         await rebuild([one], self, mounted, true);
@@ -137,7 +139,7 @@ describe('a cluster that was rebuilt', () => {
     }
   });
 
-  it('leaves nothing if the command is ended before all is there', async () => {
+  it('leaves no files if the command is interrupted', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'paxosd-rebuild-'));
     try {
       const self = { address: '127.0.0.1', port: '7001' };
@@ -158,7 +160,7 @@ describe('a cluster that was rebuilt', () => {
     }
   });
 
-  it('is refused by releases that would misread the state with which its log begins', async () => {
+  it('is refused by releases that would misread its initial snapshot', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'paxosd-rebuild-'));
     try {
       const [self] = addresses(1) as [Address];

@@ -100,20 +100,20 @@ describe('a rehearsal', function () {
   });
   after(() => rm(folder, { recursive: true, force: true }));
 
-  it('compares what two programs answer to all requests of a backup', async () => {
+  it('compares the responses of two versions to all requests in a backup', async () => {
     const found = await rehearsed(await backup(['a', 'b', 'c', 'd']), renamed, old);
     expect(found).to.deep.include({ from: 0, compared: 4, different: 2 });
     expect(found.first).to.include({ entry: 2, asked: 'c', told: 'many 3', answer: 'lots 3' });
   });
 
-  it('begins with the state that a cut log leaves behind', async () => {
+  it('starts from the snapshot of a compacted log', async () => {
     const found = await rehearsed(await backup(['x', 'y'], 50, 7), old, old);
     expect(found).to.deep.equal({ from: 50, compared: 2, different: 0, round_trip: { at: 51 } });
     const other = await rehearsed(await backup(['x', 'y'], 50, 7), renamed, old);
     expect(other.first).to.include({ entry: 50, asked: 'x', told: 'many 8', answer: 'lots 8' });
   });
 
-  it('has the new one save its state half-way, and names what a fresh process answers otherwise that has loaded it', async () => {
+  it('reports a different response after a snapshot round trip', async () => {
     const forgetful = await program('forgetful', counter(1, 'many', 'Math.min(count, 1)'));
     const found = await rehearsed(await backup(['a', 'b', 'c', 'd', 'e', 'f']), forgetful, old);
     expect(found).to.deep.include({ compared: 6, different: 0 });
@@ -123,12 +123,12 @@ describe('a rehearsal', function () {
     });
   });
 
-  it('keeps a bounded number of answers for the fresh process, however long the log is', () => {
+  it('bounds the responses that it stores for the round trip', () => {
     expect(new SnapshotRoundTrip('state', entry(10), entry(20), undefined).at).to.equal(15);
     expect(new SnapshotRoundTrip('state', entry(10), entry(99_999_999), undefined).at).to.equal(99_900_000);
   });
 
-  it('tells programs the time of the log, and has them hear what they have wished', async () => {
+  it('passes the cluster time and alarms to the applications', async () => {
     const clock = await program('clock', timed('at'));
     const wished = new PendingActions();
     wished.answered(entry(1), { later: [{ value: 'a', at_ms: 5_000 }] });
@@ -147,7 +147,7 @@ describe('a rehearsal', function () {
     expect(await rehearsed(await backup(['x']), clock, clock)).to.include({ compared: 1, different: 0 });
   });
 
-  it('names the program that ends, and where', async () => {
+  it('reports which application exits, and at which entry', async () => {
     const error = await rehearsed(await backup(['end']), renamed, old).catch((thrown: unknown) => thrown);
     expect(String(error)).to.match(
       /--(app|against): the program exited with code 7 while processing entry 0$/,

@@ -52,7 +52,7 @@ async function snapshotIn(directory: string): Promise<LogResponse[]> {
 }
 
 describe('taking a backup', () => {
-  it('goes on when the connection breaks, and where the member has given up the next entry meanwhile', async () => {
+  it('resumes after a broken connection, also if the member has compacted the next entry', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'paxosd-take-'));
     const parts = await snapshotIn(join(folder, 'member'));
     const streams = [entries(0, 3), parts.slice(0, 3), [...parts.slice(3), ...entries(5, 6)], entries(6, 9)];
@@ -81,7 +81,7 @@ describe('taking a backup', () => {
       );
       await backup.close();
       const reason = await takeBackup(source, join(folder, 'other')).catch(String);
-      expect(reason).to.equal('Error: the log did not come whole: the peer ended the stream');
+      expect(reason).to.equal('Error: cannot fetch the complete log: the peer ended the stream');
     } finally {
       server.close();
       await rm(folder, { recursive: true });

@@ -71,7 +71,7 @@ describe('paxosd --as', function () {
     expect(await done('members', base, ...as)).to.include('1 of 1 voters answer');
     expect(await done('status', base + 3, ...as)).to.include('leader');
     expect(await done('bench', base, '--seconds', 1, '--reads', ...as)).to.match(/^answers +[1-9]/m);
-    expect(await done('backup', path('copy'), '--ask', base, ...as)).to.include('has all entries below');
+    expect(await done('backup', path('copy'), '--ask', base, ...as)).to.include('contains all entries below');
     const next = `127.0.0.1:${base + 1}`;
     const typed = await done('add', next, '--learner', '--ask', base, ...as);
     expect(typed)

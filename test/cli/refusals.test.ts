@@ -53,12 +53,12 @@ describe('paxosd refuses what was typed', function () {
     expectRefusal(
       await run('restore', path('nope'), ...flags),
       1,
-      'there is no',
-      '"paxosd backup" makes one',
+      'does not exist',
+      'create one with "paxosd backup"',
     );
     const rehearsal = await run('rehearse', path('nope'), '--app', 'kvapp', '--against', 'kvapp');
-    expectRefusal(rehearsal, 1, 'there is no', '"paxosd backup" makes one');
-    expectRefusal(await run('recover', path(), ...flags), 1, "is no member's data directory; name those");
+    expectRefusal(rehearsal, 1, 'does not exist', 'create one with "paxosd backup"');
+    expectRefusal(await run('recover', path(), ...flags), 1, 'is not a data directory; pass the --data-dir');
   });
 
   it('a level of logging that there is not', async () => {
@@ -215,7 +215,7 @@ describe('paxosd start refuses', function () {
     );
     expectRefusal(await start('--app', './no/such'), 2, '--app: no such program', '/no/such');
     expectRefusal(await start('--app', ''), 2, '--app: the command is empty', '--app kvapp');
-    expectRefusal(await start('--app', "kvapp 'x"), 2, '--app: a quote');
+    expectRefusal(await start('--app', "kvapp 'x"), 2, '--app: unterminated quote');
     await writeFile(path('plain'), '#!/bin/sh\n', { mode: 0o644 });
     expectRefusal(await start('--app', path('plain')), 2, '--app:', 'chmod +x');
     const kept = ['--keep', path('data.db'), '--front', '38090=38000', '--run'];

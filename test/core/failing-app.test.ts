@@ -3,7 +3,7 @@ import { entry } from '../../src/core/types/ids.js';
 import { ask, hello } from '../support/make.js';
 import { OneAgent } from '../support/one-agent.js';
 
-const FAILED = { type: 'app-failed', reason: 'the application was ended by SIGKILL' } as const;
+const FAILED = { type: 'app-failed', reason: 'the application was killed by SIGKILL' } as const;
 
 /** Between which times an agent that has lost its leader stands, in ms. */
 function standsWithin(one: OneAgent): [number, number | undefined] {

@@ -71,7 +71,7 @@ describe('integration: backups', function () {
     })();
     const copy = join(all.folder, 'copy');
     expect(await done(all, 'backup', copy, '--ask', follower.name)).to.match(
-      / has all entries below \d+, from /,
+      / contains all entries below \d+, from /,
     );
     over.abort();
     await load;
@@ -101,9 +101,9 @@ describe('integration: backups', function () {
     const words = ['backup', late, '--ask', follower.name, '--timeout-ms', '2000'];
     const refused = await all.command(...words);
     expect(refused).to.deep.include({ code: 1, stdout: '' });
-    expect(refused.stderr).to.match(/^paxosd: only a leader knows all that was answered, and /);
+    expect(refused.stderr).to.match(/^paxosd: cannot confirm that the backup would be complete: /);
     const [accepted = ''] = /--accept-loss \d+$/.exec(refused.stderr.trim()) ?? [];
-    expect(await done(all, ...words, ...accepted.split(' '))).to.include(' has all entries below ');
+    expect(await done(all, ...words, ...accepted.split(' '))).to.include(' contains all entries below ');
     expect(await done(all, 'backup', '--check', late)).to.match(
       /^whole: .*: later entries may be missing\n$/,
     );
@@ -253,7 +253,7 @@ describe('integration: recovery without a majority', function () {
     const refused = await all.command(...words);
     expect(refused).to.deep.include({ code: 1, stdout: '' });
     expect(refused.stderr).to.match(
-      /^paxosd: the voters are 1, 2 and 3, and of these only \d is here: answers may be lost\./,
+      /^paxosd: the voters are 1, 2 and 3, and only \d was given: acknowledged requests may be lost\./,
     );
     const [, known = ''] = /--accept-loss (\d+)$/m.exec(refused.stderr) ?? [];
     expect((await all.command(...words, '--accept-loss', String(Number(known) + 1))).code).to.equal(1);

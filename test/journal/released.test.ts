@@ -15,7 +15,7 @@ import { urlOf } from '../support/project.js';
 
 const RELEASED = urlOf('test/journal/released/');
 
-describe('a data directory of the released version (test/journal/released/README.md)', () => {
+describe('a data directory of release 0.1.0 (test/journal/released/README.md)', () => {
   let directory: string;
 
   beforeEach(async () => {
@@ -42,7 +42,7 @@ describe('a data directory of the released version (test/journal/released/README
     return { journal, state };
   }
 
-  it('opens whole, and stays as it was', async () => {
+  it('opens completely and is not modified', async () => {
     const before = await readFile(segmentPath(directory, 1));
     const { journal, state } = await open();
     expect(state.learner.committed).to.equal(2);
@@ -61,14 +61,14 @@ describe('a data directory of the released version (test/journal/released/README
     expect(await readIdentity(directory)).not.to.have.property('format');
   });
 
-  it('is printed as whole', async () => {
+  it('is printed as valid', async () => {
     const printing = printJournal(directory);
     let next = await printing.next();
     while (next.done !== true) next = await printing.next();
     expect(next.value).to.include({ ok: true, groups: 5, entries: 3, committed: 2 });
   });
 
-  it('can give up its beginning', async () => {
+  it('can be compacted', async () => {
     const { journal } = await open();
     await journal.compact(entry(2));
     await journal.close();

@@ -56,21 +56,21 @@ describe('the --app command (spec.md, "Applications")', () => {
     expect(checked).to.deep.equal({ ok: true, file: join(folder, 'program'), args: ['$HOME;', '*'] });
   });
 
-  it('says of what a shell would change that the application gets it as it is written', async () => {
+  it('warns that shell expansions are passed literally', async () => {
     for (const word of ['$HOME/data', '*.txt', '~/data', '`date`', 'http://host/?a=1&b=2']) {
       expect(await checkCommand(options(`program -x ${word}`))).to.deep.equal({
         ok: true,
         file: join(folder, 'program'),
         args: ['-x', word],
-        note: `--app: no shell runs the command: the application gets ${word} as it is written`,
+        note: `--app: the command is not run by a shell: the application receives ${word} literally`,
       });
     }
   });
 
-  it('refuses what would direct a shell, with a line that does what was meant', async () => {
-    const advice = 'would do nothing; have one run it: --app';
+  it('rejects shell operators and suggests an equivalent command', async () => {
+    const advice = 'has no effect; use: --app';
     expect(await faultOf('program > out.txt')).to.equal(
-      `--app: no shell runs the command, so > ${advice} "sh -c 'program > out.txt'"`,
+      `--app: the command is not run by a shell, so > ${advice} "sh -c 'program > out.txt'"`,
     );
     expect(await faultOf('kvapp 2>&1 | cat')).to.include(
       `so 2>&1 ${advice} "sh -c '/usr/bin/node /somewhere/kvapp.js 2>&1 | cat'"`,
@@ -97,7 +97,7 @@ describe('the --app command (spec.md, "Applications")', () => {
     expect(checked).to.deep.include({ args: stdout.split('\0').slice(1, -1) });
   });
 
-  it('knows its own programs where PATH has none of that name', async () => {
+  it('falls back to a bundled program that is not on PATH', async () => {
     expect(await checkCommand(options('kvapp --verbose'))).to.deep.equal({
       ok: true,
       file: '/usr/bin/node',
@@ -129,22 +129,20 @@ describe('the --app command (spec.md, "Applications")', () => {
     ]);
   });
 
-  it('says what is wrong with a command, and what to do', async () => {
+  it('reports the cause and remedy for an invalid command', async () => {
     expect(await faultOf('')).to.equal('--app: the command is empty; give a program, such as --app kvapp');
     expect(await faultOf('  ')).to.include('is empty');
     expect(await faultOf('""')).to.include('is empty');
-    expect(await faultOf('program "open')).to.equal(
-      '--app: a quote or an escape is not finished in: program "open',
-    );
-    expect(await faultOf('program \\')).to.include('is not finished');
-    expect(await faultOf('program \0')).to.equal('--app: the command holds a NUL character');
+    expect(await faultOf('program "open')).to.equal('--app: unterminated quote or escape in: program "open');
+    expect(await faultOf('program \\')).to.include('unterminated');
+    expect(await faultOf('program \0')).to.equal('--app: the command contains a NUL character');
     expect(await faultOf('missing one')).to.equal(
       '--app: no such program "missing" on PATH; install it, or give its path (./missing)',
     );
     expect(await faultOf(`${folder}/missing`)).to.equal(`--app: no such program ${folder}/missing`);
-    expect(await faultOf(`${folder}/folder`)).to.equal(`--app: ${folder}/folder is no file that can be run`);
+    expect(await faultOf(`${folder}/folder`)).to.equal(`--app: ${folder}/folder is not a regular file`);
     expect(await faultOf(`${folder}/text`)).to.equal(
-      `--app: ${folder}/text may not be executed; allow it with chmod +x, or name its interpreter first`,
+      `--app: ${folder}/text is not executable; run chmod +x on it, or start the command with its interpreter`,
     );
     expect(await faultOf('\u001b[31mred')).to.include('"\\u{1b}[31mred"');
   });

@@ -16,14 +16,14 @@ import { requestMembers, DEFAULT_NODE } from './members-request.js';
 
 const EXAMPLES = `
 Examples:
-  paxosd backup backup-monday                       of the cluster of 127.0.0.1:7001
-  paxosd backup backup-monday --ask 10.0.0.2:7001   from this member, best one that doesn't lead
-  paxosd backup --check backup-monday               whether it is whole, at any time
+  paxosd backup backup-monday                       back up the cluster at 127.0.0.1:7001
+  paxosd backup backup-monday --ask 10.0.0.2:7001   read from this member, preferably a follower
+  paxosd backup --check backup-monday               verify an existing backup
 
-The copy is a directory, with all that was answered before the command began; clients go on meanwhile. It is read back before it gets
-its name. "paxosd restore" makes a cluster of it. Only a leader knows all that was answered: while none answers, the command says what a
-copy would have, and makes none until it is told to.
-Exit codes: 0 whole, 1 failed or damaged, 2 wrong usage.`;
+The backup is a directory that contains every request acknowledged before the command started. Clients are not interrupted. The copy is
+verified before it gets its final name. Use "paxosd restore" to create a cluster from it. Only a leader can confirm that a backup is
+complete: without one, the command reports the possible loss and requires --accept-loss.
+Exit codes: 0 success, 1 failure or corrupt backup, 2 usage error.`;
 
 const DEFAULT_TIMEOUT_MS = 2_000;
 
@@ -41,23 +41,21 @@ interface BackupFlags extends AsFlag {
 export function addBackup(program: Command): void {
   const backup = program
     .command('backup')
-    .summary('copy all that a cluster has chosen')
-    .description(
-      'Copies the log of a running cluster, and the state that its beginning led to, into a new directory.',
-    )
-    .argument('<dir>', 'a new directory for it; one that is there, with --check')
+    .summary('back up a running cluster')
+    .description('Copy the snapshot and the committed log of a running cluster into a new directory.')
+    .argument('<dir>', 'new backup directory, or an existing one with --check')
     .option(
       '--ask <host:port>',
       'client address of the member to copy from (default: 7001)',
       targetOf('--ask'),
     )
-    .option('--check', 'only read a backup to its end, and say whether it is whole')
+    .option('--check', 'verify an existing backup instead of taking one')
     .option(
       '--accept-loss <entry>',
-      'without a leader, copy what the member has, although entries from this one on may be missing',
+      'back up without a leader, accepting that entries from this index on may be missing',
       wholeNumber(0, Number.MAX_SAFE_INTEGER),
     )
-    .addOption(timeoutFlag('how long to wait for the first answer, and for a leader', DEFAULT_TIMEOUT_MS))
+    .addOption(timeoutFlag('timeout for the first response and for finding a leader', DEFAULT_TIMEOUT_MS))
     .addHelpText('after', EXAMPLES);
   addAs(backup).action(async (directory: string, flags: BackupFlags) => {
     if (flags.check) return print(await checked(directory));
@@ -65,8 +63,8 @@ export function addBackup(program: Command): void {
     const entries = await takeBackup(source, directory);
     const next = commandLine([...ownCommand(), 'restore', directory]);
     print(
-      `${directory} has all entries below ${entries.toLocaleString('en')}, from ${formatAddress(source.node)}.\n` +
-        `To make a new cluster of it: ${next} --listen HOST:PORT --data-dir DIR\n`,
+      `${directory} contains all entries below ${entries.toLocaleString('en')}, from ${formatAddress(source.node)}.\n` +
+        `To restore it: ${next} --listen HOST:PORT --data-dir DIR\n`,
     );
   });
 }
@@ -76,11 +74,11 @@ async function checked(directory: string): Promise<string> {
   await copy.close();
   const { state, identity } = copy;
   if (identity.is_backup !== true)
-    throw new CommandFailure(`${directory} is a member's data directory, and no backup; it is whole, though`);
+    throw new CommandFailure(`${directory} is a valid data directory, but not a backup`);
   const entries = state.learner.committed.toLocaleString('en');
   const of = `of a cluster of ${state.learner.membership.voters.length}`;
   const lacking =
-    identity.is_all === false ? '. No leader answered when it was taken: later entries may be missing' : '';
+    identity.is_all === false ? '. It was taken without a leader: later entries may be missing' : '';
   return `whole: all entries below ${entries}, ${of}${lacking}\n`;
 }
 
@@ -94,7 +92,9 @@ async function sourceAt(
   if (newest === undefined && acceptLoss !== own.committed) throw new CommandFailure(lossWarning(own, why));
   const membership = readMembership(own.membership);
   if (membership === undefined)
-    throw new CommandFailure(`${formatAddress(node)} runs a release that this one doesn't understand`);
+    throw new CommandFailure(
+      `${formatAddress(node)} returned a membership in an unknown format; run the backup with that node's release`,
+    );
   return {
     node,
     credentials,
@@ -128,15 +128,15 @@ async function leadersLog(
   const end_ms = performance.now() + timeout_ms;
   for (;;) {
     const own = await logOf(node, timeout_ms, credentials);
-    let why = 'nobody leads, as far as it knows';
+    let why = 'the member knows no leader';
     if (own.leader !== null) {
       const leader = parseAddress(own.leader, 'the leader');
       try {
         if (await leads(leader, timeout_ms, credentials))
           return { own, newest: await logOf(leader, timeout_ms, credentials), why: '' };
-        why = `${own.leader} doesn't lead a majority`;
+        why = `${own.leader} is not a leader with a reachable majority`;
       } catch (error) {
-        why = `the leader doesn't answer (${error instanceof Error ? error.message : String(error)})`;
+        why = `the leader does not respond (${error instanceof Error ? error.message : String(error)})`;
       }
     }
     if (performance.now() >= end_ms) return { own, why };
@@ -161,10 +161,10 @@ async function leads(
 /** Describes the possible loss in a backup without a leader, and how to accept it. */
 function lossWarning({ committed }: LogDescription, why: string): string {
   return (
-    `only a leader knows all that was answered, and ${why}: a copy of this member may lack answers.\n` +
-    `  entries below ${committed.toLocaleString('en')}: known chosen, and copied\n` +
-    `  from there on: missing, if the others have more\n` +
-    `Try again when a majority is up, or ask another member. To copy what there is: --accept-loss ${committed}`
+    `cannot confirm that the backup would be complete: ${why}. It may lack acknowledged requests.\n` +
+    `  entries below ${committed.toLocaleString('en')}: committed, would be copied\n` +
+    `  later entries: missing, if other members have any\n` +
+    `Retry when a majority is running, or use another member. To accept the loss: --accept-loss ${committed}`
   );
 }
 

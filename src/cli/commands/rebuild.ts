@@ -18,25 +18,25 @@ import { commandLine, ownCommand } from '../terminal/shell.js';
 import { runningMembers } from './running-members.js';
 
 const NEXT_STEPS = `
-It is a cluster of one member, with the sessions and answers of the old one. Start it, and add the others with "paxosd add".
-Nothing that is left of the old cluster takes part in it.`;
+The result is a single-member cluster with the sessions and responses of the original. Start it, then add members with "paxosd add".
+Nodes of the original cluster cannot take part in it. If --listen is the address of an original member, stop the original cluster first.`;
 
 const RESTORE_EXAMPLES = `
 Examples:
   paxosd restore backup-monday --listen 10.0.0.1:7001 --data-dir /var/lib/paxosd
 ${NEXT_STEPS}
-Exit codes: 0 made, 1 failed, 2 wrong usage.`;
+Exit codes: 0 success, 1 failure or refusal, 2 usage error.`;
 
 const RECOVER_EXAMPLES = `
 Examples:
   paxosd recover /var/lib/paxosd --listen 10.0.0.1:7001 --data-dir /var/lib/paxosd-new
   paxosd recover node-1 node-2 --listen 10.0.0.1:7001 --data-dir new
 
-For the day on which a majority of the machines is gone for good. Stop what is left, and copy its data directories to one machine:
-the more there are, the less can be missing. If that may be anything, the command says what, and does nothing until it is told to.
-The directories stay as they are.
+Use this after the permanent loss of a majority. Stop the remaining nodes and copy their data directories to one machine; each additional
+directory reduces the possible loss. If acknowledged requests may be missing, the command reports which entries are affected and
+requires --accept-loss. The source directories are not modified.
 ${NEXT_STEPS}
-Exit codes: 0 made, 1 failed or not done, 2 wrong usage.`;
+Exit codes: 0 success, 1 failure or refusal, 2 usage error.`;
 
 /** The placeholder in the printed command if the cluster needs a key and `--key` was not given. */
 const UNKNOWN_KEY = 'KEY';
@@ -54,37 +54,31 @@ interface RebuildFlags {
 export function addRebuilding(program: Command): void {
   const restore = program
     .command('restore')
-    .summary('make a new cluster of a backup')
-    .description('Makes the data directory of a new cluster of one member, with all that a backup holds.')
-    .argument('<backup>', 'what "paxosd backup" has made');
+    .summary('create a new cluster from a backup')
+    .description('Create the data directory of a new single-member cluster from a backup.')
+    .argument('<backup>', 'directory created by "paxosd backup"');
   withFlags(restore, RESTORE_EXAMPLES).action(async (backup: string, flags: RebuildFlags) => {
-    requireDirectory(backup, 'no backup', '"paxosd backup" makes one of a running cluster');
+    requireDirectory(backup, 'not a backup', 'create one with "paxosd backup"');
     await withSources([backup], (sources) => {
       if (sources[0]?.identity.is_backup === true) return make(sources, flags);
-      throw new CommandFailure(
-        `${backup} is a member's data directory, and no backup; see "paxosd recover --help"`,
-      );
+      throw new CommandFailure(`${backup} is a data directory, not a backup; see "paxosd recover --help"`);
     });
   });
   const recover = program
     .command('recover')
-    .summary('make a new cluster of what is left of an old one')
+    .summary('create a new cluster after the loss of a majority')
     .description(
-      'Makes the data directory of a new cluster of one member from those of members that are left.',
+      'Create the data directory of a new single-member cluster from the directories of the remaining members.',
     )
     .argument('<dir...>', 'data directories of stopped members')
     .option(
       '--accept-loss <entry>',
-      'go on although entries from this one on may be missing',
+      'proceed although entries from this index on may be missing',
       wholeNumber(0, Number.MAX_SAFE_INTEGER),
     );
   withFlags(recover, RECOVER_EXAMPLES).action(async (directories: string[], flags: RebuildFlags) => {
     for (const directory of directories)
-      requireDirectory(
-        directory,
-        "no member's data directory",
-        'name those that the nodes were started with',
-      );
+      requireDirectory(directory, 'not a data directory', 'pass the --data-dir of each remaining node');
     await withSources(directories, (sources) => {
       const recovered = recoverLog(sources);
       if (!recovered.is_all && flags.acceptLoss !== recovered.known)
@@ -95,7 +89,7 @@ export function addRebuilding(program: Command): void {
 }
 
 function withFlags(command: Command, examples: string): Command {
-  command.requiredOption('--listen <host:port>', "the new member's own address", addressOf('--listen'));
+  command.requiredOption('--listen <host:port>', 'address of the new member', addressOf('--listen'));
   command.option(
     '--ignore-running-members',
     'proceed although a running cluster counts the --listen address as its member',
@@ -106,7 +100,7 @@ function withFlags(command: Command, examples: string): Command {
 /** Reports a mistyped path plainly, where `readIdentity` would warn about lost votes. */
 export function requireDirectory(path: string, what: string, advice: string): void {
   if (existsSync(identityPath(path))) return;
-  const why = existsSync(path) ? `${path} is ${what}` : `there is no ${path}`;
+  const why = existsSync(path) ? `${path} is ${what}` : `${path} does not exist`;
   throw new CommandFailure(`${why}; ${advice}`);
 }
 
@@ -140,9 +134,9 @@ async function make(
   const next = commandLine([...ownCommand(), 'start', '--data-dir', dataDir, ...secured]);
   if (secured.length === 0 && insecure === undefined && !isLoopback(listen))
     standardError.write(`paxosd: ${noKeyWarning(listen)}\n`);
-  const note = had_key && key === undefined ? `; ${UNKNOWN_KEY} is the file with the cluster's key` : '';
+  const note = had_key && key === undefined ? `; ${UNKNOWN_KEY} is the cluster key file` : '';
   print(
-    `${dataDir} is now the data directory of member ${member}, a cluster of its own, with all entries below ` +
+    `${dataDir} is now the data directory of member ${member}, a single-member cluster, with all entries below ` +
       `${entries.toLocaleString('en')}.\n` +
       `Start it with the other flags of the old nodes, such as --app, or --run, --keep and --front${note}:\n  ${next}\n`,
   );
@@ -154,18 +148,20 @@ function lossWarning({ known, accepted, voters, present }: RecoveredLog): string
   const end = known + accepted.length;
   const here =
     present.length === 0
-      ? 'none of them is here'
-      : `of these only ${list(present)} ${present.length > 1 ? 'are' : 'is'} here`;
+      ? 'none of their directories was given'
+      : `only ${list(present)} ${present.length > 1 ? 'were' : 'was'} given`;
   const [directories, them] =
     missing.length === 1 ? ['directory of member', 'it'] : ['directories of members', 'them'];
   return [
-    `the voters are ${list(voters)}, and ${here}: answers may be lost.`,
-    `  entries below ${text(known)}: known chosen, and kept`,
+    `the voters are ${list(voters)}, and ${here}: acknowledged requests may be lost.`,
+    `  entries below ${text(known)}: committed, will be recovered`,
     ...(accepted.length === 0
       ? []
-      : [`  ${span(known, end)}: accepted here, and kept, though the others may have chosen something else`]),
-    `  from entry ${text(end)} on: lost, if the others had more`,
-    `If the ${directories} ${list(missing)} can be had, name ${them} as well. To go on: --accept-loss ${known}`,
+      : [
+          `  ${span(known, end)}: accepted, will be recovered, but the missing members may have chosen other values`,
+        ]),
+    `  from entry ${text(end)} on: lost, if the missing members had any`,
+    `If the ${directories} ${list(missing)} can be retrieved, pass ${them} too. To accept the loss: --accept-loss ${known}`,
   ].join('\n');
 }
 

@@ -13,11 +13,11 @@ const EXAMPLES = `
 Examples:
   paxosd rehearse backup-monday --app "python3 bank.py" --against "python3 released/bank.py"
 
-Both programs run on this machine, and get all requests that the backup has. If it begins with a state that was saved, both load that
-first. If the new one can save its state, it does so half-way, or 100,000 entries before the end, and a fresh process that has loaded
-that has to answer the rest alike.
-Programs with files of their own change those, and need a folder each: --app "sh -c 'cd new && exec python3 bank.py'".
-Exit codes: 0 all answers alike, 1 others, or a program didn't get to the end; 2 wrong usage.`;
+Both versions run on this machine and receive every request in the backup. If the backup starts with a snapshot, both load it first.
+If the new version supports snapshots, it saves one halfway, at most 100,000 entries before the end, and a new process that loads
+this snapshot must return the same responses to the remaining requests.
+Applications modify their own files, so give each a directory: --app "sh -c 'cd new && exec python3 bank.py'".
+Exit codes: 0 identical responses, 1 different responses or an application failed, 2 usage error.`;
 
 const DEFAULT_TIMEOUT_MS = 30_000;
 
@@ -31,17 +31,17 @@ interface RehearseFlags {
 export function addRehearse(program: Command): void {
   program
     .command('rehearse')
-    .summary('try a new version of an application on the requests of a backup')
+    .summary('compare two application versions on the requests in a backup')
     .description(
-      'Gives the requests in a backup to a new version of an application and to the one before, and shows what they answer otherwise.',
+      'Replay the requests in a backup against the new and the current version of an application, and report different responses.',
     )
-    .argument('<backup>', 'what "paxosd backup" has made; it stays as it is')
-    .requiredOption('--app <command>', 'the new version')
-    .requiredOption('--against <command>', 'the one that answers clients now')
-    .addOption(timeoutFlag('how long an answer may take', DEFAULT_TIMEOUT_MS))
+    .argument('<backup>', 'directory created by "paxosd backup"; not modified')
+    .requiredOption('--app <command>', 'command of the new version')
+    .requiredOption('--against <command>', 'command of the current version')
+    .addOption(timeoutFlag('timeout for each response', DEFAULT_TIMEOUT_MS))
     .addHelpText('after', EXAMPLES)
     .action(async (directory: string, { app, against, timeoutMs: timeout_ms }: RehearseFlags) => {
-      requireDirectory(directory, 'no backup', '"paxosd backup" makes one of a running cluster');
+      requireDirectory(directory, 'not a backup', 'create one with "paxosd backup"');
       const backup = await readRecoverySource(directory);
       try {
         const found = await rehearse({ backup, app, against, timeout_ms, log });
@@ -61,8 +61,8 @@ const log: Log = (_level, code, text) => {
 function textOf(found: Rehearsal, against: string, app: string): string {
   const { from, compared } = found;
   const beginning =
-    from === 0 ? '' : `Both programs began with the state of entry ${from.toLocaleString('en')}.\n`;
-  if (compared === 0) return `${beginning}The backup has no requests behind that.\n`;
+    from === 0 ? '' : `Both versions started from the snapshot at entry ${from.toLocaleString('en')}.\n`;
+  if (compared === 0) return `${beginning}The backup contains no requests to replay.\n`;
   return `${beginning}"${app}" ${describe(found, against, app)}\n${formatRoundTrip(found, app)}`;
 }
 
@@ -72,8 +72,8 @@ function formatRoundTrip({ round_trip }: Rehearsal, app: string): string {
   if (first === undefined) return '';
   const { entry, without, answer } = first;
   return (
-    `Its save and load lose something: a fresh process that has loaded what "${app}" had saved at entry ${at.toLocaleString('en')} ` +
-    `answers entry ${entry.toLocaleString('en')} otherwise: ${short(asked)}\n` +
-    `  without save and load  ${short(without)}\n  with them              ${short(answer)}\n`
+    `Saving and loading loses state: a new process that loaded the snapshot of "${app}" at entry ${at.toLocaleString('en')} ` +
+    `responds differently to entry ${entry.toLocaleString('en')}: ${short(asked)}\n` +
+    `  without save and load  ${short(without)}\n  with save and load     ${short(answer)}\n`
   );
 }

@@ -64,7 +64,7 @@ describe('a program that is called', () => {
       reason: 'exited with code 65',
       has_begun: true,
     });
-    expect(await call('kill -9 $$')).to.include({ outcome: 'again', reason: 'was ended by SIGKILL' });
+    expect(await call('kill -9 $$')).to.include({ outcome: 'again', reason: 'was killed by SIGKILL' });
     const program = { ...options('').program, file: '/no/such/program' };
     expect(await call('', { program }))
       .to.include({ outcome: 'again' })

@@ -38,8 +38,8 @@ describe('what --call names', () => {
       'a b=/bin/true': '--call: "a b" is not a valid name',
       'pay=': '--call pay: the command is empty; give a program, such as --call pay="python3',
       'pay=no-such-program': '--call pay: no such program "no-such-program" on PATH',
-      'pay=echo a > b': `have one run it: --call pay="sh -c 'echo a > b'"`,
-      "pay=echo 'a": '--call pay: a quote or an escape is not finished',
+      'pay=echo a > b': `has no effect; use: --call pay="sh -c 'echo a > b'"`,
+      "pay=echo 'a": '--call pay: unterminated quote or escape',
       'pay=ftp://pay.example/':
         '--call pay: "ftp://pay.example/" is not an HTTP or HTTPS URL, such as https://',
       'pay=https://pay.example/ --header x': `--call pay: Unknown option '--header'`,

@@ -348,7 +348,7 @@ describe('the life of an application (spec.md, "Applications")', () => {
     const { pid } = harness.app.status;
     await harness.app.stop();
     expect(isAlive(pid)).to.equal(false);
-    expect(harness.app.status.last_end).to.equal('was ended by SIGKILL');
+    expect(harness.app.status.last_end).to.equal('was killed by SIGKILL');
   });
 
   it('kills what it has started with it', async () => {
