@@ -271,7 +271,7 @@ async function runUntilDone(
 /** `end` describes the application's last exit. */
 function describeProblem({ kind, text, entry }: AppProblem, end: string): string {
   if (kind !== 'exited') return text;
-  return `the program ${end}${entry === undefined ? '' : ` before responding to entry ${entry.toLocaleString('en')}`}`;
+  return `the program ${end}${entry === undefined ? '' : ` while processing entry ${entry.toLocaleString('en')}`}`;
 }
 
 /** Presents the log of a backup as a node presents its log to the application. */

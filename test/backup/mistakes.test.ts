@@ -85,7 +85,7 @@ const checkRounds = async (change: Change): Promise<void> =>
   beginsApart(await altered(['backup/rebuild'], [change]));
 
 const JUMP = 'RECOVERED_ROUND_JUMP + randomInt(Math.ceil(room * RECOVERED_ROUND_SHARE))';
-const FLUSH = 'await storage.syncDirectory(journalPath(directory));\n}\n\n/** Writes and flushes';
+const FLUSH = 'await storage.syncDirectory(journalPath(directory));\n}\n\n/** Writes `contents`';
 
 const MISTAKES: Readonly<Record<string, Mistake>> = {
   fence_not_in_base: {

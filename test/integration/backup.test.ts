@@ -93,7 +93,7 @@ describe('integration: backups', function () {
     await done(all, 'add', next.name, '--ask', node.name);
     await done(all, 'init', '--listen', next.name, '--join', node.name, '--data-dir', next.directory);
     await next.start();
-    expect(await done(all, 'members', '--wait', node.name)).to.include('2 of 2 voters answer');
+    expect(await done(all, 'members', '--wait', node.name)).to.include('2 of 2 voters are reachable');
 
     // Of the old cluster one member is left: whether it knows of all that was answered, nobody can say.
     for (const other of all.nodes) if (other !== follower) await other.kill();
