@@ -1,4 +1,8 @@
+import { randomBytes } from 'node:crypto';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { expect } from 'chai';
+import type * as library from '../../src/index.js';
 import { useClusters } from '../support/cluster-hooks.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { eventually, PAXOSD } from '../support/process.js';
@@ -17,6 +21,10 @@ import {
 } from '../support/restoring.js';
 import { Notes, primaryAmong } from './releases/notes.js';
 import { FAULTS_TIMEOUT_MS, itIfEvery } from './support/mode.js';
+
+/** Small segments and incompressible notes make the nodes take snapshots and compact their logs during a test. */
+const SEGMENT_BYTES = 128 * 1024;
+const NOTE_BYTES = 50_000;
 
 async function upgrade(node: TestNode, ...flags: readonly string[]): Promise<void> {
   await node.process.end('SIGTERM');
@@ -37,10 +45,11 @@ async function initialized(all: Cluster, release: Release): Promise<[TestNode, T
     await nodeOf(all, release),
     await nodeOf(all, release),
   ];
-  for (const node of nodes) {
-    const peers = nodes.filter((other) => other !== node).map(({ name }) => name);
-    await succeed(node, 'init', '--listen', node.name, '--peers', peers.join(), '--data-dir', node.directory);
-  }
+  const entry = pathToFileURL(join(nodes[0].script, '../../index.js'));
+  const { initialise } = (await import(entry.href)) as typeof library;
+  const agents = nodes.map(({ address, port }) => ({ address, port }));
+  for (const { address, port, directory } of nodes)
+    await initialise(directory, { self: { address, port }, agents, segment_bytes: SEGMENT_BYTES });
   return nodes;
 }
 
@@ -153,7 +162,11 @@ describeWithReleases('faults: a rolling upgrade from 0.3.0 (needs the Git histor
     needsPython();
 
     it('preserves all writes through failovers between the releases in both directions', async () => {
-      const all = await cluster({ nodes: 0, flags: ['--snapshot-log-bytes', '100000'] });
+      const all = await cluster({
+        nodes: 0,
+        flags: ['--snapshot-log-bytes', '100000'],
+        segment_bytes: SEGMENT_BYTES,
+      });
       const nodes = await initialized(all, '0.3.0');
       const programs = new Map<TestNode, Notes>();
       for (const node of nodes) programs.set(node, await Notes.install(`${node.directory}-program`));
@@ -163,7 +176,7 @@ describeWithReleases('faults: a rolling upgrade from 0.3.0 (needs the Git histor
         for (const node of all.running) {
           await primaryAmong(all.running, node);
           expect(await programs.get(node)!.read()).to.deep.equal(written);
-          written.push(`note ${written.length}`);
+          written.push(randomBytes(NOTE_BYTES).toString('hex'));
           await programs.get(node)!.write(written.at(-1)!);
         }
       };
@@ -187,6 +200,7 @@ describeWithReleases('faults: a rolling upgrade from 0.3.0 (needs the Git histor
       await primaryAmong(nodes, first);
       await upgrade(second, ...flagsOf(second));
       await failOver(last);
+      expect((await last.status())?.snapshots?.log_from, 'compaction at the old release').to.be.above(0);
       await upgrade(last, ...flagsOf(last));
       await writeThroughAll();
       // The replica's program has another path in each release, which must not count as another application version.
