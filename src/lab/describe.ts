@@ -23,21 +23,25 @@ import type { Passed } from './scenario.js';
 export function messageLabel(message: PeerMessage, label: Label = shortened): string {
   switch (message.type) {
     case MessageType.Prepare:
-      return isLeadershipCheck(message.entry) ? 'do I still lead?' : `may I lead, at round ${message.round}?`;
+      return isLeadershipCheck(message.entry)
+        ? 'am I still the leader?'
+        : `may I lead in round ${message.round}?`;
     case MessageType.Promise: {
       const { entry, roundvalue } = message;
-      if (isLeadershipCheck(entry)) return 'you still lead';
-      if (roundvalue.round < 0) return `yes; at entry ${entry} I hold nothing`;
-      return `yes; at entry ${entry} I hold ${named({ ...roundvalue.request, value: roundvalue.value }, label)} of round ${roundvalue.round}`;
+      if (isLeadershipCheck(entry)) return 'you are still the leader';
+      if (roundvalue.round < 0) return `yes; at entry ${entry} I have accepted nothing`;
+      return `yes; at entry ${entry} I accepted ${named({ ...roundvalue.request, value: roundvalue.value }, label)} in round ${roundvalue.round}`;
     }
     case MessageType.Nack:
       return `no, I have promised round ${message.promised}`;
     case MessageType.AcceptRequest:
-      return `write ${named({ ...message.request, value: message.value }, label)} at entry ${message.entry}`;
+      return `accept ${named({ ...message.request, value: message.value }, label)} at entry ${message.entry}`;
     case MessageType.Accepted:
-      return `${named({ ...message.request, value: message.value }, label)} is on my disk, at entry ${message.entry}`;
+      return `${named({ ...message.request, value: message.value }, label)} is on my disk at entry ${message.entry}`;
     case MessageType.Heartbeat:
-      return message.committed === 0 ? 'I lead' : `I lead; all below entry ${message.committed} is chosen`;
+      return message.committed === 0
+        ? 'I am the leader'
+        : `I am the leader; entries below ${message.committed} are chosen`;
   }
 }
 
@@ -50,14 +54,14 @@ export function clientMessageLabel(
     case MessageType.ClientConnectRequest:
       return 'hello';
     case MessageType.ClientRequest:
-      if (message.request.noset) return `what stands at entry ${message.entry}?`;
+      if (message.request.noset) return `get entry ${message.entry}`;
       return message.read === true
-        ? `what is the answer to “${shortened(textOf(message.value))}”? Don’t log it`
+        ? `read “${shortened(textOf(message.value))}” without logging it`
         : `log “${shortened(textOf(message.value))}”`;
     case MessageType.ClientConn:
-      return `hello, you are session ${message.request.id}`;
+      return `your session is ${message.request.id}`;
     case MessageType.ClientRedirect:
-      return `ask ${names.at({ address: message.leaderaddress, port: message.leaderport })}`;
+      return `redirect to ${names.at({ address: message.leaderaddress, port: message.leaderport })}`;
     case MessageType.ClientResponse:
       return responseLabel(message);
     case MessageType.Error:
@@ -70,14 +74,18 @@ export function clientMessageLabel(
 /** The value is the application's response, or the logged value if there is no application. */
 function responseLabel({ request, entry, value, read }: ClientResponse): string {
   const text = `“${shortened(textOf(value))}”`;
-  if (request.noset) return `${value === '' ? 'nothing' : text} stands at entry ${entry}`;
+  if (request.noset) return `entry ${entry} contains ${value === '' ? 'no value' : text}`;
   return read === true
-    ? `the answer is ${text}, from all below entry ${entry}`
-    : `the answer is ${text}, from entry ${entry}`;
+    ? `the response is ${text}, based on the entries below ${entry}`
+    : `the response is ${text}, from entry ${entry}`;
 }
 
 function named(decree: Decree, label: Label): string {
-  return isNoOp(decree) ? 'a no-op' : decree.id === 0 ? 'other members' : `“${label(showDecree(decree))}”`;
+  return isNoOp(decree)
+    ? 'a no-op'
+    : decree.id === 0
+      ? 'a membership change'
+      : `“${label(showDecree(decree))}”`;
 }
 
 /** Describes the messages and state changes of one step as sentences. */
@@ -90,14 +98,14 @@ export function describeEffects(
   const heard = passed.flatMap((one) => {
     if (one.kind !== 'arrived')
       return one.kind === 'asked'
-        ? [`The client tells node ${names.of(one.agent)}: ${clientMessageLabel(one.message, names)}.`]
+        ? [`The client sends to node ${names.of(one.agent)}: ${clientMessageLabel(one.message, names)}.`]
         : [];
     const { from, to, message } = one.sent;
-    return [`Node ${names.of(to)} hears from node ${names.of(from)}: ${messageLabel(message)}.`];
+    return [`Node ${names.of(to)} receives from node ${names.of(from)}: ${messageLabel(message)}.`];
   });
   const told = passed.flatMap((one) =>
     one.kind === 'told'
-      ? [`Node ${names.of(one.agent)} tells the client: ${clientMessageLabel(one.message, names)}.`]
+      ? [`Node ${names.of(one.agent)} replies to the client: ${clientMessageLabel(one.message, names)}.`]
       : [],
   );
   const changed = now.flatMap((agent, i) => changesOf(before[i], agent, names));
@@ -113,14 +121,14 @@ function changesOf(before: NodeView | undefined, now: NodeView, names: Names): s
 function promiseOf({ promised: before }: NodeView, { promised, self }: NodeView, names: Names): string[] {
   const name = `Node ${names.of(self)}`;
   if (promised === undefined || promised.round === before?.round) {
-    return promised === undefined && before !== undefined ? [`${name} has forgotten its promise.`] : [];
+    return promised === undefined && before !== undefined ? [`${name} has lost its promise.`] : [];
   }
   const whom = promised.owner === self ? 'itself' : `node ${names.of(promised.owner)}`;
   return [`${name} promises round ${promised.round} to ${whom}${disk(promised.unwritten)}.`];
 }
 
 function disk(unwritten: boolean): string {
-  return unwritten ? '; its disk hasn’t got that yet' : ', and has it on its disk';
+  return unwritten ? ' (not yet on disk)' : ' and writes it to disk';
 }
 
 function cellsOf(before: NodeView, now: NodeView, name: string): string[] {
@@ -128,17 +136,18 @@ function cellsOf(before: NodeView, now: NodeView, name: string): string[] {
   for (const cell of now.cells) {
     const old = before.cells.find(({ entry }) => entry === cell.entry);
     const what =
-      cell.kind === 'value' ? `“${cell.text}”` : cell.kind === 'no-op' ? 'a no-op' : 'other members';
+      cell.kind === 'value' ? `“${cell.text}”` : cell.kind === 'no-op' ? 'a no-op' : 'a membership change';
     const isNew = cell.kind !== 'hole' && (old?.text !== cell.text || old.round !== cell.round);
     if (isNew && !cell.known)
       lines.push(`${name} accepts ${what} at entry ${cell.entry}${disk(cell.unwritten)}.`);
     else if (!isNew && old?.unwritten === true && !cell.unwritten)
-      lines.push(`${name} has ${what} of entry ${cell.entry} on its disk.`);
+      lines.push(`${name} has written ${what} at entry ${cell.entry} to disk.`);
     if (cell.known && old?.known !== true)
-      lines.push(`${name} knows: ${what} is chosen at entry ${cell.entry}.`);
+      lines.push(`${name} learns that ${what} is chosen at entry ${cell.entry}.`);
   }
   const lost = before.cells.length - now.cells.length;
-  if (lost > 0 && now.first === before.first) lines.push(`${name} has lost what its disk hadn’t got.`);
+  if (lost > 0 && now.first === before.first)
+    lines.push(`${name} has lost the entries that were not on disk.`);
   return lines;
 }
 
@@ -147,35 +156,35 @@ function partOf({ part: before }: NodeView, { part, self }: NodeView, names: Nam
   if (JSON.stringify(part) === JSON.stringify(before)) return [];
   switch (part.kind) {
     case 'down':
-      return [`${name} is dead.`];
+      return [`${name} is down.`];
     case 'paused':
-      return [`${name} stands still.`];
+      return [`${name} is paused.`];
     case 'leads':
-      return [`${name} leads, at round ${part.round}.`];
+      return [`${name} is the leader in round ${part.round}.`];
     case 'stands':
-      return [`${name} wants to lead, and asks for promises at round ${part.round}.`];
+      return [`${name} starts an election in round ${part.round}.`];
     case 'follows':
       return [`${name} follows node ${names.of(part.leader)}.`];
     case 'promised':
     case 'unrecorded':
       return [];
     case 'alone':
-      if (before.kind === 'down') return [`${name} is back, with what its disk has kept.`];
-      return before.kind === 'leads' ? [`${name} leads no more.`] : [`${name} knows no leader.`];
+      if (before.kind === 'down') return [`${name} has restarted from its disk.`];
+      return before.kind === 'leads' ? [`${name} steps down.`] : [`${name} has no leader.`];
   }
 }
 
 /** Descriptions of commands that may change no agent's state, by verb. */
 const ACTIONS: Readonly<Record<string, string>> = {
-  drop: 'What was on its way is lost.',
-  duplicate: 'What was on its way is there twice.',
-  hold: 'A message is delayed until you deliver it.',
-  deliver: 'It has reached nobody who is up.',
-  cut: 'The network is cut: what is sent there is lost.',
-  heal: 'The network is whole again.',
-  disk: 'A disk has another speed now.',
-  timer: 'A timer has run out, and nothing came of it.',
-  mistake: 'The nodes’ program is another one now.',
+  drop: 'The message was dropped.',
+  duplicate: 'The message was duplicated.',
+  hold: 'The message is delayed until you deliver it.',
+  deliver: 'The recipient is down.',
+  cut: 'The network is partitioned: messages on the cut links are lost.',
+  heal: 'The partition is healed.',
+  disk: 'The speed of a disk has changed.',
+  timer: 'A timer expired without any effect.',
+  mistake: 'The set of enabled mutants has changed.',
 };
 
 /** Describes a command that had no visible effect on any agent. */
@@ -192,7 +201,7 @@ export interface Verdict {
 
 export function explain(error: UnsafeError | InvariantError): Verdict {
   if (error instanceof InvariantError)
-    return { text: `A node has found itself broken, and stopped: ${error.invariant}.` };
+    return { text: `A node violated an invariant and stopped: ${error.invariant}.` };
   const { agent, from, self, entry, round, before, key, decree, chosen } = error.details;
   const place = {
     ...(typeof (agent ?? from ?? self) === 'number' && { agent: Number(agent ?? from ?? self) }),
@@ -205,35 +214,36 @@ export function explain(error: UnsafeError | InvariantError): Verdict {
       const old = before as { key: string; round: number };
       return {
         ...place,
-        text: `A value is lost: ${valueOf(old.key)} was chosen at ${at}, at round ${old.round}; now ${valueOf(String(key))} is, at round ${String(round)}. Whoever was told the first one was told wrong.`,
+        text: `A value is lost: ${valueOf(old.key)} was chosen at ${at} in round ${old.round}, and now ${valueOf(String(key))} is chosen there in round ${String(round)}.`,
       };
     }
-    case 'what a client was told is lost':
+    case 'an acknowledged write is lost':
       return {
         ...place,
-        text: `A value is lost: a client was told that its value stands at ${at}, and now ${valueOf(String(key))} is chosen there.`,
+        text: `A value is lost: a client’s write was acknowledged at ${at}, but now ${valueOf(String(key))} is chosen there.`,
       };
-    case 'an agent takes for chosen what is not': {
+    case 'an agent considers an unchosen value chosen': {
       const what = `“${showDecree(decree as Decree)}”`;
       const truth = chosen as { decree: Decree } | undefined;
-      const but = truth === undefined ? 'no majority has it on disk' : `“${showDecree(truth.decree)}” is`;
-      return { ...place, text: `${node} takes ${what} for chosen at ${at}, and ${but}.` };
+      const but =
+        truth === undefined ? 'no majority has it on disk' : `“${showDecree(truth.decree)}” is chosen there`;
+      return { ...place, text: `${node} considers ${what} chosen at ${at}, but ${but}.` };
     }
-    case 'an agent came back with less than it had shown':
-      return { ...place, text: `${node} has come back and forgotten what it had told others.` };
+    case 'an agent lost state that it had revealed':
+      return { ...place, text: `${node} restarted and lost state that it had already sent to other nodes.` };
     case 'a round is promised to two agents':
-      return { ...place, text: `${node} has promised round ${String(round)} to two.` };
+      return { ...place, text: `${node} has promised round ${String(round)} to two nodes.` };
     case 'a round has two owners':
       return {
         ...place,
-        text: `Two nodes propose at round ${String(round)}: nobody can tell their values apart.`,
+        text: `Two nodes propose in round ${String(round)}, so their proposals cannot be ordered.`,
       };
     case 'two values are proposed at one entry and round':
-      return { ...place, text: `Two values are proposed at ${at} in one round, ${String(round)}.` };
-    case 'a notice speaks of an entry not chosen':
-      return { ...place, text: `${node} says that ${at} is chosen, and it isn’t.` };
-    case 'a read misses what was answered before it':
-      return { ...place, text: `${node} answers a read from a state that lacks what was answered before.` };
+      return { ...place, text: `Two values are proposed at ${at} in round ${String(round)}.` };
+    case 'a commit notification covers an unchosen entry':
+      return { ...place, text: `${node} announces that ${at} is chosen, but it is not.` };
+    case 'a read misses an acknowledged write':
+      return { ...place, text: `${node} serves a stale read that misses an acknowledged write.` };
     default:
       return { ...place, text: `${error.what}.` };
   }

@@ -42,11 +42,11 @@ export class Laboratory implements View {
 
   constructor(text: string) {
     if (text.length > MAX_TEXT_LENGTH)
-      throw new ScenarioError(`it is longer than ${MAX_TEXT_LENGTH} characters`);
+      throw new ScenarioError(`the scenario is longer than ${MAX_TEXT_LENGTH} characters`);
     this.#story = withoutDescriptions(parseScenarioFile(text));
     const verbs = this.#story.steps.map(({ command }) => tokenize(command)[0]);
     if (verbs.find((verb) => verb !== 'mistake') !== 'cluster')
-      throw new ScenarioError('a scenario begins with "> cluster 3", or another number');
+      throw new ScenarioError('a scenario must begin with a cluster command, such as "> cluster 3"');
   }
 
   get story(): ScenarioFile {

@@ -60,7 +60,8 @@ export class Network {
   matching(words: Tokens): Packet[] {
     const { nth, ...wanted } = settings(words);
     const [from, to] = (words[0] ?? '').split('->');
-    if (from === undefined || to === undefined) throw new ScenarioError(`"${words[0] ?? ''}" isn't FROM->TO`);
+    if (from === undefined || to === undefined)
+      throw new ScenarioError(`"${words[0] ?? ''}" is not FROM->TO`);
     const type = words.slice(1).find((word) => MESSAGE_NAMES.includes(word as never));
     const found = this.#transit.filter(
       (letter) =>
@@ -70,7 +71,7 @@ export class Network {
         Object.entries(wanted).every(([key, value]) => fieldOf(letter, key) === value),
     );
     const picked = nth === undefined ? found : found.slice(Number(nth) - 1, Number(nth));
-    if (picked.length === 0) throw new ScenarioError(`nothing in transit fits "${words.join(' ')}"`);
+    if (picked.length === 0) throw new ScenarioError(`no message in transit matches "${words.join(' ')}"`);
     return picked;
   }
 
@@ -105,7 +106,7 @@ export class Network {
   keep(words: Tokens, takes: boolean): void {
     const name = words[words.indexOf('as') + 1];
     const [letter] = this.matching(words.slice(0, words.indexOf('as')));
-    if (name === undefined || letter === undefined) throw new ScenarioError('say "… as NAME"');
+    if (name === undefined || letter === undefined) throw new ScenarioError('expected "… as NAME"');
     this.#aside.set(name, letter);
     if (takes) this.remove(letter);
   }

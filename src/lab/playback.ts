@@ -107,7 +107,7 @@ export class Playback implements View {
     const who = `Node ${this.names.of(this.#selfOf(step.node))}`;
     const lines = describeEffects(this.passed, this.before, this.agents, this.names);
     if (!isEvent(step)) return [`${who}: ${step.cause}.`, ...lines];
-    if (step.event.type === 'timer') return [`${who}: its ${step.event.timer} timer runs out.`, ...lines];
+    if (step.event.type === 'timer') return [`${who}: its ${step.event.timer} timer expires.`, ...lines];
     return lines.length > 0 ? lines : [`${who}: ${step.event.type}.`];
   }
 
@@ -116,11 +116,11 @@ export class Playback implements View {
     if (step === undefined) return [];
     const agent = this.#selfOf(step.node);
     const name = `Node ${this.names.of(agent)}`;
-    if (failure !== undefined) return [{ agent, text: `${name} has stopped here: ${failure.message}` }];
+    if (failure !== undefined) return [{ agent, text: `${name} failed at this step: ${failure.message}` }];
     if (difference === undefined) return [];
     const { recorded, replayed } = difference;
     const was = recorded === undefined ? 'nothing more' : kindOf(recorded);
-    const text = `${name} did otherwise when it was recorded: ${was}, and now ${replayed?.type ?? 'nothing more'}. Was it another release?`;
+    const text = `${name} diverges from the recording (recorded: ${was}; now: ${replayed?.type ?? 'nothing more'}). The recording may be from another release.`;
     return [{ agent, text }];
   }
 

@@ -97,8 +97,7 @@ export class SafetyChecker {
   /** Checks a read's result when it is sent to the client. */
   readAnswered(agent: AgentIndex, { id, no }: Request): void {
     const { before, index } = this.#reads.get(`${agent}: ${id}/${no}`) ?? { before: -1, index: 0 };
-    if (before >= index)
-      this.#fail('a read misses what was answered before it', { agent, id, no, index, before });
+    if (before >= index) this.#fail('a read misses an acknowledged write', { agent, id, no, index, before });
   }
 
   #fail(what: string, details: Details): void {
@@ -124,7 +123,7 @@ export class SafetyChecker {
     this.chosen.set(entry, { round, decree, key });
     const told = this.#told.get(entry);
     if (told !== undefined && told !== nameOf(decree))
-      this.#fail('what a client was told is lost', { entry, round, told, key });
+      this.#fail('an acknowledged write is lost', { entry, round, told, key });
     if (isNoOp(decree)) this.seen.no_ops_chosen++;
     if (round > 0) this.seen.chosen_above_round_0++;
     this.#generations.follow(this.chosen);
@@ -137,14 +136,14 @@ export class SafetyChecker {
     const { generation, voters } = reign.electorate;
     this.#led.set(reign.round, generation);
     if (!this.#generations.is(generation, voters))
-      this.#fail('an agent leads among voters that nobody has agreed on', { self, generation, voters });
+      this.#fail('an agent leads with a voter set that was never chosen', { self, generation, voters });
   }
 
   /** Checks that a snapshot contains the membership at its entry and not a later one. */
   saved(agent: AgentIndex, { entry, membership }: Snapshot): void {
     const generation = membership?.generation ?? 0;
     if (generation !== this.#generations.at(entry))
-      this.#fail('a snapshot names voters of another entry', { agent, entry, generation });
+      this.#fail('a snapshot has the voters of another entry', { agent, entry, generation });
   }
 
   /** Number of voter changes so far. */
@@ -211,14 +210,14 @@ export class SafetyChecker {
     for (const proposal of this.#proposed.keys()) {
       const [entry, at] = proposal.split('@').map(Number);
       if (at === round && !this.chosen.has(entry as Entry))
-        this.#fail('a successor is called while entries are in flight', { entry, from });
+        this.#fail('a successor is named while entries are in flight', { entry, from });
     }
   }
 
   #noticed(committed: Entry, from: AgentIndex): void {
     for (let e = committed - 1; e >= 0 && e >= committed - 8; e--) {
       if (!this.chosen.has(e as Entry))
-        this.#fail('a notice speaks of an entry not chosen', { entry: e, from });
+        this.#fail('a commit notification covers an unchosen entry', { entry: e, from });
     }
   }
 
@@ -233,7 +232,12 @@ export class SafetyChecker {
       if (checked.has(entry)) continue;
       const chosen = this.chosen.get(entry);
       if (chosen?.key !== keyOf(decree)) {
-        this.#fail('an agent takes for chosen what is not', { agent: node.self, entry, decree, chosen });
+        this.#fail('an agent considers an unchosen value chosen', {
+          agent: node.self,
+          entry,
+          decree,
+          chosen,
+        });
       }
       checked.add(entry);
     }
@@ -253,7 +257,7 @@ export class SafetyChecker {
     const { acceptor, proposer, learner } = node.state;
     const found = { promised: acceptor.promised.round, used: proposer.used, committed: learner.committed };
     if (found.promised < shown.promised || found.used < shown.used || found.committed < shown.committed) {
-      this.#fail('an agent came back with less than it had shown', { agent: node.self, shown, found });
+      this.#fail('an agent lost state that it had revealed', { agent: node.self, shown, found });
     }
   }
 }

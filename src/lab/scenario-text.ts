@@ -103,7 +103,7 @@ export function showReply(message: ClientReply): string {
     case MessageType.ClientRedirect:
       return `ClientRedirect(to ${message.leaderaddress}:${message.leaderport})`;
     case MessageType.ClientResponse:
-      return `ClientResponse(no ${message.request.no}, ${message.read === true ? 'a read of all below ' : ''}entry ${message.entry}: ${inLine(message.value)})`;
+      return `ClientResponse(no ${message.request.no}, ${message.read === true ? 'read below ' : ''}entry ${message.entry}: ${inLine(message.value)})`;
     case MessageType.Error:
       return `Error(no ${message.request.no}: ${message.error})`;
     case MessageType.LogResponse:
@@ -121,7 +121,7 @@ export function showEffect(
     case 'persist':
       return `${self} writes: ${showRecord(effect.record)}`;
     case 'reply':
-      return `${self} tells client ${names.client(effect.connection)}: ${showReply(effect.message)}`;
+      return `${self} replies to client ${names.client(effect.connection)}: ${showReply(effect.message)}`;
     case 'close':
       return `${self} closes the connection of client ${names.client(effect.connection)}`;
     case 'set-timer':
@@ -130,15 +130,15 @@ export function showEffect(
     case 'clear-timer':
       return names.timers ? `${self} stops its ${effect.timer} timer` : undefined;
     case 'fetch':
-      return `${self} asks ${effect.peer} for its log from entry ${effect.first} on`;
+      return `${self} fetches the log of ${effect.peer} from entry ${effect.first}`;
     case 'open-way':
-      return `${self} wants a way for large values`;
+      return `${self} requests a connection for large values`;
     case 'cancel-fetch':
       return `${self} has caught up and closes the stream`;
     case 'committed':
-      return `${self} knows chosen: all below entry ${effect.committed}`;
+      return `${self} commits the entries below ${effect.committed}`;
     case 'read':
-      return `${self} asks its application, once it has all below entry ${effect.index}: ${effect.reads.map(({ ticket, value }) => `read ${ticket}, ${textOf(value)}`).join('; ')}`;
+      return `${self} queries its application after the entries below ${effect.index}: ${effect.reads.map(({ ticket, value }) => `read ${ticket}, ${textOf(value)}`).join('; ')}`;
     case 'reign':
       return `${self} LEADS, at round ${effect.round}`;
     case 'abdicate':
@@ -147,15 +147,15 @@ export function showEffect(
       if (effect.leader === self) return undefined;
       return effect.leader === undefined ? `${self} knows no leader` : `${self} follows ${effect.leader}`;
     case 'finished':
-      return `${self} has answered all that it had taken up`;
+      return `${self} has completed its pending requests`;
     case 'handed-over':
       return effect.leader === self
-        ? `${self} leads on`
-        : `${self} has handed over to ${effect.leader ?? 'nobody'}`;
+        ? `${self} remains the leader`
+        : `${self} has transferred leadership to ${effect.leader ?? 'no agent'}`;
     case 'members':
-      return `${self} knows other members`;
+      return `${self} applies a membership change`;
     case 'removed':
-      return `${self} is not needed any more`;
+      return `${self} is removed from the cluster`;
     case 'note':
       if (effect.level === 'info') return undefined;
       return `${self} ${effect.level === 'debug' ? 'ignores' : effect.level === 'warn' ? 'warns' : 'ALARM'}: ${effect.text.replace(/^ignoring /, '')}`;
@@ -177,7 +177,7 @@ export function showState(self: number, agent: AgentState, up: boolean): string 
     proposer.reign !== undefined
       ? `leads at round ${proposer.reign.round}`
       : proposer.candidate !== undefined
-        ? `stands at round ${proposer.candidate.round}`
+        ? `is a candidate at round ${proposer.candidate.round}`
         : election.leader === undefined
           ? 'has no leader'
           : `${election.confirmed ? 'follows' : 'has promised'} ${election.leader}`;

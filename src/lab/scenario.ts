@@ -287,7 +287,7 @@ export class Scenario {
     const records = after - node.state.journal.durable;
     const text = showMessage(message, node.config.agents);
     this.#say(
-      `${node.self} holds back for ${to}, until ${records} more record${records === 1 ? ' is' : 's are'} durable: ${text}`,
+      `${node.self} delays a message to ${to} until ${records} more record${records === 1 ? ' is' : 's are'} durable: ${text}`,
     );
   }
 
@@ -316,7 +316,7 @@ export class Scenario {
     const timer = words[1] as TimerName;
     if (!TIMER_NAMES.includes(timer)) throw new ScenarioError(`there is no timer "${timer}"`);
     this.#mustRun(node);
-    if (!node.timers.has(timer)) throw new ScenarioError(`the ${timer} timer of ${node.self} isn't running`);
+    if (!node.timers.has(timer)) throw new ScenarioError(`the ${timer} timer of ${node.self} is not running`);
     this.#step(node, () => node.fire(timer));
   }
 
@@ -332,7 +332,7 @@ export class Scenario {
     this.#deliver(['all']);
     this.#out = shown;
     const { reign } = node.state.proposer;
-    if (reign === undefined) throw new ScenarioError(`agent ${node.self} did not come to lead`);
+    if (reign === undefined) throw new ScenarioError(`agent ${node.self} was not elected`);
     const others = this.#nodes
       .filter(({ state }) => state.election.leader === node.self)
       .map(({ self }) => self);
@@ -386,7 +386,8 @@ export class Scenario {
   #forge(words: Tokens): void {
     const [from, to] = (words[0] ?? '').split('->').map(Number);
     const message = forged(words[1] ?? '', settings(words), from ?? 0, this.#nodes.length);
-    if (message === undefined) throw new ScenarioError(`"${words[1] ?? ''}" is no message between agents`);
+    if (message === undefined)
+      throw new ScenarioError(`"${words[1] ?? ''}" is not a message type between agents`);
     this.#hand({ from: make.agent(from ?? 0), to: make.agent(to ?? 0), message });
   }
 
@@ -434,7 +435,7 @@ export class Scenario {
   #client(words: Tokens): void {
     const [name = '', second = ''] = words;
     const at = /^\d+$/.test(second) ? Number(second) : this.#clients.get(name)?.at;
-    if (at === undefined) throw new ScenarioError(`client ${name} has no connection: name an agent`);
+    if (at === undefined) throw new ScenarioError(`client ${name} has no connection: specify an agent`);
     const node = this.#node(String(at));
     this.#mustRun(node);
     const client = this.#clients.at(name, at);
@@ -454,7 +455,7 @@ export class Scenario {
     else if (verb === 'close') {
       this.#event(node, { type: 'client-closed', connection });
       this.#clients.close(client);
-    } else throw new ScenarioError('a client may connect, request, read, query, end or close');
+    } else throw new ScenarioError('expected a client action: connect, request, read, query, end or close');
   }
 
   #app(words: Tokens): void {
@@ -474,7 +475,7 @@ export class Scenario {
           return this.#event(node, { type: 'read-answered', ticket: readTicket(Number(read)), value });
         return this.#event(node, { type: 'app-response', entry: entry(Number(e)), value });
       default:
-        throw new ScenarioError('an app may attach, answers, restarts or leaves');
+        throw new ScenarioError('expected an app action: attach, answers, restarts or leaves');
     }
   }
 

@@ -27,17 +27,17 @@ export class Transfers {
    */
   #streamFrom(node: CoreNode, peer: CoreNode, e: Entry): void {
     const decree = peer.state.learner.chosen.get(e) ?? this.scenario.chosen.get(e)?.decree;
-    if (decree === undefined) throw new ScenarioError(`agent ${peer.self} doesn't hold entry ${e}`);
+    if (decree === undefined) throw new ScenarioError(`agent ${peer.self} does not have entry ${e}`);
     node.state.catchup.source = peer.self;
-    this.scenario.say(`${node.self} is given entry ${e} by ${peer.self}: ${showDecree(decree)}`);
+    this.scenario.say(`${node.self} receives entry ${e} from ${peer.self}: ${showDecree(decree)}`);
     this.scenario.event(node, { type: 'fetched', peer: peer.self, entry: e, decrees: [decree] });
   }
 
   /** Takes a snapshot at the agent's commit index and compacts the log up to it. */
   compact(node: CoreNode): void {
-    if (!node.save()) throw new ScenarioError(`agent ${node.self} has nothing new, or not on its disk`);
+    if (!node.save()) throw new ScenarioError(`agent ${node.self} has no new durable entries to snapshot`);
     this.scenario.step(node, () => node.compact(node.snapshots.at(-1)));
-    this.scenario.say(`${node.self} has a snapshot; its log begins with entry ${node.state.learner.first}`);
+    this.scenario.say(`${node.self} has a snapshot; its log starts at entry ${node.state.learner.first}`);
   }
 
   /** Delivers a snapshot, because the peer has compacted the missing entries. */
@@ -46,7 +46,7 @@ export class Transfers {
     if (snapshot === undefined) throw new ScenarioError(`agent ${peer.self} has no snapshot`);
     this.scenario.say(`${node.self} is offered a snapshot by ${peer.self}`);
     this.scenario.event(node, { type: 'snapshot-offered', peer: peer.self });
-    this.scenario.say(`${node.self} takes over all below entry ${snapshot.entry}`);
+    this.scenario.say(`${node.self} installs the snapshot at entry ${snapshot.entry}`);
     this.scenario.step(node, () => node.install(snapshot));
   }
 
@@ -65,7 +65,7 @@ export class Transfers {
     const wanted = Number(words[3]);
     const all = [peer, ...this.scenario.nodes].flatMap(({ snapshots }) => snapshots);
     const snapshot = all.find(({ entry: e }) => e === wanted);
-    if (snapshot === undefined) throw new ScenarioError(`nobody has a snapshot of entry ${wanted}`);
+    if (snapshot === undefined) throw new ScenarioError(`no agent has a snapshot at entry ${wanted}`);
     this.scenario.step(node, () => node.adopt(snapshot));
     this.scenario.say(`${node.self} has the snapshot at entry ${wanted} on its disk`);
   }
@@ -83,14 +83,18 @@ export class Transfers {
     if (source === undefined) throw new ScenarioError(`agent ${node.self} has no stream open`);
     const peer = this.scenario.node(String(source));
     if (words[1] === 'ends') {
-      return this.scenario.event(node, { type: 'fetch-ended', peer: source, reason: 'it broke off' });
+      return this.scenario.event(node, {
+        type: 'fetch-ended',
+        peer: source,
+        reason: 'the connection was lost',
+      });
     }
     if (node.state.learner.committed < peer.state.learner.first) return this.#streamSnapshot(node, peer);
     let left = words[1] === undefined ? Infinity : Number(words[1]);
     for (let e = node.state.learner.committed; e < peer.state.learner.committed && left > 0; left--) {
       const decree = peer.state.learner.chosen.get(e);
-      if (decree === undefined) throw new ScenarioError(`agent ${source} doesn't hold entry ${e}`);
-      this.scenario.say(`${node.self} is given entry ${e} by ${source}: ${showDecree(decree)}`);
+      if (decree === undefined) throw new ScenarioError(`agent ${source} does not have entry ${e}`);
+      this.scenario.say(`${node.self} receives entry ${e} from ${source}: ${showDecree(decree)}`);
       const fetched = { type: 'fetched', peer: source, entry: e, decrees: [decree] } as const;
       this.scenario.event(node, fetched);
       e = entry(e + 1);

@@ -104,7 +104,7 @@ describe('laboratory', () => {
   });
 
   it('refuses what is no scenario, and says why', () => {
-    expect(() => new Laboratory('hello')).to.throw('begins with "> cluster 3"');
+    expect(() => new Laboratory('hello')).to.throw('must begin with a cluster command');
     expect(() => opened('> cluster 1000000')).to.throw('has 1 to 31 agents');
     expect(() => opened('> cluster 3\n> mistake none')).to.throw('there is no mistake "none"');
   });
@@ -122,7 +122,7 @@ describe('laboratory', () => {
     const lab = opened(`> mistake commit_at_acceptor\n${FREE}> elect 0\n> client ann 0 connect\n`);
     lab.do('client ann request no=1 value=x');
     expect(lab.justBroken).to.deep.equal([
-      { agent: 0, entry: 0, text: 'Node 0 takes “x” for chosen at entry 0, and no majority has it on disk.' },
+      { agent: 0, entry: 0, text: 'Node 0 considers “x” chosen at entry 0, but no majority has it on disk.' },
     ]);
     lab.do('crash 0');
     expect(lab.justBroken).to.be.empty;

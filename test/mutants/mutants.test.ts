@@ -96,44 +96,44 @@ const TOLD: Readonly<Partial<Record<Mutant, Told>>> = {
     scenario: 'a-snapshot-for-a-deposed-leader.txt',
     upto: '> stream 0',
     then: ['client ann request no=2 value=y', 'deliver all'],
-    breaks: /an agent takes for chosen what is not/,
+    breaks: /an agent considers an unchosen value chosen/,
   },
   notice_after_foreign_learn: {
     scenario: 'trace-12-notices-of-a-deposed-leader.txt',
     upto: '> stream 0',
     // The next message of a leader that should be none any more says that entry 0 is chosen.
     then: ['client ann request no=2 value=y', 'deliver all'],
-    breaks: /an agent takes for chosen what is not/,
+    breaks: /an agent considers an unchosen value chosen/,
   },
   proposes_while_handing_over: {
     scenario: 'handing-over.txt',
     upto: '> client ann request no=1 value=x',
     then: ['handover 0 2'],
-    breaks: /a successor is called while entries are in flight/,
+    breaks: /a successor is named while entries are in flight/,
   },
   probe_number_reused: {
     scenario: 'reads-of-a-deposed-leader.txt',
     upto: '> deliver late',
     then: [],
-    breaks: /a read misses what was answered before it/,
+    breaks: /a read misses an acknowledged write/,
   },
   unconfirmed_read_answered: {
     scenario: 'reads-of-a-deposed-leader.txt',
     upto: '> app 0 answers read=2 value=old',
     then: [],
-    breaks: /a read misses what was answered before it/,
+    breaks: /a read misses an acknowledged write/,
   },
   question_number_reused: {
     scenario: 'reads-at-a-follower.txt',
     upto: '> deliver late',
     then: ['app 1 answers read=2 value=1'],
-    breaks: /a read misses what was answered before it/,
+    breaks: /a read misses an acknowledged write/,
   },
   question_unprobed: {
     scenario: 'reads-at-a-follower-of-a-deposed-leader.txt',
     upto: '> client cat 1 read no=1 value=get-k',
     then: ['deliver all', 'app 1 answers read=1 value=old'],
-    breaks: /a read misses what was answered before it/,
+    breaks: /a read misses an acknowledged write/,
   },
   unfenced: {
     scenario: 'the-fence.txt',
@@ -151,26 +151,26 @@ const TOLD: Readonly<Partial<Record<Mutant, Told>>> = {
     scenario: 'one-voter-at-a-time.txt',
     upto: '> members 0 voters=0,1,3',
     then: ['deliver all'],
-    breaks: /an agent leads among voters that nobody has agreed on/,
+    breaks: /an agent leads with a voter set that was never chosen/,
   },
   said_in_earlier_reign: {
     scenario: 'reads-of-two-reigns.txt',
     upto: '> heal',
     then: ['timer 0 prepare', 'deliver all'],
-    breaks: /a read misses what was answered before it/,
+    breaks: /a read misses an acknowledged write/,
   },
   nack_confirms_probe: {
     scenario: 'reads-of-a-deposed-leader.txt',
     upto: '> deliver 2->0 Nack',
     then: [],
-    breaks: /a read misses what was answered before it/,
+    breaks: /a read misses an acknowledged write/,
   },
 };
 
 /** Mistakes about members that come and go, which a bag of messages shows in no time (test/core/random-bag.test.ts). */
 const DRAWN: Readonly<Partial<Record<Mutant, RegExp>>> = {
-  two_changes_in_reign: /two values are chosen|among voters that nobody has agreed on/,
-  new_voters_in_old_reign: /takes for chosen what is not/,
+  two_changes_in_reign: /two values are chosen|a voter set that was never chosen/,
+  new_voters_in_old_reign: /considers an unchosen value chosen/,
   promised_unread: /the fence never exceeds the applied generation of voters/,
 };
 

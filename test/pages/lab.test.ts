@@ -77,7 +77,7 @@ describePages(browserTitle('pages: laboratory'), function () {
     await next.click();
     expect(await logOf(own, 1)).to.match(/two cups <b>tea<\/b>.*accepted/s);
     await next.click();
-    await own.getByText('was answered: “two cups <b>tea</b>”').waitFor();
+    await own.getByText('received: “two cups <b>tea</b>”').waitFor();
     expect(await logOf(own, 0)).to.match(/two cups <b>tea<\/b>.*known chosen/s);
     await own.close();
   });
@@ -101,7 +101,7 @@ describePages(browserTitle('pages: laboratory'), function () {
     const link = page.getByLabel('A link');
     await page.waitForFunction(() => document.querySelector('dialog input')?.value !== '');
     const other = await open(await link.inputValue());
-    await other.getByRole('heading', { name: 'Your own way' }).waitFor();
+    await other.getByRole('heading', { name: 'Sandbox' }).waitFor();
     expect(await seen(other)).to.equal(last);
     const scenario = await page.getByLabel('A scenario').inputValue();
     expect(scenario).to.match(/^> cluster 3\n> start all\n> timer 0 leader/);
@@ -180,12 +180,12 @@ describePages(browserTitle('pages: laboratory'), function () {
     const own = await open(lab.url);
     await own.getByText('node 2: 10.0.0.1:7002').waitFor();
     await own.getByRole('button', { name: 'Next' }).click();
-    await own.getByText('Node 2 wants to lead, and asks for promises at round 1.').waitFor();
+    await own.getByText('Node 2 starts an election in round 1.').waitFor();
     const stranger = own.getByRole('article', { name: 'Node 1' });
     expect(await stranger.innerText()).to.match(/^Node 1\s+not recorded$/);
     expect(await overflowOf(own)).to.equal(0);
     await own.getByRole('button', { name: 'Back' }).click();
-    await own.getByRole('article', { name: 'Node 2' }).getByText('knows no leader').waitFor();
+    await own.getByRole('article', { name: 'Node 2' }).getByText('no leader').waitFor();
     await own.close();
     await lab.close();
   });

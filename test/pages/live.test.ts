@@ -70,11 +70,9 @@ describePages(browserTitle('pages: live'), () => {
     const client = cluster.client();
     await client.request('{"op":"put","key":"a","value":"b"}');
     const page = await open(node);
-    await page.getByText('3 of 3 voters answer: 1 may fail now.').waitFor();
+    await page.getByText('3 of 3 voters are reachable: the cluster tolerates 1 failure.').waitFor();
     // A disk that others keep busy is a trouble, too.
-    expect(await page.getByRole('heading', { level: 1 }).textContent()).to.match(
-      /^(All is well|Serving, with)/,
-    );
+    expect(await page.getByRole('heading', { level: 1 }).textContent()).to.match(/^(Healthy|Serving, with)/);
     const cards = page.getByRole('list').first().getByRole('listitem');
     expect(await cards.count()).to.equal(3);
     await cards
@@ -100,13 +98,13 @@ describePages(browserTitle('pages: live'), () => {
     await page.getByRole('button', { name: `Copy: paxosd replace ${idOf(leader)} HOST:PORT` }).waitFor();
     expect(await page.title()).to.match(/^Serving, with .* · paxosd$/);
 
-    const plot = page.getByRole('slider', { name: 'Answers, by second' });
+    const plot = page.getByRole('slider', { name: 'Responses, by second' });
     await plot.focus();
     await page.keyboard.press('ArrowLeft');
-    expect(await plot.getAttribute('aria-valuetext')).to.match(/^1 s ago: \S+ a second$/);
+    expect(await plot.getAttribute('aria-valuetext')).to.match(/^1 s ago: \S+ per second$/);
 
     await leader.start();
-    await page.getByText('3 of 3 voters answer: 1 may fail now.').waitFor();
+    await page.getByText('3 of 3 voters are reachable: the cluster tolerates 1 failure.').waitFor();
     expect([...asked]).to.eql([`${node.address}:${node.http_port}`]);
   });
 
@@ -117,14 +115,14 @@ describePages(browserTitle('pages: live'), () => {
     const spare = 'document.documentElement.scrollWidth - document.documentElement.clientWidth';
     expect(await page.evaluate(spare)).to.equal(0);
     await shownAsKeeping(page, { member: 2 });
-    await page.getByRole('heading', { name: 'Runs at node 2 · for 3 min' }).waitFor();
+    await page.getByRole('heading', { name: 'Running on node 2 · for 3 min' }).waitFor();
     expect(await page.evaluate(spare)).to.equal(0);
     await shownAsKeeping(page, { member: null, since_ms: null, held_back: null });
-    await page.getByRole('heading', { name: 'The program runs nowhere' }).waitFor();
+    await page.getByRole('heading', { name: 'The program is not running' }).waitFor();
     await page.unrouteAll();
     expect(complaints).to.eql([]);
     await follower.kill();
-    await page.getByRole('heading', { name: 'This node doesn’t answer.' }).waitFor();
+    await page.getByRole('heading', { name: 'This node is not responding.' }).waitFor();
   });
 
   it('asks who is there where the cluster has a key, and says how to make a token', async () => {
@@ -145,15 +143,15 @@ describePages(browserTitle('pages: live'), () => {
       await Promise.all(keyed.nodes.map((one) => one.start('--key', keys)));
       const page = await open(node);
       await page.getByText('paxosd key client watcher --role read --key cluster.key').waitFor();
-      const token = page.getByLabel('Token, or the whole client file');
+      const token = page.getByLabel('Token or contents of a credentials file');
       await token.fill('pxt1.read.nobody.0.0.0');
       await page.keyboard.press('Enter');
       await page.getByRole('alert').waitFor();
       await token.fill(client);
       await page.getByRole('button', { name: 'Show the cluster' }).click();
-      await page.getByText('2 of 2 voters answer').waitFor();
+      await page.getByText('2 of 2 voters are reachable').waitFor();
       // Agents ask each other over their own seals: both say how they are.
-      await page.getByText('up for').nth(1).waitFor();
+      await page.getByText('uptime').nth(1).waitFor();
     } finally {
       await keyed.release();
     }

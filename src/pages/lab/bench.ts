@@ -174,7 +174,9 @@ function useAddress(
         .then((place) => {
           if (place !== undefined) open(place);
         })
-        .catch((error: unknown) => complain(`This link can’t be read; ask for a new one. (${String(error)})`))
+        .catch((error: unknown) =>
+          complain(`Cannot open this link; it may be incomplete or corrupt. (${String(error)})`),
+        )
         .finally(() => setReady(true));
     };
     read();

@@ -29,7 +29,7 @@ export function ClientCard({ bench }: { readonly bench: Workbench }): JSX.Elemen
       <span class="said">{said(client)}</span>
       {others.map((one) => (
         <span key={one.name} class="said">
-          another one {said(one)}
+          second client {said(one)}
         </span>
       ))}
       <span class="ask">
@@ -48,9 +48,9 @@ export function ClientCard({ bench }: { readonly bench: Workbench }): JSX.Elemen
 
 function said(client: LabClient | undefined): string {
   if (client === undefined) return '';
-  if (client.asked.length > 0) return 'waits for an answer';
+  if (client.asked.length > 0) return 'waiting for a response';
   const told = [...client.told.values()].at(-1);
-  return told === undefined ? '' : `was answered: “${told}”`;
+  return told === undefined ? '' : `received: “${told}”`;
 }
 
 /** Returns the default value: the lesson's, or else successive letters. */

@@ -56,7 +56,7 @@ export function Controls({ bench }: { readonly bench: Bench }): JSX.Element {
         aria-label={`Step ${view.at} of ${steps}`}
         {...(steps > MAX_AT_ONCE ? { onChange: goTo } : { onInput: goTo })}
       />
-      <span class="clock" title="As the cluster's own clocks would have it">
+      <span class="clock" title="Cluster time">
         {Math.round(view.now_ms)} ms
       </span>
     </section>

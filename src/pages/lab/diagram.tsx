@@ -139,7 +139,7 @@ function Letters({ bench, onChoose }: LettersProps): JSX.Element {
     piles.set(way, [...(piles.get(way) ?? []), letter]);
   }
   return (
-    <ul class="letters" aria-label="Messages on their way">
+    <ul class="letters" aria-label="Messages in transit">
       {[...piles].map(([way, letters]) => (
         <Pile key={way} letters={letters} agents={agents.length} bench={bench} onChoose={onChoose} />
       ))}

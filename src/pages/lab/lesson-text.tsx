@@ -9,13 +9,13 @@ export function LessonText({ bench }: { readonly bench: Workbench }): JSX.Elemen
   const opening = isFirst && lab.prose !== steps[0]?.prose ? (steps[0]?.prose ?? '') : '';
   const paragraphs = `${opening}\n${lab.prose}`.split('\n').filter((text) => text !== '');
   return (
-    <section class="tale" aria-label="What this is about" aria-live="polite">
-      <h2>{lesson?.title ?? (steps.some(({ prose }) => prose !== '') ? 'A scenario' : 'Your own way')}</h2>
+    <section class="tale" aria-label="Description" aria-live="polite">
+      <h2>{lesson?.title ?? (steps.some(({ prose }) => prose !== '') ? 'A scenario' : 'Sandbox')}</h2>
       {lab.isAstray ? (
         <p>
-          You have taken a way of your own. Look around as long as you like.{' '}
+          You have left the script and can experiment freely.{' '}
           <button type="button" onClick={() => bench.comeBack()}>
-            Back to the {lesson === undefined ? 'story' : 'lesson'}
+            Back to the {lesson === undefined ? 'scenario' : 'lesson'}
           </button>
         </p>
       ) : (
@@ -62,10 +62,10 @@ function Paragraph({ text, bench }: { readonly text: string; readonly bench: Wor
 function Hints(): JSX.Element {
   return (
     <>
-      <p>Nothing is planned here. Press Play, and the cluster goes on by itself.</p>
+      <p>This cluster has no script. Press Play to run it.</p>
       <p>
-        Press a node to kill it, to pause it or to cut it off. Press a message to lose, delay or double it.
-        Whatever you do, you can step back.
+        Click a node to kill, pause or disconnect it. Click a message to drop, delay or duplicate it. You can
+        always step back.
       </p>
     </>
   );

@@ -53,7 +53,7 @@ async function through(
   for (let part = await reader.read(); !part.done; part = await reader.read()) {
     const piece = part.value as Uint8Array;
     length += piece.length;
-    if (length > 4 * MAX_TEXT_LENGTH) throw new Error('it is too long for a scenario');
+    if (length > 4 * MAX_TEXT_LENGTH) throw new Error('the scenario exceeds the size limit');
     parts.push(piece);
   }
   const whole = new Uint8Array(length);

@@ -19,7 +19,7 @@ export function LogTable({ bench }: { readonly bench: Bench }): JSX.Element {
   return (
     <section ref={box} class="ledger" aria-label="The logs">
       <table>
-        <caption class="hidden">What each node has promised, accepted and knows chosen</caption>
+        <caption class="hidden">Promises and log entries of each node</caption>
         <thead>
           <tr>
             <th scope="col">node</th>
@@ -39,7 +39,7 @@ export function LogTable({ bench }: { readonly bench: Bench }): JSX.Element {
         <tfoot>
           <tr>
             <th scope="row">
-              {bench.lab === undefined ? 'known chosen by somebody' : 'chosen: a majority has it on disk'}
+              {bench.lab === undefined ? 'known chosen on any node' : 'chosen: a majority has it on disk'}
             </th>
             <td />
             {entries.map((entry) => {
@@ -55,7 +55,7 @@ export function LogTable({ bench }: { readonly bench: Bench }): JSX.Element {
       </table>
       <p class="legend">
         <span class="cell">x</span> accepted <span class="cell known">x</span> known chosen{' '}
-        <span class="cell unwritten">x</span> not on the disk yet
+        <span class="cell unwritten">x</span> not yet on disk
       </p>
     </section>
   );

@@ -39,7 +39,7 @@ function News({ bench }: { readonly bench: Bench }): JSX.Element {
   const { view, complaint } = bench;
   const broken = view.justBroken;
   return (
-    <section class="news" aria-label="What has just happened">
+    <section class="news" aria-label="Last step">
       {complaint !== '' && (
         <p class="complaint" role="alert">
           {complaint}
@@ -52,7 +52,7 @@ function News({ bench }: { readonly bench: Bench }): JSX.Element {
       ))}
       {view.breaks.some((at) => at < view.at) && (
         <p class="breaks">
-          Something was broken before:
+          Earlier safety violations:
           {view.breaks.slice(0, MAX_BREAKS).map((at) => (
             <button key={at} type="button" onClick={() => bench.goTo(at)}>
               step {at}
@@ -85,7 +85,7 @@ function Network({ bench }: { readonly bench: Workbench }): JSX.Element | null {
       )}
       {[...network.aside].map(([name, { from, to }]) => (
         <Action key={name} {...deed} command={`deliver ${name}`}>
-          Deliver what was delayed from {from} to {to}
+          Deliver the delayed message from {from} to {to}
         </Action>
       ))}
     </p>

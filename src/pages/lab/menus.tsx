@@ -102,16 +102,16 @@ export function PacketMenu({ bench, letter, onDone }: PacketMenuProps): JSX.Elem
         Deliver
       </Action>
       <Action {...deed} command={`drop ${words}`}>
-        Lose
+        Drop
       </Action>
       <Action {...deed} command={`duplicate ${words}`}>
-        Double
+        Duplicate
       </Action>
       <Action {...deed} command={`hold ${words} as late${letter.no}`}>
         Delay
       </Action>
       <Action {...deed} command={`cut ${letter.from}->${letter.to}`}>
-        Cut this way
+        Cut this link
       </Action>
     </>
   );
@@ -119,17 +119,17 @@ export function PacketMenu({ bench, letter, onDone }: PacketMenuProps): JSX.Elem
 
 /** The effect of each timer's expiry. */
 const TIMERS: Readonly<Record<TimerName, string>> = {
-  leader: 'It gives up its leader',
-  election: 'It stands for election',
-  try: 'Its try fails',
-  prepare: 'It asks for promises again',
-  accept: 'It sends proposals again',
-  heartbeat: 'It says that it leads',
-  progress: 'It doubts its own reign',
-  'catch-up': 'It fetches what it lacks',
-  requests: 'Requests grow old',
-  probe: 'It asks again whether it leads',
-  'hand-over': 'Its successor’s time is up',
+  leader: 'Leader timeout',
+  election: 'Start an election',
+  try: 'Election timeout',
+  prepare: 'Resend Prepare',
+  accept: 'Resend proposals',
+  heartbeat: 'Send a heartbeat',
+  progress: 'Check leader progress',
+  'catch-up': 'Fetch missing entries',
+  requests: 'Expire old requests',
+  probe: 'Resend the leadership check',
+  'hand-over': 'Leadership transfer timeout',
 };
 
 interface NodeMenuProps {
@@ -154,22 +154,22 @@ export function NodeMenu({ bench, node, onDone }: NodeMenuProps): JSX.Element {
         Kill
       </Action>
       <Action {...deed} command={paused ? `resume ${self}` : `pause ${self}`}>
-        {paused ? 'Wake' : 'Pause'}
+        {paused ? 'Resume' : 'Pause'}
       </Action>
       {!network.cuts.has(String(self)) && (
         <Action {...deed} command={`cut ${self}`}>
-          Cut off
+          Disconnect
         </Action>
       )}
       {pending > 0 && (
         <Action {...deed} command={`durable ${self}`}>
-          Let its disk write
+          Flush the disk
         </Action>
       )}
       <Action {...deed} command={`disk ${self} ${slow.has(self) ? 'fast' : 'slow'}`}>
-        {slow.has(self) ? 'Make its disk fast' : 'Hold its disk back'}
+        {slow.has(self) ? 'Unblock the disk' : 'Stall the disk'}
       </Action>
-      {!paused && timers.size > 0 && <p class="heading">Have a timer run out:</p>}
+      {!paused && timers.size > 0 && <p class="heading">Fire a timer:</p>}
       {!paused &&
         [...timers.keys()].map((timer) => (
           <Action key={timer} {...deed} command={`timer ${self} ${timer}`}>

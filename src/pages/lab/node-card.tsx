@@ -83,19 +83,19 @@ function lastOf(cells: readonly Cell[], label: Label): readonly Cell[] {
 export function partText(part: Role, names: Names): string {
   switch (part.kind) {
     case 'leads':
-      return 'leads';
+      return 'leader';
     case 'stands':
-      return 'wants to lead';
+      return 'candidate';
     case 'follows':
       return `follows ${names.of(part.leader)}`;
     case 'promised':
-      return `backs ${names.of(part.leader)}`;
+      return `promised to ${names.of(part.leader)}`;
     case 'alone':
-      return 'knows no leader';
+      return 'no leader';
     case 'down':
-      return 'dead';
+      return 'down';
     case 'paused':
-      return 'stands still';
+      return 'paused';
     case 'unrecorded':
       return 'not recorded';
   }
@@ -124,7 +124,7 @@ export function CellBox({
       </span>
       <span class="hidden">
         , {state}
-        {cell.unwritten ? ', not on the disk yet' : ''}
+        {cell.unwritten ? ', not yet on disk' : ''}
       </span>
     </li>
   );
@@ -133,7 +133,7 @@ export function CellBox({
 function titleOf({ entry, kind, known, round, unwritten, text }: Cell): string {
   if (kind === 'hole') return `entry ${entry}: nothing was accepted here`;
   const at = round === undefined ? '' : `, accepted at round ${round}`;
-  return `entry ${entry}: ${text}${at}${known ? ', known chosen' : ''}${unwritten ? ', not on the disk yet' : ''}`;
+  return `entry ${entry}: ${text}${at}${known ? ', known chosen' : ''}${unwritten ? ', not yet on disk' : ''}`;
 }
 
 const HUES = 6;

@@ -8,16 +8,16 @@ export function RecordingInfo({ bench }: { readonly bench: Bench }): JSX.Element
   if (!(view instanceof Playback)) return null;
   const { release, made, why, is_veiled, nodes } = view.recording;
   return (
-    <section class="tale" aria-label="What this is about">
+    <section class="tale" aria-label="Description">
       <h2>A recording</h2>
       <p>
-        {why.charAt(0).toUpperCase() + why.slice(1)}. Made by release {release} on{' '}
+        {why.charAt(0).toUpperCase() + why.slice(1)}. Recorded by release {release} on{' '}
         <time dateTime={made}>{made.replace('T', ', ').replace(/\..*/, '')} UTC</time>.
-        {is_veiled && ' Users’ values were left out.'}
+        {is_veiled && ' User values are redacted.'}
       </p>
       <p>
-        All that went into the core of {nodes.length === 1 ? 'this node' : 'these nodes'} goes into it again
-        here:
+        The recorded events of {nodes.length === 1 ? 'this node' : 'these nodes'} are replayed through the
+        protocol core:
       </p>
       <ul>
         {[...view.addresses].map(([self, address]) => (
@@ -26,7 +26,7 @@ export function RecordingInfo({ bench }: { readonly bench: Bench }): JSX.Element
           </li>
         ))}
       </ul>
-      <p>Go through it with Next and Back, or pull the slider.</p>
+      <p>Step through it with Next and Back, or drag the slider.</p>
     </section>
   );
 }

@@ -15,11 +15,11 @@ export function Tools({ bench }: { readonly bench: Bench }): JSX.Element {
   return (
     <header>
       <h1>Paxos laboratory</h1>
-      <nav aria-label="What to look at">
+      <nav aria-label="Laboratory tools">
         <Choice bench={bench} />
         {isWorkbench(bench) && (
           <button type="button" onClick={() => setTool('mistakes')}>
-            Mistakes{mistakes > 0 ? ` (${mistakes})` : ''}
+            Mutants{mistakes > 0 ? ` (${mistakes})` : ''}
           </button>
         )}
         <button type="button" onClick={() => setTool('open')}>
@@ -64,11 +64,11 @@ function Choice({ bench }: { readonly bench: Bench }): JSX.Element {
       onChange={({ currentTarget }) => open(currentTarget.value)}
     >
       <optgroup label="Lessons">{list(lessons)}</optgroup>
-      <optgroup label="Mistakes that lose a value">{list(mistakes)}</optgroup>
-      <optgroup label="Your own way">
+      <optgroup label="Bugs that lose a value">{list(mistakes)}</optgroup>
+      <optgroup label="Sandbox">
         {bench.lesson === undefined && (
           <option value="free" disabled>
-            {bench.lab === undefined ? 'A recording' : 'Your own way'}
+            {bench.lab === undefined ? 'A recording' : 'Sandbox'}
           </option>
         )}
         <option value="free-3">Three nodes</option>
@@ -111,28 +111,28 @@ function Share({ bench, onClose }: DialogProps<Workbench>): JSX.Element {
   useEffect(() => void bench.link().then(setLink), [bench]);
   const copy = (what: string, text: string): void => {
     navigator.clipboard.writeText(text).then(
-      () => setCopied(`${what} is copied.`),
-      () => setCopied('This browser lets no page copy here: select it, and copy it yourself.'),
+      () => setCopied(`${what} was copied.`),
+      () => setCopied('The clipboard is unavailable. Select the text and copy it manually.'),
     );
   };
   const scenario = bench.lab.write();
   return (
-    <Dialog title="Share what you did" onClose={onClose}>
+    <Dialog title="Share this run" onClose={onClose}>
       <label>
-        A link: whoever opens it is where you are
+        A link to the current step
         <input readOnly value={link} onFocus={({ currentTarget }) => currentTarget.select()} />
       </label>
       {location.protocol === 'file:' && (
         <p>
-          This page lies on your disk. For others, open it from a web server, or with “paxosd lab”, and share
-          it there.
+          This page was opened from a local file. To get a link that others can open, serve it with a web
+          server or with “paxosd lab”.
         </p>
       )}
       <button type="button" onClick={() => copy('The link', link)}>
         Copy the link
       </button>
       <label>
-        A scenario: a text to read, to paste here again, and to keep as a test in test/scenarios
+        A scenario that you can open again or save as a test in test/scenarios
         <textarea readOnly rows={10} value={scenario} />
       </label>
       <button type="button" onClick={() => copy('The scenario', scenario)}>
@@ -152,8 +152,8 @@ function Open({ bench, onClose }: DialogProps): JSX.Element {
   return (
     <Dialog title="Open a scenario or a recording" onClose={onClose}>
       <p>
-        Any text of test/scenarios will do, what the explorer has found (npm run explore -- --store FILE), and
-        what was shared here.
+        You can open a shared scenario, a file from test/scenarios, a counterexample of the model checker (npm
+        run explore -- --store FILE), or a recording.
       </p>
       <label>
         A file
@@ -181,10 +181,10 @@ function Open({ bench, onClose }: DialogProps): JSX.Element {
 function Mistakes({ bench, onClose }: DialogProps<Workbench>): JSX.Element {
   const { mistakes } = bench.lab.scenario;
   return (
-    <Dialog title="Deliberate mistakes" onClose={onClose}>
+    <Dialog title="Mutants" onClose={onClose}>
       <p>
-        Each one breaks the nodes' program in one place, from now on. Then play, kill and lose, and see what
-        becomes of the log. The lessons below “Mistakes that lose a value” show how.
+        A mutant injects one bug into the protocol. Enable it, then kill nodes and drop messages to see how
+        the log is affected. The lessons under “Bugs that lose a value” show examples.
       </p>
       <ul class="mistakes">
         {MUTANTS.filter((mutant) => mutant in MUTANT_DESCRIPTIONS || mistakes.has(mutant)).map((mutant) => (

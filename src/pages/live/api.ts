@@ -6,7 +6,7 @@ const TIMEOUT_MS = 5_000;
 /** Key in session storage, which is private to this tab and cleared with it. */
 const TOKEN = 'paxosd-token';
 
-const NO_TOKEN = 'That is no token: it begins with pxt1, and has no spaces or other signs in it.';
+const NO_TOKEN = 'A token starts with pxt1 and contains only printable ASCII characters without spaces.';
 
 /** The result of fetching /cluster. `wants_token` is set if authentication is required. */
 export type ClusterResponse =
@@ -23,7 +23,7 @@ export async function fetchCluster(): Promise<ClusterResponse> {
     if ('error' in said) return { ok: false, error: said.error, wants_token: response.status === 401 };
     return { ok: true, view: said };
   } catch {
-    return { ok: false, error: 'This node doesn’t answer.', wants_token: false };
+    return { ok: false, error: 'This node is not responding.', wants_token: false };
   }
 }
 

@@ -10,7 +10,7 @@ export function Command({ text }: { text: string }): JSX.Element {
   return (
     <div class="command">
       <code>{text}</code>
-      {/* Browsers have no clipboard for pages that came in plain text from other machines. */}
+      {/* The clipboard API requires HTTPS or localhost. */}
       {window.isSecureContext && (
         <button type="button" onClick={copy} aria-label={`Copy: ${text}`}>
           {isCopied ? 'copied' : 'copy'}

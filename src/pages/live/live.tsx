@@ -50,11 +50,11 @@ function isHindered({ members }: ClusterView): boolean {
 /** Summarizes the cluster's health in one line. */
 function headline(view: ClusterView): string {
   const { leader, may_fail, kept, troubles } = view;
-  if (may_fail < 0) return 'The cluster stands still';
+  if (may_fail < 0) return 'The cluster has no quorum';
   if (leader === null) return 'A leader is being elected';
-  if (kept?.member === null) return 'The program runs nowhere';
-  if (isHindered(view)) return 'Nobody is answered at the moment';
-  if (troubles.length === 0) return 'All is well';
+  if (kept?.member === null) return 'The program is not running';
+  if (isHindered(view)) return 'The leader cannot serve requests';
+  if (troubles.length === 0) return 'Healthy';
   return troubles.length === 1 ? 'Serving, with a problem' : `Serving, with ${troubles.length} problems`;
 }
 
@@ -68,18 +68,20 @@ function gravity(view: ClusterView | undefined, problem: unknown): string {
 }
 
 function summary({ leader, voters, answering, may_fail, alarms, calls }: ClusterView): string {
-  const leads = leader === null ? '' : `Node ${leader} leads. `;
+  const leads = leader === null ? '' : `Node ${leader} is the leader. `;
   const spare =
-    may_fail < 0 ? 'too few' : may_fail === 0 ? 'none of them may fail now' : `${may_fail} may fail now`;
+    may_fail < 0
+      ? 'no quorum'
+      : `the cluster tolerates ${may_fail === 0 ? 'no' : may_fail} ${may_fail > 1 ? 'failures' : 'failure'}`;
   const later = [alarms, calls].map((text) => (text === '' ? '' : ` ${text}.`)).join('');
-  return `${leads}${answering} of ${voters} voters answer: ${spare}.${later}`;
+  return `${leads}${answering} of ${voters} voters are reachable: ${spare}.${later}`;
 }
 
 function Troubles({ view }: { view: ClusterView }): JSX.Element | null {
   if (view.troubles.length === 0) return null;
   return (
     <section aria-labelledby="troubles">
-      <h2 id="troubles">What is wrong, and what to do</h2>
+      <h2 id="troubles">Problems</h2>
       <ul class="troubles">
         {view.troubles.map(({ text, advice, command }) => (
           <li key={text}>
@@ -99,7 +101,7 @@ function Versions({ view }: { view: ClusterView }): JSX.Element | null {
   if (view.versions.length === 0) return null;
   return (
     <section aria-labelledby="versions">
-      <h2 id="versions">Versions of the application</h2>
+      <h2 id="versions">Application versions</h2>
       <pre class="versions">{view.versions.join('\n')}</pre>
     </section>
   );
@@ -114,19 +116,19 @@ function Plots({ view }: { view: ClusterView }): JSX.Element {
   const shared = { marks, cursor, onCursor: setCursor };
   const { answers, median_ms, p99_ms } = view.plots;
   return (
-    <section class="plots" aria-label="The last minutes">
+    <section class="plots" aria-label="Recent throughput and latency">
       <Plot
-        title="Answers"
-        lines={[{ name: 'a second', values: answers, look: 'strong' }]}
+        title="Responses"
+        lines={[{ name: 'per second', values: answers, look: 'strong' }]}
         say={number}
         scale="linear"
         {...shared}
       />
       <Plot
-        title="Time to the answer"
+        title="Latency"
         lines={[
-          { name: 'for half', values: median_ms, look: 'plain' },
-          { name: 'for 99 of 100', values: p99_ms, look: 'faint' },
+          { name: 'p50', values: median_ms, look: 'plain' },
+          { name: 'p99', values: p99_ms, look: 'faint' },
         ]}
         say={duration}
         scale="powers"
@@ -139,7 +141,7 @@ function Plots({ view }: { view: ClusterView }): JSX.Element {
 function Events({ view }: { view: ClusterView }): JSX.Element {
   return (
     <section aria-labelledby="events">
-      <h2 id="events">What happened</h2>
+      <h2 id="events">Events</h2>
       <ol class="events">
         {view.events.map(({ ago_ms, text, kind }, i) => (
           <li key={`${text}${i}`} class={kind}>
@@ -154,7 +156,7 @@ function Events({ view }: { view: ClusterView }): JSX.Element {
 export function Live(): JSX.Element {
   const { answer, latest, ask } = useAnswers();
   const problem = answer?.ok === false ? answer : undefined;
-  const title = problem?.error ?? (latest && headline(latest)) ?? 'Asking the cluster';
+  const title = problem?.error ?? (latest && headline(latest)) ?? 'Loading';
   useEffect(() => {
     document.title = `${title} · paxosd`;
   }, [title]);
@@ -168,7 +170,7 @@ export function Live(): JSX.Element {
         {problem === undefined
           ? latest && <p>{summary(latest)}</p>
           : latest && (
-              <p>What follows is as it was last. Open this page on another node, at its --http address.</p>
+              <p>Showing the last known state. Open the --http address of another node for current data.</p>
             )}
       </header>
       {latest && (

@@ -11,10 +11,10 @@ function lookOf({ leads, presence, report }: MemberView): string {
 /** Describes a member's reachability or replication progress. */
 function standing({ leads, behind, keeps_up, presence, last_heard_ms_ago, report }: MemberView): string {
   if (presence !== 'here')
-    return last_heard_ms_ago === null ? 'not heard yet' : `last heard ${ago(last_heard_ms_ago)}`;
-  if (leads) return report?.ready === false ? 'can’t answer clients now' : 'answers clients';
-  if (behind === null) return 'doesn’t say how far it is';
-  return keeps_up ? 'keeps up' : `${number(behind)} entries behind`;
+    return last_heard_ms_ago === null ? 'never seen' : `last seen ${ago(last_heard_ms_ago)}`;
+  if (leads) return report?.ready === false ? 'not serving clients' : 'serving clients';
+  if (behind === null) return 'lag unknown';
+  return keeps_up ? 'up to date' : `${number(behind)} entries behind`;
 }
 
 function Member({ member, isAsked }: { member: MemberView; isAsked: boolean }): JSX.Element {
@@ -26,13 +26,13 @@ function Member({ member, isAsked }: { member: MemberView; isAsked: boolean }): 
           ['clients', number(report.connections)],
           ['log', size(report.journal_bytes)],
           ...(report.disk === null ? [] : [['free', size(report.disk.free_bytes)] as const]),
-          ['up for', span(report.uptime_ms)],
+          ['uptime', span(report.uptime_ms)],
         ];
   return (
     <li class={`member ${lookOf(member)}`}>
       <h3>
         <span class="dot" aria-hidden="true" /> Node {id}
-        {isAsked && <span class="quiet"> · here</span>}
+        {isAsked && <span class="quiet"> · this node</span>}
       </h3>
       <p class="state">{role === 'voter' ? state : `${state} (${role})`}</p>
       <p>{standing(member)}</p>

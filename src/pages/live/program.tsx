@@ -6,22 +6,22 @@ import { duration, number, size, span } from './format.js';
 export function Program({ kept }: { kept: KeptView }): JSX.Element {
   const { program, file, bytes, member, since_ms, epoch, held_back, ports, unkept } = kept;
   const facts: readonly (readonly [string, string])[] = [
-    [ports.length > 1 ? 'clients at ports' : 'clients at port', ports.join(', ')],
+    [ports.length > 1 ? 'proxy ports' : 'proxy port', ports.join(', ')],
     ['epoch', number(epoch)],
     ...(held_back === null
       ? []
       : [
-          ['held back for', duration(held_back.p50_ms)] as const,
-          ['99 of 100 under', duration(held_back.p99_ms)] as const,
+          ['response delay p50', duration(held_back.p50_ms)] as const,
+          ['response delay p99', duration(held_back.p99_ms)] as const,
         ]),
   ];
   return (
     <section aria-labelledby="program">
-      <h2 id="program">The program</h2>
+      <h2 id="program">Replicated program</h2>
       <div class={`member program ${member === null ? 'gone' : 'leads'}`}>
         <h3>
           <span class="dot" aria-hidden="true" />{' '}
-          {member === null ? 'Runs nowhere' : `Runs at node ${member}`}
+          {member === null ? 'Not running' : `Running on node ${member}`}
           {since_ms !== null && <span class="quiet"> · for {span(since_ms)}</span>}
         </h3>
         <p class="address">{program}</p>

@@ -13,21 +13,21 @@ export function SignIn({ error, onToken }: { error: string; onToken: () => void 
   };
   return (
     <section class="sign-in">
-      <h1>Who is asking?</h1>
-      <p>This cluster has a key, and shows itself to those who have a token.</p>
+      <h1>Sign in</h1>
+      <p>This cluster requires a token.</p>
       {hasToken() && (
         <p class="bad" role="alert">
-          That one doesn’t do: {error}
+          The token was rejected: {error}
         </p>
       )}
       <form onSubmit={submit}>
-        <label for="token">Token, or the whole client file</label>
+        <label for="token">Token or contents of a credentials file</label>
         <div class="row">
           <input id="token" name="token" type="password" autocomplete="off" required />
           <button type="submit">Show the cluster</button>
         </div>
       </form>
-      <p>Whoever has the cluster’s key file makes a token with this, which may look and change nothing:</p>
+      <p>To create a read-only token, run this on a machine with the cluster key:</p>
       <Command text="paxosd key client watcher --role read --key cluster.key" />
     </section>
   );

@@ -21,13 +21,18 @@ export interface Lesson {
 /** In recommended order. */
 export const LESSONS: readonly Lesson[] = [
   { id: 'normal-case', title: 'The normal case', text: normalCase, isMistake: false },
-  { id: 'promise-on-disk', title: 'A promise on the disk', text: promiseOnDisk, isMistake: false },
+  { id: 'promise-on-disk', title: 'Durable promises', text: promiseOnDisk, isMistake: false },
   { id: 'duel', title: 'Duelling proposers', text: duel, isMistake: false },
   { id: 'hole', title: 'A hole in the log', text: hole, isMistake: false },
-  { id: 'asleep', title: 'A leader that was asleep', text: asleep, isMistake: false },
-  { id: 'accepted-is-not-chosen', title: 'Accepted, so chosen?', text: acceptedIsNotChosen, isMistake: true },
-  { id: 'two-at-round-zero', title: 'Everybody begins at round 0', text: twoAtRoundZero, isMistake: true },
-  { id: 'most-votes', title: 'What most of them hold', text: mostVotes, isMistake: true },
-  { id: 'counted-twice', title: 'An answer counted twice', text: countedTwice, isMistake: true },
-  { id: 'before-the-disk', title: 'Answered before the disk', text: beforeTheDisk, isMistake: true },
+  { id: 'asleep', title: 'A paused leader', text: asleep, isMistake: false },
+  {
+    id: 'accepted-is-not-chosen',
+    title: 'Accepted is not chosen',
+    text: acceptedIsNotChosen,
+    isMistake: true,
+  },
+  { id: 'two-at-round-zero', title: 'Two leaders in round 0', text: twoAtRoundZero, isMistake: true },
+  { id: 'most-votes', title: 'Most votes instead of highest round', text: mostVotes, isMistake: true },
+  { id: 'counted-twice', title: 'A vote counted twice', text: countedTwice, isMistake: true },
+  { id: 'before-the-disk', title: 'Acknowledged before fsync', text: beforeTheDisk, isMistake: true },
 ];
