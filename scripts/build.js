@@ -56,14 +56,18 @@ function fingerprint({ reads }, command) {
 
 /** The command of each step where `npm ci --omit=dev` has left out the compilers. */
 function commandsWithoutCompilers() {
-  const { version } = read('package-lock.json').packages['node_modules/esbuild'];
-  const fetched = `npm exec --yes --package=esbuild@${version} --`;
+  const { packages } = read('package-lock.json');
+  const flagFor = (name) => `--package=${name}@${packages[`node_modules/${name}`].version}`;
+  const fetching = (...names) => `npm exec --yes ${names.map(flagFor).join(' ')} --`;
+  const fetched = fetching('esbuild');
+  // `npm exec` installs both packages in one directory outside the project. NODE_PATH lets esbuild find preact there.
+  const pages = 'NODE_PATH="$(dirname "$(command -v esbuild)")/.." npm run --silent pages';
   const sources = PROGRAM.flatMap(filesIn).filter((file) => file.endsWith('.ts'));
   return {
     compile: `${fetched} esbuild ${sources.join(' ')} --outdir=dist --outbase=. --log-level=warning`,
     checks: scripts.checks,
     bundle: `${fetched} npm run --silent bundle`,
-    pages: `${fetched} npm run --silent pages`,
+    pages: `${fetching('esbuild', 'preact')} sh -c '${pages}'`,
     manual: scripts.manual,
   };
 }

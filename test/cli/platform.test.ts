@@ -109,10 +109,10 @@ describe('a build from the sources without a compiler', () => {
     const [files, ...scripts] = asked;
     expect(files).to.match(/^exec --yes --package=esbuild@\d+\.\d+\.\d+ -- esbuild .*src\/cli\/paxosd\.ts /);
     expect(scripts).to.have.length(2);
-    for (const [i, script] of ['bundle', 'pages'].entries())
-      expect(scripts[i]).to.match(
-        new RegExp(`^exec --yes --package=esbuild@\\S+ -- npm run --silent ${script}$`),
-      );
+    expect(scripts[0]).to.match(/^exec --yes --package=esbuild@\S+ -- npm run --silent bundle$/);
+    expect(scripts[1]).to.match(
+      /^exec --yes --package=esbuild@\S+ --package=preact@\S+ -- sh -c NODE_PATH=.* npm run --silent pages$/,
+    );
     execFileSync('test', ['-x', path('dist/src/cli/paxosd.js')]);
     expect(await readFile(path('dist/checks.cjs'), 'utf8')).to.contain('Prepare');
     expect(await readFile(path('dist/paxosd.1'), 'utf8')).to.equal('');
