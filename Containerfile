@@ -1,9 +1,9 @@
-# An image of a node, from a checkout: podman build --format docker --tag paxosd .
+# Builds a node image from a checkout: podman build --format docker --tag paxosd .
 # or: docker build --file Containerfile --tag paxosd .
 
 FROM docker.io/library/node:22-alpine AS build
 WORKDIR /paxosd
-# The packages are fetched anew only when their list has changed.
+# Install dependencies first, so that this layer is cached until they change.
 COPY package.json package-lock.json ./
 RUN npm ci --no-audit --no-fund
 COPY . .
@@ -21,7 +21,7 @@ VOLUME /data
 EXPOSE 7001/tcp 7001/udp 8001/tcp
 HEALTHCHECK --interval=10s --timeout=3s --start-period=60s \
   CMD ["wget", "-q", "-O", "/dev/null", "http://127.0.0.1:8001/readyz"]
-# The node is process 1, and hands over the lead at SIGTERM.
+# The node is process 1 and transfers leadership on SIGTERM.
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["paxosd"]
 CMD ["start", "--data-dir", "/data", "--http", "0.0.0.0:8001", "--app", "kvapp"]

@@ -1,11 +1,11 @@
-# Three nodes with the key-value application. docs/how-to/deploy.md says how to make the image and the secret.
+# Three nodes with the key-value application. docs/how-to/containers.md describes the image and the secret.
 apiVersion: v1
 kind: Service
 metadata:
   name: paxosd
   labels: { app: paxosd }
 spec:
-  # Each pod has a name of its own, also before it is ready: nodes find each other by them.
+  # Nodes resolve each other by pod name, also before they are ready.
   clusterIP: None
   publishNotReadyAddresses: true
   selector: { app: paxosd }
@@ -27,19 +27,19 @@ kind: ConfigMap
 metadata:
   name: paxosd
 data:
-  # Makes the data directory of a pod that has none. If a cluster runs, the pod has lost its disk, or is one more: then it
-  # takes the place of the member that it was, or is added.
+  # Initializes the data directory if it is missing. If the cluster is already running, the pod replaces its former member
+  # (after losing its volume) or is added as a new one.
   prepare.sh: |
     set -eu
     me=$HOSTNAME.paxosd:7001
-    # What names a member is written last: without it, an earlier try was broken off.
+    # identity.json is written last, so it is missing after an interrupted attempt.
     [ ! -e /data/node/identity.json ] || exit 0
     peers=''
     for number in 0 1 2; do
       other=paxosd-$number.paxosd:7001
       [ "$other" != "$me" ] || continue
       peers=$peers${peers:+,}$other
-      # Only where somebody leads can members change.
+      # A membership change requires a leader.
       paxosd members "$other" --json >/tmp/members && grep -q '"leader": [0-9]' /tmp/members || continue
       if ! grep -q "\"address\": \"$me\"" /tmp/members; then
         paxosd add "$me" --ask "$other"
@@ -50,7 +50,7 @@ data:
     done
     case $HOSTNAME in
       paxosd-[012]) exec paxosd init --listen '[::]:7001' --address "$me" --peers "$peers" --data-dir /data/node ;;
-      *) echo 'waits for a cluster that it can join' && exit 1 ;;
+      *) echo 'waiting for a running cluster to join' && exit 1 ;;
     esac
 ---
 apiVersion: apps/v1
@@ -60,7 +60,7 @@ metadata:
 spec:
   serviceName: paxosd
   replicas: 3
-  # The first ones need each other to be ready.
+  # The initial pods become ready only when they have a quorum.
   podManagementPolicy: Parallel
   selector: { matchLabels: { app: paxosd } }
   template:
@@ -68,7 +68,7 @@ spec:
       labels: { app: paxosd }
     spec:
       terminationGracePeriodSeconds: 30
-      # So what the application leaves behind is cleared away: the node isn't process 1.
+      # The pause container becomes process 1 and reaps the application's orphans.
       shareProcessNamespace: true
       securityContext:
         runAsNonRoot: true
@@ -91,7 +91,7 @@ spec:
           env: &env
             - { name: PAXOSD_KEY_FILE, value: /run/secrets/paxosd/cluster.key }
             - { name: PAXOSD_CLIENT, value: /run/secrets/paxosd/operate.client }
-          securityContext: &alone
+          securityContext: &restricted
             allowPrivilegeEscalation: false
             capabilities: { drop: [ALL] }
           volumeMounts: &mounts
@@ -102,10 +102,10 @@ spec:
         - name: node
           image: paxosd
           imagePullPolicy: IfNotPresent
-          # [::] is IPv4 as well. Where the kernel of a machine has no IPv6, say 0.0.0.0 here and in prepare.sh.
+          # [::] includes IPv4. If the kernel has no IPv6, use 0.0.0.0 here and in prepare.sh.
           args: [start, --data-dir, /data/node, --http, '[::]:8001', --app, kvapp]
           env: *env
-          securityContext: *alone
+          securityContext: *restricted
           volumeMounts: *mounts
           ports:
             - { name: node-udp, containerPort: 7001, protocol: UDP }
@@ -114,7 +114,7 @@ spec:
           readinessProbe:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 5
-          # Reading a long journal takes its time, and isn't to be cut short.
+          # Allow an hour for the recovery of a long journal.
           startupProbe:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 5

@@ -41,7 +41,7 @@ describe('integration: the applications of docs/how-to/write-an-application.md '
     const client = all.client();
     const deposit = async (value: string): Promise<string> => (await client.request(value)).value;
     expect(await deposit('ann 100')).to.equal('ann has 100');
-    expect(await deposit('ann all')).to.equal('say: NAME AMOUNT');
+    expect(await deposit('ann all')).to.equal('usage: NAME AMOUNT');
     await (await all.leader()).kill();
     expect(await deposit('ann 100')).to.equal('ann has 200');
     const leader = await all.leader();
