@@ -7,7 +7,7 @@ import { isOnPath } from '../support/process.js';
 import { PROJECT } from '../support/project.js';
 import { expectCaught, expectKept, JOBS, PATIENCE_MS, program, SHORT_MS, type Mistake } from './support.js';
 
-/** Mistakes of the core that show from outside, which its own tests turn on, too (docs/explanation/testing.md). */
+/** Mistakes of the core that show from outside, which its own tests turn on, too (docs/reference/mutants.md). */
 const MISTAKES: readonly (Mistake & readonly [Mutant, ...unknown[]])[] = [
   [
     'taken_taken_for_above',

@@ -1,9 +1,10 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { expect } from 'chai';
+import { filesBelow as sourcesBelow } from '../house/source-files.js';
 import { anchors, codeSpans, linkTargets, markdownFiles, readText, tableRows } from './markdown.js';
 
-/** Why a link of `file` leads nowhere; undefined if it leads somewhere, or out of the project. */
+/** Describes a broken link in `file`. Returns undefined for a valid or external link. */
 function faultOf(file: string, target: string): string | undefined {
   if (/^[a-z]+:/.test(target)) return undefined;
   const [path = '', anchor] = target.split('#');
@@ -13,24 +14,46 @@ function faultOf(file: string, target: string): string | undefined {
   return `${file}: ${target} names no heading`;
 }
 
-/** Documents that tell where something is in the source. */
-const NAMING_FILES = [
-  'README.md',
-  'CONTRIBUTING.md',
-  'docs/explanation/architecture.md',
-  'docs/reference/dependencies.md',
-  'docs/reference/faults.md',
-  'docs/explanation/internals.md',
-  'docs/explanation/performance.md',
-  'docs/explanation/testing.md',
-];
+/** The pages that may name source files. */
+const NAMING_FILES = ['README.md', 'CONTRIBUTING.md', ...markdownFiles('docs')];
 
 function filesBelow(folder: string): string[] {
   return readdirSync(folder, { recursive: true, withFileTypes: true }).map((entry) => entry.name);
 }
 
-describe('the documents', () => {
-  it('are there', () => {
+const SOURCE_FOLDERS = ['src', 'schema', 'clients', 'examples', 'bench', 'scripts', 'docs'];
+const SOURCE_ENDINGS = '.ts .tsx .js .py .go .rs .java .sh .json .yaml .txt .service'.split(' ');
+
+/** The citations in a comment or message that name no page or no heading, as in `docs/a.md#b` or `docs/a.md, "B"`. */
+function brokenCitations(text: string): string[] {
+  const joined = text.replace(/\n\s*(?:\*|\/\/|#)?\s*/g, ' ');
+  return [...joined.matchAll(/\b(docs\/[\w/-]+\.md)(?:#([\w-]+)|, "([^"]+)")?/g)].flatMap(
+    ([, page = '', anchor, title]) => {
+      const [heading] = title === undefined ? [anchor] : anchors(`# ${title}`);
+      return faultOf('.', heading === undefined ? page : `${page}#${heading}`) ?? [];
+    },
+  );
+}
+
+describe('the documentation', () => {
+  it('detects broken citations', () => {
+    expect(brokenCitations('docs/README.md#reference and (docs/README.md,\n * "How-to guides")')).to.eql([]);
+    expect(brokenCitations('docs/none.md, docs/README.md#none, docs/README.md, "None"')).to.have.length(3);
+  });
+
+  it('has every page and heading that a comment or message cites', () => {
+    const files = SOURCE_FOLDERS.flatMap((folder) => sourcesBelow(folder, ...SOURCE_ENDINGS));
+    expect(files).to.include('src/driver/driver.ts');
+    const broken = files.flatMap((file) => brokenCitations(readText(file)).map((fault) => file + fault.slice(1)));
+    expect(broken).to.eql([]);
+  });
+
+  it('lists every page in docs/README.md', () => {
+    const listed = linkTargets(readText('docs/README.md')).map((target) => join('docs', target));
+    expect(markdownFiles('docs').filter((page) => !listed.includes(page))).to.eql(['docs/README.md']);
+  });
+
+  it('is found', () => {
     expect(markdownFiles()).to.include.members([
       'README.md',
       'CHANGELOG.md',
@@ -50,7 +73,7 @@ describe('the documents', () => {
 
   for (const file of NAMING_FILES) {
     it(`${file} names source files that exist`, () => {
-      const names = new Set([...filesBelow('src'), ...filesBelow('clients'), ...filesBelow('test')]);
+      const names = new Set([...filesBelow('src'), ...filesBelow('clients'), ...filesBelow('test'), ...filesBelow('examples')]);
       const spans = codeSpans(readText(file));
       const paths = spans.filter((span) => /^(src|clients|schema|test|docs)\/[\w./-]+$/.test(span));
       expect(paths.filter((path) => !existsSync(path))).to.deep.equal([]);

@@ -13,7 +13,7 @@ const readme = readText('README.md');
 describe('README.md', () => {
   const withPython = PYTHON.missing === undefined ? it : it.skip;
   const missing = PYTHON.missing === undefined ? '' : ` (${PYTHON.missing})`;
-  withPython(`shows an application in at most twenty lines that answers as it should${missing}`, async () => {
+  withPython(`shows an application in at most twenty lines that responds correctly${missing}`, async () => {
     const [app = ''] = codeBlocks(readme, 'python');
     expect(app.split('\n').filter((line) => line.trim() !== '')).to.have.length.within(5, 20);
     const folder = await mkdtemp(join(tmpdir(), 'paxosd-readme-'));
@@ -28,7 +28,7 @@ for value in ["add a b", "add c", "take", "take", "take", "", "add"]: print(answ
 `;
       const PYTHONPATH = `${resolve('clients/python')}:${folder}`;
       const { stdout } = await run('python3', ['-B', '-c', ask], { env: { ...process.env, PYTHONPATH } });
-      const refusal = 'refused: say: add JOB, or take';
+      const refusal = 'refused: usage: add JOB, or take';
       expect(stdout.trimEnd().split('\n')).to.deep.equal([
         '1 waiting',
         '2 waiting',
@@ -43,20 +43,14 @@ for value in ["add a b", "add c", "take", "take", "take", "", "add"]: print(answ
     }
   });
 
-  it('repeats the figures of the table beside other systems', () => {
-    const table = tableRows(section(readText('docs/explanation/performance.md'), '### Beside other systems'));
-    const figures = (load: string, clients: string): string[] => {
-      const [, , answers = '', , , ratio = ''] = table.find(([a, b]) => a === load && b === clients) ?? [];
-      const rounded = Number(Number(answers.replace(',', '')).toPrecision(2)).toLocaleString('en');
-      return [rounded, Number(ratio) < 1 ? ratio : Number(ratio).toFixed(1)];
-    };
-    const [writes, write_ratio] = figures('write, 64 bytes', '10 × 50');
-    const [reads, read_ratio] = figures('read, 64 bytes', '10 × 50');
-    const [lone, lone_ratio] = figures('write, 64 bytes', '1 × 1');
-    const text = readme.replaceAll(/\s+/g, ' ');
-    expect(text).to.include(
-      `${writes} writes and ${reads} reads a second, ${write_ratio} and ${read_ratio} times`,
+  it('repeats figures of the performance page', () => {
+    const page = readText('docs/explanation/performance.md');
+    // The README omits the ranges and the CPU column.
+    const measured = tableRows(section(page, '### Comparison with other systems')).map((row) =>
+      row.slice(0, -1).map((cell) => cell.replace(/ \(.*\)$/, '')),
     );
-    expect(text).to.include(`A single client gets ${lone} writes, ${lone_ratio} times`);
+    const quoted = tableRows(readme).filter(([load = '']) => /^(write|read), /.test(load));
+    expect(quoted).to.have.length(3);
+    expect(measured).to.include.deep.members(quoted);
   });
 });

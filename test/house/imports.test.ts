@@ -196,8 +196,8 @@ describe('house, imports (docs/explanation/architecture.md)', () => {
       ...read('docs/explanation/architecture.md').matchAll(/^\| `src\/(\w+)` *\|[^|]*\| ([^|;]*?) *[|;]/gm),
     ];
     const rooms = rows.map(([, room = '', may = '']) => [room, may.split(', ')] as const);
-    const said = { core: ['nothing but itself'], conform: ["the core's types", 'wire'] };
-    const all = { ...MAY_IMPORT, ...said, cli: ['server and whatever is above it'] };
+    const said = { core: ['nothing'], conform: ['core types', 'wire'] };
+    const all = { ...MAY_IMPORT, ...said, cli: ['any module'] };
     expect({ top: MAY_IMPORT['top'], ...Object.fromEntries(rooms) }).to.deep.equal(all);
     const inner = [
       ...read('docs/explanation/architecture.md').matchAll(/^\| `(src\/\w+)` \| `([^|]+)` \|$/gm),

@@ -23,7 +23,7 @@ async function shows(leader: TestNode): Promise<void> {
     name,
     type,
   ]);
-  const table = tableRows(section(readText('docs/how-to/deploy.md'), '## Metrics of calls'));
+  const table = tableRows(section(readText('docs/reference/metrics-and-log-codes.md'), '### Outbound calls'));
   expect(table.map(([name = '', type]) => [codeSpans(name)[0], type])).to.have.deep.members(own);
 }
 

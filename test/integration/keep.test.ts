@@ -83,7 +83,7 @@ async function saidAt({ node }: Machine, path: string): Promise<string> {
   return (await fetch(`http://${node.address}:${node.http_port}${path}`)).text();
 }
 
-/** Every node says where the program runs, and tells Prometheus what docs/how-to/deploy.md says. */
+/** Every node says where the program runs, and tells Prometheus what docs/reference/metrics-and-log-codes.md says. */
 async function showsProgram(machines: readonly Machine[]): Promise<void> {
   for (const machine of machines) {
     await eventually('the node to know where the program runs', async () => {
@@ -94,7 +94,7 @@ async function showsProgram(machines: readonly Machine[]): Promise<void> {
   }
   const there = await holder(machines);
   const own = [...(await saidAt(there, '/metrics')).matchAll(/^# TYPE (paxosd_kept_\w+) (\w+)/gm)];
-  const table = tableRows(section(readText('docs/how-to/deploy.md'), '## Metrics of a kept program'));
+  const table = tableRows(section(readText('docs/reference/metrics-and-log-codes.md'), '### SQLite replication'));
   expect(table.map(([name = '', type]) => [codeSpans(name)[0], type])).to.have.deep.members(
     own.map(([, name, type]) => [name, type]),
   );

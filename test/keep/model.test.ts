@@ -84,10 +84,10 @@ describe('keep, model', function () {
     expect(unnoticed).to.deep.equal([]);
   });
 
-  it('is tried with every mistake, and docs/explanation/testing.md names what breaks', () => {
+  it('is tried with every mistake, and docs/reference/mutants.md names what breaks', () => {
     expect(Object.keys(BREAKS)).to.have.members(MUTANTS);
     expect(Object.values(mutants)).to.not.include(true);
-    const rows = readFileSync(urlOf('docs/explanation/testing.md'), 'utf8').split('\n');
+    const rows = readFileSync(urlOf('docs/reference/mutants.md'), 'utf8').split('\n');
     for (const [mutant, rule] of Object.entries(BREAKS)) {
       const row = rows.find((line) => line.startsWith(`| \`${mutant}\``));
       expect(row ?? '', mutant).to.match(new RegExp(`\\| ${rule} \\|$`));

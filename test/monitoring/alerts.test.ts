@@ -55,14 +55,14 @@ describe(promtoolTitle('monitoring'), function () {
       expect(total(`paxosd_${what}_duration_seconds_count`), what).to.be.at.least(3);
   });
 
-  it('is told of in docs/how-to/deploy.md, each metric with its type', async () => {
+  it('is told of in docs/reference/metrics-and-log-codes.md, each metric with its type', async () => {
     // One of them is there as soon as the log names a version of the application.
     await cluster().nodes[0]!.until('a version', ({ deciding }) => typeof deciding === 'string');
     const own = [...(await metrics()).matchAll(/^# TYPE (paxosd_\w+) (\w+)/gm)].map(([, name, type]) => [
       name,
       type,
     ]);
-    const told = tableRows(section(readText('docs/how-to/deploy.md'), '## Metrics')).map(
+    const told = tableRows(section(readText('docs/reference/metrics-and-log-codes.md'), '### All nodes')).map(
       ([name = '', type]) => [codeSpans(name)[0], type],
     );
     expect(told).to.have.deep.members(own);

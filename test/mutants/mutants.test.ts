@@ -10,12 +10,12 @@ import { urlOf } from '../support/project.js';
 
 /**
  * Each deliberate mistake of the core is seen by a net, and nothing is wrong there without it: so the nets have no hole of
- * that shape (docs/explanation/testing.md has the table). The plans in `plans` are runs of the simulator, named after their mutants.
+ * that shape (docs/reference/mutants.md has the table). The plans in `plans` are runs of the simulator, named after their mutants.
  */
 
 const PLANS = urlOf('test/mutants/plans/');
 const SCENARIOS = urlOf('test/scenarios/');
-const TABLE = urlOf('docs/explanation/testing.md');
+const TABLE = urlOf('docs/reference/mutants.md');
 
 /** Seeds that a plan gets: every change of the core moves the chances of a run about. */
 const CANDIDATES = 100;
@@ -262,7 +262,7 @@ describe('mutants', function () {
     expect(Object.values(mutants)).to.not.include(true);
   });
 
-  it('stand in the table of docs/explanation/testing.md, with what they break', () => {
+  it('stand in the table of docs/reference/mutants.md, with what they break', () => {
     const rows = readFileSync(TABLE, 'utf8').split('\n');
     for (const mutant of MUTANTS) {
       const row = rows.find((line) => line.startsWith(`| \`${mutant}\``));

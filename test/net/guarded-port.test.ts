@@ -365,7 +365,7 @@ interface Mistake {
   readonly changes: readonly Change[];
 }
 
-/** Each guard of the port is gone once, and is missed (docs/explanation/testing.md has the table). */
+/** Each guard of the port is gone once, and is missed (docs/reference/mutants.md has the table). */
 const MISTAKES: Readonly<Record<string, Mistake>> = {
   any_first_byte: {
     guard: guards.webPage,
@@ -402,5 +402,5 @@ describe('a port with a key, deliberate mistakes', () => {
     });
   }
 
-  it('stand in the table of docs/explanation/testing.md', () => expectInTable(Object.keys(MISTAKES)));
+  it('stand in the table of docs/reference/mutants.md', () => expectInTable(Object.keys(MISTAKES)));
 });

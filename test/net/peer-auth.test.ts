@@ -127,7 +127,7 @@ describe('trust between agents', () => {
   });
 });
 
-/** Each way back to a peer is gone once, and is missed (docs/explanation/testing.md has the table). */
+/** Each way back to a peer is gone once, and is missed (docs/reference/mutants.md has the table). */
 const MISTAKES: Readonly<Record<string, { readonly guard: Guard; readonly changes: readonly Change[] }>> = {
   never_reconnects: {
     guard: heardInVain,
@@ -149,5 +149,5 @@ describe('trust between agents, deliberate mistakes', () => {
     });
   }
 
-  it('stand in the table of docs/explanation/testing.md', () => expectInTable(Object.keys(MISTAKES)));
+  it('stand in the table of docs/reference/mutants.md', () => expectInTable(Object.keys(MISTAKES)));
 });

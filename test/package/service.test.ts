@@ -8,7 +8,7 @@ import { freePorts } from '../support/cluster-ports.js';
 import { itWith } from '../support/it-with.js';
 import { Program } from '../support/process.js';
 
-const UNIT = 'docs/deploy/paxosd.service';
+const UNITS = ['docs/deploy/paxosd.service', 'docs/deploy/paxosd-sqlite.service'];
 
 /** Prints what is said to a datagram socket with this name. */
 const LISTENER = `
@@ -24,9 +24,10 @@ describe('a node as a service of systemd', function () {
   this.timeout(60_000);
   const { path, launch } = useWorkshop();
 
-  itWith('systemd-analyze')('has a unit that systemd takes, and that is well fenced in', async () => {
+  for (const file of UNITS) {
+  itWith('systemd-analyze')(`${file} is valid and sandboxed`, async () => {
     const unit = path('paxosd.service');
-    const text = readFileSync(UNIT, 'utf8');
+    const text = readFileSync(file, 'utf8');
     // Neither the command nor its user is on this machine.
     await writeFile(
       unit,
@@ -43,6 +44,13 @@ describe('a node as a service of systemd', function () {
       analyze('security', '--offline=true', '--no-pager'),
     )!;
     expect(Number(exposure)).to.be.below(2.5);
+  });
+}
+
+  it('lets a SQLite program write to the directory of its database', () => {
+    const text = readFileSync('docs/deploy/paxosd-sqlite.service', 'utf8');
+    const [, directory] = / --keep (\S+)\/[^/\s]+ /.exec(text)!;
+    expect(text.split('\n')).to.include.members([`WorkingDirectory=${directory}`, `ReadWritePaths=${directory}`]);
   });
 
   itWith('systemd-notify', 'python3')('says when it serves, that it lives, and when it stops', async () => {

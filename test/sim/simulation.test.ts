@@ -207,7 +207,7 @@ describe('simulated clusters', function () {
     expect(result.counters.get('operations answered')).to.be.greaterThan(10);
   });
 
-  it('serve a light load, whose speed docs/explanation/testing.md states', async () => {
+  it('serve a light load', async () => {
     const plan = JSON.parse(readFileSync(LIGHT_LOAD, 'utf8')) as Plan;
     const result = await simulate({ ...plan, duration_ms: 400_000 });
     await expectClean(result);

@@ -1,7 +1,6 @@
 /**
- * Mutants: switchable bugs that the simulator and the model checker must detect
- * (docs/explanation/testing.md). Only tests and the laboratory enable them, through `withMutants`. A disabled
- * mutant costs one field read.
+ * Deliberate mistakes, one switch each, to prove that the simulator and the explorer would see them (docs/reference/mutants.md).
+ * Only tests and the laboratory turn them, by `withMutants`; when off, a switch costs the look at a field of a constant object.
  */
 export const mutants = {
   /** A Promise is sent, and the local one counts, before its record is on disk. */

@@ -1,5 +1,5 @@
 /**
- * Deliberate mistakes in the rules of a kept program, one switch each, to prove that its model would see them (docs/explanation/testing.md). Only
+ * Deliberate mistakes in the rules of a kept program, one switch each, to prove that its model would see them (docs/reference/mutants.md). Only
  * tests turn them.
  */
 export const mutants = {
