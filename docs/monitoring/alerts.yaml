@@ -7,7 +7,7 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.job }} has no leader and cannot serve requests."
+          summary: '{{ $labels.job }} has no leader and cannot serve requests.'
           description: >-
             Start the nodes that are down, because a majority is required. If a majority is up, check "paxosd status" and the
             logs. If the disks of a majority are lost, create a new cluster with "paxosd recover".
@@ -79,7 +79,7 @@ groups:
         for: 1d
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has run a standby application version for a day."
+          summary: '{{ $labels.instance }} has run a standby application version for a day.'
           description: >-
             An upgrade is incomplete. "paxosd members" shows how the new version compares and how many more nodes it needs.
             Upgrade the other nodes, or roll this one back.

@@ -14,8 +14,8 @@ function faultOf(file: string, target: string): string | undefined {
   return `${file}: ${target} names no heading`;
 }
 
-/** The pages that may name source files. */
-const NAMING_FILES = ['README.md', 'CONTRIBUTING.md', ...markdownFiles('docs')];
+/** The pages that name source files. Tutorials name the reader's files instead. */
+const NAMING_FILES = ['README.md', 'CONTRIBUTING.md', ...markdownFiles('docs')].filter((page) => !page.startsWith('docs/tutorials/'));
 
 function filesBelow(folder: string): string[] {
   return readdirSync(folder, { recursive: true, withFileTypes: true }).map((entry) => entry.name);
@@ -44,7 +44,9 @@ describe('the documentation', () => {
   it('has every page and heading that a comment or message cites', () => {
     const files = SOURCE_FOLDERS.flatMap((folder) => sourcesBelow(folder, ...SOURCE_ENDINGS));
     expect(files).to.include('src/driver/driver.ts');
-    const broken = files.flatMap((file) => brokenCitations(readText(file)).map((fault) => file + fault.slice(1)));
+    const broken = files.flatMap((file) =>
+      brokenCitations(readText(file)).map((fault) => file + fault.slice(1)),
+    );
     expect(broken).to.eql([]);
   });
 
@@ -73,7 +75,12 @@ describe('the documentation', () => {
 
   for (const file of NAMING_FILES) {
     it(`${file} names source files that exist`, () => {
-      const names = new Set([...filesBelow('src'), ...filesBelow('clients'), ...filesBelow('test'), ...filesBelow('examples')]);
+      const names = new Set([
+        ...filesBelow('src'),
+        ...filesBelow('clients'),
+        ...filesBelow('test'),
+        ...filesBelow('examples'),
+      ]);
       const spans = codeSpans(readText(file));
       const paths = spans.filter((span) => /^(src|clients|schema|test|docs)\/[\w./-]+$/.test(span));
       expect(paths.filter((path) => !existsSync(path))).to.deep.equal([]);

@@ -14,9 +14,15 @@ const NOT_IN_A_NODE = /^src\/(conform|lab|pages)\//;
 const INDIRECT: readonly LogCall[] = [
   ['app-output', 'info'],
   ['call-output', 'info'],
+  ['persist-*', 'debug'],
   ['progress', 'info'],
   ['recovering', 'info'],
 ];
+
+/** The start of the literal or template that produces `code`. */
+function spellingOf(code: string): string {
+  return code.endsWith('*') ? `\`${code.slice(0, -1)}$` : `'${code}'`;
+}
 
 /** The possible values of a string expression. Empty if they cannot be determined. */
 function valuesOf(node: Argument | undefined): string[] {
@@ -81,7 +87,7 @@ export function logCodes(): Map<string, string[]> {
     ...programs.flatMap(logCallsIn).filter(([code]) => code !== 'app-*'),
     ...literalsOfType(programs, 'AppProblem').map((kind): LogCall => [`app-${kind}`, 'warn']),
     ...literalsOfType(programs, 'DropCode').map((code): LogCall => [code, 'warn']),
-    ...INDIRECT.filter(([code]) => texts.some((text) => text.includes(`'${code}'`))),
+    ...INDIRECT.filter(([code]) => texts.some((text) => text.includes(spellingOf(code)))),
   ];
   const codes = [...new Set(calls.map(([code]) => code))].sort();
   const levelsOf = (code: string): string[] =>

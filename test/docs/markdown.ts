@@ -20,9 +20,11 @@ export function readText(path: string): string {
 
 const FENCE = /^ *```([\w,]*)\n(.*?)^ *```$/gms;
 
-/** The code blocks of a language. */
+/** The code blocks of a language, without the indentation that they have in a list item. */
 export function codeBlocks(text: string, language: string): string[] {
-  return [...text.matchAll(FENCE)].filter((match) => match[1] === language).map((match) => match[2] ?? '');
+  return [...text.matchAll(FENCE)]
+    .filter((match) => match[1] === language)
+    .map(([block, , code = '']) => code.replaceAll(new RegExp(`^ {${block.indexOf('`')}}`, 'gm'), ''));
 }
 
 export function withoutCodeBlocks(text: string): string {

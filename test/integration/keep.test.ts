@@ -94,7 +94,9 @@ async function showsProgram(machines: readonly Machine[]): Promise<void> {
   }
   const there = await holder(machines);
   const own = [...(await saidAt(there, '/metrics')).matchAll(/^# TYPE (paxosd_kept_\w+) (\w+)/gm)];
-  const table = tableRows(section(readText('docs/reference/metrics-and-log-codes.md'), '### SQLite replication'));
+  const table = tableRows(
+    section(readText('docs/reference/metrics-and-log-codes.md'), '### SQLite replication'),
+  );
   expect(table.map(([name = '', type]) => [codeSpans(name)[0], type])).to.have.deep.members(
     own.map(([, name, type]) => [name, type]),
   );

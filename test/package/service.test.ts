@@ -25,32 +25,35 @@ describe('a node as a service of systemd', function () {
   const { path, launch } = useWorkshop();
 
   for (const file of UNITS) {
-  itWith('systemd-analyze')(`${file} is valid and sandboxed`, async () => {
-    const unit = path('paxosd.service');
-    const text = readFileSync(file, 'utf8');
-    // Neither the command nor its user is on this machine.
-    await writeFile(
-      unit,
-      text.replace('=paxosd start', '=/bin/sh start').replace(/^User=.*$/m, 'User=daemon'),
-    );
-    const analyze = (...words: readonly string[]): string => {
-      const { stdout, stderr } = spawnSync('systemd-analyze', [...words, unit], { encoding: 'utf8' });
-      return stdout + stderr;
-    };
-    expect(analyze('verify', '--man=no')).to.equal('');
-    // By default systemd gives a unit up after five failures within ten seconds.
-    expect(text).to.match(/^\[Unit\]$[^[]*^StartLimitIntervalSec=0$/m);
-    const [, exposure] = /exposure level for paxosd.service: ([\d.]+)/.exec(
-      analyze('security', '--offline=true', '--no-pager'),
-    )!;
-    expect(Number(exposure)).to.be.below(2.5);
-  });
-}
+    itWith('systemd-analyze')(`${file} is valid and sandboxed`, async () => {
+      const unit = path('paxosd.service');
+      const text = readFileSync(file, 'utf8');
+      // Neither the command nor its user is on this machine.
+      await writeFile(
+        unit,
+        text.replace('=paxosd start', '=/bin/sh start').replace(/^User=.*$/m, 'User=daemon'),
+      );
+      const analyze = (...words: readonly string[]): string => {
+        const { stdout, stderr } = spawnSync('systemd-analyze', [...words, unit], { encoding: 'utf8' });
+        return stdout + stderr;
+      };
+      expect(analyze('verify', '--man=no')).to.equal('');
+      // By default systemd gives a unit up after five failures within ten seconds.
+      expect(text).to.match(/^\[Unit\]$[^[]*^StartLimitIntervalSec=0$/m);
+      const [, exposure] = /exposure level for paxosd.service: ([\d.]+)/.exec(
+        analyze('security', '--offline=true', '--no-pager'),
+      )!;
+      expect(Number(exposure)).to.be.below(2.5);
+    });
+  }
 
   it('lets a SQLite program write to the directory of its database', () => {
     const text = readFileSync('docs/deploy/paxosd-sqlite.service', 'utf8');
     const [, directory] = / --keep (\S+)\/[^/\s]+ /.exec(text)!;
-    expect(text.split('\n')).to.include.members([`WorkingDirectory=${directory}`, `ReadWritePaths=${directory}`]);
+    expect(text.split('\n')).to.include.members([
+      `WorkingDirectory=${directory}`,
+      `ReadWritePaths=${directory}`,
+    ]);
   });
 
   itWith('systemd-notify', 'python3')('says when it serves, that it lives, and when it stops', async () => {
