@@ -3,7 +3,7 @@ import { AGENT_CHECKS } from '../../src/conform/agents/suite.js';
 import { APP_CHECKS } from '../../src/conform/apps/checks.js';
 import { CLIENT_CHECKS } from '../../src/conform/clients/checks.js';
 import { CLAUSES } from '../../src/conform/common/clauses.js';
-import { read } from '../house/source-files.js';
+import { read } from '../codebase/source-files.js';
 
 describe('the checks of paxosd conform', () => {
   it('name headings of spec.md', () => {

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { expect } from 'chai';
-import { filesBelow as sourcesBelow } from '../house/source-files.js';
+import { filesBelow as sourcesBelow } from '../codebase/source-files.js';
 import { anchors, codeSpans, linkTargets, markdownFiles, readText, tableRows } from './markdown.js';
 
 /** Describes a broken link in `file`. Returns undefined for a valid or external link. */
@@ -15,7 +15,9 @@ function faultOf(file: string, target: string): string | undefined {
 }
 
 /** The pages that name source files. Tutorials name the reader's files instead. */
-const NAMING_FILES = ['README.md', 'CONTRIBUTING.md', ...markdownFiles('docs')].filter((page) => !page.startsWith('docs/tutorials/'));
+const NAMING_FILES = ['README.md', 'CONTRIBUTING.md', ...markdownFiles('docs')].filter(
+  (page) => !page.startsWith('docs/tutorials/'),
+);
 
 function filesBelow(folder: string): string[] {
   return readdirSync(folder, { recursive: true, withFileTypes: true }).map((entry) => entry.name);

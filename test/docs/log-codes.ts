@@ -1,6 +1,6 @@
 /** Finds the log codes of a node in the source. */
 import { parseSync, Visitor, type Argument, type CallExpression, type Program } from 'oxc-parser';
-import { filesBelow, read } from '../house/source-files.js';
+import { filesBelow, read } from '../codebase/source-files.js';
 
 export const LEVELS = ['debug', 'info', 'warn', 'error', 'fatal'];
 

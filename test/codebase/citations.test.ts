@@ -34,7 +34,7 @@ describe('house, citations', () => {
       filesBelow(folder, '.ts', '.py', '.go', '.rs', '.txt', '.md'),
     );
     const wrong = files
-      .filter((file) => file !== 'test/house/citations.test.ts')
+      .filter((file) => file !== 'test/codebase/citations.test.ts')
       .flatMap((file) => citations(read(file)).map((title) => ({ file, title })))
       .filter(({ title }) => !known.has(title));
     expect(wrong).to.deep.equal([]);

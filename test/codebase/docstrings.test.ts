@@ -105,7 +105,7 @@ describe('house, docstrings', () => {
   }
 
   it('that are missing are found', () => {
-    expect(undocumented('reExports', 'test/house/docstrings.test.ts')).to.eql([]);
-    expect(undocumented('nameOf', 'test/house/docstrings.test.ts')).to.have.length(1);
+    expect(undocumented('reExports', 'test/codebase/docstrings.test.ts')).to.eql([]);
+    expect(undocumented('nameOf', 'test/codebase/docstrings.test.ts')).to.have.length(1);
   });
 });
