@@ -1,9 +1,9 @@
 import type { Node } from './node/node.js';
 
-/** A process that was told to stop, and hasn't by then, is killed. */
+/** A process that has not stopped after this long is killed. */
 const TIMEOUT_MS = 10_000;
 
-/** A machine comes back with another version of the application. `stop`: its process is told to, as at SIGTERM. */
+/** Restarts a node with another application version. `stop` shuts it down gracefully, as on SIGTERM. */
 export function changeVersion(
   node: Node,
   version: number,
@@ -20,7 +20,7 @@ export function changeVersion(
   world.stir();
   life.leave().then(
     () => world.enter(restart),
-    // What its disk refuses keeps no process from ending.
+    // A disk error does not prevent the process from exiting.
     (error: unknown) => ('code' in (error as Error) ? world.enter(restart) : world.fail(error as Error)),
   );
 }

@@ -15,28 +15,33 @@ import type {
 } from './world/plan.js';
 import { Random } from './world/random.js';
 
-/** Up to this, the slowest leader's heartbeat still comes before the fastest follower's time-out. */
+/**
+ * With up to this skew, the slowest leader's heartbeat still arrives before the fastest follower's timeout.
+ */
 const MAX_SKEW = 0.25;
 
-/** The longest safety phase, unless another is asked for. */
+/** Default maximum duration of the safety phase. */
 const LONGEST_MS = 60_000;
 
-/** The longest one of runs with much to do. */
+/** The same for expensive runs. */
 const SHORT_MS = 8_000;
 
 /** Machines that may be added to a cluster. */
 const MOST_SPARES = 3;
 
-/** Small against what a run writes, so that segments change. */
+/** Small relative to what a run writes, so that segments switch. */
 const LARGEST_SEGMENT_BYTES = 128 * 1024;
 
-/** Draws the plan of a seed, swarm-style: which faults there are, how many nodes, how much load. */
+/**
+ * Generates the plan for a seed, swarm-style: the kinds of faults, the number of nodes and the load. Optional
+ * features use separate random streams, so that adding one does not change the rest of a seed's plan.
+ */
 export function generatePlan(seed: number, longest_ms = LONGEST_MS): Plan {
   const random = new Random(seed, 'plan');
   const nodes = random.pick([1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7]);
   const duration_ms = random.spread(5_000, LONGEST_MS) * (longest_ms / LONGEST_MS);
   const has_app = random.chance(0.5);
-  // Long enough that it fills the table of sessions, and much of it is in no memory any more.
+  // Long enough to fill the session table and to be mostly evicted from memory.
   const prehistory = random.chance(0.04) ? random.whole(MAX_SESSIONS, MAX_SESSIONS + 1000) : 0;
   const isCrowd = random.chance(0.05);
   const clients = generateClients(random, isCrowd);
@@ -76,7 +81,7 @@ export function generatePlan(seed: number, longest_ms = LONGEST_MS): Plan {
     hostile_ms: random.chance(0.4) ? random.spread(20, 2_000) : 0,
     ...(snapshots && { snapshots }),
   };
-  // Nothing is said of changes among members who don't agree on who they are.
+  // Membership changes have no guarantees if the peer lists differ.
   if (plan.strange_lists !== undefined) return plan;
   const changed = { ...plan, ...generateChanges(plan, duration_ms) };
   const updated = { ...changed, ...generateUpgrades(new Random(seed, 'updates'), changed) };
@@ -84,27 +89,30 @@ export function generatePlan(seed: number, longest_ms = LONGEST_MS): Plan {
   return { ...versioned, ...generateTime(new Random(seed, 'time'), versioned) };
 }
 
-/** Who votes, who belongs to the cluster, and who runs the first release for good. */
+/** Generates changes of voters, changes of members, or a permanent downgrade. */
 function generateChanges(plan: Plan, longest_ms: number): Partial<Plan> {
   const { seed, nodes, clients, duration_ms, snapshots } = plan;
   const voters = generateVoters(new Random(seed, 'voters'), nodes, longest_ms);
   if (voters.length > 0) {
     const actions = [...plan.actions, ...voters];
     if (snapshots === undefined || clients.readers !== undefined) return { actions };
-    // Reads at any node are hardest where nodes lose their votes, and logs their beginnings.
+    // Follower reads are hardest when voters change and logs are compacted.
     return { actions, clients: { ...clients, readers: new Random(seed, 'readers').whole(1, 4) } };
   }
   const members = generateMembers(new Random(seed, 'members'), nodes, duration_ms);
   if (members !== undefined && plan.prehistory === 0)
     return { ...members, actions: [...plan.actions, ...members.actions] };
-  // Whoever stays with the first release takes part in no log with large values.
+  // A node that stays on the first release cannot follow a log with large values.
   if (clients.large_values !== undefined || snapshots === undefined) return {};
   return {
     actions: [...plan.actions, ...generateDowngrades(new Random(seed, 'going back'), nodes, duration_ms)],
   };
 }
 
-/** Drawn by itself. Some clusters are updated while all else goes on: a node has the first release yet, or gets it back. */
+/**
+ * Generates upgrades and downgrades between the first release and the current one, concurrent with other
+ * faults.
+ */
 function generateUpgrades(random: Random, { nodes, duration_ms, actions, clients }: Plan): Partial<Plan> {
   const mean_ms = random.spread(500, 10_000);
   const updates: TimedAction[] = [];
@@ -116,7 +124,7 @@ function generateUpgrades(random: Random, { nodes, duration_ms, actions, clients
       random.chance(0.5) ? { kind: 'update', down_ms, at_ms } : { kind: 'go-back', node, down_ms, at_ms },
     );
   }
-  // What the first release doesn't know has to be wanted.
+  // Exercise a feature that the first release lacks.
   const large_values = clients.large_values ?? random.spread(0.01, 0.1);
   return {
     older: random.below(nodes),
@@ -125,10 +133,10 @@ function generateUpgrades(random: Random, { nodes, duration_ms, actions, clients
   };
 }
 
-/** Drawn by itself. Some node goes back to the first release. */
+/** Generates the downgrade of one node to the first release. */
 function generateDowngrades(random: Random, nodes: number, duration_ms: number): TimedAction[] {
   if (nodes < 3 || random.chance(0.8)) return [];
-  // Whoever is down, or has given up a part of its log, can't; then somebody else may.
+  // A node that is down or has compacted its log cannot be downgraded, so there are several attempts.
   return Array.from({ length: 20 }, () => ({
     kind: 'go-back',
     node: random.below(nodes),
@@ -137,7 +145,7 @@ function generateDowngrades(random: Random, nodes: number, duration_ms: number):
   }));
 }
 
-/** Drawn by itself, so that it moves nothing else. So small that seconds bring many of them. */
+/** The thresholds are small enough to produce many snapshots within seconds. */
 function generateSnapshots(random: Random): Plan['snapshots'] {
   if (random.chance(0.5)) return undefined;
   const failures = random.chance(0.3) ? random.spread(0.01, 0.5) : 0;
@@ -157,7 +165,7 @@ function generateDamagedSnapshots(random: Random, nodes: number, duration_ms: nu
   }));
 }
 
-/** Drawn by itself. Whoever leads is asked to, now and then, among all else that happens; some stop after it. */
+/** Generates leadership transfers. Some leaders stop afterwards. */
 function generateTransfers(random: Random, nodes: number, duration_ms: number): TimedAction[] {
   const mean_ms = random.spread(300, 15_000);
   const actions: TimedAction[] = [];
@@ -169,7 +177,7 @@ function generateTransfers(random: Random, nodes: number, duration_ms: number): 
   return actions;
 }
 
-/** Drawn by itself. Some clusters change who votes, all the time. */
+/** Generates frequent changes of voters. */
 function generateVoters(random: Random, nodes: number, duration_ms: number): TimedAction[] {
   const mean_ms = random.spread(200, 5_000);
   const actions: TimedAction[] = [];
@@ -179,7 +187,7 @@ function generateVoters(random: Random, nodes: number, duration_ms: number): Tim
   return actions;
 }
 
-/** Drawn by itself. To some clusters machines are added, and members leave for good. */
+/** Generates additions and permanent removals of members. */
 function generateMembers(
   random: Random,
   nodes: number,
@@ -202,7 +210,7 @@ function generateMembers(
   return { spares, actions };
 }
 
-/** Some nodes whose lists have addresses too many. All that there are still make a quorum of theirs. */
+/** Gives some nodes extra, nonexistent peers. The real nodes still form a quorum of those lists. */
 function generateMismatchedLists(random: Random, nodes: number): Record<number, number> {
   const strange = random
     .shuffle(Array.from({ length: nodes }, (_, i) => i))
@@ -245,7 +253,7 @@ function generateClients(random: Random, isCrowd: boolean): ClientPlan {
     random.chance(probability) ? random.next() * most : 0;
   return {
     count: isCrowd ? random.whole(8, 20) : random.whole(1, 6),
-    // A crowd wants more in flight than a leader allows, and more of one connection than it takes.
+    // A crowd exceeds both the leader's in-flight limit and the per-connection limit.
     depth: isCrowd ? random.pick([64, 140, 160]) : random.pick([1, 2, 4, 16, 64, 64]),
     think_ms: isCrowd ? random.spread(0.5, 10) : random.spread(2, 1000),
     patience_ms: random.spread(500, 8000),
@@ -257,7 +265,6 @@ function generateClients(random: Random, isCrowd: boolean): ClientPlan {
   };
 }
 
-/** Drawn by itself, so that it moves nothing else that a seed draws. */
 function generateForgetting(random: Random): Pick<ClientPlan, 'forget' | 'careless'> {
   return random.chance(0.3) ? { forget: random.next(), careless: random.next() / 2 } : {};
 }
@@ -340,7 +347,7 @@ function generateCrash(random: Random, nodes: number): Action {
   };
 }
 
-/** Each kind of deed is in or out, and comes at a rhythm of its own. */
+/** Each kind of action is enabled or not, and has its own mean interval. */
 function generateActions(
   random: Random,
   nodes: number,
@@ -382,7 +389,7 @@ function generateCut(random: Random, nodes: number): Action {
       for (const a of all) for (const b of all) if (a !== b && random.chance(0.3)) cuts.push([a, b]);
       break;
     case 'bridge': {
-      // Two camps that only one node sees both of.
+      // Two partitions that only one node connects.
       const [bridge = 0, ...others] = random.shuffle(all);
       const camp = new Set(others.slice(0, others.length >> 1));
       for (const a of all)

@@ -1,18 +1,18 @@
 import type { Plan, TimedAction } from './world/plan.js';
 import type { Random } from './world/random.js';
 
-/** How often the application of a cluster that has one wants to be told the time. */
+/** Share of the clusters with an application in which it requests the time. */
 const SHARE = 0.3;
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 24 * 60 * MINUTE_MS;
 
-/** Drawn by itself. Wall clocks jump, those of a minority by up to a month, or all of them. */
+/** Generates wall clock jumps of up to a month, on a minority of the nodes or on all. */
 export function generateTime(random: Random, plan: Plan): Partial<Plan> {
   const { has_app, nodes, older, strange_lists, spares, duration_ms, actions } = plan;
   const isMixed = older !== undefined || actions.some(({ kind }) => kind === 'go-back');
   if (!has_app || isMixed || strange_lists !== undefined || !random.chance(SHARE)) return {};
-  // Where voters change, nobody can say beforehand which clocks are a majority's.
+  // If the voters change, it is not known in advance which clocks form a majority.
   const isSteady = spares === undefined && !actions.some(({ kind }) => kind === 'voters');
   const is_right = isSteady && random.chance(0.7);
   const order = random.shuffle(Array.from({ length: nodes }, (_, node) => node));
@@ -24,7 +24,7 @@ export function generateTime(random: Random, plan: Plan): Partial<Plan> {
     const ahead_ms = Math.round(random.chance(0.5) ? far_ms : -far_ms);
     jumps.push({ kind: 'clock', node: random.pick(wrong), ahead_ms, at_ms });
   }
-  // What another version wishes, or an answer that comes before its turn, nobody can tell from the log.
+  // The log does not determine the alarms of another version or of an out-of-order response.
   const wishes = plan.versions === undefined && random.chance(0.8);
   return { time: { is_right, wishes }, actions: [...actions, ...jumps], ...(wishes && { odd_answers: 0 }) };
 }

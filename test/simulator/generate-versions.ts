@@ -2,18 +2,15 @@ import type { Rules } from './checkers/program.js';
 import type { Plan, TimedAction } from './world/plan.js';
 import type { Random } from './world/random.js';
 
-/** How often versions of the application take turns in a cluster that has one. */
+/** Share of the clusters with an application in which its version changes. */
 const SHARE = 0.3;
 
 const HOW = ['stop', 'stop', 'kill', 'power'] as const;
 
-/**
- * Drawn by itself. Machines come back with another version of the application: one after the other, some of them and then back, all at
- * once, or any of them with any version.
- */
+/** Generates restarts with another application version: rolling, partial, all at once, or of single nodes. */
 export function generateVersions(random: Random, plan: Plan): Partial<Plan> {
   const { has_app, nodes, older, strange_lists, duration_ms, actions } = plan;
-  // The first release knows nothing of versions.
+  // The first release does not support versions.
   const isMixed = older !== undefined || actions.some(({ kind }) => kind === 'go-back');
   if (!has_app || isMixed || strange_lists !== undefined || !random.chance(SHARE)) return {};
   const rules = generateRules(random);
@@ -22,13 +19,13 @@ export function generateVersions(random: Random, plan: Plan): Partial<Plan> {
   for (let at_ms = random.interval(mean_ms); at_ms < duration_ms; at_ms += random.interval(mean_ms))
     changes.push(...generateChange(random, nodes, rules.length, at_ms));
   const deaths = random.chance(0.5) ? random.spread(0.01, 0.5) : 0;
-  // Without a saved state each death has the whole log executed again, which takes the simulator long.
+  // Without snapshots, every crash replays the entire log, which is slow to simulate.
   const isDeadly = plan.snapshots !== undefined && random.chance(0.4);
   const deadly = isDeadly ? { deadly_one_of: random.whole(100, 1_000) } : {};
   return { versions: { rules, deaths, ...deadly }, actions: [...actions, ...changes] };
 }
 
-/** Some versions answer like another one, some otherwise, and some only now and then. */
+/** Some versions behave identically, some always diverge, and some diverge only occasionally. */
 function generateRules(random: Random): Rules[] {
   const rules: Rules[] = [{ salt: 0, one_of: 1 }];
   for (let version = random.whole(1, 3); version > 0; version--) {
@@ -47,7 +44,7 @@ function generateChange(random: Random, nodes: number, versions: number, at_ms: 
   if (style === 'all') return [{ ...change, node: 'all', at_ms }];
   if (style === 'one') return [{ ...change, node: random.below(nodes), at_ms }];
   const gap_ms = random.spread(100, 4_000);
-  // Whoever stops before the end has the others keep the version before.
+  // A partial rollout leaves the other nodes on the previous version.
   const order = random.shuffle(Array.from({ length: nodes }, (_, node) => node));
   const some = order.slice(0, random.chance(0.6) ? nodes : random.whole(1, nodes));
   return some.map((node, i) => ({ ...change, node, at_ms: at_ms + i * gap_ms }));

@@ -6,7 +6,7 @@ import type { Node } from './node/node.js';
 import { Random } from './world/random.js';
 import type { World } from './world/world.js';
 
-/** Sessions that the past's requests came from, if nothing is said. */
+/** Default number of sessions in the initial log. */
 const INITIAL_SESSIONS = 7;
 
 function initialDecree(entry: number, sessions: number): Decree {
@@ -15,8 +15,8 @@ function initialDecree(entry: number, sessions: number): Decree {
 }
 
 /**
- * A log from before the run: agent 0 led at round 0, a quorum accepted all of it, the others some beginning; and each
- * knows another part of it chosen.
+ * Writes the log that exists before the run. Agent 0 led in round 0, a quorum accepted all entries and the
+ * other nodes a prefix. Each node has its own commit index.
  */
 export async function writeInitialLog({ plan, checker }: World, nodes: readonly Node[]): Promise<void> {
   const random = new Random(plan.seed, 'prehistory');

@@ -30,10 +30,10 @@ interface Options {
   readonly open?: boolean;
 }
 
-/** Above this a seed is named: five seconds are what is promised. */
+/** Seeds that exceed the guaranteed five seconds are reported. */
 const SLOW_HEALING_MS = 5_000;
 
-/** Lines of a failing run that are shown. */
+/** Trace lines printed for a failing run. */
 const SHOWN_LINES = 80;
 
 function printLine(line: string): void {
@@ -51,7 +51,7 @@ async function runOne(plan: Plan, options: Options): Promise<RunResult> {
   return result;
 }
 
-/** Runs a plan and hands over all that its nodes do, line by line, as "paxosd replay" reads it. */
+/** Runs a plan and writes a recording that "paxosd replay" can read. */
 async function record(
   plan: Plan,
   write: (line: string) => void,
@@ -74,7 +74,7 @@ async function recordInto(path: string, plan: Plan, print?: typeof printLine): P
   }
 }
 
-/** Runs a plan once more, and has what its nodes did in the laboratory until the process is told to stop. */
+/** Runs a plan again and serves its recording in the laboratory until the process is interrupted. */
 async function open(plan: Plan): Promise<void> {
   const lines: string[] = [];
   const { failure } = await record(plan, (line) => lines.push(line));
@@ -85,7 +85,7 @@ async function open(plan: Plan): Promise<void> {
   await close();
 }
 
-/** Makes a failing run small, shows how it ends, and keeps its plan where it is asked to. Returns that plan. */
+/** Shrinks a failing run, prints the end of its trace and stores its plan if requested. Returns that plan. */
 async function explain(result: RunResult, options: Options): Promise<Plan> {
   const { seed } = result.plan;
   printLine(`seed ${seed} fails: ${result.failure?.message ?? ''}`);
@@ -105,13 +105,13 @@ async function explain(result: RunResult, options: Options): Promise<Plan> {
   return small.plan;
 }
 
-/** The plans that are asked for: one from a file, or those of the seeds. */
+/** The plan from a file, or those of the seeds. */
 function* plansOf(options: Options, first: number, count: number): Generator<Plan> {
   if (options.plan !== undefined) yield JSON.parse(readFileSync(options.plan, 'utf8')) as Plan;
   else for (let seed = first; seed < first + count; seed++) yield generatePlan(seed);
 }
 
-/** Says what the runs did; returns what they should have seen and didn't. */
+/** Prints the statistics. Returns the required events that never occurred. */
 function report(results: readonly RunResult[], counters: Counters, took_ms: number): string[] {
   const virtual_ms = results.reduce((sum, { virtual_ms: each_ms }) => sum + each_ms, 0);
   const { user, system } = process.cpuUsage();

@@ -11,10 +11,10 @@ import { DIRECTORY } from './world/disk.js';
 import { Random } from './world/random.js';
 import type { World } from './world/world.js';
 
-/** Does to the cluster what its plan says, until all is healed. */
+/** Injects the faults of the plan until the cluster is healed. */
 export class Nemesis {
   readonly #fuzzer: PacketFuzzer;
-  /** Draws who dies while another version of the application takes over. */
+  /** Picks the victims of crashes during version cutovers. */
   readonly #takeovers: Random;
 
   constructor(
@@ -107,7 +107,7 @@ export class Nemesis {
     }
   }
 
-  /** Before the log names a version, any one answers: nobody had better change it then. */
+  /** Does nothing until the log names a version, because any version would be accepted before that. */
   #changeVersion({ node, version, how, down_ms }: Action & { kind: 'version' }): void {
     const { checker, trace, random } = this.world;
     if (checker.model.answers.version === undefined) return;
@@ -118,8 +118,9 @@ export class Nemesis {
   }
 
   /**
-   * The first release refuses a journal that was compacted, or holds what it would misread; and before the cluster allows any of
-   * that, nothing is different for it. It would count by the members that the cluster began with.
+   * Downgrades a node to the first release, if that is both possible and interesting. That release refuses a
+   * compacted journal or one with newer formats, and counts votes among the founding members. Before the
+   * first configuration entry, a downgrade changes nothing.
    */
   #goBack(node: Node, down_ms: number): void {
     const { world } = this;
@@ -141,7 +142,7 @@ export class Nemesis {
     );
   }
 
-  /** Another version of the application takes over: somebody may die in the midst of it. */
+  /** May crash a node or its application during a version cutover. */
   #disturb(leader: number): void {
     const { plan, calm, counters, schedule } = this.world;
     const random = this.#takeovers;
@@ -157,7 +158,7 @@ export class Nemesis {
     });
   }
 
-  /** Nobody runs the first release any more. */
+  /** Upgrades the node that runs the first release. */
   update(down_ms: number): void {
     const { older, trace } = this.world;
     if (older === undefined) return;
@@ -167,15 +168,17 @@ export class Nemesis {
     this.nodes[older]?.crashFor(false, down_ms);
   }
 
-  /** Whether a majority is left when this node's journal can't be trusted. */
+  /** Whether a majority remains if this node's journal is lost. */
   #canLose(node: Node): boolean {
     const whole = this.nodes.filter((one) => one !== node && !one.damaged && !one.refused);
     return !node.refused && whole.length >= this.leastLiving;
   }
 
-  /** So many nodes make a quorum, also of those whose lists have addresses that don't exist. */
+  /**
+   * The number of nodes needed for a quorum, even for nodes whose peer lists contain nonexistent addresses.
+   */
   get leastLiving(): number {
-    // Between a change of the voters and the next reign, those of before are needed as well.
+    // Between a change of voters and the next term, the previous voters are needed too.
     const { actions, spares } = this.world.plan;
     if (spares !== undefined || actions.some(({ kind }) => kind === 'voters')) return this.nodes.length;
     const longest = Math.max(...this.nodes.map(({ agents }) => agents.length));
@@ -196,7 +199,7 @@ export class Nemesis {
     });
   }
 
-  /** Somebody sends what no correct peer sent, again and again until all is healed. */
+  /** Keeps sending fuzzed packets until the cluster is healed. */
   #scheduleFuzzing(): void {
     const { schedule } = this.world;
     schedule.after(this.#fuzzer.chance.interval(this.world.plan.hostile_ms ?? 0), () => {

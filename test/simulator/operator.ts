@@ -6,29 +6,30 @@ import { versionName } from './world/plan.js';
 import { Random } from './world/random.js';
 import type { World } from './world/world.js';
 
-/** So long the nodes get to find a way by themselves. */
+/** Time that the nodes get to recover without intervention. */
 const TIMEOUT_MS = 20_000;
 
 const DOWN_MS = 100;
 
-/** So often somebody looks, on average, whether a value ends all programs. */
+/** Mean interval between checks for a poison request. */
 const POLL_INTERVAL_MS = 1_000;
 
 /**
- * Helps where no version of the application can answer: all machines came back with a program that answers otherwise than clients were
- * told. The nodes say so, and go on as soon as one of them has the version before, or somebody gives those answers up.
+ * A simulated operator. It intervenes when all nodes run an application version that diverges from the
+ * responses that clients received. The nodes report this, and continue once one of them runs the previous
+ * version or the operator voids those responses.
  */
 export class Operator {
-  /** When it did something last. */
+  /** Time of its last intervention. */
   acted_ms = -Infinity;
-  /** Drawn by itself, so that it moves nothing else. */
+  /** A separate random stream, so that it does not affect the others. */
   readonly #random: Random;
 
   constructor(private readonly world: World) {
     this.#random = new Random(world.plan.seed, 'operator');
   }
 
-  /** Has entries passed over that end all programs, now and as long as the run takes. */
+  /** Periodically skips entries that crash the application. */
   start(nodes: readonly Node[]): void {
     const { plan, schedule } = this.world;
     if (plan.versions?.deadly_one_of === undefined) return;
@@ -51,7 +52,7 @@ export class Operator {
       world.enter(() => {
         world.trace.note('skip', leader.index, entry, JSON.stringify(outcome));
         if (typeof outcome === 'object') this.acted_ms = world.schedule.now_ms;
-        // Whoever is away then never comes back.
+        // After healing, a member that is down never returns.
         const refusal = typeof outcome === 'string' ? outcome : '';
         const [, silent] = /^member (\d+) may have .* or remove it$/.exec(refusal) ?? [];
         if (world.calm && silent !== undefined) members?.remove(Number(silent));
@@ -59,18 +60,18 @@ export class Operator {
     );
   }
 
-  /** What the leader among them has yet to do about versions; undefined: nothing. */
+  /** The leader's outstanding work on versions; undefined if there is none. */
   lacks(nodes: readonly Node[]): string | undefined {
     const leader = nodes.find(({ life }) => life?.state.proposer.reign !== undefined);
     const { versions } = leader?.life?.versioned ?? {};
     const { kind = 'wait' } = versions?.step ?? {};
-    // An empty log begins with a request.
+    // An empty log stays empty until the first request.
     const isOver = kind === 'wait' || leader?.life?.state.learner.committed === 0;
     if (versions === undefined) return undefined;
     return versions.obstacle ?? (isOver ? this.#awaited(nodes) : `has yet to see to versions: ${kind}`);
   }
 
-  /** A version that can go on from the state of the one before takes over as soon as a majority has it. */
+  /** A version that can load the previous state must become active once a majority runs it. */
   #awaited(nodes: readonly Node[]): string | undefined {
     const { plan, checker } = this.world;
     const { version } = checker.model.answers;
@@ -84,7 +85,7 @@ export class Operator {
     return `version ${versionName(next)} has yet to take over from ${version}`;
   }
 
-  /** To be called when something has been lacking for so long. */
+  /** Called when the cluster has not been live for `lacking_ms`. */
   look(nodes: readonly Node[], lacking_ms: number): void {
     const { checker, counters, schedule, trace, plan } = this.world;
     const { version } = checker.model.answers;
@@ -106,7 +107,7 @@ export class Operator {
     trace.note('operator', leader.index, obstacle);
     this.acted_ms = schedule.now_ms;
     const [, wrong] = /paxosd rewrite (\d+)\)?$/.exec(obstacle) ?? [];
-    // Nobody has the old program any more, in half of the cases.
+    // In half of the cases the old version is no longer available.
     if (wrong !== undefined && Number(wrong) % 2 === 0) {
       counters.add('answers taken back, as nobody could be answered');
       void leader.life?.versioned?.versions.rewrite(entryOf(Number(wrong)));

@@ -19,10 +19,10 @@ import type { Random } from './world/random.js';
 
 const UNKNOWN_SENDER: Address = { address: '10.9.9.9', port: '7000' };
 
-/** Nacks of a flood. */
+/** Nacks per flood. */
 const FLOOD = 20;
 
-/** What stands where a number should. */
+/** Replacements for a number. */
 const INVALID_NUMBERS = [
   '-1',
   '-2',
@@ -38,17 +38,17 @@ const INVALID_NUMBERS = [
   '""',
 ];
 
-/** A decree that no client ever asked for. */
+/** A decree that no client requested. */
 const FORGED: Decree = { id: clientId(7), no: requestNumber(7), noset: false, value: 'forged' };
 
-/** Draws hostile datagrams for a node in whatever state it is. */
+/** Generates malformed and misleading datagrams for a node in any state. */
 export class PacketFuzzer {
   constructor(
     private readonly agents: readonly Address[],
     private readonly random: Random,
   ) {}
 
-  /** One for this node; undefined if none of the drawn kind fits its state. */
+  /** Undefined if the randomly chosen kind does not apply to the node's state. */
   generate(state: AgentState): FuzzedPackets | undefined {
     const { self } = state.config;
     const peers = this.agents.map((_, i) => i as AgentIndex).filter((i) => i !== self);
@@ -127,21 +127,21 @@ function outstanding({ proposer }: AgentState): Round | undefined {
   return proposer.candidate?.round ?? proposer.reign?.round;
 }
 
-/** A round that the node has come across, and that it neither stands nor leads at. */
+/** A round that the node has seen but in which it neither campaigns nor leads. */
 function staleRound({ random }: { readonly random: Random }, state: AgentState): Round | undefined {
   if (state.seen < 0) return undefined;
   const round = roundOf(random.whole(0, state.seen));
   return round === outstanding(state) ? undefined : round;
 }
 
-/** One below the node's promise, and above 0, which a literal peer's Heartbeat says. */
+/** A round below the node's promise but above 0, which means "no round" in a Heartbeat. */
 function lowRound(fuzzer: PacketFuzzer, { acceptor }: AgentState): Round | undefined {
   return acceptor.promised.round < 2
     ? undefined
     : roundOf(fuzzer.chance.whole(1, acceptor.promised.round - 1));
 }
 
-/** One that nobody has stood at, as far as this node knows, and not too far to be believed. */
+/** A plausible round above all that the node has seen. */
 function freshRound(fuzzer: PacketFuzzer, { seen }: AgentState): Round {
   return roundOf(seen + 1 + fuzzer.chance.below(fuzzer.chance.pick([3, 1000, 1_000_000])));
 }
@@ -159,7 +159,7 @@ function anyMessage(fuzzer: PacketFuzzer, state: AgentState): PeerMessage {
   ]);
 }
 
-/** Bytes that are no message: noise, nothing, zeros, or a message cut off, with a bit flipped or an absurd number. */
+/** An invalid datagram: noise, zeros, empty, truncated, or with a flipped bit or an invalid number. */
 function garbage(fuzzer: PacketFuzzer, state: AgentState, peer: AgentIndex): Buffer {
   const { chance } = fuzzer;
   const text = encodeMessage(anyMessage(fuzzer, state), fuzzer.address(peer));
@@ -199,7 +199,7 @@ const KINDS: readonly Kind[] = [
   (fuzzer, state, peer) => {
     const source = fuzzer.address(peer);
     const datagram = garbage(fuzzer, state, peer);
-    // Damage may leave a message whole; then it isn't garbage.
+    // The mutation may have left a valid message.
     if (readDatagram(state.config.agents, state.config.self, source, datagram).messages.length > 0)
       return undefined;
     return { kind: 'garbage', outcome: 'refused', source, datagrams: [datagram] };
@@ -270,7 +270,7 @@ const KINDS: readonly Kind[] = [
     if (promised.owner === undefined || promised.owner === peer) return undefined;
     const { round } = promised;
     const beat = heartbeat(fuzzer.address(peer), round);
-    // Once the voters have changed, two agents may stand at one round.
+    // Once the voters have changed, two agents may campaign in the same round.
     const outcome = round > 0 && state.learner.membership.generation > 0 ? 'answered' : 'ignored';
     return packetsFrom(fuzzer, "Heartbeat at another's round", outcome, peer, beat);
   },

@@ -1,10 +1,10 @@
 import { simulate, type RunResult } from './simulation.js';
 import { CALM_DISK, CALM_NETWORK, type Plan, type TimedAction } from './world/plan.js';
 
-/** Runs that one failure may cost to make small. */
+/** Maximum runs for shrinking one failure. */
 const MAX_TRIES = 400;
 
-/** A cluster needs about this long to elect a leader at all. */
+/** A cluster needs about this long to elect a leader. */
 const LEAST_DURATION_MS = 500;
 
 /** A smaller plan that fails in the same way. */
@@ -15,9 +15,9 @@ export interface Shrunk {
 }
 
 /**
- * Makes a failing plan small: fewer deeds, fewer kinds of trouble, fewer nodes and clients, as long as the same invariant
- * breaks. The draws of network, nodes and clients come from streams of their own, so that leaving one thing out mostly
- * leaves the others as they were.
+ * Shrinks a failing plan to fewer actions, fault kinds, nodes and clients while the same invariant is
+ * violated. The network, nodes and clients use separate random streams, so removing one thing mostly leaves
+ * the others unchanged.
  */
 export function shrink(
   result: RunResult,
@@ -60,7 +60,7 @@ class Shrinker {
     return true;
   }
 
-  /** Nothing after the failure matters, unless it was found when all was healed. */
+  /** Shortens the run. Nothing after the failure matters, unless it occurred after healing. */
   async #cutOff(): Promise<void> {
     const { plan, virtual_ms } = this.#best;
     const duration_ms = Math.min(plan.duration_ms, Math.ceil(virtual_ms) + 1);
@@ -70,7 +70,7 @@ class Shrinker {
     if (await this.#try({ ...plan, duration_ms: duration_ms / 2 })) await this.#cutOff();
   }
 
-  /** Leaves out half of the deeds, then quarters, down to single ones. */
+  /** Removes halves of the actions, then quarters, down to single ones. */
   async #dropActions(): Promise<void> {
     for (let size = Math.ceil(this.#best.plan.actions.length / 2); size >= 1; size = Math.floor(size / 2)) {
       let from = 0;

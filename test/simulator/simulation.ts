@@ -21,16 +21,16 @@ import { Random } from './world/random.js';
 import { Schedule } from './world/schedule.js';
 import { addresses, World } from './world/world.js';
 
-/** After healing, the cluster has this long to agree on a leader and a log, and to answer everything. */
+/** After healing, the cluster has this long to agree on a leader and a log and to complete all requests. */
 export const LIVENESS_LIMIT_MS = 60_000;
 
-/** How often it is looked whether it has. */
+/** Polling interval for that condition. */
 const LIVENESS_POLL_MS = 50;
 
-/** How long a whole cluster is watched: nothing may happen in it any more but heartbeats. */
+/** How long an idle cluster is observed. Only heartbeats may occur. */
 const QUIET_MS = 5_000;
 
-/** More events than any run needs: a storm of messages is a failure too. */
+/** More events than any run needs. A message storm is a failure too. */
 const MAX_EVENTS = 20_000_000;
 
 export interface RunResult {
@@ -38,7 +38,7 @@ export interface RunResult {
   readonly hash: string;
   readonly events: number;
   readonly virtual_ms: number;
-  /** How long the healed majority took to have a leader. */
+  /** Time that the healed majority needed to elect a leader. */
   readonly healed_ms: number;
   readonly counters: Counters;
   readonly failure: SimulationFailure | undefined;
@@ -46,7 +46,7 @@ export interface RunResult {
   readonly trace: readonly string[];
 }
 
-/** Runs a plan from start to end; the same plan gives the same run to the last event. `tape`: where it is recorded. */
+/** Runs a plan deterministically: the same plan produces the same events. `tape` records the run. */
 export function simulate(
   plan: Plan,
   print?: (line: string) => void,
@@ -147,7 +147,7 @@ class Simulation {
     const { schedule } = this.#world;
     await this.#world.settle();
     while (schedule.step(until_ms)) {
-      // What decides about versions works in promises all over.
+      // The version code uses promises throughout.
       if (this.plan.versions !== undefined) this.#world.stir();
       if (this.#world.stirred) await this.#world.settle();
       if (schedule.events > MAX_EVENTS) throw new SimulationFailure('storm', `${MAX_EVENTS} events`);
@@ -165,9 +165,9 @@ class Simulation {
     await this.#advance(this.plan.duration_ms);
   }
 
-  /* --- liveness -------------------------------------------------------------------------------------------------- */
+  /* --- liveness ----------------------------------------------------------------------------------------- */
 
-  /** Heals a random majority, keeps the rest dead, and waits until the cluster is whole and idle. */
+  /** Heals a random majority, keeps the rest down, and waits until the cluster has converged and is idle. */
   async #livenessPhase(): Promise<void> {
     const { schedule, network, random, trace } = this.#world;
     const whole = this.#nodes.filter(({ damaged, refused }) => !damaged && !refused);
@@ -187,7 +187,7 @@ class Simulation {
     await this.#await(began_ms, () => this.#lacksLeader([...majority]));
     this.#healed_ms = schedule.now_ms - began_ms;
     this.#world.counters.most('most ms until led', Math.round(this.#healed_ms));
-    // First what was left over, then one more operation each, which shows that the cluster goes on.
+    // Complete the pending operations, then one more per client to show that the cluster is live.
     await this.#await(began_ms, () => this.#lacks([...majority]));
     for (const client of this.#clients) client.askOnce();
     await this.#await(began_ms, () => this.#lacks([...majority]));
@@ -196,22 +196,22 @@ class Simulation {
   }
 
   /**
-   * Whether lists of agents differ. Then a node claims rounds of others, and somebody may have promised to one the very
-   * round that another leads at: it hears no leader until there is a higher one. Nothing better is said of such clusters
-   * (docs/explanation/safety-proof.md) but that all stay safe; here also that somebody leads, and clients are answered.
+   * Whether the peer lists differ. A node may then claim another's round, and a node that promised it that
+   * round ignores the leader until a higher round. Only safety is guaranteed for such clusters
+   * (docs/explanation/safety-proof.md). Here a leader must also exist and clients must get responses.
    */
   get #isStrange(): boolean {
     return this.#nodes.some(({ agents }) => agents.length !== this.plan.nodes);
   }
 
-  /** Nobody stands against a living leader, and it doesn't give way. */
+  /** No node may campaign against a live leader, and the leader must not step down. */
   async #expectQuiet(majority: readonly Node[]): Promise<void> {
     const { schedule, counters } = this.#world;
     const prepares = counters.get('sent: Prepare');
     const reigns = counters.get('reigns');
     const changes = changesOf(majority);
     await this.#advance(schedule.now_ms + QUIET_MS);
-    // Members may still have been on their way in or out, and other voters take another round.
+    // A membership change may still have been in progress, and new voters need a new round.
     if (changesOf(majority) > changes) return this.#expectQuiet(majority);
     if (counters.get('sent: Prepare') !== prepares || counters.get('reigns') !== reigns)
       throw new SimulationFailure('unrest', 'an election in a cluster that is whole and idle');
@@ -231,7 +231,7 @@ class Simulation {
     }
   }
 
-  /** Those of them that belong to the cluster, as its leader knows: whoever was removed for good needn't know anything. */
+  /** The nodes that are members according to the leader. Removed nodes need not converge. */
   #membersOf(nodes: readonly Node[]): readonly Node[] {
     if (this.plan.spares === undefined) return nodes;
     const leader = nodes.find(({ life }) => life?.state.proposer.reign !== undefined)?.life?.state;
@@ -241,7 +241,7 @@ class Simulation {
     );
   }
 
-  /** What the healed majority lacks to have one leader, whom all follow; undefined if nothing. */
+  /** Why the healed majority does not yet follow a single leader; undefined if it does. */
   #lacksLeader(all: readonly Node[]): string | undefined {
     const majority = this.#membersOf(all);
     const leaders = majority.filter(({ life }) => life?.state.proposer.reign !== undefined);
@@ -254,7 +254,7 @@ class Simulation {
     return astray && `node ${astray.index} doesn't follow ${leader.index}`;
   }
 
-  /** What the healed majority lacks to be whole and idle; undefined if nothing. */
+  /** Why the healed majority has not converged or is not idle; undefined if it has and is. */
   #lacks(all: readonly Node[]): string | undefined {
     const leaderless = this.#lacksLeader(all);
     if (leaderless !== undefined) return leaderless;
@@ -281,12 +281,12 @@ class Simulation {
   }
 }
 
-/** How often the members have changed, as far as one of these nodes knows. */
+/** The highest configuration number among these nodes. */
 function changesOf(nodes: readonly Node[]): number {
   return Math.max(...nodes.map(({ life }) => life?.state.learner.membership.no ?? 0));
 }
 
-/** Whether some node has given up what follows so many entries: one that knows no snapshots may lack it for ever. */
+/** Whether some node has compacted entry `known`. A node without snapshot support may then never catch up. */
 function isCompactedAmong(nodes: readonly Node[], known: number): boolean {
   return nodes.some(({ life }) => (life?.state.learner.first ?? 0) > known);
 }

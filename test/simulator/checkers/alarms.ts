@@ -9,19 +9,22 @@ interface Open {
 }
 
 /**
- * Which alarms ring, worked out from the chosen log and from what the program wishes, by the rules of spec.md, "Alarms" (faults.md,
- * invariant 17).
+ * Derives which alarms fire from the chosen log and the program's requests, following spec.md, "Alarms"
+ * (faults.md, invariant 17).
  */
 export class Alarms {
   /** By value. */
   readonly #open = new Map<string, Open>();
-  /** Wishes of entries whose time isn't known yet, as nobody has logged any. */
+  /** Requests of the entries before the first logged time. */
   #untimed: { readonly entry: number; readonly wishes: (time_ms: number) => readonly AlarmRequest[] }[] = [];
   get open(): number {
     return this.#open.size;
   }
 
-  /** The next entry is chosen. Returns the value that the program hears by it; undefined: none. `time_ms`: of the entry; 0: unknown. */
+  /**
+   * Applies the next chosen entry and returns the value of the alarm that it fires, if any. `time_ms` is the
+   * entry's time; 0 if unknown.
+   */
   hear(decree: Decree, time_ms: number): string | undefined {
     if (time_ms === 0) return undefined;
     for (const { entry, wishes } of this.#untimed) this.#take(entry, wishes(time_ms));
@@ -36,7 +39,9 @@ export class Alarms {
     return undefined;
   }
 
-  /** The program answers an entry, and wishes this if it is told that time. */
+  /**
+   * Records the alarms that the program requests for an entry. `wishes` computes them from the entry's time.
+   */
   answer(entry: number, time_ms: number, wishes: (time_ms: number) => readonly AlarmRequest[]): void {
     if (time_ms === 0) this.#untimed.push({ entry, wishes });
     else this.#take(entry, wishes(time_ms));

@@ -19,7 +19,7 @@ import type { Rules } from './program.js';
 import { Times } from './times.js';
 import { show, Votes } from './votes.js';
 
-/** Records up to which recovery is done twice and compared. */
+/** Journals with up to this many records are recovered twice, and the results compared. */
 const RECOVERED_TWICE_RECORDS = 2_000;
 
 interface Seen {
@@ -27,22 +27,22 @@ interface Seen {
   chosen: number;
 }
 
-/** A node, as far as it has to be seen here. */
+/** The checker's view of a node. */
 export interface CheckedNode {
   readonly index: number;
-  /** What its core knows, while a process runs. */
+  /** The state of its core while a process runs. */
   readonly state: AgentState | undefined;
 }
 
-/** Watches over all nodes and their history: the invariants of faults.md, by their numbers. */
+/** Checks the numbered invariants of faults.md across all nodes and their history. */
 export class Checker {
   nodes: readonly CheckedNode[] = [];
-  /** Which node runs the first release, if any does. */
+  /** The node that runs the first release, if any. */
   older = (): number | undefined => undefined;
   readonly votes: Votes;
   readonly model: LogModel;
   readonly times = new Times();
-  /** What the time is; undefined: the clocks of a majority may be off. */
+  /** The true time; undefined if a majority of the clocks may be wrong. */
   right_ms = (): number | undefined => undefined;
   readonly #tables: Tables;
   readonly #counters: Counters;
@@ -50,14 +50,14 @@ export class Checker {
   /** Round → its proposer, and entry → decree, over all AcceptRequests ever sent. */
   readonly #proposals = new Map<number, { readonly owner: number; readonly decrees: Map<number, Decree> }>();
   readonly #seen = new WeakMap<AgentState, Seen>();
-  /** The highest round at which anybody has led. */
+  /** The highest round in which any node has led. */
   #last_reign = -1;
-  /** Whether the log says that all nodes know today's format. */
+  /** Whether the log records that all nodes support the current format. */
   #is_agreed = false;
-  /** Changes of voters that were counted. */
+  /** Changes of voters counted so far. */
   #generation = 0;
 
-  /** `nodes`: so many vote at first, of so many `machines`. */
+  /** `nodes` of the `machines` are voters initially. */
   constructor(
     nodes: number,
     has_app: boolean,
@@ -95,7 +95,10 @@ export class Checker {
     }
   }
 
-  /** The first entry about the cluster allows what the first release can't read: whoever has that one has to be leaving. */
+  /**
+   * The first configuration entry enables formats that the first release cannot read, so a node on that
+   * release must be leaving.
+   */
   #checkReleases(entry: number, decree: Decree): void {
     const said = this.#is_agreed ? undefined : configurationOf(decree);
     if (said === undefined) return;
@@ -107,9 +110,9 @@ export class Checker {
     mustHold(!stays, '14 releases', () => `entry ${entry} allows what node ${older ?? ''} can't read`);
   }
 
-  /* --- the disk -------------------------------------------------------------------------------------------------- */
+  /* --- the disk ----------------------------------------------------------------------------------------- */
 
-  /** `first`: where the log begins that this disk can give. */
+  /** `first` is the first entry that this disk provides. */
   onDurable(node: number, records: readonly JournalRecord[], first = 0): void {
     const disk = this.votes.disk(node);
     disk.held = Math.max(disk.held, first);
@@ -128,15 +131,15 @@ export class Checker {
   }
 
   /**
-   * A journal was read back: nothing durable is missing but what was compacted; what was under way may have become
-   * durable.
+   * Checks a recovered journal: only compacted records may be missing, and unacknowledged ones may have
+   * become durable.
    */
   onReadBack(node: number, records: readonly JournalRecord[], beginning: JournalStart): void {
     const unknown = this.votes.disk(node).records.onReadBack(records, beginning);
     this.onDurable(node, unknown, beginning.first);
   }
 
-  /** `again`: an agent that begins where this one did. */
+  /** `again` is a second agent with the same initial state. */
   onRecovered(node: number, state: AgentState, records: readonly JournalRecord[], again: AgentState): void {
     const disk = this.votes.disk(node);
     const { acceptor, proposer, learner } = state;
@@ -170,7 +173,7 @@ export class Checker {
     );
   }
 
-  /** What a journal can give back of the chosen log is what was chosen: the latest record of an entry counts. */
+  /** The latest record of each committed entry must contain the chosen decree. */
   #checkLog(node: number, { learner }: AgentState, records: readonly JournalRecord[]): void {
     const latest = new Map<number, Decree>();
     for (const record of records) if ('decree' in record) latest.set(record.entry, record.decree);
@@ -181,7 +184,7 @@ export class Checker {
     }
   }
 
-  /** A node has begun to give up what lies below an entry: a snapshot that no crash takes away has to be there. */
+  /** A node that compacts its journal must have a durable snapshot that covers the removed entries. */
   onCompacted(node: number, first: number, snapshots: readonly number[]): void {
     const isThere = snapshots.some((entry) => entry >= first);
     mustHold(
@@ -191,7 +194,7 @@ export class Checker {
     );
   }
 
-  /** A node has made a snapshot: its journal has to know that all in it is chosen. */
+  /** The journal's commit index must cover a snapshot that the node has taken. */
   onSnapshot(node: number, entry: number): void {
     const { committed } = this.votes.disk(node);
     mustHold(
@@ -201,14 +204,13 @@ export class Checker {
     );
   }
 
-  /** A snapshot has taken the place of what a node lacked. */
+  /** Checks the session table after a snapshot is installed. */
   onInstalled(node: number, { learner }: AgentState): void {
     this.#tables.mustBe(node, learner.committed, learner.sessions);
   }
 
   /**
-   * An application whose version decides writes its state, or begins with one that was written. `known`: its node has read all entries
-   * below this one.
+   * Checks a state that the active application version saves or loads. `known` is the node's commit index.
    */
   onAppState(node: number, entry: number, state: string, known: number): void {
     const due = this.model.answers.stateAt(entry, known);
@@ -219,7 +221,7 @@ export class Checker {
     );
   }
 
-  /* --- the core -------------------------------------------------------------------------------------------------- */
+  /* --- the core ----------------------------------------------------------------------------------------- */
 
   afterStep(node: number, state: AgentState): void {
     this.#checkLearner(node, state);
@@ -233,7 +235,9 @@ export class Checker {
     );
   }
 
-  /** A node goes by the voters of the log that it knows. One that was added knows later ones at first, and says so (13). */
+  /**
+   * A node uses the voters of its committed log. An added node starts with later ones and flags that (13).
+   */
   #checkVoters(node: number, { learner }: AgentState): void {
     const { committed, membership, is_membership_ahead } = learner;
     const due = this.votes.generationAt(committed);
@@ -244,7 +248,7 @@ export class Checker {
     );
   }
 
-  /** What is learnt was chosen by then (6). */
+  /** Every learned value must already be chosen (6). */
   #checkLearner(node: number, state: AgentState): void {
     const { learner } = state;
     let seen = this.#seen.get(state);
@@ -255,7 +259,7 @@ export class Checker {
       else
         mustHold(seen.committed < learner.retained, '6 chosen', () => `entry ${seen.committed} is unknown`);
     }
-    // Entries beyond a hole: as many as the map holds beyond the commit index.
+    // The entries beyond a hole are those that the map contains above the commit index.
     let ahead = learner.chosen.size - (learner.committed - learner.retained);
     if (ahead === seen.chosen) return;
     seen.chosen = ahead;
@@ -280,7 +284,7 @@ export class Checker {
       this.#counters.add(isNoOp(decree) ? 'no-op proposed' : 'old value proposed again');
   }
 
-  /** A message leaves a node: its disk justifies it (3), and its proposer may propose it (2, 5). */
+  /** Checks that the sender's disk justifies a message (3) and that its proposal is allowed (2, 5). */
   onSend(node: number, to: AgentIndex, message: PeerMessage): void {
     const disk = this.votes.disk(node);
     const justified = (holds: boolean): void =>
@@ -303,7 +307,7 @@ export class Checker {
       case MessageType.Accepted: {
         const { entry, round, preceding, request, value } = message;
         const decree = disk.accepted.get(entry)?.get(round);
-        // Of a long value it only says whose it is.
+        // A vote for a long value contains only the request.
         const isLeftOut = value === '' && decree !== undefined && decree.value.length > MAX_VOTED_LENGTH;
         if (isLeftOut) this.#counters.add('votes for long values');
         justified(
@@ -340,7 +344,7 @@ export class Checker {
     return reported.round === asked - 1 && chosen !== undefined && sameDecree(chosen.decree, decree);
   }
 
-  /** Who calls a successor has finished what it had begun: nobody is to lose an answer by it. */
+  /** A leader must finish its proposals before it names a successor, so that no client loses a response. */
   #checkCall(node: number): void {
     const open = this.nodes[node]?.state?.proposer.reign?.in_flight.size ?? 0;
     mustHold(
@@ -379,14 +383,14 @@ export class Checker {
     this.votes.mustBeSafe(entry, round, decree, node);
   }
 
-  /* --- what is told ---------------------------------------------------------------------------------------------- */
+  /* --- output ------------------------------------------------------------------------------------------- */
 
   /** An entry is streamed to a peer or an application. */
   onTold(node: number, entry: Entry, decree: Decree): void {
     this.votes.mustBeChosen(node, entry, decree, 'streamed');
   }
 
-  /** An entry came up for an application, and was sent to it or not. `known`: its node has read all entries below this one. */
+  /** Checks whether an entry should have been sent to the application. `known` is the node's commit index. */
   onOffered(entry: Entry, sent: boolean, known: number): void {
     const isOwn = this.votes.chosen.get(entry)?.decree.id === 0;
     mustHold(
@@ -396,7 +400,7 @@ export class Checker {
     );
   }
 
-  /** An application whose version decides has applied an entry: its answer shows all it has applied before (7). */
+  /** Checks a response of the active application version, which depends on all earlier entries (7). */
   onApplied(entry: Entry, answer: string, known: number): void {
     const due = this.model.answerTo(entry, known);
     mustHold(
@@ -406,7 +410,7 @@ export class Checker {
     );
   }
 
-  /** A node answers a client: with what the chosen log says, and nothing else (6, 8). */
+  /** A reply to a client must agree with the chosen log (6, 8). */
   onReply(node: number, message: ClientReply): void {
     if (message.type === MessageType.ClientConn) return this.#checkUnused(node, message.request);
     if (message.type !== MessageType.ClientResponse) return;
@@ -421,7 +425,7 @@ export class Checker {
       );
       return;
     }
-    // What a read says is held against the history by who asked.
+    // The client that sent a read checks it against the history.
     if (message.read === true) return this.model.answers.show(value);
     const answer = this.model.answerTo(entry);
     this.#mustBeDeciding(node, entry, value);
@@ -433,7 +437,7 @@ export class Checker {
     );
   }
 
-  /** No version answers what another one has decided, or decides (15). */
+  /** A response must come from the version that is active for its entry (15). */
   #mustBeDeciding(node: number, entry: Entry, value: string): void {
     const { answers } = this.model;
     mustHold(
@@ -444,7 +448,10 @@ export class Checker {
     );
   }
 
-  /** A client is told from which number to go on. Of what a later leader has executed, an earlier one needn't know. */
+  /**
+   * Checks the next request number sent to a client. A deposed leader need not know what a later one has
+   * executed.
+   */
   #checkUnused(node: number, { id, no }: Request): void {
     const round = this.nodes[node]?.state?.proposer.reign?.round;
     if (round !== this.#last_reign || no === Number.MAX_SAFE_INTEGER) return;
@@ -456,7 +463,7 @@ export class Checker {
   }
 }
 
-/** Everything of a state that recovery rebuilds, as text. */
+/** Serializes the part of a state that recovery rebuilds. */
 function fingerprint({ acceptor, learner, proposer, seen }: AgentState): string {
   return JSON.stringify([
     acceptor.promised,

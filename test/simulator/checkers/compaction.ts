@@ -5,13 +5,13 @@ import { mustHold } from '../report/failure.js';
 import { LogModel } from './model.js';
 import type { Chosen } from './votes.js';
 
-/** Where a journal begins, and what it says of the records that are gone. */
+/** The first entry of a journal, and the summary of its removed records. */
 export interface JournalStart {
   readonly first: number;
   readonly before: JournalSummary;
 }
 
-/** The facts of the records that a journal has given up, worked out apart from it. */
+/** The summary of the removed records, computed independently of the journal. */
 class CompactedSummary {
   used = -1;
   promised = -1;
@@ -36,7 +36,7 @@ class CompactedSummary {
   }
 }
 
-/** What became durable on a node's disk, record by record: a journal that was compacted gives back the end of it. */
+/** The records that became durable on a node's disk. A compacted journal must return a suffix of them. */
 export class DurableRecords {
   #kept: JournalRecord[] = [];
   #past = new CompactedSummary();
@@ -47,7 +47,10 @@ export class DurableRecords {
     this.#kept.push(record);
   }
 
-  /** Holds what was read back against what was durable. Returns the records that nobody knew to be. */
+  /**
+   * Compares the recovered records with the durable ones. Returns those that were not yet known to be
+   * durable.
+   */
   onReadBack(records: readonly JournalRecord[], { first, before }: JournalStart): readonly JournalRecord[] {
     const { node } = this;
     let isEnd = false;
@@ -70,7 +73,7 @@ export class DurableRecords {
 
   #isRest(given_up: number, records: readonly JournalRecord[]): boolean {
     const length = this.#kept.length - given_up;
-    // A journal keeps the last of what it had, at least.
+    // A journal always keeps at least its last record.
     if (records.length < length || (length === 0 && given_up > 0)) return false;
     for (let i = 0; i < length; i++) if (!isSame(this.#kept[given_up + i], records[i])) return false;
     return true;
@@ -98,13 +101,16 @@ function isSame(a: JournalRecord | undefined, b: JournalRecord | undefined): boo
   return one === other;
 }
 
-/** What the chosen log makes of the exactly-once table: the same on every agent, and in every snapshot. */
+/**
+ * The exactly-once table derived from the chosen log. It must be the same on every agent and in every
+ * snapshot.
+ */
 export class Tables {
   #model = new LogModel(true);
 
   constructor(private readonly chosen: ReadonlyMap<number, Chosen>) {}
 
-  /** Holds a node's table against that of all entries below `entry`. */
+  /** Compares a node's table with the one derived from the entries below `entry`. */
   mustBe(node: number, entry: number, { sessions, floor }: SessionTable): void {
     if (entry < this.#model.length) this.#model = new LogModel(true);
     while (this.#model.length < entry) {

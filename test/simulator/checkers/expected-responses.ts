@@ -2,35 +2,35 @@ import type { VersionChange } from '../../../src/core/types/app-version.js';
 import { mustHold } from '../report/failure.js';
 import { Program, type Rules } from './program.js';
 
-/** What was expected before another version took over: answers to the entries from `from` on, and the states behind them. */
+/** The expected responses and states from entry `from` on, before a version change replaced them. */
 interface SupersededResponses {
   readonly from: number;
-  /** Who hasn't read this entry expects that still. */
+  /** Nodes that have not applied this entry still expect them. */
   readonly at: number;
   readonly answers: readonly string[];
   readonly states: readonly string[];
 }
 
 /**
- * What the log makes of the application, worked out from the log alone: which version decides each entry, and so what is answered.
- * Whatever was told to anybody has to stay the answer (faults.md, invariant 15).
+ * Derives from the log alone which version is active for each entry, and therefore its response. A response
+ * that a client has received must never change (faults.md, invariant 15).
  */
 export class ExpectedResponses {
   readonly #program: Program;
-  /** What was asked for; undefined: the entry takes no effect. */
+  /** The requested values; undefined for an entry without effect. */
   readonly #values: (string | undefined)[] = [];
   #answers: string[] = [];
-  /** What the application is before each entry, and behind the last. */
+  /** The application's state before each entry, and after the last. */
   #states: string[];
-  /** The entries that take effect, in order, each with what the state looks like after it. */
+  /** The executed entries in order, each with the result of a read after it. */
   readonly #looks: { readonly entry: number; readonly look: string }[];
   readonly #before: SupersededResponses[] = [];
   readonly #told = new Map<number, string>();
-  /** What readers were told of the state behind an entry. */
+  /** The states that readers have seen, by entry. */
   readonly #seen = new Map<number, string>();
-  /** The version that decides; undefined: the log names none. */
+  /** The active version; undefined if the log names none. */
   version: string | undefined;
-  /** How often another one has taken over. */
+  /** Number of version changes. */
   changes = 0;
 
   constructor(private readonly rulesOf: (version: string | undefined) => Rules | undefined) {
@@ -43,12 +43,12 @@ export class ExpectedResponses {
     return this.#values.length;
   }
 
-  /** What the application wishes with its last answer follows from this. */
+  /** Determines the alarms that the last response requests. */
   get draw(): number {
     return this.#program.draw;
   }
 
-  /** The next entry of the log. `value`: undefined if it takes no effect. */
+  /** Appends an entry. `value` is undefined if it has no effect. */
   add(value: string | undefined): void {
     this.#values.push(value);
     this.#apply(this.length - 1);
@@ -61,7 +61,7 @@ export class ExpectedResponses {
     if (value !== undefined) this.#looks.push({ entry, look: this.#program.look('') });
   }
 
-  /** The last entry names another version. */
+  /** Applies the version change in the last entry. */
   change({ version, ...said }: VersionChange): void {
     const { from = 0, void_from = Infinity } = said;
     if (this.version !== undefined && version !== this.version) this.changes++;
@@ -72,13 +72,13 @@ export class ExpectedResponses {
     this.#decideFrom(from);
   }
 
-  /** The last entry says that nobody executes this one. */
+  /** Applies the last entry, which skips `entry`. */
   passOver(entry: number): void {
     this.#values[entry] = undefined;
     this.#decideFrom(entry);
   }
 
-  /** All entries from this one on come out anew. */
+  /** Re-executes the entries from `from` on. */
   #decideFrom(from: number): void {
     const at = this.length - 1;
     this.#before.push({ from, at, answers: this.#answers.slice(from), states: this.#states.slice(from + 1) });
@@ -107,30 +107,32 @@ export class ExpectedResponses {
     );
   }
 
-  /** Somebody is told this answer. */
+  /** Records a response sent to a client. */
   tell(entry: number, answer: string): void {
     this.#told.set(entry, answer);
   }
 
-  /** Somebody is told what the state looks like. */
+  /** Records a read response sent to a client. */
   show(answer: string): void {
     const state = this.#looks[Number.parseInt(answer, 10)];
     if (state !== undefined && answer.startsWith(state.look)) this.#seen.set(state.entry, state.look);
   }
 
-  /** `known`: as a node expects it that has read all entries below this one. */
+  /** The response expected by a node whose commit index is `known`. */
   answerTo(entry: number, known = Infinity): string | undefined {
     const before = this.#before.find((one) => one.at >= known && one.from <= entry && entry <= one.at);
     return before === undefined ? this.#answers[entry] : before.answers[entry - before.from];
   }
 
-  /** What an application has become after all entries below this; undefined if they aren't all there. */
+  /** The application's state before `entry`; undefined if some earlier entries are missing. */
   stateAt(entry: number, known = Infinity): string | undefined {
     const before = this.#before.find((one) => one.at >= known && one.from < entry && entry <= one.at + 1);
     return before === undefined ? this.#states[entry] : before.states[entry - before.from - 1];
   }
 
-  /** The last entry that takes effect in the state that answers a read with `answer`; undefined if there never was one. */
+  /**
+   * The last executed entry of the state that returns `answer` to a read; undefined if no such state existed.
+   */
   entrySeen(answer: string, value: string): number | undefined {
     const state = this.#looks[Number.parseInt(answer, 10)];
     return state !== undefined && answer === state.look + value ? state.entry : undefined;

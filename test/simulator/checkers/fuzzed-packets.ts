@@ -5,12 +5,14 @@ import type { AgentState } from '../../../src/core/state/state.js';
 import { mustHold } from '../report/failure.js';
 
 /**
- * What must come of a hostile datagram (faults.md, rows 43 to 50, 76 and 77, and invariant 11).
- * `refused`: the core never sees it. `ignored`: the core changes nothing and sends nothing. `answered`: it changes
- * nothing, and may say so in a Nack. `safe`: whatever the core does about it, all invariants hold.
+ * The required outcome of a fuzzed datagram (faults.md, rows 43 to 50, 76 and 77, and invariant 11).
+ * - `refused`: it never reaches the core.
+ * - `ignored`: the core changes nothing and sends nothing.
+ * - `answered`: the core changes nothing and replies with a Nack.
+ * - `safe`: all invariants hold, whatever the core does.
  *
- * None of them says what only a liar could: that it accepted, reports or knows chosen what isn't so, or proposes in a
- * round that isn't its own and is free. The protocol doesn't claim to survive that (docs/explanation/safety-proof.md).
+ * No datagram is Byzantine: none claims a false acceptance, report or commit index, or proposes in a free
+ * round of another agent. The protocol does not tolerate that (docs/explanation/safety-proof.md).
  */
 export type Outcome = 'refused' | 'ignored' | 'answered' | 'safe';
 
@@ -21,7 +23,10 @@ export interface FuzzedPackets {
   readonly datagrams: readonly Buffer[];
 }
 
-/** A node's whole state as text; with `recorded`, also how much of its commit index is written down. */
+/**
+ * Serializes a node's state. Without `recorded`, the journal positions and the journaled commit index are
+ * left out.
+ */
 export function stateText(state: AgentState, recorded: boolean): string {
   const hidden = recorded
     ? undefined
@@ -31,7 +36,7 @@ export function stateText(state: AgentState, recorded: boolean): string {
   );
 }
 
-/** Holds what a node did about a hostile datagram against what it must. */
+/** Checks a node's reaction to fuzzed datagrams against their required outcome. */
 export function checkFuzzedPackets(
   { kind, outcome }: FuzzedPackets,
   before: string,

@@ -1,21 +1,21 @@
 import { mustHold } from '../report/failure.js';
 import type { LogModel } from './model.js';
 
-/** One request of a client, from the moment it was first wanted. */
+/** One client operation, including all its attempts. */
 export interface Operation {
   readonly client: number;
   readonly id: number;
   readonly no: number;
   readonly value: string;
-  /** It changes nothing, and may be answered off the log. */
+  /** Whether it is read-only and may bypass the log. */
   readonly read: boolean;
-  /** The last entry of any operation that had been answered, to any client, before this one was asked. */
+  /** The highest entry of any operation that had completed, for any client, when this one started. */
   readonly after_entry: number;
-  /** An attempt may have reached the log: its fate isn't known, or was called unknown. */
+  /** Attempts that may have reached the log: they have no reply yet, or an `unknown` error. */
   open_attempts: number;
   /**
-   * `failed`: every attempt ended with a definite Error. `unknown`: given up without knowing. `outrun`: its number was
-   * executed for another value.
+   * `failed`: every attempt ended with a definite error. `unknown`: abandoned with an unknown outcome.
+   * `outrun`: its number was executed with another value.
    */
   state: 'pending' | 'answered' | 'executed' | 'failed' | 'unknown' | 'outrun';
   entry: number | undefined;
@@ -23,16 +23,16 @@ export interface Operation {
 }
 
 /**
- * The histories of all clients. The chosen log is the order in which operations took effect, and the answers are held
- * against it; what is left of linearizability is real time: what was asked after something had been answered stands
- * behind it (faults.md, invariants 8 and 9).
+ * The histories of all clients. The chosen log gives the order in which operations took effect, and responses
+ * are checked against it. Linearizability then requires only real-time order: an operation that started after
+ * another completed must follow it in the log (faults.md, invariants 8 and 9).
  */
 export class History {
   readonly operations: Operation[] = [];
   readonly #granted = new Set<number>();
   readonly #contested = new Set<string>();
   #answered_entry = -1;
-  /** Each time at which a later entry was answered than ever before, and that. */
+  /** Each time at which the highest completed entry rose, with that entry. */
   readonly #answered: { readonly at_ms: number; readonly entry: number }[] = [];
 
   constructor(
@@ -40,7 +40,10 @@ export class History {
     private readonly now_ms: () => number,
   ) {}
 
-  /** Somebody else may ask with this session's number, too: then its entry may be older than its owner's wish. */
+  /**
+   * Marks a request number that another client may also use. Its entry may then predate the owner's
+   * operation.
+   */
   contest(id: number, no: number): void {
     this.#contested.add(`${id}/${no}`);
   }
@@ -49,12 +52,12 @@ export class History {
     return this.#contested.has(`${id}/${no}`);
   }
 
-  /** The last entry that an answered operation stands at. */
+  /** The highest entry of a completed operation. */
   get answered_entry(): number {
     return this.#answered_entry;
   }
 
-  /** The last entry that had been answered by then. */
+  /** The highest entry that had completed by time `ms`. */
   answeredBy(ms: number): number {
     return this.#answered.findLast(({ at_ms }) => at_ms <= ms)?.entry ?? -1;
   }
@@ -65,7 +68,7 @@ export class History {
     this.#answered.push({ at_ms: this.now_ms(), entry });
   }
 
-  /** `after_entry`: that of an operation that may be answered by an older state. */
+  /** Pass `after_entry` for a read that tolerates a stale state. */
   begin(
     client: number,
     id: number,
@@ -90,13 +93,13 @@ export class History {
     return operation;
   }
 
-  /** A session was granted to a client that didn't ask to go on with one. */
+  /** A new session was issued. */
   onGranted(id: number): void {
     mustHold(!this.#granted.has(id), '8 once', () => `session ${id} is given twice`);
     this.#granted.add(id);
   }
 
-  /** A client got the answer of an operation: the first time, or once more. */
+  /** A client received the response to an operation, possibly not for the first time. */
   onAnswer(operation: Operation, entry: number, answer: string | undefined): void {
     const { id, no, value } = operation;
     mustHold(
@@ -126,8 +129,8 @@ export class History {
   }
 
   /**
-   * A read was answered off the log, where all below `rests_on` should be in the state: it holds whatever anybody had been
-   * answered before the read was asked for, and so do all answers to what is asked from now on.
+   * Checks a read that bypassed the log with read index `rests_on`. It must reflect every operation that
+   * completed before it started, and all later operations must reflect what it saw.
    */
   onRead(operation: Operation, rests_on: number, answer: string): void {
     const { id, no, value, after_entry } = operation;
@@ -150,8 +153,8 @@ export class History {
   }
 
   /**
-   * A watched read was answered, for the first time or once more: by the state that all entries below `rests_on` led to, which is
-   * no older than what its client had seen before.
+   * Checks a response to a watch. It must reflect exactly the entries below `rests_on`, and be no older than
+   * the client's previous one.
    */
   onWatched(value: string, seen_before: number, rests_on: number, answer: string): void {
     const seen = this.model().entrySeen(answer, value);
@@ -165,7 +168,7 @@ export class History {
     this.#noteAnswered(last);
   }
 
-  /** A client was told that its number was used for something else: so it was, and nothing came of this operation. */
+  /** Checks a `number-reused` error: the number must have been executed with another value. */
   onOutrun(operation: Operation, entry: number): void {
     const { id, no, value } = operation;
     const model = this.model();
@@ -177,7 +180,7 @@ export class History {
     operation.state = 'outrun';
   }
 
-  /** A client was told that nobody executes its request. */
+  /** Checks a `skipped` error. */
   onSkipped(operation: Operation, entry: number): void {
     const { id, no } = operation;
     const model = this.model();
@@ -189,7 +192,7 @@ export class History {
     operation.state = 'failed';
   }
 
-  /** After the run: what was called definite didn't happen. */
+  /** After the run, checks that no operation with a definite error was executed. */
   finish(): void {
     for (const operation of this.operations) {
       const { id, no, value, state } = operation;

@@ -7,37 +7,36 @@ import type { Alarms } from './alarms.js';
 import { ExpectedResponses } from './expected-responses.js';
 import { alarmsOf, type Rules } from './program.js';
 
-/** What the log, as chosen, makes of an entry. */
+/** The result of a chosen entry. */
 export interface Outcome {
-  /** Whether it takes effect: no-ops and repeated requests don't. */
+  /** False for no-ops and duplicate requests. */
   readonly executed: boolean;
-  /** What was asked for. */
+  /** The requested value. */
   readonly value: string;
-  /** The entry that says that nobody executes this one. */
+  /** The entry that skips this one. */
   readonly passed_over_at?: number;
 }
 
 /**
- * What must come of the chosen log, worked out apart from the core: which entries take effect, where each request was
- * executed first, and what it was answered.
+ * A model of the chosen log, independent of the core: which entries are executed, where each request was
+ * first executed, and its response.
  */
 export class LogModel {
   readonly #outcomes: Outcome[] = [];
   readonly #first = new Map<string, number>();
-  /** Executed numbers by session; the session whose last execution is oldest comes first. */
+  /** Executed numbers by session, least recently used session first. */
   readonly #executed = new Map<number, number[]>();
-  /** No session up to this is new any more. */
+  /** Session ids up to this are no longer new. */
   #forgotten = 0;
-  /** What the application makes of it. */
   readonly answers: ExpectedResponses;
-  /** Absent: the application wishes nothing. */
+  /** Absent if the application requests no alarms. */
   alarms: Alarms | undefined;
-  /** Some node has compacted what is below this: of a request there it can't tell any more what was asked for. */
+  /** Some node has compacted the entries below this, and no longer knows their values. */
   compacted = 0;
-  /** How many sessions the table had no place for. */
+  /** Number of sessions evicted from the table. */
   forgottenSessions = 0;
 
-  /** `rulesOf`: the rules of each version of the application; undefined: of the one that it began with. */
+  /** `rulesOf` returns the rules of an application version, or of the initial one for undefined. */
   constructor(
     private readonly has_app: boolean,
     rulesOf: (version: string | undefined) => Rules | undefined = () => undefined,
@@ -45,7 +44,7 @@ export class LogModel {
     this.answers = new ExpectedResponses(rulesOf);
   }
 
-  /** Entries folded: all that are chosen without a hole. */
+  /** Number of applied entries: the chosen prefix without holes. */
   get length(): number {
     return this.#outcomes.length;
   }
@@ -54,43 +53,43 @@ export class LogModel {
     return this.#outcomes[entry];
   }
 
-  /** Whether a node that has read all entries below `known` gives the entry to its application. */
+  /** Whether a node with commit index `known` sends the entry to its application. */
   isGiven(entry: number, known: number): boolean {
     const { executed, passed_over_at = -1 } = this.#outcomes[entry] ?? {};
     return executed === true || passed_over_at >= known;
   }
 
-  /** The entry at which a request took effect, unless that one was passed over. */
+  /** The entry at which a request took effect, unless that entry was skipped. */
   entryOf(id: number, no: number): number | undefined {
     return this.#first.get(`${id}/${no}`);
   }
 
-  /** What is answered to an entry that takes effect; `known`: as far as a node can tell that has read all entries below this one. */
+  /** The response to an executed entry, as expected by a node with commit index `known`. */
   answerTo(entry: number, known?: number): string | undefined {
     const outcome = this.#outcomes[entry];
     if (outcome?.executed !== true) return undefined;
     return this.has_app ? this.answers.answerTo(entry, known) : outcome.value;
   }
 
-  /** The last entry that takes effect in the state that answers a read with `answer`; undefined if there never was one. */
+  /** See `ExpectedResponses.entrySeen`. */
   entrySeen(answer: string, value: string): number | undefined {
     return this.answers.entrySeen(answer, value);
   }
 
-  /** The last entry below this one that takes effect; −1 if there is none. */
+  /** The last executed entry below this one; −1 if there is none. */
   lastExecutedBelow(entry: number): number {
     let last = Math.min(entry, this.length) - 1;
     while (last >= 0 && this.#outcomes[last]?.executed !== true) last--;
     return last;
   }
 
-  /** The greatest number that a session has executed; −1 if the table has none. */
+  /** The highest number that a session has executed; −1 if it is not in the table. */
   greatestNumber(id: number): number {
     return this.#executed.get(id)?.at(-1) ?? -1;
   }
 
   /**
-   * `app`: what the entry says of the application, if anything. `time_ms`: of the entry, as far as that can be told by now.
+   * Applies the next entry. `app` is its version change or skip, if any. `time_ms` is its time, if known yet.
    */
   fold(decree: Decree, app: ApplicationEntry = {}, time_ms = 0): void {
     const heard = this.alarms?.hear(decree, time_ms);
@@ -110,7 +109,7 @@ export class LogModel {
     if (skip !== undefined) this.#passOver(skip);
   }
 
-  /** The last entry says so. */
+  /** Applies the skip in the last entry. */
   #passOver(skip: number): void {
     const passed_over_at = this.length - 1;
     const outcome = this.#outcomes[skip];
@@ -119,7 +118,7 @@ export class LogModel {
     this.answers.passOver(skip);
   }
 
-  /** A number is new unless it was executed, or isn't above all that the table has dropped of its session. */
+  /** A number is new unless it was executed or is at or below its session's floor. */
   #isRepeated({ id, no }: Decree): boolean {
     if (this.#first.has(`${id}/${no}`)) return true;
     const known = this.#executed.get(id);
@@ -137,7 +136,7 @@ export class LogModel {
     return false;
   }
 
-  /** The exactly-once table as snapshots hold it, in one form for each content. */
+  /** The exactly-once table of a snapshot, in canonical form. */
   get table(): string {
     const sessions = [...this.#executed].map(([id, numbers]) => {
       const kept = numbers.slice(-MAX_NUMBERS_PER_SESSION);

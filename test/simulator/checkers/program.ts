@@ -1,30 +1,30 @@
 import { crc32 } from 'node:zlib';
 
-/** What sets one version of the program apart from others. */
+/** Distinguishes the versions of the program. */
 export interface Rules {
-  /** Enters into the state with each value that this version takes otherwise than the first one; 0: none. */
+  /** Mixed into the state for each value that this version treats differently from the first; 0 for none. */
   readonly salt: number;
-  /** One value of so many is taken otherwise. */
+  /** One value in this many is treated differently. */
   readonly one_of: number;
 }
 
-/** The program wants to hear a value at a time; without one, not any more. */
+/** Sets an alarm or, without `at_ms`, cancels it. */
 export interface AlarmRequest {
   readonly value: string;
   readonly at_ms?: number;
 }
 
-/** So few that alarms are often moved, or given up. */
+/** Few enough that alarms are often moved or cancelled. */
 const ALARMS = 5;
 
-/** One answer of so many wishes something. */
+/** One response in this many requests an alarm. */
 const ONE_OF = 3;
 
-/** Some alarms are due at once. */
+/** Some alarms are due immediately. */
 const SOONEST_MS = -300;
 const LATEST_MS = 3_000;
 
-/** What a program wishes whose state is this, if it is told that time. */
+/** The alarms that the program requests in this state at this time. */
 export function alarmsOf(state: number, time_ms: number): AlarmRequest[] {
   if (state % ONE_OF !== 0) return [];
   const value = `alarm ${Math.floor(state / ONE_OF) % ALARMS}`;
@@ -33,7 +33,10 @@ export function alarmsOf(state: number, time_ms: number): AlarmRequest[] {
   return [{ value, at_ms: time_ms + SOONEST_MS + (draw % (LATEST_MS - SOONEST_MS)) }];
 }
 
-/** Whether a value ends every program that gets it. `one_of`: so often that happens; undefined: never. */
+/**
+ * Whether a value crashes every version of the program. One value in `one_of` does; none if that is
+ * undefined.
+ */
 export function isPoison(value: string, one_of: number | undefined): boolean {
   return one_of !== undefined && value !== '' && crc32(`deadly ${value}`) % one_of === 0;
 }
@@ -41,8 +44,8 @@ export function isPoison(value: string, one_of: number | undefined): boolean {
 const FIRST_RULES: Rules = { salt: 0, one_of: 1 };
 
 /**
- * The replicated program: a counter, a running hash of all it was given, and an echo. Its answer to a value depends on
- * everything before it, so that an entry lost, doubled or moved shows in all later answers.
+ * The replicated program: a counter, a running hash and an echo. Each response depends on all earlier values,
+ * so a lost, duplicated or reordered entry changes every later response.
  */
 export class Program {
   #count = 0;
@@ -58,22 +61,20 @@ export class Program {
     return `${this.#count}:${this.#hash.toString(36)}:${value}`;
   }
 
-  /** Answers without changing anything. How much it has applied shows in it. */
+  /** Serves a read. The response shows how many values were applied. */
   look(value: string): string {
     return `${this.#count}:${this.#hash.toString(36)}?${value}`;
   }
 
-  /** What its wishes follow from. */
+  /** The input of `alarmsOf`. */
   get draw(): number {
     return this.#hash;
   }
 
-  /** All that it knows. */
   get state(): string {
     return `${this.#count} ${this.#hash}`;
   }
 
-  /** Goes on from a state. */
   set state(state: string) {
     const [count = '', hash = ''] = state.split(' ');
     this.#count = Number(count);

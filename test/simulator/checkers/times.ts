@@ -2,19 +2,19 @@ import type { Decree } from '../../../src/core/types/decree.js';
 import { textOf } from '../../../src/core/types/value.js';
 import { mustHold } from '../report/failure.js';
 
-/** How an entry begins by which the time is logged. */
+/** Matches the start of a system entry. */
 const TIME = /^\{"time_ms":(\d+)[,}]/;
 
-/** How far a time may be ahead that is logged by timers that run fast while nobody sets them. */
+/** How far the logged time may be ahead because of fast timers that are not corrected. */
 const TOLERANCE_MS = 30_000;
 
-/** The time of each entry, worked out from the chosen log alone (faults.md, invariant 16). */
+/** Derives the time of each entry from the chosen log alone (faults.md, invariant 16). */
 export class Times {
-  /** Of each entry; 0: nobody had logged any. */
+  /** By entry; 0 before the first logged time. */
   readonly #times: number[] = [];
   #began_ms = 0;
 
-  /** `right_ms`: what it is; undefined: the clocks of a majority may be off. */
+  /** `right_ms` is the true time; undefined if a majority of the clocks may be wrong. */
   fold(decree: Decree, right_ms: number | undefined): void {
     const isOwn = decree.id === 0 && decree.no === 0 && !decree.noset;
     const [, said] = (isOwn && TIME.exec(textOf(decree.value))) || [];
@@ -29,12 +29,12 @@ export class Times {
     this.#times.push(Math.max(this.#times.at(-1) ?? 0, time_ms));
   }
 
-  /** What an application has to be told with an entry. */
+  /** The time that an application must receive with an entry. */
   of(entry: number): number {
     return this.#times[entry] || this.#began_ms;
   }
 
-  /** An application is told the time with an entry; or with a read, after all entries below this one. */
+  /** Checks the time sent with an entry, or with a read after the entries below `entry`. */
   mustBe(entry: number, time_ms: number, is_read: boolean): void {
     const due = this.of(is_read ? entry - 1 : entry);
     mustHold(

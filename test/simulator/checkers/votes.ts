@@ -6,20 +6,20 @@ import { mustHold } from '../report/failure.js';
 import { DurableRecords } from './compaction.js';
 import { Generations, type ApplicationEntry } from '../../../src/lab/generations.js';
 
-/** What a node's disk justifies, folded from its durable records apart from the core. */
+/** A node's durable state, derived from its records independently of the core. */
 export interface DurableNode {
   readonly records: DurableRecords;
   readonly used: Set<number>;
   highest_used: number;
   promised: number;
-  /** Who was promised each round. */
+  /** The owner of each promised round. */
   readonly owners: Map<number, number>;
   /** Entry → round → decree, for all acceptances ever made. */
   readonly accepted: Map<number, Map<number, Decree>>;
   readonly learnt: Map<number, Decree>;
   length: number;
   committed: number;
-  /** Every entry below this is there, or in a snapshot. */
+  /** Every entry below this is in the journal or in a snapshot. */
   held: number;
 }
 
@@ -28,7 +28,7 @@ export interface Chosen {
   readonly round: number;
 }
 
-/** Counted apart from the core, whose own mistake would hide itself here. */
+/** Computed independently, so that a bug in the core's quorum cannot hide itself. */
 export function majorityOf(nodes: number): number {
   return Math.ceil((nodes + 1) / 2);
 }
@@ -39,23 +39,26 @@ export function show(decree: Decree): string {
     : `${decree.id}/${decree.no} ${JSON.stringify(textOf(decree.value).slice(0, 40))}`;
 }
 
-/** All durable votes of all nodes and lives, and what they make chosen (faults.md, invariants 1, 2, 4 and 5). */
+/**
+ * All durable votes of all nodes and incarnations, and the values that they choose (faults.md, invariants 1,
+ * 2, 4 and 5).
+ */
 export class Votes {
   readonly disks: DurableNode[];
   readonly chosen = new Map<number, Chosen>();
-  /** Entry → round → who accepted. */
+  /** Entry → round → the nodes that accepted. */
   readonly #voters = new Map<number, Map<number, { readonly decree: Decree; readonly nodes: Set<number> }>>();
-  /** Who voted when. */
+  /** The voters of each generation. */
   readonly #generations: Generations;
   /**
-   * Round → the agents that asked for it → the generation of voters that each asked. Where these differ, several may
-   * ask, and one can win.
+   * Round → candidate → its generation of voters. Candidates of different generations may share a round, but
+   * only one can win.
    */
   readonly #asked = new Map<number, Map<number, number>>();
-  /** The generation of whoever proposes at a round. */
+  /** Round → the generation of its leader. */
   readonly #led = new Map<number, number>();
 
-  /** `nodes`: so many vote at first, of so many `machines`. */
+  /** `nodes` of the `machines` are voters initially. */
   constructor(
     nodes: number,
     private readonly onChosen: (entry: number, decree: Decree, round: number) => void,
@@ -82,7 +85,7 @@ export class Votes {
     return disk;
   }
 
-  /** A record is on a node's disk for good. */
+  /** Applies a record that has become durable. */
   fold(node: number, record: JournalRecord): void {
     const disk = this.disk(node);
     disk.records.add(record);
@@ -108,22 +111,25 @@ export class Votes {
     }
   }
 
-  /** How often the voters have changed. */
+  /** Number of changes of voters. */
   get generation(): number {
     return this.#generations.last;
   }
 
-  /** How often they had changed below an entry. */
+  /** Number of changes of voters below an entry. */
   generationAt(entry: Entry): number {
     return this.#generations.at(entry);
   }
 
-  /** What this entry says of the application, if anything. */
+  /** The entry's version change or skip, if any. */
   applicationAt(entry: number): ApplicationEntry | undefined {
     return this.#generations.applicationAt(entry);
   }
 
-  /** A promise upon an AcceptRequest, for an entry that is compacted, names no generation; the owner's own promise came before. */
+  /**
+   * A promise made for an AcceptRequest of a compacted entry has no generation. The owner's own promise came
+   * earlier and has it.
+   */
   #ask(round: number, owner: number, generation: number | undefined): void {
     const asked = this.#asked.get(round) ?? new Map<number, number>();
     const known = asked.get(owner) ?? generation ?? 0;
@@ -139,7 +145,7 @@ export class Votes {
     if (!this.#led.has(round)) this.#led.set(round, this.#asked.get(round)?.get(owner) ?? 0);
   }
 
-  /** Whether those for whom `isIn` holds are a majority of the voters of a round. */
+  /** Whether the nodes that satisfy `isIn` are a majority of the round's voters. */
   #isMajority(round: number, isIn: (node: number) => boolean): boolean {
     const some = new Set([...this.disks.keys()].filter(isIn).map(agentIndex));
     return this.#generations.isMajority(this.#led.get(round) ?? 0, some);
@@ -198,7 +204,10 @@ export class Votes {
     );
   }
 
-  /** Whether a value may be proposed: a quorum can't vote below its round any more, and no other can be chosen there. */
+  /**
+   * A proposal is safe if a quorum can no longer vote below its round and no other value can be chosen in a
+   * lower round.
+   */
   mustBeSafe(entry: number, round: number, decree: Decree, owner: number): void {
     this.#lead(round, owner);
     mustHold(
@@ -217,7 +226,7 @@ export class Votes {
     }
   }
 
-  /** How many entries beyond those chosen some node has accepted. */
+  /** Number of accepted entries at the end of the log that are not chosen. */
   tail(): number {
     let length = 0;
     for (const disk of this.disks) length = Math.max(length, disk.length);

@@ -15,44 +15,44 @@ import type { World } from '../world/world.js';
 
 const CONNECT_TIMEOUT_MS = 1000;
 const LONG_VALUE_LENGTH = 24_000;
-/** Beyond what fits a datagram, by so much at most. */
+/** Large values exceed the datagram limit by at most this much. */
 const LARGER_BY = 5_000;
-/** So many of these each client sends, as one takes as long to simulate as hundreds of others. */
+/** Large values per client. Each takes as long to simulate as hundreds of others. */
 const MOST_LARGE = 8;
 
 /**
- * A client as its libraries should be: it follows redirects, resumes its session on whichever node leads, asks again with
- * the same number, and lets many requests travel at a time. Now and then it asks for what it has been answered already, or
- * for something else under that number; or it forgets all but its session's id.
+ * Models a correct client library: it follows redirects, resumes its session on the leader, retries with the
+ * same number and pipelines requests. Occasionally it repeats a completed request, reuses a number for
+ * another value, or forgets everything but its session id.
  */
 export class Client {
   readonly #host: number;
   readonly #random: Random;
-  /** Drawn by itself, so that it moves nothing else. */
+  /** A separate random stream, so that it does not affect the others. */
   readonly #trusting: Random;
   #end: StreamEnd | undefined;
   #session = 0;
   #next_no = 1;
-  /** So many requests it has ever wanted. */
+  /** Counter that makes the values of a forgetful client unique. */
   #wanted = 0;
-  /** So many large values it has sent. */
+  /** Number of large values sent. */
   #large = 0;
   #ready = false;
-  /** Whether the connection is still good for new requests: not after it has been half closed. */
+  /** False once the connection is half-closed. */
   #speaks = true;
   #pending: Operation[] = [];
-  /** Those of `#pending` that were sent over this connection and not answered. */
+  /** The operations of `#pending` that were sent on this connection and have no reply. */
   readonly #sent = new Set<Operation>();
-  /** Answered operations of this session, some of which are asked again. */
+  /** Completed operations of this session, some of which are repeated. */
   #answered: Operation[] = [];
   readonly #answered_by_no = new Map<number, Operation>();
-  /** What is asked again over this connection, by its number: each is asked for once at a time. */
+  /** The repeated requests in flight on this connection, at most one per number. */
   readonly #again = new Map<number, string>();
-  /** The entry of the latest first answer over this connection. */
+  /** The entry of the latest original response on this connection. */
   #last_entry = -1;
   #patience: ScheduledEvent | undefined;
   #thinking: ScheduledEvent | undefined;
-  /** Wants nothing new any more. */
+  /** Whether it has stopped starting new operations. */
   #quiet = false;
 
   constructor(
@@ -69,12 +69,12 @@ export class Client {
     this.world.schedule.after(this.#random.between(0, 500), () => this.#connect(this.#anyNode()));
   }
 
-  /** Asks nothing new from now on, and goes on until all it has asked is answered. */
+  /** Stops starting new operations, but completes the pending ones. */
   quiesce(): void {
     this.#quiet = true;
   }
 
-  /** Wants one more operation, so that it is seen whether the cluster lives. */
+  /** Starts one more operation, to verify that the cluster is live. */
   askOnce(): void {
     if (this.#session !== 0 && this.#pending.length === 0) this.#begin();
   }
@@ -83,7 +83,7 @@ export class Client {
     return this.#pending.length === 0;
   }
 
-  /** What it is up to, for the report of a cluster that doesn't live. */
+  /** Describes its state for a liveness failure. */
   describe(): string {
     const pending = this.#pending.map(({ id, no }) => `${id}/${no}`).slice(0, 5);
     return `client ${this.index}: session ${this.#session}, ready ${this.#ready}, pending ${pending.join(' ')}`;
@@ -93,7 +93,7 @@ export class Client {
     return this.#random.below(this.world.places.length);
   }
 
-  /* --- connections ----------------------------------------------------------------------------------------------- */
+  /* --- connections -------------------------------------------------------------------------------------- */
 
   #connect(node: number): void {
     const { network, schedule } = this.world;
@@ -128,25 +128,26 @@ export class Client {
   }
 
   #drop(): void {
-    // Some die without a word, so that the node takes the next connection of the session for a second one.
+    // Some connections are abandoned without closing, so the node sees a second connection for the session.
     if (this.#end && this.#random.chance(0.3)) this.#end.onText = this.#end.onClose = (): void => undefined;
     else this.#end?.close();
     this.#end = undefined;
     this.#ready = false;
     this.#last_entry = -1;
     this.#speaks = true;
-    this.#sent.clear(); // their attempts stay open: nobody knows what became of them
+    this.#sent.clear(); // their attempts stay open, because their outcome is unknown
     this.#again.clear();
     if (this.#patience) this.#patience.cancelled = true;
     if (this.#thinking) this.#thinking.cancelled = true;
   }
 
-  /** Without a word from the node for so long, another one is tried. */
+  /** Restarts the timeout after which the client tries another node. */
   #restartTimeout(): void {
     if (this.#patience) this.#patience.cancelled = true;
     const end = this.#end;
     this.#patience = this.world.schedule.after(this.world.plan.clients.patience_ms, () => {
-      // One that has closed its half and wants something again waits for the node to close the other, which may be dead.
+      // A half-closed client with pending operations waits for the node to close the connection, but the node
+      // may be dead.
       const waits = this.#sent.size > 0 || (!this.#speaks && this.#pending.length > 0);
       if (end === undefined || this.#end !== end || (this.#ready && !waits)) return;
       this.world.counters.add('client time-outs');
@@ -158,7 +159,7 @@ export class Client {
     this.#end?.send(encodeMessage(message, undefined));
   }
 
-  /* --- what it hears --------------------------------------------------------------------------------------------- */
+  /* --- replies ------------------------------------------------------------------------------------------ */
 
   #onText(end: StreamEnd, text: string): void {
     if (this.#end !== end) return;
@@ -191,7 +192,10 @@ export class Client {
     }
   }
 
-  /** A redirect is definite: if it can only be meant for one request, this wasn't taken, and some give it up at that. */
+  /**
+   * A redirect is definite. If it can refer to only one request, that request was not admitted, and some
+   * clients then abandon it.
+   */
   #believeRedirect(): void {
     const [operation, ...others] = this.#sent;
     if (!this.#ready || operation === undefined || others.length + this.#again.size > 0) return;
@@ -215,7 +219,7 @@ export class Client {
     mustHold(id === this.#session, '8 once', () => `session ${this.#session} goes on as ${id}`);
     const { careless } = this.world.plan.clients;
     const heeds = careless === undefined || !this.#random.chance(careless);
-    // Whoever has asked with the last number there is has left none above.
+    // No number is left once the largest has been used.
     if (heeds && no < Number.MAX_SAFE_INTEGER) this.#next_no = Math.max(this.#next_no, no);
     this.#ready = true;
     for (const operation of this.#pending) this.#send(operation);
@@ -250,7 +254,10 @@ export class Client {
     this.#goOn();
   }
 
-  /** An answer off the log. The node remembers nothing of it: to ask again would be another read. */
+  /**
+   * Handles the response to a read that bypassed the log. The node does not cache it, so a retry would be a
+   * new read.
+   */
   #onRead(no: number, rests_on: number, answer: string): void {
     this.#restartTimeout();
     const operation = this.#pending.find((one) => one.no === no);
@@ -262,11 +269,11 @@ export class Client {
     this.#goOn();
   }
 
-  /** First answers come in the order of the log; what was attempted before may be a repeated one. */
+  /** Original responses arrive in log order. The response to a retried operation may be a duplicate. */
   #checkOrder(operation: Operation, entry: number): void {
     const { open_attempts, no } = operation;
     if (open_attempts > 1 || this.history.isContested(operation)) return;
-    // An application that answers before its turn has its answer ignored, and gives it in its next life, late.
+    // An out-of-order response from the application is ignored, and arrives late from its next run.
     if ((this.world.plan.odd_answers ?? 0) > 0) return;
     mustHold(
       entry > this.#last_entry,
@@ -298,7 +305,7 @@ export class Client {
       this.#finish(operation);
       return this.#goOn();
     }
-    // Nobody takes it as long as a member is too old: there is no use in asking again.
+    // A retry is pointless while a member runs an older release.
     if (operation && code === 'value-too-large') {
       operation.state = --operation.open_attempts === 0 ? 'failed' : 'unknown';
       this.#finish(operation);
@@ -324,13 +331,13 @@ export class Client {
     }
     if (operation) this.#sent.delete(operation);
     else if (this.#answered_by_no.has(request.no)) return;
-    // Not too soon, and perhaps elsewhere.
+    // Retry after a delay, possibly on another node.
     this.world.schedule.after(this.#random.between(5, 200), () => {
       if (this.#end === end) this.#lost(end);
     });
   }
 
-  /** Whether an Error speaks of what this client still waits for, not of something old that it asked again. */
+  /** Whether an Error refers to a pending operation instead of a repeated old one. */
   #isOwn({ no }: { readonly no: number }): boolean {
     return no === 0 || this.#pending.some((operation) => operation.no === no);
   }
@@ -340,7 +347,7 @@ export class Client {
     this.#session = 0;
   }
 
-  /** Knows nothing any more but the session's id, as a program that was started again with an old note. */
+  /** Forgets everything but the session id, like a program that restarts from stale saved state. */
   #forget(): void {
     for (const operation of this.#pending) operation.state = 'unknown';
     this.#pending = [];
@@ -349,7 +356,7 @@ export class Client {
     this.#next_no = 1;
   }
 
-  /* --- what it asks ---------------------------------------------------------------------------------------------- */
+  /* --- requests ----------------------------------------------------------------------------------------- */
 
   #send(operation: Operation): void {
     if (!this.#ready || !this.#speaks || this.#sent.has(operation)) return;
@@ -365,7 +372,7 @@ export class Client {
     this.#say(read ? { ...message, read } : message);
   }
 
-  /** Fills its window, after a while, and does the odd thing in between. */
+  /** Fills the pipeline after a think time, with occasional unusual requests. */
   #goOn(): void {
     const { plan, schedule } = this.world;
     if (this.#quiet || this.#pending.length >= plan.clients.depth) return;
@@ -383,7 +390,8 @@ export class Client {
     // Numbers may have gaps.
     this.#next_no += this.#random.chance(0.05) ? this.#random.whole(2, 5) : 1;
     const { reads = 0, depth } = this.world.plan.clients;
-    // Who wants more than a connection may have out is refused and leaves, and a read is answered only to who stays.
+    // A client that exceeds the per-connection limit is rejected and reconnects, so its reads would never get
+    // a response.
     const read = reads > 0 && depth <= MAX_REQUESTS_PER_CLIENT && this.#random.chance(reads);
     const operation = this.history.begin(this.index, this.#session, no, this.#drawValue(no), read);
     this.#pending.push(operation);
@@ -391,7 +399,7 @@ export class Client {
     this.#restartTimeout();
   }
 
-  /** A client that has forgotten what it used a number for may use it again: then the value tells the two apart. */
+  /** A forgetful client may reuse a number, so its values must be unique. */
   #drawValue(no: number): string {
     const forgets = this.world.plan.clients.forget !== undefined;
     if (!forgets && this.#random.chance(0.03)) return '';

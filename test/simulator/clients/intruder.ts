@@ -7,15 +7,16 @@ import type { Host, StreamEnd } from '../world/network.js';
 import { Random } from '../world/random.js';
 import type { World } from '../world/world.js';
 
-/** Messages of one visit. */
+/** Maximum messages per connection. */
 const MOST_MESSAGES = 8;
 
-/** An intruder's numbers lie so far at most from those of the client whose session it uses. */
+/** Maximum distance between an intruder's request numbers and those of the session's owner. */
 const GAP = 40;
 
 /**
- * Somebody who uses the sessions of others, ids that nobody was given, and numbers as they come (faults.md, rows 57 to
- * 59). What it hears is checked where it is said; whoever owns the session may find a number taken, and nothing else.
+ * A client that uses other clients' sessions, ids that were never issued, and arbitrary numbers (faults.md,
+ * rows 57 to 59). Its replies are checked when the node sends them. The only allowed effect on a session's
+ * owner is that a number is already used.
  */
 export class Intruder {
   readonly #random: Random;
@@ -35,7 +36,7 @@ export class Intruder {
     if (mean_ms > 0) schedule.after(this.#random.interval(mean_ms), () => this.#visit());
   }
 
-  /** Leaves for good. */
+  /** Disconnects permanently. */
   quiesce(): void {
     this.#end?.close();
     this.#end = undefined;
@@ -63,7 +64,7 @@ export class Intruder {
     this.#end?.send(encodeMessage(message, undefined));
   }
 
-  /** Somebody's id: of one who has it, or of nobody. */
+  /** A session id that may or may not exist. */
   #drawId(): number {
     const { operations } = this.history;
     if (operations.length > 0 && this.#random.chance(0.8))
@@ -83,7 +84,8 @@ export class Intruder {
     const far = this.#random.whole(-GAP, GAP);
     const nos = [known.no, known.no, Math.max(0, known.no + far), 0, Number.MAX_SAFE_INTEGER];
     const no = this.#random.pick(nos);
-    // The session that the connection has counts, whatever id is said; it may be that of any operation so far.
+    // The session of the connection applies regardless of the id in the request, and it may be that of any
+    // recent operation.
     for (const id of new Set(operations.slice(-200).map((one) => one.id))) this.history.contest(id, no);
     const id = clientId(this.#random.chance(0.7) ? 0 : known.id);
     const request = { id, no: requestNumber(no), noset: false };

@@ -8,12 +8,12 @@ import type { Host, StreamEnd } from '../world/network.js';
 import type { World } from '../world/world.js';
 import { SessionlessClient } from './sessionless-client.js';
 
-/** Reads over one connection before another node is asked. */
+/** Maximum reads per connection before it switches nodes. */
 const MOST_READS = 6;
 
 /**
- * A client that only reads, from any node, and needs no session for it. It may allow an age: then it may miss what was
- * answered to others within that.
+ * A sessionless client that reads from any node. With `age_ms`, a read may miss operations that completed
+ * within that time.
  */
 export class Reader extends SessionlessClient {
   #no = 0;
@@ -58,7 +58,7 @@ export class Reader extends SessionlessClient {
   }
 
   protected hear(message: Message, text: string): boolean {
-    // Sent to the leader, or refused: the reader has learnt nothing, and asks another node.
+    // After a redirect or an error, try another node.
     if (message.type !== MessageType.ClientResponse) return false;
     const operation = this.#open.get(message.request.no);
     if (operation === undefined) throw new SimulationFailure('replies', `an answer too many: ${text}`);

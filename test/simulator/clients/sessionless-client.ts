@@ -5,12 +5,12 @@ import type { Host, StreamEnd } from '../world/network.js';
 import { Random } from '../world/random.js';
 import type { World } from '../world/world.js';
 
-/** A client without a session, which asks one node after the other. */
+/** A client without a session that moves from node to node. */
 export abstract class SessionlessClient {
   protected readonly random: Random;
   #end: StreamEnd | undefined;
 
-  /** `name`: of its own, by which chance and trace know it. */
+  /** `name` identifies its random stream and its trace lines. */
   constructor(
     protected readonly world: World,
     private readonly name: string,
@@ -20,11 +20,11 @@ export abstract class SessionlessClient {
     this.random = new Random(world.plan.seed, `${name} ${index}`);
   }
 
-  /** Asks the node at the other end. Returns how long it stays there at most. */
+  /** Sends its requests. Returns how long it stays connected at most. */
   protected abstract ask(end: StreamEnd): number;
-  /** It has left, and hears no answer any more. */
+  /** Called on disconnect, to abandon the pending requests. */
   protected abstract forget(): void;
-  /** Returns whether it stays. */
+  /** Handles a reply. Returns whether to stay connected. */
   protected abstract hear(message: Message, text: string): boolean;
 
   start(): void {
@@ -32,7 +32,7 @@ export abstract class SessionlessClient {
     schedule.after(this.random.interval(plan.clients.think_ms), () => this.#visit());
   }
 
-  /** Leaves for good. */
+  /** Disconnects permanently. */
   quiesce(): void {
     this.#leave();
   }

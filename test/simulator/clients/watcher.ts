@@ -8,22 +8,22 @@ import type { Host, StreamEnd } from '../world/network.js';
 import type { World } from '../world/world.js';
 import { SessionlessClient } from './sessionless-client.js';
 
-/** How long a watcher stays with one node, on average. */
+/** Mean time that a watcher stays on one node. */
 const MEAN_STAY_MS = 3000;
 
-/** Different questions of all watchers: some are asked by several at once. */
+/** Number of distinct watched values, so that some watchers share one. */
 const QUESTIONS = 3;
 
 /**
- * A client that watches: it is told a new answer whenever there is one, and goes on at another node now and then. No answer may be
- * older than one that it has had.
+ * A client that watches a value and occasionally moves to another node. No response may be older than an
+ * earlier one.
  */
 export class Watcher extends SessionlessClient {
   readonly #value: string;
   #no = 0;
-  /** The read that the first answer of a node is to. */
+  /** The operation for the first response from the current node. */
   #first: Operation | undefined;
-  /** On how much of the log the last answer rested. */
+  /** The log length on which the last response was based. */
   #seen: Entry = entryOf(0);
 
   constructor(
@@ -58,7 +58,7 @@ export class Watcher extends SessionlessClient {
   protected hear(message: Message, text: string): boolean {
     if (message.type === MessageType.Error && message.error.startsWith('not-known-chosen'))
       throw new SimulationFailure('9 linearizable', `the leader knows less than a watcher has seen: ${text}`);
-    // The members have changed, and it knows them all.
+    // A membership update. This client already knows all nodes.
     if (message.type === MessageType.ClientConn) return true;
     if (message.type !== MessageType.ClientResponse) return false;
     const { counters } = this.world;

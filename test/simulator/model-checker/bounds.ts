@@ -1,39 +1,45 @@
-/** How much of the protocol is explored: within these bounds, every interleaving (docs/explanation/safety-proof.md). */
+/** The model checker explores every interleaving within these bounds (docs/explanation/safety-proof.md). */
 export interface Bounds {
   readonly agents: number;
   /** New values are proposed at entries below this. */
   readonly entries: number;
-  /** Rounds from 0 up to, not including, this may be used; agent i uses those with round mod N = i. */
+  /** Rounds below this may be used. Agent i uses those with round mod N = i. */
   readonly rounds: number;
-  /** Crashes followed by a recovery, over all agents together. */
+  /** Total number of crashes with recovery, over all agents. */
   readonly restarts: number;
-  /** Whether Accepted, notices and catch-up are delivered, so that agents learn what is chosen. */
+  /**
+   * Whether Accepted, commit notifications and catch-up are delivered, so that agents learn what is chosen.
+   */
   readonly learners: boolean;
-  /** Whether agents give up their log for a snapshot, and take over those of others. Needs learners. */
+  /** Whether agents compact their logs and install snapshots. Requires `learners`. */
   readonly snapshots?: boolean;
-  /** Reads off the log that one reign takes in. Needs learners. */
+  /** Reads admitted per term. Requires `learners`. */
   readonly reads?: number;
-  /** Whether agents that don't lead take in reads, too: each one as many in its life, and a reign has as many probes. */
+  /**
+   * Whether followers admit reads too. `reads` then limits the reads per incarnation and the leadership
+   * checks per term.
+   */
   readonly reads_anywhere?: boolean;
   /**
-   * Sets of voters, by agents' numbers: the cluster begins with the first, and a leader may have any later one logged. Undefined:
-   * all agents vote, for ever. Needs learners, and goes with neither snapshots nor reads.
+   * Sets of voters, by agent index. The cluster starts with the first, and a leader may log any later one. If
+   * undefined, all agents always vote. Requires `learners`, and excludes `snapshots` and `reads`.
    */
   readonly voters?: readonly (readonly number[])[];
 }
 
 /**
- * What is left out because a smaller space reaches the same; how it is argued stands where it is done.
- * `disks`: records that change nothing at the agent by being durable are durable at once, or never (`Local`).
- * `full`: that, and replies which nobody waits for any more are forgotten (`ItemSets.prune`).
- * `none` keeps every interleaving: for small bounds, for mutants of what the reductions rely on, and to hold the
- * reductions against.
+ * State space reductions. Each is justified where it is implemented.
+ * - `disks`: records whose durability does not affect the agent become durable immediately or never
+ *   (`Local`).
+ * - `full`: also drops replies that no agent waits for any more (`ItemSets.prune`).
+ * - `none`: keeps every interleaving. For small bounds, for mutants of what the reductions rely on, and for
+ *   validating the reductions.
  */
 export type Reduction = 'full' | 'disks' | 'none';
 
 const ANYWHERE = { reads: 1, reads_anywhere: true } as const;
 
-/* Who votes after each change. */
+/* The voters after each change. */
 const ADDED = [
   [0, 1],
   [0, 1, 2],
@@ -45,7 +51,7 @@ const REMOVED = [
 const REPLACED = [[0], [0, 1], [1]];
 const BOTH_ADDED = [[0], [0, 1], [0, 1, 2]];
 
-/** Configurations with a name, from the smallest to the largest. */
+/** Named bounds, from smallest to largest. */
 export const PRESETS: Readonly<Record<string, Bounds>> = {
   'alone-3-1-2': { agents: 3, entries: 1, rounds: 2, restarts: 0, learners: false },
   'alone-3-1-2-1': { agents: 3, entries: 1, rounds: 2, restarts: 1, learners: false },

@@ -11,9 +11,9 @@ import { votersAt, whyNotInOrder, type Term } from './terms.js';
 
 type Notice = Item & { readonly kind: 'notice' };
 
-/** What the facts of a state come to, for the counts that show that the checks are not vacuous. */
+/** The result of checking a state, with flags that show that the checks are not vacuous. */
 export interface Verdict {
-  /** What is wrong, or undefined. */
+  /** The violated property, if any. */
   readonly broken: string | undefined;
   readonly chosen_above_round_0: boolean;
   readonly no_op_chosen: boolean;
@@ -24,8 +24,8 @@ export interface Verdict {
 }
 
 /**
- * Holds all agents' facts and claims against each other (docs/explanation/safety-proof.md). It counts majorities apart from the core.
- * The same facts and claims are checked once.
+ * Checks the facts and claims of all agents against each other (docs/explanation/safety-proof.md). Majorities
+ * are counted independently of the core. Results are memoized.
  */
 export class Checks {
   readonly #verdicts: Verdict[] = [];
@@ -57,7 +57,7 @@ export class Checks {
   #combine(a: number, b: number): number {
     const known = this.#combined.get(a, b);
     if (known >= 0) return known;
-    // 0 is what the fold begins with.
+    // 0 is reserved for the initial value.
     const fresh = this.#combined.size + 1;
     this.#combined.set(a, b, fresh);
     return fresh;
@@ -126,7 +126,7 @@ function whyTwoChosen(chosen: readonly Slot[]): string | undefined {
   return undefined;
 }
 
-/** What is chosen is all that is proposed there from then on. */
+/** Once a value is chosen, no other is proposed for that entry in a higher round. */
 function whyNotKept(chosen: readonly Slot[], proposals: readonly { slot: Slot }[]): string | undefined {
   for (const one of chosen) {
     const other = proposals.find(
@@ -159,7 +159,7 @@ function whyNotChosen(claims: readonly [number, Decree][], chosen: readonly Slot
   return undefined;
 }
 
-/** What is compacted was chosen, and what is told of it instead is what was executed there. */
+/** Every compacted entry is chosen, and the session table names the request chosen there. */
 function whyCompactedOtherwise(learner: LearnerState, chosen: readonly Slot[]): string | undefined {
   const executed = executedBefore(learner);
   for (let e = 0; e < learner.first; e++) {
@@ -173,7 +173,10 @@ function whyCompactedOtherwise(learner: LearnerState, chosen: readonly Slot[]): 
   return undefined;
 }
 
-/** Whoever has accepted what a leader proposed takes it for chosen as soon as that leader's notice covers it. */
+/**
+ * Every proposal that its leader's commit notification covers must be chosen, because its acceptors will
+ * treat it as chosen.
+ */
 function whyUntrue(
   notices: readonly Notice[],
   proposals: readonly { by: number; slot: Slot }[],

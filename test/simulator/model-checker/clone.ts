@@ -7,7 +7,7 @@ import { newClients, type ClientsState } from '../../../src/core/state/clients-s
 import type { LearnerState } from '../../../src/core/state/learner-state.js';
 import type { Candidate, ProposerState, LeaderState } from '../../../src/core/state/proposer-state.js';
 
-/** Copies an agent so that a step on the copy leaves the original as it was. What never changes in place is shared. */
+/** Copies an agent, so that a step on the copy does not affect the original. Immutable parts are shared. */
 export function cloneAgent(agent: AgentState): AgentState {
   const { acceptor, catchup } = agent;
   return {
@@ -64,7 +64,7 @@ function cloneReign(reign: LeaderState): LeaderState {
   return { ...reign, in_flight };
 }
 
-/** A copy of clients that are there. */
+/** The general, slow copy. */
 function copyOf(clients: ClientsState): ClientsState {
   const { answers } = clients;
   const pairs = { given: [...answers.given], waiters: [...answers.waiters] };
@@ -78,7 +78,7 @@ function copyOf(clients: ClientsState): ClientsState {
   };
 }
 
-/** Between two steps of the explorer no client is there, or one that only reads, and there is next to nothing to copy. */
+/** Between two steps there is usually no client, or only a reader, so there is little to copy. */
 function cloneClients(clients: ClientsState): ClientsState {
   const { connections, bound, proposed, queue, answers, reads, patient, ticking } = clients;
   const held = bound.size + proposed.size + queue.length + patient.size + reads.asked.size;

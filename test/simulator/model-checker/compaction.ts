@@ -12,21 +12,24 @@ import type { Core } from './cores.js';
 import type { Action } from './local.js';
 import type { Protocol } from './protocol.js';
 
-/** The entry that allows compaction is left out: it is there before anything that is explored. */
+/** The configuration entry that enables compaction is assumed to precede the explored entries. */
 const CONFIGURATION = { cluster: 'explored', format: 2 };
 
-/** What an agent may do to give up its log: not while records wait, since the same comes of it when they are durable. */
+/**
+ * The available compaction actions. None while records are pending, since the same states are reachable once
+ * they are durable.
+ */
 export function savingOf({ live, disk, pending }: Core): Action[] {
   const { committed, first, recorded } = live.learner;
   if (pending.length > 0 || first === committed) return [];
   if (recorded < committed) return [{ kind: 'save' }];
-  // Its journal may begin with a snapshot already that the agent is about to take over.
+  // The journal may already start at a snapshot that the agent is about to install.
   return (disk?.learner.first ?? first) <= first ? [{ kind: 'compact' }] : [];
 }
 
 /**
- * What happens next when an agent is given a snapshot, as in src/driver/install-snapshot.ts: first its journal begins there,
- * then the agent goes on there. It may do anything between the two, and crash. Where no crash is to come, both are one.
+ * The next step of installing a snapshot, as in src/driver/install-snapshot.ts: first the journal base moves,
+ * then the core. The agent may act or crash in between. If no crash remains, the two are one step.
  */
 export function installationOf(
   { live, disk, doomed }: Core,
@@ -47,15 +50,15 @@ export function installationOf(
     : nothing;
 }
 
-/** What an agent's log has led to so far, as it gives it to others. */
+/** The snapshot that an agent would send to a peer now. */
 export function takeSnapshot(agent: AgentState): Snapshot {
   const taken = snapshotOf(agent, CONFIGURATION, []);
   return { ...taken, sessions: [...taken.sessions] };
 }
 
 /**
- * What a recovery makes of a disk whose journal begins behind a snapshot from now on. Of the records that stay only their
- * fold is known here; so it is put together from the shortest journal that has the same.
+ * The recovered state of a disk after its journal is compacted to a snapshot. Only the state derived from the
+ * remaining records is known, so this replays the shortest journal that produces it.
  */
 export function recoverAfterSnapshot(protocol: Protocol, disk: AgentState, snapshot: Snapshot): AgentState {
   const { acceptor, learner, proposer } = disk;
@@ -86,8 +89,8 @@ export function recoverAfterSnapshot(protocol: Protocol, disk: AgentState, snaps
 }
 
 /**
- * What an agent has lost that a snapshot doesn't hold, or undefined: its promise, what it has accepted from there on, and
- * how far (spec.md, "Compaction").
+ * Describes any acceptor state that compaction has lost: the promise, the used round, later acceptances or
+ * the length (spec.md, "Compaction").
  */
 export function describeLoss(before: AgentState, after: AgentState): string | undefined {
   const { promised, accepted, length } = before.acceptor;
@@ -104,7 +107,7 @@ export function describeLoss(before: AgentState, after: AgentState): string | un
   return undefined;
 }
 
-/** The requests that were executed at entries that are compacted, as the session table has them. */
+/** The requests executed at compacted entries, according to the session table. */
 export function executedBefore({ sessions, first }: LearnerState): Map<Entry, string> {
   const executed = new Map<Entry, string>();
   if (first === 0) return executed;
@@ -113,7 +116,7 @@ export function executedBefore({ sessions, first }: LearnerState): Map<Entry, st
   return executed;
 }
 
-/** Tells apart what agents hold instead of what they have compacted; empty where nothing is. */
+/** The key for the compacted part of a state; empty if nothing is compacted. */
 export function compactedKey(learner: LearnerState): string {
   if (learner.first === 0) return '';
   const executed = [...executedBefore(learner)].map(([entry, request]) => `${entry}:${request}`);

@@ -6,17 +6,19 @@ import { waitsFor, type Outstanding } from './item-sets.js';
 import { decreeKey } from './items.js';
 import { stateKey } from './project.js';
 
-/** One agent with its disk. What it has sent is kept apart, as it never changes what the agent does. */
+/**
+ * One agent with its disk. Its sent messages are stored separately, since they never affect its behaviour.
+ */
 export interface Core {
   readonly self: AgentIndex;
   readonly live: AgentState;
-  /** What a recovery would make of the durable records; undefined when no crash is to come any more. */
+  /** The state that recovery would produce; undefined if no crash remains. */
   readonly disk: AgentState | undefined;
   /** Records that are not durable yet, in order. */
   readonly pending: readonly JournalRecord[];
   /** Messages that wait for a record to be durable. */
   readonly held: readonly Held[];
-  /** Nothing it writes from now on will be durable: it works on, and crashes. */
+  /** The agent keeps running, but nothing that it writes becomes durable before it crashes. */
   readonly doomed: boolean;
 }
 
@@ -29,18 +31,18 @@ const DOOMED = 1;
 const REIGNS = 2;
 const PROBES = 4;
 
-/** Gives each different core a small number. */
+/** Interns cores as small integers. */
 export class CoreTable {
   readonly #cores: Core[] = [];
   #outstanding = new Int32Array(1024);
   #claims = new Int32Array(1024);
   #flags = new Uint8Array(1024);
   readonly #ids = new Map<string, number>();
-  /** Agents' states by key, so that equal ones are kept once. */
+  /** Agent states by key, so that equal ones are stored once. */
   readonly #states = new Map<string, { id: number; state: AgentState }>();
   readonly #claim_ids = new Map<string, number>();
 
-  /** `reads`: how many a leader takes in, its own and those of others. */
+  /** `reads` is the number of reads that a leader admits, including those of followers. */
   constructor(private readonly reads = 0) {}
 
   get size(): number {
@@ -57,13 +59,13 @@ export class CoreTable {
     return core;
   }
 
-  /* What the explorer has to know of a core at every step, so that it needn't look inside. */
+  /* Properties needed at every step, cached so that the core itself need not be read. */
 
   outstanding(id: number): Outstanding {
     return this.#outstanding[id] as Outstanding;
   }
 
-  /** A number for what it takes for chosen: equal numbers, equal claims. */
+  /** Identifies the values that the core treats as chosen. Equal numbers mean equal claims. */
   claims(id: number): number {
     return this.#claims[id] as number;
   }
@@ -72,7 +74,7 @@ export class CoreTable {
     return ((this.#flags[id] as number) & DOOMED) !== 0;
   }
 
-  /** Whether it may still look at an answer to a probe. */
+  /** Whether it may still read the response to a leadership check. */
   probes(id: number): boolean {
     return ((this.#flags[id] as number) & PROBES) !== 0;
   }

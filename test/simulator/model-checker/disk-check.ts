@@ -4,8 +4,8 @@ import { entry as entryOf, NO_ROUND, type AgentIndex, type Entry } from '../../.
 import type { AgentState } from '../../../src/core/state/state.js';
 
 /**
- * Why a disk does not justify a message that its agent sends to `to`, or undefined if it does: whatever a message says
- * must be there after a crash (spec.md, "Durability"). Counted apart from the core.
+ * Why a disk does not justify a message sent to `to`; undefined if it does. Everything that a message claims
+ * must survive a crash (spec.md, "Durability"). Checked independently of the core.
  */
 export function whyUnjustified(disk: AgentState, to: AgentIndex, message: PeerMessage): string | undefined {
   const { promised } = disk.acceptor;
@@ -23,7 +23,7 @@ export function whyUnjustified(disk: AgentState, to: AgentIndex, message: PeerMe
         return `commit index ${message.committed} is not on disk`;
       return whyUnreported(disk, message.entry, message.roundvalue);
     case MessageType.Nack:
-      // 0 is also what an agent says that has promised nothing yet.
+      // An agent that has promised nothing also sends 0.
       if (message.promised > 0 && promised.round < message.promised) {
         return `the promise of round ${message.promised} is not on disk`;
       }
@@ -49,7 +49,7 @@ function whyUnreported(disk: AgentState, entry: Entry, reported: RoundValue): st
   return held >= reported.round ? undefined : `the acceptance at entry ${entry} it reports is not on disk`;
 }
 
-/** Whether it is known chosen after a crash: with its decree, or in a snapshot. */
+/** Whether the entry is known to be chosen after a crash, by its decree or by a snapshot. */
 function isKnown({ learner }: AgentState, entry: Entry): boolean {
   return entry < learner.first || learner.chosen.has(entry);
 }

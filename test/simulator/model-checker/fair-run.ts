@@ -15,11 +15,11 @@ import type { AgentState } from '../../../src/core/state/state.js';
 import { takeSnapshot } from './compaction.js';
 import type { Protocol } from './protocol.js';
 
-/** Time for a datagram to arrive, for records to be durable, and for a stream to begin. */
+/** Time for a datagram to arrive, for records to become durable and for a stream to start. */
 const DELAY_MS = 1;
-/** Virtual time within which a leader must have come and a new value must be known chosen everywhere. */
+/** Virtual time within which a leader must be elected and all voters must learn a new value. */
 const TIMEOUT_MS = 60_000;
-/** The value that a client brings to every leader. */
+/** The value that a client sends to every leader. */
 const WANTED = 'fair';
 
 type SendEffect = Effect & { type: 'send' };
@@ -30,9 +30,9 @@ interface Member {
   held: SendEffect[];
   isFlushing: boolean;
   asked_round: number;
-  /** Who has been heard, the last one first. */
+  /** The peers that it has received messages from, most recent first. */
   heard: readonly AgentIndex[];
-  /** What others get of it whose entries it has compacted. */
+  /** The snapshot that it sends in place of compacted entries. */
   readonly snapshot: Snapshot | undefined;
 }
 
@@ -43,9 +43,9 @@ interface ScheduledEvent {
 }
 
 /**
- * From here on everybody is up, nothing is lost, disks and datagrams are fast and timers fire in their order: does a
- * leader come, and does it get a new value chosen that everybody learns (spec.md, "Liveness")? What was on its way
- * before is lost. The states are changed.
+ * A run without faults: all agents are up, nothing is lost, disks and datagrams are fast and timers fire in
+ * order. Checks that a leader is elected and gets a new value chosen and learned (spec.md, "Liveness").
+ * Messages in flight at the start are lost. Modifies the given states.
  */
 export class FairRun {
   readonly #members: Member[];
@@ -70,7 +70,7 @@ export class FairRun {
     for (const member of this.#members) this.#wakeUp(member);
   }
 
-  /** Runs until it has come to pass: the virtual time that it took; or undefined if it never does. */
+  /** Returns the virtual time until success; undefined if the run never succeeds. */
   run(): number | undefined {
     while (this.#now_ms < TIMEOUT_MS) {
       const next = this.#agenda.shift();
@@ -82,7 +82,7 @@ export class FairRun {
     return undefined;
   }
 
-  /** Who doesn't vote any more needn't know. */
+  /** Only current voters must learn the value. */
   #isWell(): boolean {
     const memberships = this.#members.map(({ state }) => state.learner.membership);
     const { voters } = memberships.reduce((a, b) => (b.generation > a.generation ? b : a));
@@ -92,7 +92,7 @@ export class FairRun {
     });
   }
 
-  /** The timers that run at least in the part that an agent plays. */
+  /** Starts the minimum set of timers for the agent's role. */
   #wakeUp(member: Member): void {
     const { config, proposer, journal, clients } = member.state;
     const set = (timer: TimerName, min_ms: number, max_ms = min_ms): void =>
@@ -135,7 +135,7 @@ export class FairRun {
     this.#agenda.splice(this.#agenda.indexOf(known), 1);
   }
 
-  /** Waits are drawn from a fixed sequence, spread evenly over [0, 1): multiples of the golden ratio. */
+  /** A deterministic sequence spread evenly over [0, 1): multiples of the golden ratio. */
   #draw(): number {
     return (this.#draws++ * 0.618033988749895) % 1;
   }
@@ -151,7 +151,10 @@ export class FairRun {
     this.#later(DELAY_MS, () => this.#ask(member));
   }
 
-  /** The server has whoever leads and was removed give way to a voter, whom it has just heard (src/server/members/changes.ts). */
+  /**
+   * Like src/server/members/changes.ts, makes a removed leader transfer leadership to a voter that recently
+   * sent it a message.
+   */
   #handOver(member: Member): void {
     const { voters } = member.state.learner.membership;
     const successor = member.heard.find((one) => voters.includes(one));
@@ -213,7 +216,7 @@ export class FairRun {
     });
   }
 
-  /** The peer has compacted what is wanted. Returns where its log goes on. */
+  /** Installs the peer's snapshot, and returns the entry at which its log continues. */
   #install(member: Member, peer: AgentIndex): Entry {
     const snapshot = this.#members[peer]?.snapshot;
     if (snapshot === undefined) return entryOf(0);
@@ -222,7 +225,7 @@ export class FairRun {
     return snapshot.entry;
   }
 
-  /** A client comes to a new leader with a value. */
+  /** Sends a client request to a new leader. */
   #ask(member: Member): void {
     const connection = connectionId(1 + member.asked_round);
     const hello = { type: MessageType.ClientConnectRequest, request: NO_REQUEST } as const;

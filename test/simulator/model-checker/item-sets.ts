@@ -4,31 +4,37 @@ import { MessageType } from '../../../src/core/types/message.js';
 import { isAddressed, replyRound, type ItemTable } from './items.js';
 import { PairMap } from './pair-map.js';
 
-/** What an agent is waiting for replies to: promises at one round, votes at another, and maybe answers to probes, too. */
+/**
+ * The replies that an agent waits for: promises in one round, votes in another, and possibly responses to
+ * leadership checks.
+ */
 export type Outstanding = number & { readonly outstanding: unique symbol };
 
-/** Above all rounds that are explored. */
+/** Greater than every explored round. */
 const ROUNDS = 32;
-/** Above all that may be outstanding. */
+/** Greater than every `Outstanding`. */
 const OUTSTANDING = 2 * ROUNDS ** 2;
 
-/** The round at which it stands, that at which it leads, and whether it may have probes out there; −1 where it doesn't. */
+/**
+ * Packs the round of the campaign, the round of the term (each −1 if there is none), and whether checks may
+ * be in flight.
+ */
 export function waitsFor(stands: number, leads: number, probes: boolean): Outstanding {
   return (stands + 1 + ROUNDS * (leads + 1) + (probes ? ROUNDS ** 2 : 0)) as Outstanding;
 }
 
-/** Sets of items, each with a small number; 0 is the empty one. All operations are remembered. */
+/** Interns sets of items as small integers; 0 is the empty set. All operations are memoized. */
 export class ItemSets {
   readonly #members: number[][] = [[]];
   readonly #ids = new Map<string, number>([['', 0]]);
   readonly #unions = new PairMap();
   readonly #pruned = new PairMap();
   readonly #unprobed = new Map<number, number>();
-  /** The part addressed to agent `to` at set × agents + to; −1 until it is asked for. */
+  /** The subset addressed to agent `to`, at index set × agents + to; −1 until computed. */
   #addressed: Int32Array;
   #facts: Int32Array;
   #known: Int32Array;
-  /** Bit `to` if the set has replies to that agent; −1 until asked. */
+  /** Bit `to` is set if the set contains replies to that agent; −1 until computed. */
   #replies: Int32Array;
 
   constructor(
@@ -83,7 +89,7 @@ export class ItemSets {
     return result;
   }
 
-  /** What of a set an agent can be given. */
+  /** The items that can be delivered to an agent. */
   addressedTo(set: number, to: number): number {
     const at = set * this.agents + to;
     const known = this.#addressed[at] as number;
@@ -96,7 +102,7 @@ export class ItemSets {
     return result;
   }
 
-  /** What of a set only the checks look at. */
+  /** The items that only the checks read. */
   facts(set: number): number {
     const known = this.#facts[set] as number;
     if (known >= 0) return known;
@@ -106,8 +112,9 @@ export class ItemSets {
   }
 
   /**
-   * How many entries the agent that has made these items has ever known chosen, so that clients may have been answered:
-   * it streams them all. Those that it has only in a snapshot somebody else has known before.
+   * The highest commit index that the author of these items has had, below which clients may have received
+   * responses. It streams all those entries; the ones that it has only in a snapshot were known to another
+   * agent earlier.
    */
   known(set: number): number {
     const known = this.#known[set] as number;
@@ -122,9 +129,9 @@ export class ItemSets {
   }
 
   /**
-   * A set without the replies that agent `to` will never look at again, given what it waits for. A reply is looked at
-   * only by a candidate or leader at its very round, that round is on the disk as spent before the first question
-   * leaves, and no round is spent twice: once it is over, the reply is as good as lost.
+   * Removes the replies that agent `to` will never read. Only a candidate or leader in a reply's round reads
+   * it. That round is durably used before the first request is sent and is never used again, so once it ends
+   * the reply is equivalent to a lost one.
    */
   prune(set: number, to: AgentIndex, outstanding: Outstanding): number {
     if (!this.#hasReplies(set, to)) return set;
@@ -137,8 +144,8 @@ export class ItemSets {
   }
 
   /**
-   * The set of an agent that waits for no answer to a probe any more, without its probes. One that arrives late may still
-   * raise a promise; but so does the Prepare by which the same round was won, which is in the set, too.
+   * Removes the leadership checks of an agent that no longer waits for their responses. A late check could
+   * still raise a promise, but so can the Prepare that won the same round, which stays in the set.
    */
   withoutProbes(set: number): number {
     const known = this.#unprobed.get(set);

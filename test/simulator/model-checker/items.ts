@@ -17,9 +17,9 @@ import { textOf } from '../../../src/core/types/value.js';
 import type { Bounds } from './bounds.js';
 
 /**
- * What an agent has put into the world and can't take back. Messages and log entries stay for ever, to be delivered any
- * number of times or never, in any order: that is what loss, duplication and reordering come to. The others are
- * facts, which only the checks look at.
+ * An irrevocable output of an agent. Messages and log entries stay available forever and may be delivered any
+ * number of times in any order, which models loss, duplication and reordering. The other items are facts that
+ * only the checks read.
  */
 export type Item =
   | {
@@ -28,7 +28,7 @@ export type Item =
       readonly to: AgentIndex;
       readonly message: PeerMessage;
     }
-  /** A chosen entry that a peer streams to whoever fetches it. */
+  /** A chosen entry that a peer streams on request. */
   | {
       readonly kind: 'streamed';
       readonly from: AgentIndex;
@@ -36,7 +36,7 @@ export type Item =
       readonly entry: Entry;
       readonly decree: Decree;
     }
-  /** What a peer has given up its log for, and gives to whoever lacks that. */
+  /** A snapshot that a peer sends in place of its compacted log. */
   | {
       readonly kind: 'snapshot';
       readonly from: AgentIndex;
@@ -45,16 +45,22 @@ export type Item =
     }
   /** An acceptance that became durable. */
   | { readonly kind: 'vote'; readonly by: AgentIndex; readonly slot: Slot }
-  /** An AcceptRequest that was sent to anybody. */
+  /** An AcceptRequest that was sent to any agent. */
   | { readonly kind: 'proposal'; readonly by: AgentIndex; readonly slot: Slot }
-  /** A leader has said that everything below `committed` is chosen, and what it proposed there at `round` with it. */
+  /**
+   * A leader's claim that the entries below `committed` are chosen, with the values that it proposed in
+   * `round`.
+   */
   | {
       readonly kind: 'notice';
       readonly by: AgentIndex;
       readonly round: Round;
       readonly committed: Entry;
     }
-  /** An agent has come to lead; votes at its round are counted among these. Only where voters come and go. */
+  /**
+   * An agent was elected, and votes in its round are counted among these voters. Only used if the voters
+   * change.
+   */
   | ({ readonly kind: 'reign'; readonly by: AgentIndex; readonly round: Round } & Electorate);
 
 export interface Slot {
@@ -95,7 +101,7 @@ function itemKey(item: Item): string {
   }
 }
 
-/** Gives each different item a small number. */
+/** Interns items as small integers. */
 export class ItemTable {
   readonly items: Item[] = [];
   readonly #ids = new Map<string, number>();
@@ -117,9 +123,10 @@ export class ItemTable {
 }
 
 /**
- * A message without what no receiver reads, or undefined if nobody needs it. A Nack that promises nothing higher only
- * makes its receiver lose a try, and the `try` timer does that too; but where voters come and go, a leader may be told that its
- * very round is promised to another agent. Without learners nobody is told what is chosen.
+ * Strips the fields that no receiver reads; undefined if the message is irrelevant. A Nack without a higher
+ * promise only makes a campaign fail, as the `try` timer also does. It is kept if the voters change, because
+ * it may then inform a leader that its round is promised to another agent. Without learners, votes and
+ * Heartbeats are dropped.
  */
 export function readPart(message: PeerMessage, { learners, voters }: Bounds): PeerMessage | undefined {
   switch (message.type) {
@@ -144,12 +151,12 @@ export function readPart(message: PeerMessage, { learners, voters }: Bounds): Pe
   }
 }
 
-/** Only a deliberate mistake looks at what was refused. */
+/** Only a mutant reads the entry of a Nack. */
 function readsNacks({ entry }: Nack): boolean {
   return mutants.nack_confirms_probe && isLeadershipCheck(entry);
 }
 
-/** The round at which a receiver must be a candidate or reign to look at a reply; −1 for what isn't a reply. */
+/** The round in which the receiver must campaign or lead to read a reply; −1 if the item is not a reply. */
 export function replyRound(item: Item): Round {
   if (item.kind !== 'message') return round(-1);
   switch (item.message.type) {

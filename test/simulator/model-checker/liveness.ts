@@ -5,22 +5,25 @@ import { FairRun } from './fair-run.js';
 import type { Protocol } from './protocol.js';
 
 export interface LivenessResult {
-  /** Different clusters from which a fair run was tried; messages on their way are lost, so they don't tell apart. */
+  /**
+   * Number of distinct cluster states from which a fair run was tried. Messages in flight are lost, so they
+   * do not distinguish states.
+   */
   readonly tried: number;
-  /** Of how many there are. */
+  /** Total number of such states. */
   readonly distinct: number;
   readonly longest_ms: number;
   readonly seconds: number;
-  /** Indices of states from which no leader came, or nothing was chosen. */
+  /** Indices of the states from which no leader was elected or nothing was chosen. */
   readonly stuck: readonly number[];
 }
 
-/** Stuck states to collect before it is clear that something is wrong. */
+/** The check stops after this many stuck states. */
 const MAX_STUCK = 100;
 
 /**
- * Tries a fair run from the states of an exploration: from all different ones, or from `sample` of them, evenly spread
- * over the order of their discovery.
+ * Tries a fair run from all distinct explored states, or from `sample` of them spread evenly over the order
+ * of discovery.
  */
 export function checkLiveness(
   explorer: ModelChecker,
@@ -45,7 +48,7 @@ export function checkLiveness(
   return { tried, distinct: distinct.length, longest_ms, seconds: seconds(), stuck };
 }
 
-/** The first state of each that differ in more than the messages on their way. */
+/** The first state of each class that differs in more than the messages in flight. */
 function distinctStates(explorer: ModelChecker): number[] {
   const seen = new Set<string>();
   const first: number[] = [];
@@ -58,7 +61,7 @@ function distinctStates(explorer: ModelChecker): number[] {
   return first;
 }
 
-/** A state's agents, ready to go on: those that are doomed have crashed and come back. */
+/** The agents of a state, ready to run. Doomed agents have crashed and recovered. */
 export function clusterAt(explorer: ModelChecker, index: number, protocol: Protocol): AgentState[] {
   return explorer.coresOf(index).map((id) => {
     const { live, disk, doomed } = explorer.cores.get(id);

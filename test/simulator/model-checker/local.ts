@@ -28,32 +28,32 @@ import type { Protocol } from './protocol.js';
 import { clientEvents } from './requests.js';
 import { missingTimer } from './wake.js';
 
-/** What an agent can do by itself, or what can be done to it; deliveries name their item. */
+/** An action of an agent or an input to it. */
 export type Action =
   | { readonly kind: 'deliver'; readonly item: number }
   | { readonly kind: 'timer'; readonly timer: TimerName }
-  /** The leader finds that its disk has been silent for too long. */
+  /** The leader detects that its disk has stalled. */
   | { readonly kind: 'silent-disk' }
   | { readonly kind: 'client' }
-  /** A read comes when somebody has known so many entries chosen. */
+  /** A read arrives while `known` entries are known to be chosen somewhere. */
   | { readonly kind: 'read'; readonly known: number }
-  /** For reads at an agent that doesn't lead whoever it takes for the leader by now is asked again; or that was done often enough. */
+  /** A follower resends its read index request to the presumed leader, or exhausts its attempts. */
   | { readonly kind: 'ask-again'; readonly leader: AgentIndex; readonly gives_up: boolean }
-  /** The leader is to have a change of voters logged: to these, by their place in the bounds. */
+  /** The leader proposes the set of voters at this index of `Bounds.voters`. */
   | { readonly kind: 'configure'; readonly to: number }
-  /** The agent writes down how much it knows chosen, to make a snapshot of it. */
+  /** The agent journals its commit index in order to take a snapshot. */
   | { readonly kind: 'save' }
-  /** That is durable: the snapshot takes the place of the log before it. */
+  /** Once that is durable, the snapshot replaces the log before it. */
   | { readonly kind: 'compact' }
   /** The first `count` pending records become durable. */
   | { readonly kind: 'flush'; readonly count: number }
   | { readonly kind: 'restart' };
 
-/** What an action brings about at one agent: its next core, and the set of what it puts into the world. */
+/** The result of an action at one agent: its next core and the set of items that it outputs. */
 export interface Outcome {
   readonly core: number;
   readonly added: number;
-  /** Of the step's records, how many are durable before the agent is doomed; undefined if it is not. */
+  /** How many of the step's records are durable before the agent is doomed; undefined if it is not doomed. */
   readonly doomed_after: number | undefined;
 }
 
@@ -66,10 +66,13 @@ interface Draft {
   readonly added: Set<number>;
 }
 
-/** Runs the core for one agent, from settled state to settled state. Nothing here knows of other agents' states. */
+/**
+ * Runs the core of one agent from one normalized state (`settle`) to the next, independently of the other
+ * agents.
+ */
 export class Local {
   steps = 0;
-  /** Of these, how often an application was asked for reads that had something to miss. */
+  /** Number of steps that served a read which could have missed an entry. */
   reads_answered = 0;
 
   constructor(
@@ -81,7 +84,7 @@ export class Local {
     private readonly sets: ItemSets,
   ) {}
 
-  /** An agent with an empty log, after its start. */
+  /** A started agent with an empty log. */
   first(self: AgentIndex): number {
     const { bounds, protocol } = this;
     const live = protocol.newAgent(configOf(self, bounds));
@@ -98,7 +101,7 @@ export class Local {
     });
   }
 
-  /** What an agent may do of its own accord, restarts apart. */
+  /** The spontaneous actions of an agent, except restarts. */
   actions(core: Core): Action[] {
     const { proposer } = core.live;
     const actions: Action[] = core.pending.map((_record, i) => ({ kind: 'flush', count: i + 1 }));
@@ -109,7 +112,7 @@ export class Local {
       if (proposer.reign === undefined) timer('try');
     } else if (proposer.reign === undefined && nextRound(core.live) < this.bounds.rounds) timer('election');
     if (proposer.reign !== undefined) {
-      // Who was elected alone never gives way.
+      // A sole voter never steps down.
       if (proposer.reign.electorate.voters.length > 1) {
         timer('progress');
         if (this.reduction !== 'none') actions.push({ kind: 'silent-disk' });
@@ -128,8 +131,8 @@ export class Local {
   }
 
   /**
-   * Whether an agent is given a read that comes when so many entries are known chosen. Without any there is nothing to miss:
-   * such a read only matters for the ones after it.
+   * Whether the agent is given a read while `known` entries are chosen. With none chosen the read cannot miss
+   * anything, so it matters only if another can follow.
    */
   takesRead({ live }: Core, known: number): boolean {
     const left = (this.bounds.reads ?? 0) - live.clients.reads.tickets;
@@ -137,13 +140,13 @@ export class Local {
     return takes && left > (known === 0 ? 1 : 0);
   }
 
-  /** The agent without its disk: no crash is to come. */
+  /** Drops the agent's disk when no crash remains. */
   withoutDisk(core: Core): number {
     const live = settle(cloneAgent(core.live), this.bounds, false);
     return this.cores.id({ ...core, live, disk: undefined });
   }
 
-  /** The events that make an action, in order. */
+  /** The events of an action, in order. */
   events(core: Core, action: Action): Event[] {
     switch (action.kind) {
       case 'deliver':
@@ -180,12 +183,13 @@ export class Local {
     return [{ type: 'fetched', peer: item.from, entry: item.entry, decrees: [item.decree] }];
   }
 
-  /** All that can come of an action. Throws a `Violation`, or the core's `InvariantError`. */
+  /** All outcomes of an action. Throws a `Violation` or the core's `InvariantError`. */
   run(core: Core, action: Action): Outcome[] {
     const draft = this.#draft(core, action);
     const events = this.events(core, action);
     if (events.length === 0) return [];
-    // Records that are made durable early may have waited long enough for the leader to lose patience with its disk.
+    // Records that the reduction flushed early could have been pending long enough for the leader to detect a
+    // stall.
     if (action.kind === 'silent-disk') draft.live.journal.appended++;
     if (action.kind === 'ask-again') knowLeader(draft.live, action);
     if (action.kind === 'flush') this.#reachDisk(core.self, draft, action.count);
@@ -213,7 +217,7 @@ export class Local {
     return this.#finish(core, draft);
   }
 
-  /** One event, and what an application answers at once that is asked for reads. */
+  /** Runs one event, and the application's immediate responses to any reads. */
   #step(core: Core, draft: Draft, event: Event): Effect[] {
     this.steps++;
     const effects = this.protocol.step(draft.live, event);
@@ -223,7 +227,7 @@ export class Local {
     return [...effects, ...answers.flatMap((answer) => this.#step(core, draft, answer))];
   }
 
-  /** Where a snapshot takes the place of the log: its journal begins there. */
+  /** Moves the journal base to a snapshot, and makes the snapshot available to the peers. */
   #beginBehind(core: Core, draft: Draft, snapshot: Snapshot, isForJournal: boolean): void {
     if (draft.disk !== undefined && isForJournal) draft.disk = this.#behind(draft.disk, snapshot);
     for (let i = 0; i < this.bounds.agents; i++) {
@@ -246,7 +250,7 @@ export class Local {
     return settle(next, this.bounds, true);
   }
 
-  /** How many of its records reach the disk together with an action that leads from one core to another. */
+  /** How many records become durable with an action that leads from one core to another. */
   durableWith(from: number, action: Action, to: number): number | 'all' | undefined {
     if (to < 0 || this.reduction === 'none') return undefined;
     const target = this.cores.get(to);
@@ -258,7 +262,7 @@ export class Local {
     if (action.kind === 'restart') {
       if (core.disk === undefined) throw new RangeError('a restart needs a disk');
       const live = cloneAgent(core.disk);
-      // Questions are numbered as in no earlier life.
+      // Read index requests never reuse the numbers of an earlier incarnation.
       live.clients.reads.questions = core.live.clients.reads.questions;
       return {
         live,
@@ -294,7 +298,7 @@ export class Local {
     }
   }
 
-  /** A leader accepts first itself what it proposes. */
+  /** A leader's own acceptance marks a proposal. */
   #write(self: AgentIndex, draft: Draft, record: JournalRecord): void {
     draft.pending.push(record);
     if (record.verdict !== 'accepted' || record.owner !== self) return;
@@ -302,7 +306,7 @@ export class Local {
     draft.added.add(this.items.id({ kind: 'proposal', by: self, slot: { entry, round, decree } }));
   }
 
-  /** It may be over by the end of the step already. */
+  /** The term may already have ended within this step. */
   #noteReign({ self, live: before }: Core, { live, added }: Draft, round: Round): void {
     const known = [live.proposer.reign, before.proposer.candidate].find((one) => one?.round === round);
     const { generation, voters } = known?.electorate ?? live.learner.membership;
@@ -324,7 +328,7 @@ export class Local {
       throw new Violation(`agent ${item.from} sends what its disk does not hold: ${why}`);
   }
 
-  /** The first `count` pending records are on the disk now. */
+  /** Makes the first `count` pending records durable. */
   #reachDisk(self: AgentIndex, draft: Draft, count: number): void {
     const records = draft.pending.splice(0, count);
     for (const record of records) {
@@ -338,7 +342,7 @@ export class Local {
     draft.disk = settle(disk, this.bounds, true);
   }
 
-  /** What waited for the first `count` records leaves, and positions count from there. */
+  /** Sends the messages that waited for the first `count` records, and rebases the positions. */
   #release(draft: Draft, count: number): void {
     for (const { after, item } of draft.held) if (after <= count) this.#leave(draft, item);
     draft.held = draft.held
@@ -348,8 +352,8 @@ export class Local {
   }
 
   /**
-   * A try at a round out of bounds is given up before anything of it has left. False if it has gone further than that,
-   * as only mutants do: then the step lies out of bounds as a whole.
+   * Undoes a campaign in an out-of-bounds round before it has sent anything. Returns false if it has gone
+   * further, which only mutants do; the entire step is then out of bounds.
    */
   #stayInBounds(core: Core, draft: Draft, events: readonly Event[]): boolean {
     const { live, pending } = draft;
@@ -367,7 +371,7 @@ export class Local {
     return true;
   }
 
-  /** What it knows chosen from now on, it streams to everybody who asks. */
+  /** Makes the newly committed entries available to all peers. */
   #streamChosen(core: Core, { live, added }: Draft): void {
     if (!this.bounds.learners) return;
     for (let e = 0; e < live.learner.committed; e++) {
@@ -388,13 +392,13 @@ export class Local {
   }
 
   /**
-   * Settles what came of a step, with everything that may become of its records.
+   * Normalizes the result of a step, with every possible fate of its records.
    *
-   * With `disks` or `full`: where the news that all records are durable would change nothing at the agent, they are
-   * either made durable now, or never. Now loses nothing against later, as only the messages that they hold back show
-   * it, and those may be delivered as late as one likes. Never, or only a part of them, means that the agent crashes
-   * before it is told: until then it is doomed, and where no crash is to come, there is no such agent.
-   * Where the news counts (the own promise or vote), both are events of their own: a flush, and a crash.
+   * With `disks` or `full`, records whose durability would not change the agent become durable now or never.
+   * Flushing now loses no behaviour compared with flushing later: only the held messages reveal the
+   * difference, and they can be delivered arbitrarily late. A partial flush or none means that the agent
+   * crashes before the notification. Until then it is doomed, and if no crash remains this outcome does not
+   * exist. If durability does matter (the local promise or vote), flush and crash are separate actions.
    */
   #finish(core: Core, draft: Draft): Outcome[] {
     const { live, pending } = draft;
@@ -421,7 +425,7 @@ export class Local {
     return outcomes;
   }
 
-  /** Whether it makes no difference to the agent itself that everything becomes durable. */
+  /** Whether making all records durable would leave the agent's own state unchanged. */
   #isInert(core: Core): boolean {
     const live = cloneAgent(core.live);
     const effects = this.protocol.step(live, { type: 'durable', position: position(core.pending.length) });
@@ -436,7 +440,9 @@ export class Local {
     );
   }
 
-  /** The agent with `durable` of its pending records on disk, or none new, and the rest lost to come. */
+  /**
+   * The doomed agent with `durable` of its pending records on disk, or no new ones. The rest will be lost.
+   */
   #doomed(core: Core, draft: Draft, durable: number | undefined): Outcome {
     const fate: Draft = {
       live: cloneAgent(draft.live),
@@ -462,7 +468,7 @@ export class Local {
   }
 }
 
-/** Whether the log begins later from now on. */
+/** Whether the event removes the start of the log. */
 function isCut({ type }: Event): boolean {
   return type === 'installed' || type === 'compacted';
 }
@@ -472,7 +478,7 @@ function firedTimer(action: Action): TimerName | undefined {
   return action.kind === 'timer' ? action.timer : undefined;
 }
 
-/** The highest round that an event tells an agent of. */
+/** The highest round that an agent learns of from an event. */
 function roundSeen({ proposer: { candidate, reign } }: AgentState, event: Event): Round {
   if (event.type !== 'message') return NO_ROUND;
   const { message } = event;
@@ -481,7 +487,7 @@ function roundSeen({ proposer: { candidate, reign } }: AgentState, event: Event)
   return message.type === MessageType.Nack && isLookedAt ? higher(round, message.promised) : round;
 }
 
-/** What waits already leaves no later than its double would. */
+/** A message that is already held is sent no later than its duplicate would be. */
 function hold(held: Held[], one: Held): void {
   if (!held.some(({ item }) => item === one.item)) held.push(one);
 }

@@ -17,7 +17,7 @@ interface Options extends Bounds {
   readonly store?: string;
 }
 
-/** What an agent waits for is packed, with five bits for each round. */
+/** `Outstanding` has five bits per round. */
 const MAX_ROUNDS = 30;
 const MAX_EXPLORED_AGENTS = 7;
 
@@ -35,7 +35,7 @@ function within(low: number, high: number): (text: string) => number {
   };
 }
 
-/** `01,012`: agents 0 and 1 vote first, and then agent 2 as well. */
+/** Parses `01,012`: agents 0 and 1 vote first, then agent 2 as well. */
 function setsOfVoters(text: string): number[][] {
   const sets = text.split(',').map((set) => Array.from(set, Number));
   const isSet = (set: readonly number[]): boolean =>
@@ -74,7 +74,7 @@ function boundsOf(options: Options): Bounds {
   return preset;
 }
 
-/** What can't be explored together, or undefined. */
+/** Describes an invalid combination of bounds; undefined if they are valid. */
 function whyNot({ agents, snapshots, reads = 0, reads_anywhere, voters }: Bounds): string | undefined {
   if (reads_anywhere && reads === 0) return '--reads-anywhere needs to be told how many: add --reads 1';
   if (voters === undefined) return undefined;
@@ -114,7 +114,7 @@ function report(result: Result): void {
   }
 }
 
-/** Shows the shortest way to what is wrong, and keeps it where it is asked to. */
+/** Prints the shortest path to the violation, or stores it if requested. */
 function explain(explorer: ModelChecker, result: Result, options: Options): void {
   const { violation } = result;
   if (violation === undefined) return;
@@ -134,7 +134,7 @@ function printScenario(
   print(`kept as ${options.store}; REWRITE=1 with the scenario tests fills in what it brings about`);
 }
 
-/** Without learners nobody can know that anything is chosen, and there is nothing to wait for. */
+/** Without learners no agent can learn a value, so liveness cannot be checked. */
 function tryLiveness(explorer: ModelChecker, options: Options): boolean {
   if (!options.liveness || !explorer.bounds.learners) return true;
   const { sample, maxSeconds } = options;

@@ -6,8 +6,8 @@ import { beginWith } from '../../../src/lab/members.js';
 import type { Bounds } from './bounds.js';
 
 /**
- * What an agent is told at its start. Where voters come and go, all know the members that the cluster begins with: those who
- * don't vote yet are about to.
+ * An agent's configuration. If the voters change, all agents know the initial members, and those that do not
+ * vote yet are `joining`.
  */
 export function configOf(
   self: AgentIndex,
@@ -22,8 +22,8 @@ export function configOf(
 }
 
 /**
- * Which sets of voters a leader may be asked to have logged now, by their places in the bounds: all that come later there, as long
- * as their voters are members still. Whether they may follow is for the core to say.
+ * Indices of the sets of voters that a leader may be asked to log now: all later sets whose voters are still
+ * members. The core decides whether the change is valid.
  */
 export function laterVoters({ learner }: AgentState, { voters: sets = [] }: Bounds): number[] {
   const { members, voters } = learner.membership;
@@ -34,7 +34,7 @@ export function laterVoters({ learner }: AgentState, { voters: sets = [] }: Boun
   });
 }
 
-/** The entry that makes these the voters. Who was gone before is forgotten with it. */
+/** The configuration entry that makes these the voters. It drops the members that were already `gone`. */
 export function configurationOf(
   { learner: { membership } }: AgentState,
   voters: readonly number[],
@@ -48,7 +48,7 @@ export function configurationOf(
   return { no: membership.no + 1, cluster: 'c', format: 2, list: { next: membership.next, members } };
 }
 
-/** What tells two settled agents apart in this; empty where the voters stay. */
+/** The key for the membership part of a normalized state; empty if the voters never change. */
 export function membersKey({ config, learner, acceptor, proposer, election }: AgentState): string {
   if (config.joined === undefined) return '';
   const { no, generation, voters } = learner.membership;

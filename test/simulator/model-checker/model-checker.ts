@@ -26,17 +26,20 @@ export interface Progress {
   readonly seconds: number;
 }
 
-/** One step on the way to a state: who did what. */
+/** One step of a path: an agent and its action. */
 export interface Move {
   readonly agent: AgentIndex;
   readonly action: Action;
-  /** What the agent was before it. */
+  /** The agent's core before the step. */
   readonly core: number;
-  /** How many of its records reach the disk with it; undefined: they wait for a flush. */
+  /** How many of its records become durable with the step; undefined if they wait for a flush. */
   readonly durable: number | 'all' | undefined;
 }
 
-/** How often something happened that must happen, or else the checks prove nothing: states newly reached with it. */
+/**
+ * Coverage counters: new states in which each event occurred. If one stays 0, the checks prove nothing about
+ * it.
+ */
 export interface Sometimes {
   chosen_above_round_0: number;
   no_op_chosen: number;
@@ -48,7 +51,7 @@ export interface Sometimes {
   restart_after_promise: number;
   compacted: number;
   installed: number;
-  /** Runs of the core, not states: a read leaves no trace. */
+  /** Counts steps of the core instead of states, because a read leaves no trace. */
   read_answered: number;
 }
 
@@ -59,25 +62,25 @@ export interface Result {
   readonly states: number;
   readonly expanded: number;
   readonly transitions: number;
-  /** Steps of the longest shortest path so far. */
+  /** Length of the longest shortest path so far. */
   readonly depth: number;
   readonly seconds: number;
-  /** Different agents with their disks, and times that the real core ran. */
+  /** Number of distinct cores, and of steps of the real core. */
   readonly cores: number;
   readonly core_steps: number;
   readonly sometimes: Sometimes;
   readonly violation: { readonly what: string; readonly moves: readonly Move[] } | undefined;
 }
 
-/** States between two looks at the clock. */
+/** States between two readings of the clock. */
 const STRIDE = 4096;
-/** The number of restarts stands above this bit of the first word; node numbers stay below it. */
+/** The restart count is stored from this bit of the first word upwards, and the node number below it. */
 const RESTART_SHIFT = 27;
 const NODE_MASK = 2 ** RESTART_SHIFT - 1;
 
 /**
- * Reaches every state of a cluster within bounds, breadth first. A state is one number per agent, which stands for the
- * agent, its disk, and all that it has ever sent; and the number of restarts so far.
+ * Explores every state of a cluster within the bounds, breadth first. A state consists of the restart count
+ * and one number per agent, which identifies the agent, its disk and everything that it has sent.
  */
 export class ModelChecker {
   readonly items = new ItemTable();
@@ -104,18 +107,18 @@ export class ModelChecker {
   #node_core = new Int32Array(1 << 16);
   #node_set = new Int32Array(1 << 16);
   readonly #n: number;
-  /** The state being expanded: its agents' cores and sets, and how many restarts there were. */
+  /** The state being expanded: the cores and item sets of its agents, and its restart count. */
   readonly #at_core: Int32Array;
   readonly #at_set: Int32Array;
   readonly #at_node: Int32Array;
   #at_restarts = 0;
   #at_index = -1;
-  /** The successor being made. */
+  /** The successor under construction. */
   readonly #to_core: Int32Array;
   readonly #to_set: Int32Array;
   readonly #word: Int32Array;
   #count = 0;
-  /** How the first state of the table was come to. */
+  /** The path to the first state of the table. */
   readonly #before: Move[] = [];
   #broken: { what: string; from: number; move: Move } | undefined;
 
@@ -138,7 +141,7 @@ export class ModelChecker {
     this.states.add(this.#word, -1);
   }
 
-  /** Explores until everything is reached, something is broken, or a limit is met. */
+  /** Explores until all states are reached, a property is violated or a limit is hit. */
   run(limits: Limits = {}): Result {
     const began_ms = performance.now();
     const seconds = (): number => (performance.now() - began_ms) / 1000;
@@ -175,8 +178,8 @@ export class ModelChecker {
   }
 
   /**
-   * Goes a shortest way to a state in which the agents are as wanted, and has `run` explore what can come after that alone.
-   * So small a part of a large space is no proof, but deep mistakes are found in it soon.
+   * Follows a shortest path to a matching state, so that `run` explores only its successors. This proves
+   * nothing about a large space, but finds deep bugs quickly.
    */
   goTo(isWanted: (agents: readonly AgentState[]) => boolean): this {
     for (let next = 0; next < this.states.size && this.#broken === undefined; next++) {
@@ -194,7 +197,7 @@ export class ModelChecker {
     return this;
   }
 
-  /** The events that a client's coming, asking and going make at an agent. */
+  /** The events of a client that connects, sends one request and disconnects. */
   clientEvents(self: AgentIndex, connection: ConnectionId): Event[] {
     return clientEvents(self, connection);
   }
@@ -236,14 +239,14 @@ export class ModelChecker {
     }
   }
 
-  /** How many entries anybody has known chosen so far. */
+  /** The highest commit index that any agent has had. */
   #known(): number {
     let known = 0;
     for (let i = 0; i < this.#n; i++) known = Math.max(known, this.sets.known(this.#at_set[i] as number));
     return known;
   }
 
-  /** Agents that must still crash, each of which has a restart set aside for it. */
+  /** Number of agents that must still crash. Each has a restart reserved. */
   #doomed(): number {
     let doomed = 0;
     for (let i = 0; i < this.#n; i++) if (this.cores.isDoomed(this.#at_core[i] as number)) doomed++;
@@ -290,7 +293,7 @@ export class ModelChecker {
     };
   }
 
-  /** Makes the successor in which agent `j` has this core and set, keeps it if it is new, and looks at it. */
+  /** Builds the successor in which agent `j` has this core and set. Stores and checks it if it is new. */
   #succeed(j: number, core: number, set: number, action: number, restarts: number): boolean {
     this.#make(j, core, set, restarts);
     if (!this.states.add(this.#word, this.#at_index)) return false;
@@ -306,7 +309,7 @@ export class ModelChecker {
     return true;
   }
 
-  /** Most of a successor is its predecessor: what didn't change is not looked up again. */
+  /** Reuses the unchanged parts of the predecessor without looking them up again. */
   #make(j: number, core: number, set: number, restarts: number): void {
     const [to_core, to_set, word, facts] = [this.#to_core, this.#to_set, this.#word, this.cores];
     const prunes = this.reduction === 'full';
@@ -332,7 +335,7 @@ export class ModelChecker {
     word[0] = (word[0] as number) | (restarts << RESTART_SHIFT);
   }
 
-  /** The last crash is over: what the disks hold is of no account any more. */
+  /** After the last crash, the contents of the disks no longer matter. */
   #dropDisks(): void {
     for (let i = 0; i < this.#n; i++) {
       const bare = this.#transitions.withoutDisk(this.#to_core[i] as number);
@@ -382,7 +385,7 @@ export class ModelChecker {
     return fresh;
   }
 
-  /* --- the way to a state ------------------------------------------------------------------------------------- */
+  /* --- paths -------------------------------------------------------------------------------------------- */
 
   /** The moves of a shortest path from the start to a state. */
   path(index: number): Move[] {

@@ -14,10 +14,10 @@ import { newClients } from '../../../src/core/state/clients-state.js';
 import { newElection } from '../../../src/core/state/election-state.js';
 import type { Candidate, LeaderState } from '../../../src/core/state/proposer-state.js';
 
-/** Progress ticks without progress at which a leader is about to give way (spec.md, "Liveness"). */
+/** The `idle_ticks` at which the next tick makes a leader step down (spec.md, "Liveness"). */
 const ABOUT_TO_STEP_DOWN = 2;
 
-/** The next round that an agent would stand at; none if it doesn't vote. */
+/** The round of the agent's next campaign; Infinity if it is not a voter. */
 export function nextRound(agent: AgentState): Round {
   const { voters } = agent.learner.membership;
   const place = voters.indexOf(agent.config.self);
@@ -29,8 +29,8 @@ function highestRound({ seen, acceptor, proposer }: AgentState): Round {
 }
 
 /**
- * Of the rounds seen an agent keeps the next own one that follows from them. Where voters come and go, which one that is may still
- * change.
+ * Normalizes `seen`, which only determines the agent's next round. If the voters change, that round may still
+ * change, so `seen` is kept.
  */
 function settleSeen(agent: AgentState, { rounds, voters }: Bounds): Round {
   if (voters !== undefined) return highestRound(agent);
@@ -40,11 +40,11 @@ function settleSeen(agent: AgentState, { rounds, voters }: Bounds): Round {
 }
 
 /**
- * Brings an agent, between two steps, into the one shape that stands for all that have the same future in the explorer.
+ * Normalizes an agent between two steps, so that all states with the same future are equal.
  *
- * Time is any time: the live leader is forgotten at once, as if its timer had fired; a leader is always one tick short
- * of giving way. Clients have gone, streams are closed: both come back as actions. With `sees_disk` false no crash is to come, and nobody asks what the journal says of
- * the commit index.
+ * Time is arbitrary: the leader is forgotten immediately, as if its timer had fired, and a leader is always
+ * one tick from stepping down. Clients and streams are dropped and return as actions. With `sees_disk` false
+ * no crash remains, so the journaled commit index is irrelevant.
  */
 export function settle(agent: AgentState, bounds: Bounds, sees_disk: boolean): AgentState {
   const { learner, acceptor, proposer, config, election } = agent;
@@ -86,7 +86,10 @@ function settleCandidate(candidate: Candidate): Candidate {
   return { ...candidate, progress: false };
 }
 
-/** What was inherited has been proposed at once, as there is room; below the gap only the learner's index matters. */
+/**
+ * Inherited entries were proposed immediately, since there is capacity. Below the gap only the commit index
+ * matters.
+ */
 function settleReign(agent: AgentState, reign: LeaderState, bounds: Bounds): LeaderState {
   const { learner } = agent;
   const in_flight: LeaderState['in_flight'] = new EntryMap();
@@ -99,7 +102,7 @@ function settleReign(agent: AgentState, reign: LeaderState, bounds: Bounds): Lea
     });
   let { next } = reign;
   while (next < learner.committed || learner.chosen.has(next)) next = entryOf(next + 1);
-  // Reads wait until all that was inherited is known chosen.
+  // Reads wait until the inherited entries are committed.
   const inherits = bounds.reads !== undefined && learner.committed < reign.gap + reign.inherited.length;
   return {
     round: reign.round,
@@ -116,7 +119,7 @@ function settleReign(agent: AgentState, reign: LeaderState, bounds: Bounds): Lea
   };
 }
 
-/** Counts journal positions from the last durable one on. */
+/** Makes journal positions relative to the last durable one. */
 export function rebase(agent: AgentState): void {
   const { journal, proposer } = agent;
   const durable = journal.durable;
@@ -131,7 +134,7 @@ export function rebase(agent: AgentState): void {
   journal.durable = position(0);
 }
 
-/** A text that two settled agents share exactly if they are in the same state. */
+/** A string that is equal for two normalized agents exactly if their states are. */
 export function stateKey(agent: AgentState): string {
   const { acceptor, learner, proposer, journal } = agent;
   const { promised } = acceptor;

@@ -5,7 +5,7 @@ import type { JournalSummary, JournalRecord } from '../../../src/core/types/reco
 import type { Snapshot } from '../../../src/core/types/snapshot.js';
 import type { AgentConfig, AgentState } from '../../../src/core/state/state.js';
 
-/** What is explored: the core that ships, or a mutant of it. */
+/** The protocol under test: the real core or a mutant. */
 export interface Protocol {
   readonly newAgent: (config: AgentConfig) => AgentState;
   readonly step: (agent: AgentState, event: Event) => Effect[];

@@ -22,11 +22,11 @@ import { newReads, type Read, type ReadsState } from '../../../src/core/state/re
 
 type ReadIndexRetry = Action & { readonly kind: 'ask-again' };
 
-/** Who only reads, needs no session for that, and stays connected to every agent. */
+/** A sessionless reader that stays connected to every agent. */
 const READER = connectionId(2);
 /**
- * A read comes to an agent. Its value is how many entries anybody has known chosen by now: that much at least it has to be
- * shown (spec.md, "Reads").
+ * A read. Its value is the number of entries known to be chosen anywhere, which its response must reflect
+ * (spec.md, "Reads").
  */
 export function readEvent(known: number): Event & { type: 'client' } {
   const request = { ...NO_REQUEST, no: requestNumber(1) };
@@ -38,14 +38,14 @@ export function readEvent(known: number): Event & { type: 'client' } {
   };
 }
 
-/** How many entries were known chosen when a read came. */
+/** Number of entries known to be chosen when the read arrived. */
 export function knownBefore({ value }: AppRead): number {
   return Number(textOf(value));
 }
 
 /**
- * What an application says at once that is asked for reads: how many entries its state holds, which may be no more than those
- * below `index`, and how many were known chosen when the read came.
+ * The application's immediate responses. Each contains the entries in its state, which may be as few as
+ * `index`, and the entries known to be chosen when the read arrived.
  */
 export function answersTo({ index, reads }: Effect & { type: 'read' }): Event[] {
   return reads.map((read) => ({
@@ -56,8 +56,8 @@ export function answersTo({ index, reads }: Effect & { type: 'read' }): Event[] 
 }
 
 /**
- * Whether a client is told such an answer, and there was something to see. Throws a Violation if it misses what was known chosen when
- * the read came.
+ * Whether the effect is a response to a read that could have missed an entry. Throws a Violation if it did
+ * miss one.
  */
 export function isReadSeen(self: AgentIndex, effect: Effect): boolean {
   if (effect.type !== 'reply') return false;
@@ -70,9 +70,9 @@ export function isReadSeen(self: AgentIndex, effect: Effect): boolean {
 }
 
 /**
- * An agent's clients between two steps, where reads are explored: an application that answers reads, the reader, and what
- * it waits for. Time is any time: the next tick may be the one at which a read has grown too old. Numbers of probes need
- * only differ within a reign, so each begins anew. Only with `anywhere` reads are taken in by agents that don't lead.
+ * Normalizes the client state when reads are explored: an application that serves reads, the reader and its
+ * pending reads. Time is arbitrary, so any read may time out at the next tick. Leadership checks need unique
+ * numbers only within a term, so numbering restarts in each. Followers admit reads only with `anywhere`.
  */
 export function settleReads({ reads }: ClientsState, reigns: boolean, anywhere: boolean): ClientsState {
   const clients = newClients(newResponses(false));
@@ -107,11 +107,11 @@ export function settleReads({ reads }: ClientsState, reigns: boolean, anywhere: 
   return clients;
 }
 
-/** What tells two settled agents apart in this; empty where reads aren't explored. */
+/** The key for the reads of a normalized state; empty if reads are not explored. */
 export function readsKey({ clients, journal }: AgentState): string {
   const { known, waiting, probe, probes, question, questions, asking, tickets } = clients.reads;
   if (!known) return '';
-  // An answer to a probe waits for this record only, and nothing else does.
+  // Only the response to a leadership check waits for this record, and it waits for no other.
   const promised = Math.max(0, journal.promised - journal.durable);
   if (tickets + probes + asking.size === 0) return `|${promised}`;
   const shown = (some: readonly Read[]): string => some.map(knownBefore).join();
@@ -123,7 +123,7 @@ export function readsKey({ clients, journal }: AgentState): string {
   return `|${promised}/${tickets}/${probes}/${shown(waiting)}/${out ?? ''}/${asked(asking)}/${told ?? ''}/${questions}`;
 }
 
-/** An agent may take any other one for the leader: whom it asks makes no difference to what must hold. */
+/** A follower may take any other agent for the leader. The properties must hold whichever it asks. */
 export function readIndexRetries(self: AgentIndex, agents: number): ReadIndexRetry[] {
   const others = Array.from({ length: agents }, (_unused, i) => agentIndex(i)).filter((i) => i !== self);
   return others.flatMap((leader) =>

@@ -11,7 +11,10 @@ import { MessageType } from '../../../src/core/types/message.js';
 
 const CLIENT = connectionId(1);
 
-/** A client connects, asks for one value, and goes. Values name the agent; the ids in them, the reign. */
+/**
+ * A client connects, sends one request and disconnects. The value identifies the agent, and the session id
+ * identifies the term.
+ */
 export function clientEvents(self: AgentIndex, connection: ConnectionId = CLIENT): Event[] {
   const request = { ...NO_REQUEST, no: requestNumber(1) };
   return [

@@ -24,7 +24,7 @@ interface Actor {
   state: AgentState;
   records: JournalRecord[];
   disk: JournalRecord[];
-  /** What a recovery makes of what stands where those records were that are compacted. */
+  /** The recovered state at the journal base. */
   base: AgentState | undefined;
   held: SendEffect[];
   timers: Set<TimerName>;
@@ -37,12 +37,13 @@ interface Sent {
   name: string | undefined;
 }
 
-/** Firings of a timer after which whatever it is patient about has happened. */
+/** Enough firings for any timer's condition to trigger. */
 const MAX_FIRINGS = 12;
 
 /**
- * Tells a path through the explorer as a scenario (test/scenarios): the commands that bring it about on agents whose
- * timers run and whose disks are slow. It follows the path on agents of its own, to know what has to be said.
+ * Converts a path of the model checker into a scenario (test/scenarios): the commands that reproduce it on
+ * agents with running timers and slow disks. It runs its own agents along the path to determine those
+ * commands.
  */
 export class ScenarioWriter {
   readonly #lines: string[] = [];
@@ -135,7 +136,7 @@ export class ScenarioWriter {
     this.#endTry(actor);
   }
 
-  /** A try at a round out of bounds comes to nothing in the explorer. */
+  /** The model checker discards a campaign in an out-of-bounds round. */
   #endTry(actor: Actor): void {
     const { candidate, reign } = actor.state.proposer;
     const isBeyond = (candidate?.round ?? 0) >= this.explorer.bounds.rounds;
@@ -197,7 +198,7 @@ export class ScenarioWriter {
     this.#fire(actor, timer);
   }
 
-  /** The explorer flushes early, and leaves it open how long that took. */
+  /** The model checker flushes early and leaves the duration of the flush unspecified. */
   #silentDisk(actor: Actor): void {
     const { proposer, journal, config } = actor.state;
     this.#say(`> disk ${config.self} silent`);
@@ -253,7 +254,10 @@ export class ScenarioWriter {
     this.#step(actor, { type: 'configure', configuration });
   }
 
-  /** In the explorer an agent may ask anybody; here it has to hear first that this one leads. */
+  /**
+   * In the model checker a follower may ask any agent. Here it must first receive a Heartbeat from that
+   * leader.
+   */
   #askAgain(actor: Actor, { leader, gives_up }: Action & { kind: 'ask-again' }): void {
     const { acceptor, config, clients } = actor.state;
     const { reads } = clients;
@@ -276,7 +280,7 @@ export class ScenarioWriter {
     this.#step(actor, { ...readEvent(known), connection });
   }
 
-  /** The command makes durable what has to be, as far as it isn't. */
+  /** The `compact` command also flushes the pending records. */
   #compact(actor: Actor): void {
     this.#say(`> compact ${actor.state.config.self}`);
     this.#step(actor, { type: 'saving' });
@@ -316,7 +320,7 @@ export class ScenarioWriter {
     this.#step(actor, { type: 'message', from: sent.from, message: sent.message });
   }
 
-  /** The message that was sent, of which the item is the part that receivers read. */
+  /** The sent message whose `readPart` is this item. */
   #find(item: Item & { kind: 'message' }): Sent {
     const wanted = JSON.stringify(item.message);
     const sent = this.#sent.find(({ from, to, message }) => {
@@ -327,7 +331,9 @@ export class ScenarioWriter {
     return sent;
   }
 
-  /** In the explorer each reign numbers its probes from 1 on; an agent goes on counting. */
+  /**
+   * The model checker numbers the leadership checks of each term from 1, whereas a real agent keeps counting.
+   */
   #renumbered(message: PeerMessage): PeerMessage {
     if (message.type === MessageType.Heartbeat || !isLeadershipCheck(message.entry)) return message;
     const probes = this.#sent.flatMap(({ message: sent }) =>
@@ -357,8 +363,8 @@ export class ScenarioWriter {
 }
 
 /**
- * How many of an agent's records there are up to one that the explorer flushes. Where no crash is to come, it has none of
- * the commit index.
+ * Converts a count of the model checker's records into a count of the agent's. If no crash remains, the model
+ * checker has no commit records.
  */
 function recordsUpTo({ disk, pending }: Core, count: number, records: readonly JournalRecord[]): number {
   const counts = ({ verdict }: JournalRecord): boolean => disk !== undefined || verdict !== 'committed';

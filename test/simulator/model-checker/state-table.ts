@@ -1,11 +1,11 @@
 /**
- * All global states seen, each a few 32-bit words, in the order of discovery, with the index of the state that each
- * was first reached from. States are compared word by word: no two are ever taken for one on account of a hash.
+ * All global states in order of discovery, each a few 32-bit words, with the index of its parent. States are
+ * compared word by word, so a hash collision never merges two.
  */
 export class StateTable {
   #words: Int32Array;
   #parents: Int32Array;
-  /** Indices into the table plus one, by hash; 0 is free. */
+  /** Hash table of state indices plus one; 0 is free. */
   #slots: Int32Array;
   #mask: number;
   #size = 0;
@@ -24,7 +24,7 @@ export class StateTable {
     return this.#size;
   }
 
-  /** Whether the state is new; it is kept then, as reached from `parent`. */
+  /** Adds a state with its parent, and returns whether it was new. */
   add(state: Int32Array, parent: number): boolean {
     if (this.#size * 4 > this.#mask * 3) this.#growSlots();
     const { width } = this;

@@ -2,17 +2,18 @@ import type { AgentIndex, Entry } from '../../../src/core/types/ids.js';
 import { Generations } from '../../../src/lab/generations.js';
 import type { Item, Slot } from './items.js';
 
-/** How an agent came to lead, and among whom. */
+/** A leadership term and its voters. */
 export type Term = Item & { readonly kind: 'reign' };
 
-/** Whose votes count at a round: undefined if nobody has led there. */
+/** The voters of a round; undefined if it had no leader. */
 export function votersAt(reigns: readonly Term[], round: number): readonly AgentIndex[] | undefined {
   return reigns.find((reign) => reign.round === round)?.voters;
 }
 
 /**
- * What must hold of all reigns where voters come and go (spec.md, "Membership changes"): one leader a round (I1), rounds that
- * rise with generations (M), and for each generation the voters that the chosen log names, one of whom comes or goes at a time (N).
+ * Checks the terms when voters change (spec.md, "Membership changes"): one leader per round (I1); rounds
+ * increase with generations (M); and each generation has the voters that the chosen log names, which change
+ * one at a time (N).
  */
 export function whyNotInOrder(
   reigns: readonly Term[],

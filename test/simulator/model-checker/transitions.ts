@@ -3,15 +3,18 @@ import type { ItemSets } from './item-sets.js';
 import type { Action, Local, Outcome } from './local.js';
 import { PairMap } from './pair-map.js';
 
-/** In place of a core: the step must not be; in place of the set, which of `Transitions.broken` it is. */
+/**
+ * Replaces the core in the row of a step that violates a property. The set is then an index into
+ * `Transitions.broken`.
+ */
 export const BROKEN = -1;
 
 /** Outcomes in rows of three: core, set of items added, index of the action. */
 export const ROW = 3;
 
 /**
- * What each core does with each item, and by itself. The real core runs once for every different pair; a state of the
- * cluster is then explored by looking up. Outcomes that change nothing are left out.
+ * Memoizes the outcomes of each core for each action. The real core runs once per distinct pair, and cluster
+ * states are expanded by lookup. Outcomes that change nothing are omitted.
  */
 export class Transitions {
   readonly actions: Action[] = [];
@@ -31,7 +34,7 @@ export class Transitions {
     private readonly sets: ItemSets,
   ) {}
 
-  /** Of the items of a set, all addressed to this agent, what each can bring about. */
+  /** The outcomes of delivering each item of a set that is addressed to this agent. */
   deliveries(core: number, addressed: number): Int32Array {
     const known = this.#by_set.get(core, addressed);
     if (known >= 0) return this.#lists[known] as Int32Array;
@@ -56,7 +59,7 @@ export class Transitions {
     return this.#lists.length - 1;
   }
 
-  /** What an agent may do of its own accord, restarts apart. */
+  /** The outcomes of the spontaneous actions, except restarts. */
   byItself(core: number): Int32Array {
     let list = this.#by_itself.get(core);
     if (list === undefined) {
@@ -67,7 +70,7 @@ export class Transitions {
     return list;
   }
 
-  /** What a read brings about that comes when so many entries are known chosen. */
+  /** The outcomes of a read that arrives while `known` entries are chosen. */
   read(core: number, known: number): Int32Array {
     const list = this.#reads.get(core, known);
     if (list >= 0) return this.#lists[list] as Int32Array;

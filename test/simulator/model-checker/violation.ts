@@ -1,4 +1,4 @@
-/** A step that must not be. */
+/** A step violated a property. */
 export class Violation extends Error {
   constructor(what: string) {
     super(what);

@@ -4,9 +4,9 @@ import type { Effect } from '../../../src/core/types/effect.js';
 import type { TimerName } from '../../../src/core/types/event.js';
 import type { AgentState } from '../../../src/core/state/state.js';
 
-/** Groups of timers of which at least one runs in each part: otherwise nothing would ever happen by itself. */
+/** Groups of timers. At least one of each group must be running, or the agent could wait forever. */
 function neededBy(agent: AgentState): readonly (readonly TimerName[])[] {
-  // Who was removed long ago is told so, and ends.
+  // A removed agent is notified and exits.
   if (isForgotten(agent)) return [];
   const { reads } = agent.clients;
   const needed = neededByPart(agent);
@@ -15,7 +15,7 @@ function neededBy(agent: AgentState): readonly (readonly TimerName[])[] {
   return needed;
 }
 
-/** A leader may stand among new voters, and leads on as long as that takes. One who votes alone waits for nobody. */
+/** A leader may also campaign among new voters. A sole voter waits for no peer. */
 function neededByPart({ proposer: { candidate, reign } }: AgentState): TimerName[][] {
   const asks = candidate !== undefined && candidate.electorate.voters.length > 1;
   if (reign !== undefined) {
@@ -35,9 +35,9 @@ function choices(groups: readonly (readonly TimerName[])[]): TimerName[][] {
 }
 
 /**
- * Whether an agent has no timer left that would wake it in the part that it plays after a step. By induction: it holds
- * after the start, and if any timers that keep it awake before a step are kept or replaced by it, it holds for ever.
- * Returns what is lacking, or undefined.
+ * Describes a timer that the agent needs after a step but that is not running; undefined if there is none.
+ * The check is inductive: the needed timers run after `start`, and each step must keep or replace any
+ * sufficient set of timers that ran before it.
  */
 export function missingTimer(
   before: AgentState | undefined,

@@ -20,52 +20,55 @@ import type { Records } from './records.js';
 
 const RESTART_MS = 100;
 
-/** Of so many clusters one has an application that knows nothing of reads. */
+/** In one of this many clusters the application does not serve reads. */
 const CLUSTERS_WITH_IGNORANT_APP = 5;
 
-/** The node around an application, as the application's process meets it. */
+/** The node as its application process sees it. */
 export interface AppHost<State extends LoadFile = LoadFile> {
   readonly source: Pick<AppSource, 'committed' | 'isExecuted' | 'isRemembered'>;
-  /** By which rules it answers; the first ones, if nothing is said. */
+  /** Defaults to the rules of the first version. */
   readonly rules?: Rules;
-  /** Whether its answers and its state are what the log says. An application that waits may give others. */
+  /** Whether its responses and state must match the log. Those of a standby version need not. */
   readonly counts: () => boolean;
-  /** Whether it dies of this value; absent: it dies of none. */
+  /** Whether this value crashes it. If absent, none does. */
   readonly diesOf?: (value: string) => boolean;
-  /** The state that it begins with; absent: it can neither write nor read one. */
+  /** Selects its initial state. If absent, it cannot save or load. */
   readonly choose?: (() => Promise<State | undefined>) | undefined;
-  /** Whether it is tried again after such a failure. */
+  /** Whether to retry `choose` after this error. */
   readonly mayChooseAgain: (error: unknown) => boolean;
   onAttached(first: Entry, reads: boolean, state: State | undefined): void;
   onDetached(): void;
   onAnswer(entry: Entry, value: string): void;
-  /** An answer that doesn't count, as the application has given it already. */
+  /** A duplicate response, which must be ignored. */
   onAnswerAgain(entry: Entry, value: string): void;
   onReadAnswered(ticket: ReadTicket, value: string): void;
   onBusy(busy: boolean): void;
   onLoadFailed(state: LoadFile): void;
-  /** It has ended by itself. `entry`: the answer to this one was due. */
+  /** It crashed while the response to `entry` was due. */
   onEnded(entry: Entry | undefined): void;
 }
 
-/** What an answer is worth that was given before. So much may have been sent since that its entry is forgotten. */
+/** The allowed verdicts on a duplicate response. Its entry may already be forgotten. */
 const AGAIN = ['twice', 'not-awaited'] as const;
 
-/** The application of a node, or of a leader: started with it, ended with it, restarted when it crashes. */
+/**
+ * The simulated application of a node or leader. It starts and stops with its host, and restarts after a
+ * crash.
+ */
 export class AppProcess<State extends LoadFile = LoadFile> {
   #stream: AppStream | undefined;
   #reads = new AppReads();
   #program: Program;
   #killed = false;
-  /** Counts runs of the program, so that what one was sent doesn't reach the next. */
+  /** Numbers the runs of the program, so that input for one run does not reach the next. */
   #run = 0;
-  /** What is said about its state. */
+  /** The pending save and load requests. */
   #files = new AppFiles();
   #queue: LogResponse[] = [];
   #working = false;
-  /** Entries that were answered before their turn. */
+  /** Entries whose responses were sent out of order. */
   readonly #spoilt = new Set<Entry>();
-  /** Whether any ever was: nobody gets its answer from this process. */
+  /** Whether any ever was. This run then never delivers that response. */
   #spoils = false;
   #hangs_until_ms = 0;
   #slow_until_ms = 0;
@@ -96,7 +99,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     );
   }
 
-  /** Something reaches this run of the program, unless it is over. */
+  /** Delivers an input to this run, unless it has ended. */
   #hear(run: number, happens: () => void): void {
     this.process.world.enter(() =>
       this.process.arrive(() => {
@@ -105,14 +108,14 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     );
   }
 
-  /** What the system refuses for a moment is tried again. */
+  /** Retries after a transient system error. */
   #refused(error: unknown): void {
     if (this.host.mayChooseAgain(error))
       return this.#startLater('application begun later, as its state was refused');
     throw new SimulationFailure('app', `node ${this.process.machine.index}: ${String(error)}`);
   }
 
-  /** It asks for the log, and gets it from its state on. */
+  /** Attaches to the log, starting after its loaded state. */
   #attach(state?: State): void {
     const { learner } = this.core.state;
     const { entry: first = entryOf(0) } = state ?? {};
@@ -134,27 +137,27 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     this.#start();
   }
 
-  /** Whether it could write its state now. */
+  /** Whether it can save its state now. */
   get can_save(): boolean {
     return this.host.choose !== undefined && this.#stream !== undefined && this.#files.busy === undefined;
   }
 
-  /** What it has been sent, and has answered; undefined: it isn't there yet. */
+  /** Its position in the log; undefined until it attaches. */
   get progress(): Pick<AppStream, 'next' | 'firstUnanswered' | 'unanswered'> | undefined {
     return this.#stream;
   }
 
-  /** What it has wished and not heard of yet; undefined: it isn't there. */
+  /** Its pending alarms and calls; undefined until it attaches. */
   get wishes(): PendingActions | undefined {
     return this.#stream?.wishes;
   }
 
-  /** What keeps it from answering now. */
+  /** Whether it is saving or loading. */
   get busy(): AppFiles['busy'] {
     return this.#files.busy;
   }
 
-  /** Has it write its state after all entries below `entry`, which is as much as is committed. */
+  /** Saves its state before `entry`, which is the commit index. */
   save(entry: Entry, file: string): Promise<readonly PendingAction[]> {
     if (this.#stream === undefined) return Promise.reject(new Error('no application is there'));
     const saved = this.#files.save(entry, file);
@@ -162,14 +165,14 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     return saved;
   }
 
-  /** The process is ended for good. */
+  /** Terminates the process permanently. */
   kill(): void {
     if (this.#killed) return;
     const wasAttached = this.#stream !== undefined;
     this.#drop();
     this.#killed = true;
     if (wasAttached && !this.process.dead) {
-      // The core is in the midst of a step's effects: it hears of it next.
+      // The driver is in the middle of a step's effects, so notify the core afterwards.
       this.process.world.schedule.after(0, () => this.process.arrive(() => this.host.onDetached()));
     }
   }
@@ -182,12 +185,12 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     this.host.onEnded(due);
   }
 
-  /** It begins anew: what it knows is older than the log. */
+  /** Restarts it, because its state is older than the start of the log. */
   restart(): void {
     if (!this.#killed && this.#stream !== undefined) this.#restart();
   }
 
-  /** The same, whether it is there yet or not. */
+  /** Like `restart`, even if it has not attached yet. */
   renew(): void {
     if (this.#stream !== undefined) return this.restart();
     this.#drop();
@@ -208,7 +211,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     this.#slow_until_ms = this.process.world.schedule.now_ms + for_ms;
   }
 
-  /** One that hangs is replaced, and one that owes an answer for good. */
+  /** Restarts it if it hangs or will never deliver a response. */
   heal(): void {
     const hangs = this.#hangs_until_ms > this.process.world.schedule.now_ms || this.#spoils;
     this.#hangs_until_ms = 0;
@@ -228,14 +231,14 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     this.#run++;
   }
 
-  /** It is asked when it has been given every entry below `index`. */
+  /** Submits reads once it has received every entry below `index`. */
   read(index: Entry, reads: readonly AppRead[]): void {
     if (this.#stream === undefined) return;
     this.#reads.put(index, reads);
     this.feed();
   }
 
-  /** Sends the application what is chosen by now, as far as its window allows. */
+  /** Sends the committed entries, as far as the window allows. */
   feed(): void {
     const stream = this.#stream;
     if (stream === undefined) return;
@@ -276,7 +279,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
         this.#working = false;
         const wait_ms = this.#hangs_until_ms - schedule.now_ms;
         if (wait_ms <= 0) return this.#answer();
-        // A process that hangs longer than the driver's patience is replaced; a shorter time it only loses.
+        // A process that hangs beyond the timeout is replaced. A shorter hang only delays it.
         this.#working = true;
         schedule.after(wait_ms, () =>
           this.process.arrive(() => {
@@ -324,7 +327,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     passOn(read, value, (ticket) => this.host.onReadAnswered(ticket, value));
   }
 
-  /** Writes its state, or reads one. It does nothing else meanwhile, and may fail or die in it. */
+  /** Saves or loads its state. It does nothing else meanwhile, and may fail or crash. */
   #useFile(sent: LogResponse): void {
     const { request, entry, save, load } = sent;
     const { machine, world } = this.process;
@@ -398,7 +401,7 @@ export class AppProcess<State extends LoadFile = LoadFile> {
     );
   }
 
-  /** Answers twice, for nothing, or before its turn: none of it counts (faults.md, row 62). */
+  /** Sends a duplicate, unsolicited or out-of-order response, which must be ignored (faults.md, row 62). */
   #beOdd(sent: LogResponse): void {
     const { world } = this.process;
     const oddity = world.random.pick(['twice', 'never-sent', 'out-of-order'] as const);

@@ -15,18 +15,18 @@ import type { Records } from './records.js';
 
 interface SimulatedProgram {
   readonly rules: Rules | undefined;
-  /** Whether it can write its state, and read it. */
+  /** Whether it can save and load its state. */
   readonly saves: boolean;
-  /** One of so many values ends it; undefined: none does. */
+  /** One value in this many crashes it; none if undefined. */
   readonly deadly_one_of: number | undefined;
 }
 
-/** Runs a simulated program for the shipped `Application`, in the place of processes and sockets. */
+/** Runs a simulated program for the real `Application`, instead of processes and sockets. */
 export class AppRun implements AppRunner {
-  /** The process that runs now; undefined: none is wanted. */
+  /** The current process; undefined while stopped. */
   app: AppProcess | undefined;
   #host: AppHost | undefined;
-  /** Where it has died last, and how often in a row. */
+  /** The entry of its last crash, and the number of consecutive crashes there. */
   #death: { readonly entry: Entry; readonly times: number } | undefined;
 
   constructor(
@@ -43,7 +43,7 @@ export class AppRun implements AppRunner {
       source,
       ...(rules && { rules }),
       counts: () => {
-        // Before the node has read that the log names a version, it takes any.
+        // A node accepts any version until it has applied the entry that names one.
         const isNamed = world.checker.model.answers.version !== undefined;
         if (isNamed && this.core.state.learner.deciding === undefined) return false;
         return !application.waits && application.answers.difference === undefined;
@@ -70,7 +70,7 @@ export class AppRun implements AppRunner {
     return this;
   }
 
-  /** As the shipped process counts them. */
+  /** Uses the same threshold as the real runner. */
   get #failing_entry(): Entry | undefined {
     const { entry, times = 0 } = this.#death ?? {};
     return times >= CRASH_LOOP_THRESHOLD ? entry : undefined;
@@ -110,7 +110,7 @@ export class AppRun implements AppRunner {
     this.app = undefined;
   }
 
-  /** It begins as soon as it can. */
+  /** It already starts as soon as possible. */
   hurry(): void {}
 
   restart(): void {

@@ -8,21 +8,21 @@ import type { Disk } from '../world/disk.js';
 import type { Incarnation } from './incarnation.js';
 import type { StoredResponses } from './versioned-app.js';
 
-/** A process from its first file operation on. */
+/** A process, from its first file operation on. */
 export interface Boot {
   readonly session: DiskSession;
-  /** An agent that begins where the journal does, and another one like it. */
+  /** An agent at the start of the journal, and an identical second one. */
   readonly state: AgentState;
   readonly again: AgentState;
   snapshots: NodeSnapshots | undefined;
-  /** What clients were answered, where versions of the application take turns. */
+  /** The response metadata, if application versions change. */
   answers: StoredResponses | undefined;
-  /** What it has read back so far. */
+  /** The records recovered so far. */
   readonly records: JournalRecord[];
   life: Incarnation | undefined;
-  /** Whether the disk failed it. */
+  /** Whether a disk fault was injected. */
   faulty: boolean;
-  /** The disk as it was found, to be recovered from once more. */
+  /** A copy of the disk at startup, for a second recovery. */
   image: Disk | undefined;
 }
 

@@ -15,7 +15,7 @@ import type { PeerGreeting } from '../world/network.js';
 import { REFUSED } from './releases.js';
 import type { Core, Process } from './process.js';
 
-/** A peer is there if it was heard within so many heartbeat intervals. */
+/** A peer is reachable if it sent a greeting within this many heartbeat intervals. */
 const PRESENT_BEATS = 2.5;
 
 interface LastGreeting {
@@ -25,12 +25,12 @@ interface LastGreeting {
   readonly told: ReportedState;
 }
 
-/** An application whose versions take turns, as the members go by it. */
+/** The membership code's view of an application whose version changes. */
 export interface ChangingApp {
   readonly peerState: AppReport;
-  /** Why it couldn't go on in the place of the leader's; undefined: it could. */
+  /** Why it could not replace the leader's application; undefined if it could. */
   readonly no_substitute: string | undefined;
-  /** A member has said how it is. */
+  /** Called for each greeting from a member. */
   heard(from: AgentIndex): void;
 }
 
@@ -41,7 +41,7 @@ const NOTHING_REPORTED: ReportedState = {
   behind: undefined,
 };
 
-/** Has members come and go for good, in shipped code. Only what members tell each other of themselves is simulated. */
+/** Adds and removes members using the real code. Only the greetings are simulated. */
 export class ClusterMembers {
   readonly #changes: MembershipChanges;
   readonly handover: Handover;
@@ -91,7 +91,7 @@ export class ClusterMembers {
     });
   }
 
-  /** Tells the others of this node, again and again, and goes on with what is under way. */
+  /** Periodically greets the peers and advances the pending change. */
   beat(): void {
     this.#greetAll();
     this.look();
@@ -112,7 +112,7 @@ export class ClusterMembers {
     }
   }
 
-  /** Another node has said how it is. */
+  /** Handles a peer's greeting. */
   meet(from: AgentIndex, { committed, membership, journal, app }: PeerGreeting): void {
     const { state, driver } = this.core;
     const known = Math.max(state.learner.committed, target(state));
@@ -138,13 +138,13 @@ export class ClusterMembers {
     return { ...told, refusal: undefined, is_present, heard_ms_ago, behind };
   }
 
-  /** Goes on with the change that is under way. */
+  /** Advances the pending change. */
   look(): void {
     this.process.world.stir();
     this.#changes.poll();
   }
 
-  /** The next machine that isn't a member yet becomes one, perhaps in the place of another. */
+  /** Adds the next spare machine, optionally replacing a member. */
   add(replaces?: number): void {
     const { world } = this.process;
     const place = world.places[this.core.state.learner.membership.next - 1];

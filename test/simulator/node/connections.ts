@@ -11,17 +11,17 @@ import { ReplyChecker } from './reply-checker.js';
 import type { Records } from './records.js';
 import type { ProcessSnapshots } from './snapshots.js';
 
-/** Within so long requests come at once. */
+/** Requests that arrive within this time form one batch. */
 const AT_ONCE_MS = 0.5;
 
-/** The streams of one process. A client or a peer says with its first message which it is. */
+/** The connections of one process. The first message identifies a client or a peer. */
 export class Connections {
   readonly clients: ReplyChecker;
   readonly #input = new InputReader();
   readonly #ends = new Set<StreamEnd>();
   #accepted = 0;
   readonly #servers = new Set<LogServer>();
-  /** Requests that come at once, and are handled together. */
+  /** The current batch of requests. */
   #asked: (() => void)[] = [];
 
   constructor(
@@ -41,17 +41,17 @@ export class Connections {
     end.onClose = () => this.process.arrive(() => this.#onClosed(name, end));
   }
 
-  /** A connection that goes when the process does. */
+  /** Registers a connection to be reset when the process dies. */
   track(end: StreamEnd): void {
     this.#ends.add(end);
   }
 
-  /** More entries are chosen: those who read the log get them. */
+  /** Sends newly committed entries to the log readers. */
   wakeReaders(): void {
     for (const server of this.#servers) server.wake();
   }
 
-  /** As the shipped agent reads it. */
+  /** Parses a message as the real node does. */
   #readMessage(text: string): Message {
     const bytes = Buffer.from(text);
     const request = this.#input.read(bytes, 0, bytes.length);
@@ -94,13 +94,13 @@ export class Connections {
     server.wake();
   }
 
-  /** A request comes, and perhaps more of them before anything else does. */
+  /** Adds a request to the current batch. */
   #ask(handle: () => void): void {
     this.#asked.push(handle);
     if (this.#asked.length === 1) this.process.after(AT_ONCE_MS, () => this.settle());
   }
 
-  /** Handles the requests that have come so far. */
+  /** Handles the current batch. */
   settle(): void {
     const asked = this.#asked;
     if (asked.length === 0) return;
@@ -124,7 +124,7 @@ export class Connections {
     this.core.driver.clientClosed(this.clients.portOf(name));
   }
 
-  /** Every connection is torn, and the process goes on. */
+  /** Resets every connection while the process keeps running. */
   tear(): void {
     for (const end of [...this.#ends]) {
       if (!end.open) continue;
@@ -134,7 +134,7 @@ export class Connections {
     }
   }
 
-  /** The process is dead. Silent: with its machine, so that nobody is told. */
+  /** The process has died. With `silent`, its host died too, so the peers are not notified. */
   stop(silent: boolean): void {
     for (const end of this.#ends) end.reset(silent);
   }

@@ -3,17 +3,17 @@ import { CALM_DISK, type DiskPlan } from '../world/plan.js';
 import type { Random } from '../world/random.js';
 import type { World } from '../world/world.js';
 
-/** So many times as long as usual does a flush of a slow disk take. */
+/** Factor by which a slow disk prolongs a flush. */
 const SLOWNESS = 20;
 
-/** How the disk of a machine treats those who use it: how long a flush takes there, and what fails next. */
+/** The flush latency and injected faults of one disk. */
 export class DiskFaults {
   #plan: DiskPlan;
-  /** Flushes that begin before this time don't return before it. */
+  /** Flushes that start before this time do not complete before it. */
   #hangs_until_ms = 0;
   #slow_until_ms = 0;
   #fault: DiskFault | undefined;
-  /** What the flushes under way set off when they return. */
+  /** Callbacks of the flushes in progress. */
   readonly #flushes = new Set<() => void>();
 
   constructor(
@@ -31,12 +31,12 @@ export class DiskFaults {
     this.#slow_until_ms = this.world.schedule.now_ms + for_ms;
   }
 
-  /** The next operation of that kind fails. */
+  /** Fails the next operation of this kind. */
   fail(fault: DiskFault): void {
     this.#fault = fault;
   }
 
-  /** No more trouble; what hangs returns soon. */
+  /** Clears all faults. Hanging flushes complete soon. */
   heal(): void {
     this.#plan = CALM_DISK;
     this.#hangs_until_ms = 0;
@@ -45,7 +45,7 @@ export class DiskFaults {
     for (const returns of this.#flushes) this.world.schedule.after(1, returns);
   }
 
-  /** Whoever waited for a flush is gone. */
+  /** The process that waited for the flushes has died. */
   abandon(): void {
     this.#flushes.clear();
   }
@@ -58,7 +58,7 @@ export class DiskFaults {
     this.world.schedule.after(this.#flush_ms(), returns);
   }
 
-  /** How long the flush that begins now takes. */
+  /** The duration of a flush that starts now. */
   #flush_ms(): number {
     const { least_ms, most_ms } = this.#plan;
     const { now_ms } = this.world.schedule;
@@ -66,7 +66,7 @@ export class DiskFaults {
     return Math.max(0, this.#hangs_until_ms - now_ms) + this.random.between(least_ms, most_ms) * slow;
   }
 
-  /** What is wrong with an operation that begins now, if anything. */
+  /** The fault for an operation that starts now, if any. */
   fails(kind: 'flush' | 'write'): DiskFault | undefined {
     const fault = this.#fault;
     if (fault === undefined || (fault === 'flush') !== (kind === 'flush')) return undefined;

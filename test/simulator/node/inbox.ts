@@ -6,13 +6,13 @@ import { splitDatagram } from '../../../src/wire/bytes/datagram.js';
 import { templateOf } from '../../../src/wire/bytes/message-template.js';
 import { RawReader } from '../../../src/wire/bytes/raw-reader.js';
 
-/** What a node makes of a datagram before its core sees anything of it. */
+/** A decoded datagram, before it reaches the core. */
 export interface Received {
   readonly from: AgentIndex;
   readonly messages: readonly { readonly message: PeerMessage; readonly text: string }[];
-  /** Whether they were taken as they came, without being parsed. */
+  /** Whether the fast path read the messages without parsing their values. */
   readonly is_raw: boolean;
-  /** Why it, or an object in it, was dropped; the names are those of the shipped socket. */
+  /** Why the datagram or its messages were dropped, with the codes of the real socket. */
   readonly dropped: readonly string[];
 }
 
@@ -20,7 +20,7 @@ function nothing(dropped: string): Received {
   return { from: agentIndex(-1), messages: [], is_raw: false, dropped: [dropped] };
 }
 
-/** Reads a datagram by the rules of the shipped socket: from a peer's own address, and naming no other. */
+/** Decodes a datagram like the real socket: it must come from a peer's address and name no other sender. */
 export function readDatagram(
   agents: readonly Address[],
   self: AgentIndex,

@@ -35,33 +35,36 @@ import { isForOlder, REFUSED } from './releases.js';
 import { ProcessSnapshots } from './snapshots.js';
 import { VersionedApp, type StoredResponses } from './versioned-app.js';
 
-/** Datagrams that a socket's buffer holds while the process doesn't read. */
+/** Datagrams that a socket buffers while the process is paused. */
 const RECEIVE_BUFFER_DATAGRAMS = 166;
 
-/** How often a peer is found connected when a large value is to be sent. */
+/** Probability that a peer is connected when a large value is to be sent. */
 const CONNECTED = 0.7;
 
-/** What a process has found on its disk. */
+/** The result of recovery. */
 export interface Recovered {
-  /** An agent that begins where the journal does. */
+  /** An agent at the start of the journal. */
   readonly state: AgentState;
   readonly records: readonly JournalRecord[];
   readonly snapshots: NodeSnapshots | undefined;
   readonly answers: StoredResponses | undefined;
 }
 
-/** One life of a process: the shipped core and driver, in a simulated world. All it knows dies with it. */
+/**
+ * One run of a node's process: the real core and driver in a simulated environment. Its memory is lost when
+ * it dies.
+ */
 export class Incarnation implements Core {
   readonly state: AgentState;
   readonly driver: Driver;
   readonly watches: Watches;
-  /** It dies when it has carried out this many more effects. */
+  /** It crashes after executing this many more effects. */
   crash_after: { effects: number; readonly power: boolean; readonly down_ms: number } | undefined;
-  /** For how long it will be away when it has handed over; undefined: it stays. */
+  /** How long it stays down after a leadership transfer; undefined if it keeps running. */
   #departs_ms: number | undefined;
-  /** The process is about to end, and takes no message any more. */
+  /** The process is about to exit and accepts no more messages. */
   #has_left = false;
-  /** Sees to members that come and go for good, where some do. */
+  /** Set if the plan adds members or changes application versions. */
   readonly members: ClusterMembers | undefined;
   readonly #process: Process;
   #arrivedDatagrams = 0;
@@ -71,11 +74,11 @@ export class Incarnation implements Core {
   readonly #way: LargeValueTransport;
   readonly #snapshots: ProcessSnapshots | undefined;
   readonly #app: NodeApp;
-  /** The same, where versions of the application take turns. */
+  /** `#app`, if application versions change. */
   readonly versioned: VersionedApp | undefined;
-  /** Where the application wants to be told the time. */
+  /** Set if the application requests the time. */
   readonly time: ProcessTime | undefined;
-  /** What the core wants while that is checked. */
+  /** Collects the effects while fuzzed packets are checked. */
   #wanted: Effect[] | undefined;
 
   constructor(
@@ -176,7 +179,7 @@ export class Incarnation implements Core {
     });
   }
 
-  /** Whether something has to wait as a node runs the first release. */
+  /** Whether a node runs the first release, which blocks newer features. */
   #isMixed(): boolean {
     const { older, counters } = this.#world;
     if (older !== undefined) counters.add(REFUSED);
@@ -187,7 +190,7 @@ export class Incarnation implements Core {
     return this.machine.world;
   }
 
-  /** What is to be done with snapshots before it takes part. */
+  /** Attaches the snapshots before the node takes part. */
   async attach(): Promise<void> {
     await this.#snapshots?.attach(this.#app);
     this.versioned?.attach();
@@ -216,7 +219,7 @@ export class Incarnation implements Core {
     this.app?.heal();
   }
 
-  /** Stops as at SIGTERM, as far as that has to do with versions of the application: then the process may end. */
+  /** The part of a graceful shutdown that concerns application versions. The process may exit afterwards. */
   async leave(): Promise<void> {
     await this.members?.handover.beforeStop();
     await this.versioned?.beforeStop();
@@ -229,7 +232,7 @@ export class Incarnation implements Core {
     return this.#app.program;
   }
 
-  /** The leader has another one take its place; with `down_ms` it stops then, as at SIGTERM, and is away for so long. */
+  /** Transfers leadership. With `down_ms`, the node then stops, as on SIGTERM, for that long. */
   handOver(successor: AgentIndex, down_ms?: number): void {
     const { proposer, election } = this.state;
     if (this.paused || proposer.reign === undefined || election.handover !== undefined) return;
@@ -237,7 +240,7 @@ export class Incarnation implements Core {
     this.driver.dispatch({ type: 'hand-over', successor });
   }
 
-  /** A leader has an agent vote that didn't, or the other way round. */
+  /** Makes the leader toggle whether an agent votes. */
   changeVoter(agent: AgentIndex): void {
     const { proposer, learner, config } = this.state;
     if (this.paused || proposer.reign === undefined || agent === config.self || this.#isMixed()) return;
@@ -258,7 +261,7 @@ export class Incarnation implements Core {
     return this.#world.random.below(2 ** 32).toString(16);
   }
 
-  /* --- pauses ---------------------------------------------------------------------------------------------------- */
+  /* --- pauses ------------------------------------------------------------------------------------------- */
 
   get paused(): boolean {
     return this.#process.paused;
@@ -278,9 +281,9 @@ export class Incarnation implements Core {
     this.#process.resume(timersFirst);
   }
 
-  /* --- what arrives ---------------------------------------------------------------------------------------------- */
+  /* --- input -------------------------------------------------------------------------------------------- */
 
-  /** Something reaches the process: at once, or when it runs again. */
+  /** Delivers an input now or, if paused, on resume. */
   arrive(happens: () => void): void {
     this.#process.arrive(happens);
   }
@@ -290,7 +293,7 @@ export class Incarnation implements Core {
     this.#connections.accept(end);
   }
 
-  /** Every connection of this process is torn. */
+  /** Resets every connection of this process. */
   breakStreams(): void {
     this.#connections.tear();
   }
@@ -305,7 +308,7 @@ export class Incarnation implements Core {
       mustHold(dropped.length === 0, 'wire', () => `a peer's datagram is dropped: ${dropped.join()}`);
       if (is_raw) counters.add('votes and proposals read as they came', messages.length);
       const { older } = this.#world;
-      // As in a node: it speaks, and hasn't greeted before, or has now.
+      // Like a real node, infer the sender's release when its message arrives.
       const isOlder = from === older;
       if (isOlder !== (this.state.older?.includes(from) === true))
         this.driver.dispatch({ type: 'older', members: isOlder ? [from] : [] });
@@ -324,7 +327,7 @@ export class Incarnation implements Core {
     return readDatagram(this.machine.agents, this.machine.self, source, datagram);
   }
 
-  /** Something arrives that no correct peer sent. */
+  /** Delivers fuzzed packets and checks the outcome. */
   attack(packets: FuzzedPackets): void {
     if (this.paused || this.#has_left) return;
     this.#connections.settle();
@@ -346,9 +349,9 @@ export class Incarnation implements Core {
     checkFuzzedPackets(packets, before, outcome === 'safe' ? '' : stateText(this.state, recorded), effects);
   }
 
-  /* --- events and effects ---------------------------------------------------------------------------------------- */
+  /* --- events and effects ------------------------------------------------------------------------------- */
 
-  /** What the core wants, one after the other, as long as the process lives. */
+  /** Yields the effects of a step until the process crashes. */
   *#step(event: Event): Iterable<Effect> {
     const { counters } = this.#world;
     if (event.type === 'client' && event.fresh !== undefined) counters.add('reads of an older state');
@@ -378,7 +381,7 @@ export class Incarnation implements Core {
   #crashesNow(): boolean {
     const { crash_after } = this;
     if (crash_after === undefined || crash_after.effects-- > 0) return false;
-    // What was packed may have left already, or not.
+    // Queued datagrams may or may not have been sent.
     if (this.#world.random.chance(0.5)) this.#ports.flush();
     this.machine.crashFor(crash_after.power, crash_after.down_ms);
     return true;
@@ -447,7 +450,7 @@ export class Incarnation implements Core {
     this.#app.reload();
   }
 
-  /** What a disk refuses ends the process, and what a checker finds ends the run. */
+  /** A disk error ends the process. Any other error ends the run. */
   #onFatal(error: Error): void {
     if ('code' in error) this.onFailure(error);
     else this.#world.fail(error);
@@ -459,14 +462,14 @@ export class Incarnation implements Core {
     counters.add(code === 'leader-gone' ? 'leaders found gone' : `note: ${code}`);
   }
 
-  /** A stream of its own, for shipped code that wants one. */
+  /** Opens a log stream for real code outside the driver. */
   fetchLog({ peer, ...taker }: FetchOptions): LogFetch {
     return this.#ports.fetchLog(indexOfAddress(this.#world.places, peer) as AgentIndex, taker);
   }
 
-  /* --- what the journal says ------------------------------------------------------------------------------------- */
+  /* --- journal callbacks -------------------------------------------------------------------------------- */
 
-  /** Everything up to `end` is on the disk. */
+  /** Every record up to `end` is on disk. */
   onDurable(end: Position): void {
     this.#records.onDurable(end);
     this.driver.durable(end);
@@ -482,7 +485,7 @@ export class Incarnation implements Core {
   }
 }
 
-/** Where no application saves, there is nothing to take over. */
+/** Without snapshots there is nothing to receive. */
 const NO_SNAPSHOTS: SnapshotReceiver = {
   ask: () => undefined,
   take: () => Promise.reject(new Error('nothing was asked for')),

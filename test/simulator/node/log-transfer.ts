@@ -17,14 +17,14 @@ import type { ScheduledEvent } from '../world/schedule.js';
 import type { Process } from './process.js';
 import type { Records } from './records.js';
 
-/** As in the shipped fetch: a peer that doesn't answer, or falls silent, is left. */
+/** The timeouts of the real fetch. */
 const CONNECT_TIMEOUT_MS = 1000;
 const IDLE_TIMEOUT_MS = 2000;
 
 /** Entries that a peer reads from its journal at a time. */
 const BATCH_ENTRIES = 64;
 
-/** Streams the raw log to a peer: every chosen entry, and those to come. */
+/** Streams the raw log to a peer, including entries that are chosen later. */
 export class LogServer {
   #next: number;
   #reading = false;
@@ -73,7 +73,7 @@ export class LogServer {
   }
 }
 
-/** Whether a peer sends an entry of its log: a quotation mark in a value would have a backslash before it. */
+/** Whether the text is a log entry. A value cannot cause a false match, because its quotes are escaped. */
 function isEntry(text: string): boolean {
   return !text.includes('"snapshot":') && !text.includes('"error":');
 }
@@ -85,13 +85,13 @@ export class LogStream implements LogFetch {
   #over = false;
   readonly #lines: RawReader<typeof MessageType.LogResponse>;
   #timer: ScheduledEvent | undefined;
-  /** What has arrived and wasn't read. */
+  /** Received lines that are not read yet. */
   #held: string[] = [];
   #paused = false;
-  /** Nothing more comes behind that. */
+  /** Whether the peer has closed the stream. */
   #ended = false;
 
-  /** `track`: a stream that goes when the process does. */
+  /** `track` registers a connection to be reset when the process dies. */
   constructor(
     private readonly process: Process,
     private readonly peer: AgentIndex,
@@ -139,7 +139,7 @@ export class LogStream implements LogFetch {
     this.#hand();
   }
 
-  /** Hands on what has arrived. */
+  /** Delivers the received lines. */
   #hand(): void {
     while (!this.#paused && !this.#over) {
       const text = this.#held.shift();
@@ -150,7 +150,7 @@ export class LogStream implements LogFetch {
     if (this.#ended && !this.#paused) this.#finish('broken');
   }
 
-  /** A part of a snapshot, or an Error. */
+  /** Handles a snapshot part or an Error. */
   #takeOther(text: string): void {
     const { snapshots } = this.taker;
     const decoded = decodeMessage(text);
@@ -186,7 +186,7 @@ export class LogStream implements LogFetch {
     this.taker.onEntry(entry, decree);
   }
 
-  /** Reads nothing more until the disk has caught up; what arrives meanwhile stays in the socket. */
+  /** Stops reading until the disk has caught up. Input stays in the socket meanwhile. */
   pause(): void {
     this.#paused = true;
   }
@@ -206,7 +206,7 @@ export class LogStream implements LogFetch {
     if (this.#timer) this.#timer.cancelled = true;
     this.#timer = this.process.world.schedule.after(timeout_ms, () =>
       this.process.arrive(() => {
-        // One that isn't read is not silent.
+        // A paused stream does not time out.
         if (this.#paused) this.#wait(timeout_ms);
         else this.#finish('silent');
       }),

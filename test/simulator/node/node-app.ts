@@ -12,26 +12,26 @@ import type { Records } from './records.js';
 
 const FOLLOWER_FEED_MS = 20;
 
-/** All that a node does about its application. */
+/** A node's interface to its application. */
 export interface NodeApp extends SavingApp {
-  /** The process that runs now; undefined: none does. */
+  /** The current process, if any. */
   readonly program: Pick<AppProcess, 'crash' | 'hang' | 'slow' | 'heal' | 'wishes' | 'progress'> | undefined;
-  /** The node takes part from now on. */
+  /** The node has started taking part. */
   begin(): void;
   lead(): void;
   follow(): void;
   /** The commit index has moved. */
   wake(): void;
   read(index: Entry, reads: readonly AppRead[]): void;
-  /** What it knows is older than the log. */
+  /** Restarts the application, because its state is older than the start of the log. */
   reload(): void;
-  /** The node is dead. */
+  /** The node has died. */
   kill(): void;
 }
 
 type BeginningState = NonNullable<Awaited<ReturnType<NodeSnapshots['states']['choose']>>>;
 
-/** An application of one version, which never changes. */
+/** An application whose version never changes. */
 export class SteadyApp implements NodeApp {
   #app: AppProcess<BeginningState> | undefined;
   #feeding = false;
@@ -40,7 +40,7 @@ export class SteadyApp implements NodeApp {
     private readonly process: Process,
     private readonly core: Core,
     private readonly records: Records,
-    /** The states that it can begin with; without, it can neither write nor read one. */
+    /** The snapshots that it can load. If absent, it cannot save or load. */
     private readonly states?: NodeSnapshots['states'],
   ) {}
 
@@ -75,13 +75,13 @@ export class SteadyApp implements NodeApp {
       choose: states && (() => states.choose()),
       mayChooseAgain: (error) => error instanceof JournalError && error.code === 'unreadable',
       onAttached: (first, reads, beginning) => {
-        // The application won't give them again.
+        // The application will not produce these responses again.
         if (beginning !== undefined) driver.dispatch({ type: 'recalled', answers: beginning.answers });
         driver.dispatch({ type: 'app-attached', first, reads });
       },
       onDetached: () => driver.dispatch({ type: 'app-detached', expected: true }),
       onAnswer: (entry, value) => driver.dispatch({ type: 'app-response', entry, value }),
-      // The core doesn't rely on the stream's check either.
+      // The core must ignore a duplicate without relying on the stream's check.
       onAnswerAgain: (entry, value) => driver.dispatch({ type: 'app-response', entry, value }),
       onReadAnswered: (ticket, value) => driver.dispatch({ type: 'read-answered', ticket, value }),
       onBusy: () => undefined,
@@ -103,7 +103,7 @@ export class SteadyApp implements NodeApp {
     this.#app = undefined;
   }
 
-  /** More is chosen: a follower's application is told of it a little later, as by the shipped driver. */
+  /** Like the real node, feeds a follower's application with a short delay. */
   wake(): void {
     const app = this.#app;
     if (app === undefined || this.core.state.proposer.reign !== undefined) return app?.feed();

@@ -27,58 +27,58 @@ import type { Machine } from './process.js';
 import { openSnapshots } from './snapshots.js';
 import { openResponses } from './versioned-app.js';
 
-/** Large enough for any value that clients send here; seeds draw others. */
+/** Large enough for any value that simulated clients send. Generated plans use other sizes. */
 const DEFAULT_SEGMENT_BYTES = 64 * 1024;
 
-/** A new member asks so often, on average, who the others are. */
+/** Mean interval at which a new member polls for the membership. */
 const JOIN_MS = 300;
 
 const SNAPSHOTS = snapshotsPath(DIRECTORY);
 
-/** What the journal says that a set of runs must see, in the words of the list. */
+/** Maps the journal's log codes to coverage counters. */
 const COUNTED: Readonly<Record<string, string>> = {
   'journal-torn': 'torn tail dropped',
   'journal-segment': 'segment begun',
   'journal-compacted': 'journals compacted',
 };
 
-/** A machine of the cluster: a disk that lasts, and one process after the other. */
+/** A machine of the cluster: a persistent disk and a sequence of processes. */
 export class Node implements Listener, Machine, CheckedNode {
   readonly self: AgentIndex;
-  /** What names it in messages between agents. */
+  /** Its identifier in peer messages. */
   readonly address: Address;
   readonly place: Address;
-  /** The agents as this node has been told: those of the cluster, and perhaps some that don't exist. */
+  /** This node's peer list: the founding members, and possibly some nonexistent ones. */
   readonly agents: readonly Address[];
   readonly disk: Disk;
-  /** The process, once it has read its journal. */
+  /** The process, once it has recovered its journal. */
   life: Incarnation | undefined;
   readonly diskFaults: DiskFaults;
-  /** Kept down for good. */
+  /** Permanently down. */
   retired = false;
-  /** What was durable has been changed behind the node's back, and it hasn't started since. */
+  /** Durable bytes were corrupted, and the node has not started since. */
   damaged = false;
-  /** The same of a snapshot: it does without. */
+  /** A snapshot was corrupted, which the node must tolerate. */
   snapshot_damaged = false;
-  /** It has seen damage in its journal, and doesn't take part any more. */
+  /** It has detected damage in its journal and no longer takes part. */
   refused = false;
-  /** Which version of the application the next process runs. */
+  /** The application version of the next process. */
   app_version = 0;
-  /** The next process dies at the file operation after so many. */
+  /** The next process crashes after this many file operations. */
   dies_after: number | undefined;
   readonly timerSpeed: number;
   readonly #random: Random;
   readonly #refusing: Random;
-  /** Draws where a life's questions begin. */
+  /** Generates each incarnation's `first_question`. */
   readonly #questions: Random;
   #identity: Identity;
-  /** Whether it has a data directory. */
+  /** Whether its data directory is initialised. */
   #is_made = false;
-  /** Draws when, and of whom, a new member asks who the others are. */
+  /** Picks when and which node a new member polls. */
   readonly #joining: Random;
   readonly #segment_bytes: number;
   #boot: Boot | undefined;
-  /** For how long the node is down when its disk has failed it. */
+  /** How long the node stays down after a disk fault. */
   #fault_down_ms = 0;
   #death = { power: false, down_ms: 0 };
   readonly #host: DiskHost = {
@@ -109,14 +109,14 @@ export class Node implements Listener, Machine, CheckedNode {
     this.timerSpeed = 1 + this.#random.between(-world.plan.skew, world.plan.skew);
   }
 
-  /** What the journal of a new member is: as `paxosd init` leaves it. */
+  /** Creates the journal like `paxosd init`. */
   async initialise(): Promise<void> {
     const session = new DiskSession(this.disk, CALM_HOST);
     await writeNewJournal(session, DIRECTORY, this.#identity, this.#segment_bytes);
     this.#is_made = true;
   }
 
-  /** As `paxosd init --join`, again and again: begins as a member when somebody knows it for one. */
+  /** Retries like `paxosd init --join` until a node lists it as a member, then starts. */
   #askToJoin(): void {
     const { checker, counters, schedule } = this.world;
     if (this.#is_made || this.retired) return;
@@ -140,14 +140,14 @@ export class Node implements Listener, Machine, CheckedNode {
     return this.#identity.journal;
   }
 
-  /** Writes records from before the run. */
+  /** Writes the records of the initial log. */
   async write(records: readonly JournalRecord[]): Promise<void> {
     const journal = await this.#open(newBoot(new DiskSession(this.disk, CALM_HOST)));
     for (const record of records) journal.append(record);
     await journal.close();
   }
 
-  /** Opens the journal as the shipped agent does; resolves before virtual time goes on, or never if the process dies. */
+  /** Opens the real journal. Resolves before virtual time advances, or never if the process dies. */
   #open(boot: Boot): Promise<Journal> {
     const { counters } = this.world;
     return openJournal({
@@ -181,7 +181,7 @@ export class Node implements Listener, Machine, CheckedNode {
     });
   }
 
-  /** Finds its snapshots, begins with one of them if the journal was compacted, and reads the journal back. */
+  /** Finds the snapshots, restores one if the journal was compacted, and recovers the journal. */
   async #recover(boot: Boot): Promise<Journal> {
     if (this.#saves) {
       const random = new Random(
@@ -210,7 +210,7 @@ export class Node implements Listener, Machine, CheckedNode {
   get #config(): AgentConfig {
     const { self, agents } = this;
     const { has_app, seed } = this.world.plan;
-    // Of two clusters one runs it on every node, and one on the leader only.
+    // Half of the clusters run the application on every node, and half only on the leader.
     const app_follows = has_app && seed % 2 === 0;
     const first_question = Math.floor(this.#questions.next() * 2 ** 48);
     const { joined } = this.#identity;
@@ -218,7 +218,7 @@ export class Node implements Listener, Machine, CheckedNode {
     return { self, agents, ...later, has_app, app_follows, first_question, ...DEFAULT_TIMES };
   }
 
-  /** Starts the process: it reads its journal back, and then takes part. */
+  /** Starts the process, which recovers and then takes part. */
   start(): void {
     if (this.#boot !== undefined || this.retired || this.refused) return;
     if (!this.#is_made) return this.#askToJoin();
@@ -246,7 +246,7 @@ export class Node implements Listener, Machine, CheckedNode {
   }
 
   #putTogether(boot: Boot, journal: Journal, beginning: JournalStart): void {
-    // It died at the last file operation of its start.
+    // It crashed at the last file operation of its startup.
     if (this.#boot !== boot) return;
     const { checker, counters, trace } = this.world;
     const { records } = boot;
@@ -267,7 +267,7 @@ export class Node implements Listener, Machine, CheckedNode {
     this.life?.begin();
   }
 
-  /** What the node's application does with files. */
+  /** File access for the application. */
   async readFile(path: string): Promise<string> {
     const file = await this.#storage.open(path, 'read');
     const bytes = Buffer.alloc(file.size);
@@ -287,7 +287,7 @@ export class Node implements Listener, Machine, CheckedNode {
     return this.#boot.session;
   }
 
-  /** Recovers once more, from a copy of the disk that may have lost its end, and perhaps after a crash again. */
+  /** Recovers again from a copy of the disk whose tail may be lost, and once more after a crash. */
   #probe(image: Disk, records: readonly JournalRecord[]): void {
     const { world } = this;
     const how = this.#random.pick(CORRUPTIONS);
@@ -314,7 +314,7 @@ export class Node implements Listener, Machine, CheckedNode {
     );
   }
 
-  /** Something changes durable bytes while the node is down; then it starts, and must not trust them. */
+  /** Crashes the node, corrupts durable bytes and restarts it. The node must not trust those bytes. */
   damage(how: Damage | 'snapshot', down_ms: number): void {
     const { counters, schedule, trace } = this.world;
     const first = this.life?.state.learner.first ?? Infinity;
@@ -333,7 +333,7 @@ export class Node implements Listener, Machine, CheckedNode {
     schedule.after(down_ms, () => this.start());
   }
 
-  /** The journal can't be trusted: the node stays down, and the others go on without it. */
+  /** Recovery failed. A node with a damaged journal stays down, and the others continue without it. */
   #refuse(boot: Boot, error: unknown): void {
     if (this.#boot !== boot) return;
     if (boot.faulty && !(error instanceof JournalError && error.code === 'corrupt'))
@@ -346,14 +346,14 @@ export class Node implements Listener, Machine, CheckedNode {
     this.#boot = undefined;
   }
 
-  /** The disk failed the journal: the process stops by itself. Sometimes the power goes as well. */
+  /** A journal write failed, so the process stops. Sometimes the power fails too. */
   #onDiskFailure(boot: Boot, error: Error): void {
     if (this.#boot !== boot) return;
     this.world.trace.note('disk-failed', this.index, error.message);
     this.crashFor(this.#random.chance(0.3), this.#fault_down_ms);
   }
 
-  /** Ends the process at once. */
+  /** Kills the process. */
   crash(power: boolean): void {
     const boot = this.#boot;
     if (boot === undefined) return;
@@ -381,7 +381,7 @@ export class Node implements Listener, Machine, CheckedNode {
     this.crash(false);
   }
 
-  /** No more trouble with this machine. */
+  /** Clears all faults of this machine. */
   heal(): void {
     this.dies_after = undefined;
     if (this.#boot !== undefined) this.#boot.session.dies_after = undefined;
@@ -390,15 +390,15 @@ export class Node implements Listener, Machine, CheckedNode {
     else this.life.heal();
   }
 
-  /* --- the disk as the process meets it -------------------------------------------------------------------------- */
+  /* --- disk faults -------------------------------------------------------------------------------------- */
 
-  /** The next operation of that kind fails; the process stops, and is down for a while. */
+  /** Fails the next operation of this kind. The process then stops for `down_ms`. */
   failDisk(fault: DiskFault, down_ms: number): void {
     this.diskFaults.fail(fault);
     this.#fault_down_ms = down_ms;
   }
 
-  /** The process dies at the file operation after `calls` more, or the next process does if there is none. */
+  /** Crashes the current process, or else the next one, after `calls` more file operations. */
   dieAfter(calls: number, power: boolean, down_ms: number): void {
     this.#death = { power, down_ms };
     if (this.#boot === undefined) this.dies_after = calls;
@@ -420,7 +420,7 @@ export class Node implements Listener, Machine, CheckedNode {
     return fault;
   }
 
-  /** For a moment the system lacks something, or the disk does: the next time all is well. */
+  /** Injects a transient error for a snapshot file. */
   #refuses(path: string): boolean {
     const { plan, calm, counters } = this.world;
     const { refusals = 0 } = plan.snapshots ?? {};
@@ -431,7 +431,7 @@ export class Node implements Listener, Machine, CheckedNode {
     return true;
   }
 
-  /** Recovery takes no time; a process that runs waits for its disk. */
+  /** Flushes during recovery take no time. */
   #flush(over: () => void): void {
     if (this.life === undefined) over();
     else this.diskFaults.flush(over);
@@ -446,7 +446,7 @@ export class Node implements Listener, Machine, CheckedNode {
     else this.life.arrive(stirring);
   }
 
-  /* --- as others see it ------------------------------------------------------------------------------------------ */
+  /* --- network interface -------------------------------------------------------------------------------- */
 
   get state(): AgentState | undefined {
     return this.life?.state;

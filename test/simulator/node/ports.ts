@@ -10,19 +10,22 @@ import type { StreamEnd } from '../world/network.js';
 import { LogStream } from './log-transfer.js';
 import type { Process } from './process.js';
 
-/** How often nothing is learnt of a machine whose process is gone: it may be gone itself. */
+/** Probability that probing a dead process gives no result, as if its host were down too. */
 const UNKNOWN = 0.5;
 
-/** No wait is shorter: it would end before a clock whose speed differs has moved. */
+/** A shorter wait could end before a skewed clock has advanced. */
 const SHORTEST_WAIT_MS = 0.001;
 
-/** The world of a driver in the simulation: virtual time, at the speed of the machine's clock, and a simulated network. */
+/**
+ * The driver's ports in the simulation: virtual time at the speed of the machine's clock, and the simulated
+ * network.
+ */
 export class SimulatedPorts implements Ports {
   readonly clock: Clock;
   readonly #writer: MessageWriter;
   readonly #packers = new Map<AgentIndex, DatagramPacker>();
 
-  /** `track`: a stream that goes when the process does. */
+  /** `track` registers a connection to be reset when the process dies. */
   constructor(
     private readonly process: Process,
     private readonly track: (end: StreamEnd) => void,
@@ -50,7 +53,7 @@ export class SimulatedPorts implements Ports {
     done();
   }
 
-  /** As a TCP connection would: a process that has read its journal listens, even while it is paused. */
+  /** As with TCP, a process that has recovered listens even while it is paused. */
   askPort(agent: AgentIndex, onAnswer: (answer: PortStatus) => void): () => void {
     const { network, random } = this.process.world;
     const here = this.process.machine.index;
@@ -64,12 +67,13 @@ export class SimulatedPorts implements Ports {
     return new LogStream(this.process, peer, taker, this.track);
   }
 
-  /** What leaves together is packed into datagrams as the shipped socket does. */
+  /** Packs messages into datagrams like the real socket. */
   send(to: AgentIndex, message: PeerMessage, alone: boolean): void {
     const { machine, world } = this.process;
     world.checker.onSend(machine.index, to, message);
     const isQuestion = message.type === MessageType.Prepare && isLeadershipCheck(message.entry);
-    // A read may be under way whose client has left long ago; an election never is.
+    // Counted separately: an idle cluster may still check for the read of a departed client, but holds no
+    // election.
     world.counters.add(`sent: ${isQuestion ? 'probe' : (MESSAGE_NAMES[message.type] ?? '')}`);
     const raw = this.#writer.writeRaw(message);
     if (raw !== undefined) world.counters.add('AcceptRequests written without being read');

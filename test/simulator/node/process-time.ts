@@ -5,20 +5,20 @@ import { Timekeeper } from '../../../src/server/time/timekeeper.js';
 import type { NodeApp } from './node-app.js';
 import type { Core, Process } from './process.js';
 
-/** How often machines tell one another what their clocks show. */
+/** Interval at which machines exchange their clock readings. */
 const BEAT_MS = 500;
 
-/** How often an open alarm is logged although it isn't due. */
+/** Probability of logging a pending alarm that is not due. */
 const MISTAKES = 0.2;
 
-/** So many alarms are logged once more later on. */
+/** Number of alarms remembered to be logged again later. */
 const REMEMBERED = 4;
 
-/** What a process makes of the time, in shipped code. Only what members tell each other of their clocks is simulated. */
+/** Runs the real timekeeping and alarm code. Only the exchange of clock readings is simulated. */
 export class ProcessTime {
   readonly keeper: Timekeeper;
   readonly #due: AlarmScheduler;
-  /** Some alarms that were open. */
+  /** Recently pending alarms. */
   readonly #last: string[] = [];
 
   constructor(
@@ -56,7 +56,7 @@ export class ProcessTime {
     });
   }
 
-  /** Logs what isn't due yet, or was logged before: whoever does so, nothing may ring early, or twice. */
+  /** Logs alarms early or twice. Even so, none may fire early or twice. */
   #err(): void {
     const { world } = this.process;
     const { wishes } = this.#due;
@@ -66,7 +66,7 @@ export class ProcessTime {
     for (const of of this.#last.splice(0, this.#last.length - REMEMBERED)) this.#due.say({ of });
   }
 
-  /** Events were handled. */
+  /** Called after each batch of events. */
   look(): void {
     this.keeper.poll();
     this.#due.poll();
@@ -76,7 +76,7 @@ export class ProcessTime {
     this.#due.stop();
   }
 
-  /** Tells the others, again and again. */
+  /** Periodically sends the clock reading to the peers. */
   beat(): void {
     const { machine, world } = this.process;
     const { network, schedule } = world;

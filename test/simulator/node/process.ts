@@ -6,49 +6,49 @@ import type { Watches } from '../../../src/driver/watches.js';
 import type { TimeSource } from '../../../src/net/log/log-time.js';
 import type { World } from '../world/world.js';
 
-/** The machine that a process runs on, as the process needs it. */
+/** A machine as its process sees it. */
 export interface Machine {
   readonly world: World;
   readonly index: number;
   readonly self: AgentIndex;
-  /** What names it in messages between agents. */
+  /** Its identifier in peer messages. */
   readonly address: Address;
-  /** Where it is. */
+  /** Its network address. */
   readonly place: Address;
-  /** The name of its journal. */
+  /** The id of its journal. */
   readonly journal: string;
-  /** The agents as this machine has been told. */
+  /** Its peer list. */
   readonly agents: readonly Address[];
-  /** Its timers take this many times as long as they should. */
+  /** Factor by which its timers are prolonged. */
   readonly timerSpeed: number;
-  /** Which version of the application is there, counted from 0. */
+  /** The installed application version, counted from 0. */
   readonly app_version: number;
-  /** Something has changed a snapshot there behind the node's back. */
+  /** Whether one of its snapshots was corrupted. */
   readonly snapshot_damaged: boolean;
-  /** What programs there do with files. */
+  /** File access for the application. */
   readFile(path: string): Promise<string>;
   writeFile(path: string, text: string): Promise<void>;
-  /** It was removed from the cluster, and ends for good. */
+  /** Stops the machine permanently after its removal from the cluster. */
   leave(): void;
-  /** Ends the process at once, and starts another one later. */
+  /** Kills the process and restarts it later. */
   crashFor(power: boolean, down_ms: number): void;
 }
 
-/** The driver of a process and its core's state, as what surrounds them there needs them. */
+/** The parts of a node that its simulated components need. */
 export interface Core {
   readonly state: AgentState;
   readonly driver: Driver;
   readonly watches: Watches;
-  /** Tells the time, if the application wants to be told it. */
+  /** The time source, if the application requests the time. */
   readonly time: { readonly keeper: TimeSource } | undefined;
 }
 
-/** A process as the system runs it: what reaches it waits while it is paused, and is lost once it is dead. */
+/** A simulated process. Input is queued while it is paused, and lost once it is dead. */
 export class Process {
   dead = false;
   #paused = false;
   #arrived: (() => void)[] = [];
-  /** Timers that came due while it was paused. */
+  /** Timers that expired during the pause. */
   #due: (() => void)[] = [];
 
   constructor(readonly machine: Machine) {}
@@ -61,14 +61,14 @@ export class Process {
     return this.#paused;
   }
 
-  /** Something reaches the process: at once, or when it runs again. */
+  /** Delivers an input now or, if paused, on resume. */
   arrive(happens: () => void): void {
     if (this.dead) return;
     if (this.#paused) this.#arrived.push(happens);
     else happens();
   }
 
-  /** A timer of the process; what is given back cancels it. */
+  /** Starts a timer. Returns a function that cancels it. */
   after(ms: number, happens: () => void): () => void {
     const ring = (): void => {
       if (!made.cancelled && !this.dead) happens();
@@ -84,7 +84,7 @@ export class Process {
     this.#paused = true;
   }
 
-  /** Runs again. The platform looks first at its timers, or at its sockets. */
+  /** Resumes. Node.js may process either timers or sockets first. */
   resume(timersFirst: boolean): void {
     this.#paused = false;
     const due = this.#due;
@@ -94,7 +94,7 @@ export class Process {
     this.drain();
   }
 
-  /** Hands over all that arrived during a pause. */
+  /** Delivers the input that arrived during a pause. */
   drain(): void {
     const arrived = this.#arrived;
     this.#arrived = [];

@@ -9,13 +9,13 @@ import type { Process } from './process.js';
 type SimulatedJournal = DriverOptions['journal'];
 
 /**
- * The journal of a process as its driver meets it. What is in there is kept beside it, and what is read back and what gets
- * durable is held against that.
+ * The journal as the driver sees it. It keeps a shadow copy of the contents, to verify reads and durability
+ * reports.
  */
 export class Records implements SimulatedJournal {
   readonly #stored = new Map<Entry, StoredEntry>();
   #first = 0;
-  /** Appended and not reported durable, for the checker. */
+  /** Records that are appended but not reported durable, for the checker. */
   readonly #unflushed: JournalRecord[] = [];
 
   constructor(
@@ -23,7 +23,7 @@ export class Records implements SimulatedJournal {
     private readonly journal: Journal,
   ) {}
 
-  /** A record that stands in the journal. */
+  /** Adds a record to the shadow copy. */
   remember(record: JournalRecord): void {
     if (record.verdict !== 'accepted' && record.verdict !== 'learnt') return;
     const round = record.verdict === 'accepted' ? record.round : (-1 as StoredEntry['round']);
@@ -37,7 +37,7 @@ export class Records implements SimulatedJournal {
     return this.journal.append(record);
   }
 
-  /** Everything up to `end` is on the disk. */
+  /** Every record up to `end` is on disk. */
   onDurable(end: Position): void {
     const { machine, world } = this.process;
     const flushed = this.#unflushed.length - (this.journal.appended - end);
@@ -58,7 +58,7 @@ export class Records implements SimulatedJournal {
     return this.journal.held;
   }
 
-  /** A plan with a smaller bound has each byte count for more. */
+  /** Scaled up to simulate the plan's smaller limit. */
   get waiting_bytes(): number {
     const { max_waiting_bytes = MAX_WAITING_BYTES } = this.process.world.plan;
     return (this.journal.waiting_bytes * MAX_WAITING_BYTES) / max_waiting_bytes;
@@ -74,26 +74,26 @@ export class Records implements SimulatedJournal {
     return this.journal.compact(first, format);
   }
 
-  /** The latest record of an entry, as the journal would read it. */
+  /** The latest record of an entry, from the shadow copy. */
   stored(entry: Entry): StoredEntry {
     const found = this.#stored.get(entry);
     if (found === undefined) throw new SimulationFailure('journal', `entry ${entry} isn't in the journal`);
     return found;
   }
 
-  /** Nobody may ask for what lies below `first` any more. */
+  /** The entries below `first` must no longer be read. */
   forgetBelow(first: Entry): void {
     if (first <= this.#first) return;
     for (const entry of this.#stored.keys()) if (entry < first) this.#stored.delete(entry);
     this.#first = first;
   }
 
-  /** Whether the journal needn't know it any more. */
+  /** Whether the entry is compacted. */
   #isGone(entry: Entry): boolean {
     return entry < this.#first || entry < this.journal.first;
   }
 
-  /** Reads entries from the journal's files; none if the first of them is gone. */
+  /** Reads entries from the journal's files; none if the first is compacted. */
   readRange(first: Entry, entries: number, onRead: (batch: StoredEntry[]) => void): void {
     const { world } = this.process;
     world.stir();
@@ -104,13 +104,13 @@ export class Records implements SimulatedJournal {
     );
   }
 
-  /** Only what was compacted meanwhile may be missing. */
+  /** A read may fail only if the entry was compacted meanwhile. */
   #failed(entry: Entry, error: unknown, otherwise: () => void): void {
     if (this.#isGone(entry)) return otherwise();
     throw new SimulationFailure('journal', `node ${this.process.machine.index}: ${String(error)}`);
   }
 
-  /** Reads an entry from the journal's files, which takes a while, and holds what comes against what was written there. */
+  /** Reads an entry from the journal's files after a delay, and compares it with the shadow copy. */
   read(entry: Entry): Promise<StoredEntry> {
     const { world } = this.process;
     world.counters.add('entries loaded');

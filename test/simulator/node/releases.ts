@@ -2,10 +2,13 @@ import { MessageType, type PeerMessage } from '../../../src/core/types/message.j
 import type { AgentState } from '../../../src/core/state/state.js';
 import { fitsDatagram } from '../../../src/core/types/value.js';
 
-/** Counts what has to wait until all nodes run today's release. */
+/** The counter for features that are refused until all nodes are upgraded. */
 export const REFUSED = 'refused while a node is of the first release';
 
-/** Whether the first release takes a message: it knows no large value, and a vote has to name the value that was proposed. */
+/**
+ * Whether the first release accepts a message. It supports neither large values nor votes that omit their
+ * value.
+ */
 export function isForOlder({ proposer }: AgentState, message: PeerMessage): boolean {
   if (message.type === MessageType.AcceptRequest) return fitsDatagram(message.value);
   if (message.type !== MessageType.Accepted) return true;
@@ -13,7 +16,10 @@ export function isForOlder({ proposer }: AgentState, message: PeerMessage): bool
   return proposed === undefined || proposed.value === '' || message.value !== '';
 }
 
-/** Whether members have come or gone, or do now: the first release would count by those that the cluster began with. */
+/**
+ * Whether the members have changed or are changing. The first release would count votes among the founding
+ * members.
+ */
 export function hasChanged({ config, learner: { membership }, proposer }: AgentState): boolean {
   const isOther = membership.generation > 0 || membership.next > config.agents.length + 1;
   return isOther || (proposer.reign?.configures ?? 0) > membership.no;

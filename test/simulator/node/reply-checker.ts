@@ -8,19 +8,19 @@ import { mustHold } from '../report/failure.js';
 import type { StreamEnd } from '../world/network.js';
 import type { Process } from './process.js';
 
-/** How often a client that watches takes no answer, and for how long at most. */
+/** Probability that a watcher's connection is not writable, and the maximum duration. */
 const SLOW_READER = 0.1;
 const SLOW_READER_MS = 500;
 
-/** A client's connection. Every message of a client gets one reply; `open` is how many are still due. */
+/** A client connection. `open` counts its messages without a reply. */
 interface ClientState {
   readonly end: StreamEnd;
   open: number;
-  /** Told that its session goes on elsewhere: nothing more is due. */
+  /** Its session was resumed on another connection, so no more replies are due. */
   replaced: boolean;
 }
 
-/** The clients of one process, and what they are owed: one reply for each message, no more and no less. */
+/** Checks that every client message gets exactly one reply. */
 export class ReplyChecker {
   readonly #clients = new Map<ConnectionId, ClientState>();
 
@@ -43,13 +43,13 @@ export class ReplyChecker {
     this.#clients.set(name, served);
   }
 
-  /** A connection as the driver sees it. */
+  /** The driver's view of a connection. */
   portOf(id: ConnectionId): ClientPort {
     const send = (message: ClientReply): void => this.#reply(id, message);
     return { id, send, close: () => this.#close(id), refuse: () => undefined };
   }
 
-  /** The same for a watch, which gets as many replies as there is news; now and then its client doesn't read them. */
+  /** The same for a watch, which gets any number of replies and occasionally applies backpressure. */
   watchPortOf(id: ConnectionId): WatchPort {
     const { process } = this;
     const { random } = process.world;
@@ -67,7 +67,7 @@ export class ReplyChecker {
     };
   }
 
-  /** What was asked last is watched. */
+  /** Marks the last request as a watch, which is not counted. */
   watches(name: ConnectionId): void {
     const served = this.#clients.get(name);
     if (served !== undefined) served.open--;

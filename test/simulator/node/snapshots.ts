@@ -16,19 +16,19 @@ import type { StreamEnd } from '../world/network.js';
 import type { Random } from '../world/random.js';
 import type { Core, Machine, Process } from './process.js';
 
-/** So small that small states come in several parts, between which things can happen. */
+/** Small enough that even small states have several parts, with faults in between. */
 const PART_BYTES = 1024;
 
-/** What the shipped parts say that a set of runs must see, in the words of the list. */
+/** Maps log codes to coverage counters. */
 const COUNTED: Readonly<Record<string, string>> = {
   snapshot: 'snapshots made',
   'snapshot-failed': 'snapshots that failed',
 };
 
-/** Short, so that logs are cut under those who have begun with an older snapshot, too. */
+/** Short, so that logs are also compacted while a reader of an older snapshot still needs them. */
 const HOLD_MS = 500;
 
-/** Finds what a process has on its disk; `copy` gets a snapshot from a peer for it. */
+/** Opens the snapshots on a process's disk. `copy` fetches one from a peer. */
 export function openSnapshots(
   machine: Machine,
   storage: Storage,
@@ -60,7 +60,7 @@ export function openSnapshots(
   });
 }
 
-/** The snapshots of one process. Shipped code does all of the work; this gives it simulated surroundings. */
+/** Runs the real snapshot code of one process with simulated dependencies. */
 export class ProcessSnapshots {
   constructor(
     private readonly process: Process,
@@ -73,7 +73,7 @@ export class ProcessSnapshots {
     return this.snapshots.states;
   }
 
-  /** What came whole before the last life could begin with it takes its place now. */
+  /** Also installs a snapshot that the previous incarnation received completely but did not install. */
   async attach(app: SavingApp): Promise<void> {
     const { machine, world } = this.process;
     await this.snapshots.attach({
@@ -98,7 +98,7 @@ export class ProcessSnapshots {
     this.snapshots.durable(end);
   }
 
-  /** Sends a snapshot to a peer that lacks what is compacted here, or wants nothing else. */
+  /** Sends a snapshot to a peer that is missing compacted entries, or that requests only a snapshot. */
   lend(
     end: StreamEnd,
     { snapshot: name, entry, offset = 0 }: ClientApp,

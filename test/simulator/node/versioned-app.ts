@@ -32,22 +32,22 @@ import type { NodeApp } from './node-app.js';
 import type { Core, Process } from './process.js';
 import type { Records } from './records.js';
 
-/** How often the shipped classes compare answers. */
+/** Interval at which responses are compared. */
 const COMPARE_MS = 200;
 const SEARCH_MS = 10;
 
-/** What a node has on its disk about answers, from one life to the next. */
+/** The response metadata that a node keeps across restarts. */
 export interface StoredResponses {
   readonly record: ResponseDigests;
   readonly note: ApplicationMetadata;
   readonly unanswered_index: UnansweredIndex;
 }
 
-/** Reads it before the journal, as a node does. */
+/** Reads the metadata before the journal, like a real node. */
 export async function openResponses(storage: Storage, state: AgentState, log: Log): Promise<StoredResponses> {
   const note = await ApplicationMetadata.open(storage, DIRECTORY);
   const unanswered_index = new UnansweredIndex(state, note.silent_from);
-  // It holds for as long as the node is off.
+  // `silent_from` is valid only while the node is down.
   await note.keep({ silent_from: undefined });
   return { record: await ResponseDigests.open(storage, DIRECTORY, log), note, unanswered_index };
 }
@@ -65,14 +65,16 @@ interface VersionedAppDeps {
   readonly log: Log;
 }
 
-/** An application whose versions take turns. Shipped code decides which of them answers; only the program itself is simulated. */
+/**
+ * An application whose version changes. The real code selects the active version; only the program is
+ * simulated.
+ */
 export class VersionedApp implements NodeApp, ChangingApp {
-  /** Which one runs here: that of its machine when the process began. */
+  /** The version that was installed when the process started. */
   readonly version: number;
   readonly #application: Application;
   readonly #run: AppRun;
   readonly #versions: Versions;
-  /** Has entries passed over. */
   readonly skips: Skips;
   readonly #comparison: Comparison;
   readonly #keeper: ResponseRecorder;
@@ -163,13 +165,13 @@ export class VersionedApp implements NodeApp, ChangingApp {
     });
   }
 
-  /** Asks another node over the simulated network. */
+  /** Queries another node over the simulated network. */
   readonly #ask: typeof queryDigests = (_here, peer, { entry, digests }, onAnswer) =>
     this.#reach(indexOfAddress(this.process.world.places, peer) ?? 0, (there) =>
       onAnswer(there?.digests(entry, digests)),
     );
 
-  /** `ask` gets undefined if no answer would come back. */
+  /** `ask` receives undefined if the node is unreachable. */
   #reach(there: number, ask: (there: Listener | undefined) => void): () => void {
     const { world, machine } = this.process;
     const { network } = world;
@@ -179,19 +181,19 @@ export class VersionedApp implements NodeApp, ChangingApp {
     });
   }
 
-  /** What another node is told of the answers here. */
+  /** The response digests reported to peers. */
   digests(first: Entry, count: number): string {
     const { core, stored } = this.around;
     return sentDigests(core.state, first, count, stored.record);
   }
 
-  /** Whether the application here has answered that entry, or a later one, as another node is told. */
+  /** Whether the application has responded to this entry or a later one, as reported to peers. */
   hasAnswered(entry: Entry): boolean {
     const { given } = this.around.core.state.clients.answers;
     return this.digests(entry, 1) !== '' || given.get(entry) !== undefined;
   }
 
-  /** The entry at which it dies again and again; undefined: there is none. */
+  /** The entry at which it crashes repeatedly, if any. */
   get failing_entry(): Entry | undefined {
     return this.#run.status.failing_entry;
   }
@@ -204,7 +206,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
     return this.#versions;
   }
 
-  /** The log is there. */
+  /** Called once the journal is open. */
   attach(): void {
     const { core, journal } = this.around;
     const { state, driver } = core;
@@ -221,7 +223,7 @@ export class VersionedApp implements NodeApp, ChangingApp {
     this.#versions.start();
   }
 
-  /** Events were handled, and clients are told answers next. */
+  /** Called after each batch of events, before responses are sent. */
   handled(): void {
     this.around.stored.unanswered_index.handled();
     this.#keeper.soon();
@@ -284,12 +286,12 @@ export class VersionedApp implements NodeApp, ChangingApp {
     return whyNoSubstitute(summary, { follows, is_compared: this.#comparison.is_over });
   }
 
-  /** The node is told to stop, and others go on. */
+  /** Prepares for a graceful shutdown while the peers keep running. */
   beforeStop(): Promise<void> {
     return this.#versions.beforeStop();
   }
 
-  /** Nothing is answered any more: what the next life has to know is on the disk when this resolves. */
+  /** Stops responding. The metadata for the next incarnation is durable when this resolves. */
   async close(): Promise<void> {
     const { note, unanswered_index } = this.around.stored;
     await this.#application.end();

@@ -1,4 +1,4 @@
-/** How often things were seen: faults by kind, elections, and what a set of runs must see at least once. */
+/** Counts faults, elections and coverage events. */
 export class Counters {
   readonly counts = new Map<string, number>();
 
@@ -22,7 +22,7 @@ export class Counters {
   }
 }
 
-/** A set of runs that never sees one of these proves little, and fails. */
+/** Coverage events. A set of runs fails if one of them never occurs. */
 export const SOMETIMES = [
   'leader change with a tail not chosen',
   'no-op proposed',
@@ -75,10 +75,10 @@ export const SOMETIMES = [
   'alarms heard',
 ] as const;
 
-/** So many seeds see everything on the list. */
+/** This many seeds cover every event in SOMETIMES. */
 export const ENOUGH_SEEDS = 100;
 
-/** What a set of runs had to see and didn't; nothing is asked of a small one. */
+/** The coverage events that never occurred. Empty for fewer than ENOUGH_SEEDS runs. */
 export function unseen(counters: Counters, runs: number): string[] {
   return runs < ENOUGH_SEEDS ? [] : SOMETIMES.filter((name) => counters.get(name) === 0);
 }

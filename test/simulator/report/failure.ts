@@ -1,7 +1,7 @@
-/** A broken invariant: what faults.md numbers, or one of the core's own. The run ends with it. */
+/** A violated invariant of faults.md or of the core. It ends the run. */
 export class SimulationFailure extends Error {
   constructor(
-    /** A short name, by which the shrinker tells whether it still sees the same failure. */
+    /** A short name, by which the shrinker recognizes the same failure. */
     readonly kind: string,
     text: string,
   ) {

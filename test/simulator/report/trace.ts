@@ -5,12 +5,11 @@ type Field = string | number | boolean | undefined;
 /** Lines kept for the report of a failure. */
 const KEPT_LINES = 400;
 
-/** Of a printed line: enough for any message but its value. */
+/** Printed length of a line: enough for any message without its value. */
 const LINE_LENGTH = 300;
 
 /**
- * What happened, event by event: a hash of all of it, by which two runs are compared, and the latest lines, by which a
- * failure is understood.
+ * The event trace: a hash of all events, for comparing runs, and the latest lines, for diagnosing a failure.
  */
 export class Trace {
   #hash = 0;

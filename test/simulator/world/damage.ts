@@ -6,21 +6,21 @@ import type { Disk } from './disk.js';
 import type { Random } from './random.js';
 
 /**
- * What may happen to durable bytes (faults.md, rows 35 to 37). A flipped bit, and zeros before something that was written
- * later, can be told from what a crash leaves: such a node must refuse its journal, or have lost nothing.
+ * Corruption of durable bytes (faults.md, rows 35 to 37). A flipped bit, or zeros before a later write, can
+ * be distinguished from a torn write. The node must refuse its journal or have lost nothing.
  */
 export type Damage = 'flip' | 'zero';
 
-/** What is done to a copy of a disk, to see that its recovery invents nothing, and ends. */
+/** Corruption of a copy of a disk, to check that recovery terminates and invents no records. */
 export type Corruption = 'none' | 'cut' | 'last sector';
 export const CORRUPTIONS: readonly Corruption[] = ['none', 'cut', 'cut', 'last sector'];
 
-/** As far from the end as a cut goes: some records. */
+/** Maximum bytes removed by a cut: a few records. */
 const CUT_BYTES = 400;
 
 interface Written {
   readonly file: DiskFile;
-  /** Behind its last byte that isn't zero. */
+  /** The offset after its last non-zero byte. */
   readonly end: number;
 }
 
@@ -32,7 +32,7 @@ function writtenSegments(disk: Disk): Written[] {
   return all.filter(({ end }) => end > 0);
 }
 
-/** Does it; false if the disk has no place for it. */
+/** Corrupts the journal. Returns false if there is no suitable location. */
 export function damage(disk: Disk, how: Damage, random: Random): boolean {
   const written = writtenSegments(disk);
   const places = how === 'zero' ? written.slice(0, -1) : written;
@@ -48,7 +48,7 @@ export function damage(disk: Disk, how: Damage, random: Random): boolean {
   return true;
 }
 
-/** Changes a bit of the newest snapshot, if there is another one behind which the log is whole; false otherwise. */
+/** Flips a bit in the newest snapshot if an older one can replace it. Returns whether it did. */
 export function damageSnapshot(disk: Disk, first: number, random: Random): boolean {
   const snapshots = disk.durableSnapshots.filter(({ entry }) => entry >= first);
   const newest = snapshots.at(-1);
@@ -59,7 +59,7 @@ export function damageSnapshot(disk: Disk, first: number, random: Random): boole
   return true;
 }
 
-/** The last segment loses its end: as a crash would leave it, were those bytes not durable. */
+/** Zeroes the tail of the last segment, as a crash would if those bytes were not durable. */
 export function corrupt(disk: Disk, how: Corruption, random: Random): void {
   const last = writtenSegments(disk).at(-1);
   if (how === 'none' || last === undefined) return;
@@ -69,7 +69,7 @@ export function corrupt(disk: Disk, how: Corruption, random: Random): void {
   file.damage(from, Buffer.alloc(end - from));
 }
 
-/** Recovery of a harmed copy hands out a beginning of what was there; of an unharmed one, all of it. */
+/** Recovery must return a prefix of the records from a corrupted copy, and all of them from an intact one. */
 export function mustBePrefix(
   found: readonly JournalRecord[],
   all: readonly JournalRecord[],

@@ -3,21 +3,21 @@ import { SECTOR_BYTES } from '../../../src/journal/format.js';
 const INITIAL_BYTES = 4096;
 
 /**
- * A file as the system shows it, with what of it a power failure may take back. For every sector that was written since
- * it was last flushed, what the disk held before is kept.
+ * A file in the page cache. For each sector written since the last flush it keeps the old contents, which a
+ * power failure may restore.
  */
 export class DiskFile {
-  /** What programs see; its first `length` bytes count. */
+  /** The contents that programs see; the first `length` bytes are valid. */
   #bytes = Buffer.alloc(INITIAL_BYTES);
   length = 0;
-  /** Up to here the disk has the file; beyond it nothing was ever flushed. */
+  /** The flushed length of the file. */
   #flushed = 0;
-  /** What the disk holds where something else was written and not flushed. */
+  /** The old contents of the dirty sectors. */
   #dirty = new Map<number, Buffer>();
-  /** The same of the sectors that are being flushed. */
+  /** The same for the sectors being flushed. */
   #flushing = new Map<number, Buffer>();
   #flushing_length = 0;
-  /** The same where a flush failed: the system takes these sectors for written, and never will write them. */
+  /** The same after a failed flush. The kernel treats these sectors as clean and never writes them. */
   #lost = new Map<number, Buffer>();
 
   get bytes(): Buffer {
@@ -60,7 +60,7 @@ export class DiskFile {
     this.#flushed = Math.max(this.#flushed, this.#flushing_length);
   }
 
-  /** The flush ended with an error: nothing of it got to the disk, and nobody will try again. */
+  /** The flush failed: none of its data reached the disk, and the kernel does not retry. */
   failFlush(): void {
     for (const [sector, before] of this.#flushing) this.#lost.set(sector, before);
     this.#flushing.clear();
@@ -69,13 +69,13 @@ export class DiskFile {
     this.#flushed = Math.max(this.#flushed, this.#flushing_length);
   }
 
-  /** The process that waited for a flush is gone: what it wanted flushed may be, or not. */
+  /** The flushing process has died, so its data may or may not reach the disk. */
   abandonFlush(): void {
     for (const [sector, before] of this.#flushing) this.#dirty.set(sector, before);
     this.#flushing.clear();
   }
 
-  /** The sectors of which a power failure may leave the old bytes, in their order. */
+  /** The sectors that a power failure may revert, in order. */
   get uncertain(): number[] {
     const written = [...this.#dirty.keys()].sort((a, b) => a - b);
     return [
@@ -84,12 +84,12 @@ export class DiskFile {
     ];
   }
 
-  /** Whether nothing can take back what programs see of it. */
+  /** Whether the visible contents survive any crash. */
   get isDurable(): boolean {
     return this.#dirty.size + this.#flushing.size + this.#lost.size === 0 && this.#flushed >= this.length;
   }
 
-  /** The power fails: of each uncertain sector the first `kept` bytes got to the disk. */
+  /** Simulates a power failure. Of each uncertain sector, the first `kept` bytes reach the disk. */
   losePower(kept: (sector: number) => number): void {
     for (const sector of this.uncertain) this.#restore(sector, kept(sector), this.#dirty.get(sector));
     for (const [sector, before] of this.#lost) this.#restore(sector, 0, before);
@@ -106,12 +106,12 @@ export class DiskFile {
     else before.copy(this.#bytes, from, from - sector * SECTOR_BYTES, to - sector * SECTOR_BYTES);
   }
 
-  /** Something changes bytes that had been durable. */
+  /** Corrupts durable bytes. */
   damage(offset: number, bytes: Uint8Array): void {
     this.#bytes.set(bytes, offset);
   }
 
-  /** What the system shows of it, as a file of its own, flushed. */
+  /** A durable copy of the visible contents. */
   clone(): DiskFile {
     const copy = new DiskFile();
     copy.write(this.bytes, 0);
@@ -120,7 +120,7 @@ export class DiskFile {
   }
 }
 
-/** The sectors that hold the bytes from `from` up to `to`. */
+/** The sectors that contain the bytes in [`from`, `to`). */
 function sectorsOf(from: number, to: number): number[] {
   const first = Math.floor(from / SECTOR_BYTES);
   return Array.from({ length: Math.max(0, Math.ceil(to / SECTOR_BYTES) - first) }, (_, i) => first + i);

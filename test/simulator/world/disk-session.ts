@@ -2,20 +2,19 @@ import type { OpenMode, Storage, StorageFile } from '../../../src/journal/storag
 import { DiskFile } from './disk-file.js';
 import type { Disk } from './disk.js';
 
-/** What fails: a flush, a write, or the whole length of a write. */
 export type DiskFault = 'flush' | 'write' | 'short write';
 
-/** The machine around a disk: time passes there, things fail, and processes die. */
+/** The machine that contains a disk. It provides latency, faults and crashes. */
 export interface DiskHost {
-  /** Calls back once a flush that begins now is over; 0 or more virtual milliseconds later. */
+  /** Calls `over` when a flush that starts now completes, after 0 or more virtual milliseconds. */
   flush(over: () => void): void;
-  /** Hands a result to the process, now or when it runs again. */
+  /** Delivers a result to the process now or, if paused, on resume. */
   arrive(happens: () => void): void;
   /** Whether the next operation of this kind fails. */
   fails(kind: 'flush' | 'write'): DiskFault | undefined;
-  /** Whether the system refuses to open, read or rename this file now, though nothing is wrong with it. */
+  /** Whether opening, reading or renaming this intact file fails with a transient error. */
   refuses(path: string): boolean;
-  /** The process dies in the midst of this operation. */
+  /** Crashes the process during the current operation. */
   die(): void;
 }
 
@@ -36,12 +35,15 @@ function never<T>(): Promise<T> {
   return new Promise<T>(() => undefined);
 }
 
-/** One process's use of a disk: what the shipped journal calls. Nothing returns any more once the process is dead. */
+/**
+ * One process's access to a disk, as the real journal's `Storage`. No operation completes once the process is
+ * dead.
+ */
 export class DiskSession implements Storage {
   dead = false;
-  /** The process dies at the operation after so many. */
+  /** The process crashes after this many more operations. */
   dies_after: number | undefined;
-  /** Of `dies_after`: the part of a write that it dies in which still is carried out. */
+  /** If it crashes during a write, the share of that write that is executed. */
   dies_at_share = 0;
 
   constructor(
@@ -49,7 +51,7 @@ export class DiskSession implements Storage {
     private readonly host: DiskHost,
   ) {}
 
-  /** Whether an operation may begin; otherwise the process is dead, perhaps from now on. */
+  /** Whether an operation may start. False if the process is dead or crashes now. */
   #admits(onDeath?: () => void): boolean {
     if (this.dead) return false;
     if (this.dies_after === undefined || this.dies_after-- > 0) return true;
@@ -59,7 +61,7 @@ export class DiskSession implements Storage {
     return false;
   }
 
-  /** Carries out what takes no time; `path`: unless the system refuses that file. */
+  /** Executes an operation that takes no time. With `path`, it may fail with a transient error. */
   #at_once<T>(act: () => T, path?: string): Promise<T> {
     if (!this.#admits()) return never();
     try {
@@ -98,7 +100,7 @@ export class DiskSession implements Storage {
     };
   }
 
-  /** What a process that dies in it is told is never heard: nothing of what follows is admitted. */
+  /** If the process crashes here the result is irrelevant, because no later operation is admitted. */
   #write(path: string, file: DiskFile, bytes: Uint8Array, offset: number): number {
     const taken = Math.floor(bytes.length * this.dies_at_share);
     if (!this.#admits(() => file.write(bytes.subarray(0, taken), offset))) return bytes.length;

@@ -5,21 +5,21 @@ import { entryOfName, snapshotsPath } from '../../../src/snapshots/files.js';
 import { DiskFile } from './disk-file.js';
 import type { Random } from './random.js';
 
-/** Where a node keeps its journal, on its own disk. */
+/** The data directory on each node's disk. */
 export const DIRECTORY = '/data';
 
-/** A snapshot whose files are on the disk for good. */
+/** A snapshot whose files are durable. */
 export interface DurableSnapshot {
   readonly entry: number;
   readonly files: readonly DiskFile[];
 }
 
-/** How much of what wasn't flushed a power failure leaves. */
+/** How much unflushed data survives a power failure. */
 type Remains = 'nothing' | 'all' | 'beginning' | 'some sectors';
 
 /**
- * The disk of one node, which outlives its processes: files with their durable bytes, and names with theirs. The journal
- * that ships writes to it and recovers from it.
+ * A node's disk, which outlives its processes. It tracks the durability of file contents and of names. The
+ * real journal runs on it.
  */
 export class Disk {
   readonly #directories = new Set<string>();
@@ -28,7 +28,7 @@ export class Disk {
 
   constructor(private readonly random: Random) {}
 
-  /* --- names ----------------------------------------------------------------------------------------------------- */
+  /* --- names -------------------------------------------------------------------------------------------- */
 
   find(path: string): DiskFile | undefined {
     return this.#names.get(path);
@@ -46,7 +46,7 @@ export class Disk {
     this.#directories.add(path);
   }
 
-  /** Names in a directory, without it; undefined if there is none. */
+  /** The base names in a directory; undefined if it does not exist. */
   list(directory: string): string[] | undefined {
     if (!this.#directories.has(directory)) return undefined;
     return pathsIn(this.#names, directory).map((path) => path.slice(directory.length + 1));
@@ -60,13 +60,13 @@ export class Disk {
     }
   }
 
-  /** The segments that there are, in their order. */
+  /** The existing segments, in order. */
   get segments(): DiskFile[] {
     const paths = pathsIn(this.#names, journalPath(DIRECTORY)).filter((path) => path.endsWith('.log'));
     return paths.sort().flatMap((path) => this.#names.get(path) ?? []);
   }
 
-  /** How many segments, and how many snapshots, are being made. */
+  /** Number of segments and snapshots being created. */
   get unfinished(): { readonly segments: number; readonly snapshots: number } {
     const segments = pathsIn(this.#names, journalPath(DIRECTORY)).filter((path) => path.endsWith('.new'));
     const snapshots = pathsIn(this.#names, snapshotsPath(DIRECTORY)).filter(
@@ -75,7 +75,7 @@ export class Disk {
     return { segments: segments.length, snapshots: snapshots.length };
   }
 
-  /** The snapshots that no crash can take away any more, oldest first. */
+  /** The snapshots that survive any crash, oldest first. */
   get durableSnapshots(): DurableSnapshot[] {
     const durable = (path: string): DiskFile[] => {
       const file = this.#durable_names.get(path);
@@ -91,9 +91,9 @@ export class Disk {
       .filter(({ files }) => files.length === 2);
   }
 
-  /* --- crashes --------------------------------------------------------------------------------------------------- */
+  /* --- crashes ------------------------------------------------------------------------------------------ */
 
-  /** The process is gone, and with `power` what the disk hadn't flushed may be gone too. */
+  /** The process has died. With `power`, unflushed data may be lost too. */
   crash(power: boolean): void {
     const files = new Set([...this.#names.values(), ...this.#durable_names.values()]);
     for (const file of files) file.abandonFlush();
@@ -121,7 +121,7 @@ export class Disk {
     }
   }
 
-  /** A disk of its own with the same files, all of them durable. */
+  /** An independent copy in which all files are durable. */
   clone(): Disk {
     const copy = new Disk(this.random);
     for (const [path, file] of this.#names) copy.put(path, file.clone());
@@ -131,7 +131,7 @@ export class Disk {
   }
 }
 
-/** The node's part beside an application's file. */
+/** The node file that belongs to an application file. */
 function nodePathOf(app_path: string): string {
   return app_path.replace(/app$/, 'node');
 }

@@ -10,48 +10,50 @@ import { CALM_NETWORK, type NetworkPlan } from './plan.js';
 import type { Random } from './random.js';
 import type { Schedule } from './schedule.js';
 
-/** A place that messages go between: nodes are 0, 1, …; clients come from FIRST_CLIENT_HOST on. */
+/** A network endpoint. Nodes are 0, 1, …; clients start at FIRST_CLIENT_HOST. */
 export type Host = number;
 export const FIRST_CLIENT_HOST = 100;
 
-/** What a node says of itself to all others with each heartbeat interval. */
+/** The greeting that a node sends to all peers once per heartbeat interval. */
 export interface PeerGreeting {
   readonly committed: Entry;
   readonly membership: Membership;
   readonly journal: string;
-  /** Where versions of the application take turns: what it says of its own. */
+  /** Its application report, if versions change. */
   readonly app?: AppReport & Pick<Greeting, 'unfit'>;
 }
 
-/** A machine of the cluster, as others reach it. */
+/** The network interface of a machine. */
 export interface Listener {
-  /** Whether a process listens there, be it paused. */
+  /** Whether a process listens, even a paused one. */
   readonly listens: boolean;
-  /** A client or a peer connects; false if nobody listens. */
+  /** Accepts a connection from a client or a peer; false if no process listens. */
   accept(end: StreamEnd): boolean;
   receive(source: Address, datagram: Buffer): void;
-  /** Another machine's process says how it is. */
+  /** Delivers a peer's greeting. */
   meet(from: AgentIndex, card: PeerGreeting): void;
-  /** Another machine's process says what its clock shows. */
+  /** Delivers a peer's clock reading. */
   hearClock(from: AgentIndex, told: Pick<Greeting, 'time_ms' | 'later'>): void;
-  /** Digests of what its application has answered to so many entries; undefined: no process is there. */
+  /** The digests of `count` responses from `first` on; undefined if no process is running. */
   digests(first: Entry, count: number): string | undefined;
-  /** Whether its application has answered that entry, or a later one; undefined if it doesn't say. */
+  /**
+   * Whether its application has responded to this entry or a later one; undefined if the node does not reply.
+   */
   hasAnswered(entry: Entry): boolean | undefined;
 }
 
-/** Old datagrams of a link that may come again. */
+/** Old datagrams kept per link for replay. */
 const REMEMBERED_DATAGRAMS = 64;
 
-/** How often a blocked stream tries again, as TCP would. */
+/** Retry interval of a blocked stream, as with TCP. */
 const STREAM_RETRY_MS = 100;
 
-/** The network: who can reach whom, and what becomes of datagrams and streams on the way. */
+/** The simulated network: partitions, and the loss, delay and duplication of datagrams and streams. */
 export class Network {
-  /** Who is connected to it, by index; clients aren't called by anybody. */
+  /** The machines by index. Clients accept no connections. */
   machines: readonly Listener[] = [];
   #conditions: NetworkPlan;
-  /** How many cuts lie on a directed link. */
+  /** Number of active cuts per directed link. */
   readonly #cuts = new Map<number, number>();
   readonly #old = new Map<number, Buffer[]>();
 
@@ -79,7 +81,7 @@ export class Network {
     else this.#cuts.delete(link(from, to));
   }
 
-  /** From now on every link is whole, quick and true. */
+  /** Makes every link connected, fast and reliable. */
   heal(): void {
     this.#cuts.clear();
     this.#old.clear();
@@ -92,7 +94,7 @@ export class Network {
     return this.random.between(least_ms, most_ms);
   }
 
-  /** Hands a datagram to `deliver` after a while: once, twice, or never; perhaps with an old one behind it. */
+  /** Delivers a datagram after a delay: once, twice or never, and possibly followed by an old one. */
   send(from: Host, to: Host, datagram: Buffer, deliver: (datagram: Buffer) => void): void {
     const { loss, duplicate, replay } = this.#conditions;
     mustHold(datagram.length <= MAX_DATAGRAM_BYTES, 'wire', () => `a datagram has ${datagram.length} bytes`);
@@ -116,8 +118,8 @@ export class Network {
   }
 
   /**
-   * Hands what no datagram can carry to `deliver`, over the TCP connection between two agents: it comes once, and whole, unless
-   * the connection is cut meanwhile.
+   * Delivers a large message over the TCP connection between two agents: exactly once, unless the link is cut
+   * meanwhile.
    */
   stream(from: Host, to: Host, message: Buffer, deliver: (message: Buffer) => void): void {
     this.counters.add('large messages');
@@ -133,7 +135,7 @@ export class Network {
     });
   }
 
-  /** A stream between two hosts, already connected. */
+  /** Creates an established connection between two hosts. */
   connect(a: Host, b: Host): [StreamEnd, StreamEnd] {
     const one = new StreamEnd(this, this.schedule, a, b);
     const other = new StreamEnd(this, this.schedule, b, a);
@@ -152,13 +154,13 @@ type StreamItem =
   | { readonly kind: 'end' }
   | { readonly kind: 'close' };
 
-/** One end of a TCP connection: what is sent arrives in order, late behind a cut, or never once it is reset. */
+/** One end of a TCP connection. Data arrives in order, is delayed by a cut, and is lost on reset. */
 export class StreamEnd {
   peer: StreamEnd | undefined;
   onText: (text: string) => void = () => undefined;
-  /** The other end sends nothing more. */
+  /** The other end has half-closed the connection. */
   onEnd: () => void = () => undefined;
-  /** The connection is gone. Called once, and not at the end that closed it. */
+  /** The connection is closed. Called once, and not on the end that closed it. */
   onClose: () => void = () => undefined;
   #open = true;
   readonly #queue: { readonly at_ms: number; readonly parcel: StreamItem }[] = [];
@@ -179,19 +181,19 @@ export class StreamEnd {
     if (this.#open) this.#put({ kind: 'text', text });
   }
 
-  /** Sends nothing more, and still reads. */
+  /** Half-closes the connection. */
   end(): void {
     if (this.#open) this.#put({ kind: 'end' });
   }
 
-  /** Closes; what was sent before still arrives. */
+  /** Closes the connection. Data already sent still arrives. */
   close(): void {
     if (!this.#open) return;
     this.#open = false;
     this.#put({ kind: 'close' });
   }
 
-  /** The host is gone, or the connection torn: nothing on its way arrives. Silent: the other end isn't even told. */
+  /** Resets the connection and drops the data in flight. With `silent`, the other end is not notified. */
   reset(silent: boolean): void {
     this.#queue.length = 0;
     if (this.peer) this.peer.#queue.length = 0;

@@ -2,20 +2,20 @@ import type { Rules } from '../checkers/program.js';
 import type { Damage } from './damage.js';
 import type { DiskFault } from './disk-session.js';
 
-/** A node, or whoever leads when the time comes. */
+/** A node, or the leader at the time of the action. */
 export type Target = number | 'leader';
 
-/** A directed link between two nodes, or a node and the leader of that moment. */
+/** A directed link between two targets. */
 export type Cut = readonly [from: Target, to: Target];
 
-/** One deed of the adversary. */
+/** One action of the nemesis. */
 export type Action =
   | {
       readonly kind: 'crash';
       readonly node: Target;
-      /** What was written and not flushed is lost, or some of it. Otherwise only the process dies. */
+      /** Whether some or all unflushed data is lost. Otherwise only the process dies. */
       readonly power: boolean;
-      /** It dies when it has carried out this many more effects. */
+      /** It crashes after executing this many more effects. */
       readonly effects: number;
       readonly down_ms: number;
     }
@@ -27,14 +27,14 @@ export type Action =
       readonly kind: 'disk-fail';
       readonly node: Target;
       readonly down_ms: number;
-      /** A flush, if nothing is said. */
+      /** Defaults to `flush`. */
       readonly fault?: DiskFault;
     }
   | {
       readonly kind: 'die-at-disk';
       readonly node: Target;
       readonly power: boolean;
-      /** File operations that are still carried out; those of a recovery count as well. */
+      /** File operations that are still executed, including those of recovery. */
       readonly calls: number;
       readonly down_ms: number;
     }
@@ -50,55 +50,58 @@ export type Action =
   | {
       readonly kind: 'hand-over';
       readonly node: Target;
-      /** Who is to lead, alive or not. */
+      /** The successor, which may be down. */
       readonly to: number;
-      /** It stops then, and is away for so long; it stays if nothing is said. */
+      /** If set, the node then stops for this long. */
       readonly down_ms?: number;
     }
   | {
-      /** Somebody gets a vote who has none, or has none any more. Whoever leads has it logged. */
+      /** The leader toggles whether this agent votes. */
       readonly kind: 'voters';
       readonly node: 'leader';
       readonly voter: number;
     }
   | {
-      /** A machine becomes a member, as `paxosd add` and `paxosd init --join` have it. */
+      /** Adds a member, as with `paxosd add` and `paxosd init --join`. */
       readonly kind: 'add';
       readonly node: 'leader';
-      /** The id of the member whose place it takes; nobody's if nothing is said. */
+      /** The id of the member that it replaces, if any. */
       readonly replaces?: number;
     }
   | {
-      /** A member leaves for good. */
+      /** Removes a member permanently. */
       readonly kind: 'remove';
       readonly node: 'leader';
       readonly member: number;
     }
   | {
-      /** It comes back with the first release, if its data directory still allows that, and stays so. One node at most does. */
+      /**
+       * Restarts the node with the first release, if its data directory allows that. At most one node runs
+       * it.
+       */
       readonly kind: 'go-back';
       readonly node: number;
       readonly down_ms: number;
     }
   | {
-      /** Whoever runs the first release comes back with today's. */
+      /** Restarts the node that runs the first release with the current one. */
       readonly kind: 'update';
       readonly down_ms: number;
     }
   | {
-      /** The wall clock of a machine is so far ahead of the others' from now on; negative: behind. */
+      /** Sets the offset of a machine's wall clock. A negative offset is behind. */
       readonly kind: 'clock';
       readonly node: number;
       readonly ahead_ms: number;
     }
   | {
-      /** It comes back with that version of the application, once the log says which one decides. */
+      /** Restarts the node with this application version, provided that the log names an active one. */
       readonly kind: 'version';
-      /** 'all': the whole cluster at once. */
+      /** 'all' restarts the entire cluster at once. */
       readonly node: number | 'all';
-      /** Counted from 0, as in `versions`. */
+      /** Index in `VersionsPlan.rules`. */
       readonly version: number;
-      /** As at SIGTERM, as at SIGKILL, or by a power cut. */
+      /** SIGTERM, SIGKILL or a power failure. */
       readonly how: 'stop' | 'kill' | 'power';
       readonly down_ms: number;
     }
@@ -111,13 +114,13 @@ export interface NetworkPlan {
   /** Probabilities per datagram. */
   readonly loss: number;
   readonly duplicate: number;
-  /** That an old datagram of the same link comes again. */
+  /** Probability that an old datagram of the same link is delivered again. */
   readonly replay: number;
   readonly spike: number;
   readonly least_ms: number;
   readonly most_ms: number;
   readonly spike_ms: number;
-  /** Extra delay of all that goes over some links, by `from * nodes + to`: their messages arrive reigns too late. */
+  /** Extra delay on some links, keyed by `from * nodes + to`. Their messages arrive several terms late. */
   readonly late_links: Readonly<Record<number, number>>;
 }
 
@@ -128,7 +131,7 @@ export interface DiskPlan {
 
 export interface ClientPlan {
   readonly count: number;
-  /** Requests under way at a time. */
+  /** Requests in flight at a time. */
   readonly depth: number;
   readonly think_ms: number;
   readonly patience_ms: number;
@@ -136,98 +139,103 @@ export interface ClientPlan {
   readonly ask_again: number;
   readonly query: number;
   readonly leave: number;
-  /** Of those who leave, how many keep nothing but the session's id; none if nothing is said. */
+  /** Probability that a disconnecting client keeps only its session id. Default 0. */
   readonly forget?: number;
-  /** How many of them count on by themselves, whatever number they are told to go on from. */
+  /** Probability that such a client ignores the next request number that the leader sends. */
   readonly careless?: number;
-  /** How many operations only read; none if nothing is said. */
+  /** Share of operations that are reads. Default 0. */
   readonly reads?: number;
-  /** Others who only read, from any node; none if nothing is said. */
+  /** Number of sessionless readers. Default 0. */
   readonly readers?: number;
-  /** Others who watch what they read, at any node; none if nothing is said. */
+  /** Number of watchers. Default 0. */
   readonly watchers?: number;
   readonly half_close: number;
   readonly long_values: boolean;
-  /** How many values are larger than a datagram; none if nothing is said. */
+  /** Share of values that exceed a datagram. Default 0. */
   readonly large_values?: number;
 }
 
-/** How applications save their state, so that the log may end behind it. */
+/** Settings for snapshots and log compaction. */
 export interface SnapshotPlan {
-  /** The journal grows by so much until a snapshot is due. */
+  /** Journal growth between two snapshots. */
   readonly log_bytes: number;
-  /** What an application's state takes, at least. */
+  /** Minimum size of the application's state. */
   readonly state_bytes: number;
-  /** How often an application fails while it writes or reads its state. */
+  /** Probability that the application fails while saving or loading. */
   readonly failures: number;
-  /** How often the system refuses for a moment to open, read or rename a file of them; never, if nothing is said. */
+  /** Probability of a transient error when a snapshot file is opened, read or renamed. Default 0. */
   readonly refusals?: number;
 }
 
-/** Versions of the application that take turns. All machines begin with the first one. */
+/** The application versions of a run. All machines start with the first. */
 export interface VersionsPlan {
-  /** What each makes of a value. Two with the same rules answer alike. */
+  /** The behaviour of each version. Versions with equal rules produce equal responses. */
   readonly rules: readonly Rules[];
-  /** How often something dies at a step of a takeover: the leader, another node, or its application. */
+  /** Probability that the leader, another node or an application crashes at a step of a cutover. */
   readonly deaths: number;
-  /** One of so many values ends every program, until somebody has its entry passed over; none does if nothing is said. */
+  /** One value in this many crashes every version until its entry is skipped. By default none does. */
   readonly deadly_one_of?: number;
 }
 
-/** The application wants to be told the time, while wall clocks jump. */
+/** The application requests the time while wall clocks jump. */
 export interface TimePlan {
-  /** Whether those of a majority are always right: then the time that is logged has to be. */
+  /** Whether a majority of the clocks is always correct, in which case the logged time must be too. */
   readonly is_right: boolean;
-  /** Whether the application wishes to hear something later. */
+  /** Whether the application sets alarms. */
   readonly wishes: boolean;
 }
 
-/** What a version is called where the nodes speak of it. */
+/** The name of a version in the log and in greetings. */
 export function versionName(version: number): string {
   return `v${version}`;
 }
 
-/** Everything that a seed decides before the run begins. */
+/**
+ * Everything that a seed determines before the run. Plans are stored as JSON, so the field names must not
+ * change.
+ */
 export interface Plan {
   readonly seed: number;
   readonly nodes: number;
-  /** Machines that can be added to the cluster later; none if nothing is said. */
+  /** Machines that can be added later. Default 0. */
   readonly spares?: number;
-  /** This node begins with the first release, and none has it any more when all is healed; no node does if nothing is said. */
+  /** The node that starts with the first release, if any. It is upgraded when the cluster is healed. */
   readonly older?: number;
   readonly has_app: boolean;
-  /** Entries that are in the journals before the run begins, in parts of different length. */
+  /** Length of the initial log. Nodes hold prefixes of different lengths. */
   readonly prehistory: number;
-  /** Sessions that these came from; a few if nothing is said. More than a table holds are forgotten. */
+  /**
+   * Number of sessions in the initial log; a few by default. Those beyond the table's capacity are evicted.
+   */
   readonly past_sessions?: number;
-  /** Of the safety phase. */
+  /** Duration of the safety phase. */
   readonly duration_ms: number;
   readonly network: NetworkPlan;
   readonly disk: DiskPlan;
-  /** Of the journals' segments; 64 KiB if nothing is said. */
+  /** Size of journal segments. Default 64 KiB. */
   readonly segment_bytes?: number;
-  /** How often a journal that is read back is read from a copy as well, which perhaps has lost its end. */
+  /** Probability that recovery is repeated on a copy of the disk whose tail may be lost. */
   readonly probes?: number;
   readonly clients: ClientPlan;
-  /** After a pause, timers are believed before the sockets are drained, with this probability. */
+  /** Probability that timers fire before the sockets are drained after a pause. */
   readonly timers_first: number;
-  /** How much each node's timers run slow or fast, at most: 0.2 is a fifth. */
+  /** Maximum relative error of a node's timers; 0.2 is a fifth. */
   readonly skew: number;
-  /** By node, how many addresses its list of agents has beyond the true ones: such nodes claim rounds of others. */
+  /** By node, the number of nonexistent addresses in its peer list. Such nodes claim the rounds of others. */
   readonly strange_lists?: Readonly<Record<number, number>>;
-  /** Hostile datagrams come so far apart on average; none if nothing is said. */
+  /** Mean interval between fuzzed packets. None by default. */
   readonly hostile_ms?: number;
-  /** Somebody who uses the sessions of others comes so far apart on average; nobody does if nothing is said. */
+  /** Mean interval between connections of the `Intruder`. None by default. */
   readonly intruder_ms?: number;
-  /** How often an application answers twice, for nothing, or before its turn. */
+  /** Probability of a duplicate, unsolicited or out-of-order response from the application. */
   readonly odd_answers?: number;
-  /** What may wait for a disk, in bytes; as shipped, if nothing is said. */
+  /** Overrides MAX_WAITING_BYTES. */
   readonly max_waiting_bytes?: number;
-  /** The application can save its state; without one, or if nothing is said, no journal is ever compacted. */
+  /** If absent, or without an application, no journal is compacted. */
   readonly snapshots?: SnapshotPlan;
-  /** One version of the application stays for ever, if nothing is said. */
+  /** If absent, the application version never changes. */
   readonly versions?: VersionsPlan;
-  /** The application isn't told the time, if nothing is said. */
+  /** If absent, the application does not receive the time. */
   readonly time?: TimePlan;
   readonly actions: readonly TimedAction[];
 }

@@ -1,6 +1,6 @@
 /**
- * A seeded source of chance: sfc32, seeded by splitmix32. The same seed gives the same draws on every machine, which is
- * what makes a simulated run repeatable to the last event.
+ * A seeded random number generator: sfc32, seeded by splitmix32. A seed produces the same numbers on every
+ * machine, which makes runs exactly reproducible.
  */
 export class Random {
   #a: number;
@@ -24,7 +24,7 @@ export class Random {
     for (let i = 0; i < 12; i++) this.next();
   }
 
-  /** Evenly drawn from [0, 1). */
+  /** Uniform in [0, 1). */
   next(): number {
     const t = (((this.#a + this.#b) | 0) + this.#counter) | 0;
     this.#counter = (this.#counter + 1) | 0;
@@ -34,7 +34,7 @@ export class Random {
     return (t >>> 0) / 2 ** 32;
   }
 
-  /** A whole number from 0 to `bound` − 1. */
+  /** An integer from 0 to `bound` − 1. */
   below(bound: number): number {
     return Math.floor(this.next() * bound);
   }
@@ -43,17 +43,17 @@ export class Random {
     return least + this.next() * (most - least);
   }
 
-  /** A whole number from `least` to `most`, both included. */
+  /** An integer from `least` to `most`, inclusive. */
   whole(least: number, most: number): number {
     return least + this.below(most - least + 1);
   }
 
-  /** Spread over orders of magnitude: as likely between 1 and 10 as between 10 and 100. Both bounds above 0. */
+  /** Log-uniform: as likely between 1 and 10 as between 10 and 100. Both bounds must be positive. */
   spread(least: number, most: number): number {
     return least * Math.exp(this.next() * Math.log(most / least));
   }
 
-  /** A time between events that come `mean` apart on average. */
+  /** An exponentially distributed interval with this mean. */
   interval(mean: number): number {
     return -Math.log(1 - this.next()) * mean;
   }

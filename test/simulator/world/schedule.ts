@@ -1,6 +1,6 @@
 import { Heap } from '../../../src/core/collections/heap.js';
 
-/** Something that will happen at a virtual time, unless it is cancelled before. */
+/** An event at a virtual time, unless it is cancelled. */
 export interface ScheduledEvent {
   readonly at_ms: number;
   readonly order: number;
@@ -8,10 +8,10 @@ export interface ScheduledEvent {
   readonly run: () => void;
 }
 
-/** Virtual time: a heap of appointments. What is due at the same moment happens in the order it was arranged in. */
+/** Virtual time, as a heap of events. Simultaneous events run in the order in which they were scheduled. */
 export class Schedule {
   now_ms = 0;
-  /** Appointments kept so far. */
+  /** Number of events run so far. */
   events = 0;
   #arranged = 0;
   readonly #appointments = new Heap<ScheduledEvent>(isBefore);
@@ -22,7 +22,7 @@ export class Schedule {
     return made;
   }
 
-  /** Moves on to the next appointment and keeps it; false when it lies beyond `end_ms`, which then is the time. */
+  /** Runs the next event. If there is none up to `end_ms`, advances to that time and returns false. */
   step(end_ms: number): boolean {
     for (;;) {
       const next = this.#appointments.first;

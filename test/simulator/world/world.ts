@@ -12,18 +12,20 @@ import type { Plan } from './plan.js';
 import type { Random } from './random.js';
 import type { Schedule } from './schedule.js';
 
-/** When a run begins, in milliseconds since 1970. */
+/** Wall time at the start of a run, in milliseconds since 1970. */
 const START_MS = 1_800_000_000_000;
 
-/** What everything in a simulated cluster shares. */
+/** The state shared by all parts of a simulated cluster. */
 export class World {
-  /** Whether the safety phase is over: then nothing fails any more. */
+  /** Whether the safety phase is over, so that no more faults are injected. */
   calm = false;
-  /** The node that runs the first release, which knows no snapshots, and no votes without their values. */
+  /**
+   * The node that runs the first release, which supports neither snapshots nor votes that omit their value.
+   */
   older: number | undefined;
-  /** The leader there says that another version of the application takes over soon. */
+  /** Called when a leader announces a version cutover. */
   onTakeover: (node: number) => void = () => undefined;
-  /** How far the wall clock of each machine is ahead. */
+  /** The offset of each machine's wall clock. */
   readonly clocks = new Map<number, number>();
   #stirred = false;
   #failed: { readonly error: unknown } | undefined;
@@ -35,34 +37,34 @@ export class World {
     readonly counters: Counters,
     readonly network: Network,
     readonly checker: Checker,
-    /** The members that the cluster begins with. */
+    /** The founding members. */
     readonly agents: readonly Address[],
-    /** Where all machines are, of which some become members later. */
+    /** The addresses of all machines, including spares. */
     readonly places: readonly Address[],
-    /** Draws of the nodes' drivers: timers, crashes, delays inside a host. */
+    /** Randomness for the drivers: timers, crashes and delays within a host. */
     readonly random: Random,
-    /** Where all that the nodes do is recorded; nowhere, if there is none. */
+    /** Records every step, if set. */
     private readonly tape?: StepRecorder,
   ) {
     this.older = plan.older;
   }
 
-  /** The right time. */
+  /** The true wall time. */
   get time_ms(): number {
     return START_MS + this.schedule.now_ms;
   }
 
-  /** A step of the core, recorded if that is wanted. */
+  /** Runs a step of the core, and records it if requested. */
   step(state: AgentState, event: Event): Effect[] {
     return this.tape === undefined ? step(state, event) : this.tape.step(state, event, this.schedule.now_ms);
   }
 
-  /** The journals, which work in promises, have something to do before virtual time goes on. */
+  /** Signals that promises must settle before virtual time advances. */
   stir(): void {
     this.#stirred = true;
   }
 
-  /** Runs what a promise has set off; what goes wrong there ends the run, as if it had been thrown by an event. */
+  /** Runs a promise callback. An error ends the run as if an event had thrown it. */
   enter(act: () => void): void {
     if (this.#failed !== undefined) return;
     try {
@@ -72,18 +74,18 @@ export class World {
     }
   }
 
-  /** Ends the run with this error, as soon as what happens now is over. */
+  /** Ends the run with this error after the current event. */
   fail(error: Error): void {
     this.#failed ??= { error };
     this.stir();
   }
 
-  /** Why the run has to end; undefined: it needn't. */
+  /** The error that ends the run, if any. */
   get failed(): { readonly error: unknown } | undefined {
     return this.#failed;
   }
 
-  /** Lets the journals do all that needs no virtual time. Their promises resolve in the same order in every run. */
+  /** Lets all promises settle that need no virtual time. They resolve in the same order in every run. */
   async settle(): Promise<void> {
     while (this.#stirred) {
       this.#stirred = false;
@@ -97,7 +99,7 @@ export class World {
   }
 }
 
-/** Addresses of `count` machines from the `first` on, in the order that makes agents of them. */
+/** The addresses of `count` machines from `first` on, in agent order. */
 export function addresses(first: number, count: number): Address[] {
   const machines = Array.from({ length: count }, (_, i) => first + i + 1);
   return machines.map((machine) => ({ address: `10.0.0.${machine}`, port: '7000' })).sort(compareAddresses);
