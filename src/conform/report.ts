@@ -29,7 +29,7 @@ export function findingText(finding: Finding): string {
   if (outcome === 'untold') return `${line}: ${why}\n`;
   const hidden = transcript.length - MAX_LINES;
   const shown = transcript.slice(-MAX_LINES);
-  const more = hidden > 0 ? [`… ${hidden} earlier lines, which --json shows`] : [];
+  const more = hidden > 0 ? [`… ${hidden} earlier lines; use --json to see them`] : [];
   const below = [`rule   ${rule}`, `found  ${why}`, ...[...more, ...shown].map((text) => `  ${text}`)];
   return `${line}\n${below.map((text) => `        ${text}\n`).join('')}`;
 }
@@ -45,5 +45,5 @@ export function summaryText(findings: readonly Finding[]): string {
   const count = (wanted: string): number => words.filter((word) => word === wanted).length;
   const others = [...Object.values(FAILURE_WORDS), 'untold'].filter((word) => count(word) > 0);
   const parts = others.map((word) => `, ${count(word)} ${word}`);
-  return `\n${count('ok')} of ${findings.length} rules kept${parts.join('')}\n`;
+  return `\n${count('ok')} of ${findings.length} checks passed${parts.join('')}\n`;
 }

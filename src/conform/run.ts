@@ -74,7 +74,15 @@ class Semaphore {
 }
 
 function skipped<Of>({ name, level, clause, rule }: Check<Of>, needed: Finding): Finding {
-  return { name, level, clause, rule, outcome: 'untold', why: `it needs "${needed.name}"`, transcript: [] };
+  return {
+    name,
+    level,
+    clause,
+    rule,
+    outcome: 'untold',
+    why: `requires the check "${needed.name}" to pass`,
+    transcript: [],
+  };
 }
 
 async function runCheck<Of extends Harness, One extends Check<Of>>(

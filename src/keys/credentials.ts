@@ -36,14 +36,14 @@ export class Credentials {
   constructor(text: string, path: string) {
     if (KEY_LINE.test(text))
       throw new KeyFileError(
-        `${path} holds the key of a cluster, which is for nodes; "paxosd key client" makes a client file of it`,
+        `${path} is a cluster key file, which is only for nodes; create a credentials file from it with "paxosd key client"`,
       );
     const [, token] = TOKEN_LINE.exec(text) ?? [];
     const ca = text.match(CERTIFICATES);
     this.#name = nameIn(text);
     if (token === undefined || (ca === null && this.#name === undefined))
       throw new KeyFileError(
-        `${path} is no client file, or was cut off: "paxosd key client" writes a line "token …" and certificates`,
+        `${path} is not a credentials file or is truncated: expected a "token …" line and certificates, as written by "paxosd key client"`,
       );
     this.token = token;
     this.#path = path;
@@ -52,7 +52,7 @@ export class Credentials {
       for (const certificate of ca ?? []) new X509Certificate(certificate);
       this.#context = createSecureContext({ ca: ca ?? systemTrustedCAs(), ...TLS_VERSION });
     } catch (error) {
-      throw new KeyFileError(`the certificates in ${path} can't be read; copy the file again`, {
+      throw new KeyFileError(`cannot parse the certificates in ${path}; copy the file again`, {
         cause: error,
       });
     }
@@ -83,17 +83,17 @@ export class Credentials {
   explain(error: Error & { readonly code?: unknown }): string | undefined {
     const code = typeof error.code === 'string' ? error.code : '';
     if (WRONG_TIME.has(code))
-      return "its certificate doesn't hold at the time of this machine; set the clock";
+      return "the node's certificate is not valid at this machine's current time; check the clock";
     if (WRONG_CERTIFICATE.test(code) && this.#name !== undefined)
       return (
-        `it shows no certificate for ${this.#name} by an authority that ${this.#path} names: start the node with --tls-cert and ` +
-        '--tls-key, or make the client file without --name'
+        `the node presented no certificate for ${this.#name} from a CA listed in ${this.#path}; start the node with --tls-cert and ` +
+        '--tls-key, or create the credentials file without --name'
       );
     if (WRONG_CERTIFICATE.test(code))
-      return `its certificate doesn't fit ${this.#path}: that file is of another cluster, or of a key that was exchanged`;
+      return `the node's certificate does not match ${this.#path}: that file belongs to another cluster or to a key that was rotated out`;
     // A node without a key replies in plaintext or not at all.
     if (code.startsWith('ERR_SSL_') || error.message.includes('before secure TLS connection'))
-      return "it doesn't speak TLS: the node has no key, and wants no client file; or it is no node";
+      return 'TLS handshake failed: the node has no cluster key and needs no credentials file, or the server is not a paxosd node';
     return undefined;
   }
 }

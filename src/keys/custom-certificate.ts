@@ -26,7 +26,7 @@ export class CustomCertificate {
     try {
       this.#certificate = new X509Certificate(pem);
     } catch {
-      throw new KeyFileError(`${cert} holds no certificate that can be read: a PEM file is wanted`);
+      throw new KeyFileError(`cannot parse a certificate in ${cert}: expected a PEM file`);
     }
     try {
       this.context = createSecureContext({
@@ -38,13 +38,13 @@ export class CustomCertificate {
     } catch (error) {
       if (!String(error).includes('mismatch'))
         throw new KeyFileError(
-          `${key} holds no private key that can be read: a PEM file without a passphrase is wanted`,
+          `cannot parse a private key in ${key}: expected a PEM file without a passphrase`,
         );
       throw new KeyFileError(
         matchesLaterCertificate(pem)
-          ? `the certificates in ${cert} stand in the wrong order: the node's own has to be the first, and each is followed by that ` +
-              'of whoever has signed it'
-          : `the private key in ${key} isn't that of the certificate in ${cert}`,
+          ? `the certificates in ${cert} are in the wrong order: the node's certificate must be first, and each must be followed by that ` +
+              'of its issuer'
+          : `the private key in ${key} does not match the certificate in ${cert}`,
       );
     }
   }
@@ -109,9 +109,9 @@ export async function watchCertificate(
     if (warned === certificate || certificate.ends_ms - now_ms() > EXPIRY_WARNING_MS) return;
     warned = certificate;
     const [day = ''] = new Date(certificate.ends_ms).toISOString().split('T');
-    const verb = certificate.ends_ms < now_ms() ? 'ended' : 'ends';
+    const verb = certificate.ends_ms < now_ms() ? 'expired' : 'expires';
     onEnding(
-      `the certificate in ${files.cert} ${verb} on ${day}; put another one there, which is taken within seconds`,
+      `the certificate in ${files.cert} ${verb} on ${day}; replace the file, which is reloaded within seconds`,
     );
   };
   const take = (changed: string): void => {
@@ -147,11 +147,11 @@ export async function readCertificates(path: string): Promise<string> {
   } catch {
     // Reported below.
   }
-  throw new KeyFileError(`${path} holds no certificate that can be read: a PEM file is wanted`);
+  throw new KeyFileError(`cannot parse a certificate in ${path}: expected a PEM file`);
 }
 
 async function readPublic(path: string): Promise<string> {
   return readFile(path, 'utf8').catch((error: unknown) => {
-    throw new KeyFileError(`${path} can't be read (${String(error)})`);
+    throw new KeyFileError(`cannot read ${path} (${String(error)})`);
   });
 }

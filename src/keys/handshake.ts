@@ -88,7 +88,7 @@ const OPTIONS: SecureContextOptions = {
 export function callSecurely(socket: Socket, { key, from, to, purpose }: SecureCall): TLSSocket {
   const identity = ['paxosd1', key.name, from, to, purpose].join(' ');
   if (!IDENTITY.test(identity) || Buffer.byteLength(identity) > MAX_IDENTITY_BYTES)
-    throw new RangeError(`agents can't name themselves so: ${identity}`);
+    throw new RangeError(`invalid agent identity for the TLS handshake: ${identity}`);
   socket.on('error', () => undefined);
   socket.write(Buffer.from([SEALED]));
   return connect({
@@ -96,7 +96,7 @@ export function callSecurely(socket: Socket, { key, from, to, purpose }: SecureC
     socket,
     pskCallback: () => ({ identity, psk: key.peers.export() }),
     // Called only if the server presented a certificate, which an agent with the key never does.
-    checkServerIdentity: () => new Error('it shows a certificate, and no agent has one'),
+    checkServerIdentity: () => new Error('the server presented a certificate, so it is not an agent'),
     // Otherwise NODE_TLS_REJECT_UNAUTHORIZED=0 would make Node.js ignore that error.
     rejectUnauthorized: true,
   });
@@ -113,11 +113,11 @@ export function callAgent(socket: Socket, options: CallOptions): Promise<Authent
     const refuse = (error: Error): void => {
       clearTimeout(timer);
       socket.destroy();
-      reject(failure(`${to} has not proved to be an agent of this cluster`, error));
+      reject(failure(`cannot authenticate ${to} as an agent of this cluster`, error));
     };
-    const timer = setTimeout(refuse, timeout_ms, new Error('it takes too long'));
+    const timer = setTimeout(refuse, timeout_ms, new Error('handshake timed out'));
     secure.on('error', refuse);
-    secure.once('close', () => refuse(new Error('the connection is gone')));
+    secure.once('close', () => refuse(new Error('connection closed')));
     secure.once('secureConnect', () => {
       clearTimeout(timer);
       resolve(authenticated(secure, { from, to, purpose }, key, true));
@@ -152,11 +152,11 @@ export function answerAgent(socket: Socket, options: AnswerOptions): Promise<Aut
     });
     const refuse = (error: Error): void => {
       socket.destroy();
-      reject(failure('a caller has not proved to be an agent of this cluster', error));
+      reject(failure('cannot authenticate an incoming connection as an agent of this cluster', error));
     };
     server.once('tlsClientError', refuse);
     server.once('secureConnection', (secure) => {
-      if (known === undefined) return refuse(new Error('it came without a key'));
+      if (known === undefined) return refuse(new Error('no pre-shared key presented'));
       secure.on('error', () => undefined);
       resolve(authenticated(secure, known.call, known.key, false));
     });

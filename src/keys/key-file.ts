@@ -42,7 +42,7 @@ export async function readKeyText(path: string): Promise<string> {
     const found = await file.stat();
     if (!found.isFile()) throw new KeyFileError(`${path} is not a file`);
     if ((found.mode & OTHERS) !== 0)
-      throw new KeyFileError(`${path} is open to every user of this machine; type: chmod o= ${path}`);
+      throw new KeyFileError(`${path} is accessible to every user of this machine; run: chmod o= ${path}`);
     const { bytesRead, buffer } = await file.read(Buffer.alloc(MAX_FILE_BYTES + 1));
     if (bytesRead > MAX_FILE_BYTES) throw new KeyFileError(`${path} is too large for a key file`);
     return buffer.toString('utf8', 0, bytesRead);
@@ -57,9 +57,9 @@ export async function readKeyText(path: string): Promise<string> {
 export async function makeKeyFile(path: string): Promise<Keyring> {
   refuseSecret(path);
   const file = await open(path, 'wx', NEW_FILE_MODE).catch((error: unknown) => {
-    if (codeOf(error) !== 'EEXIST') throw unusable(path, 'made', error);
+    if (codeOf(error) !== 'EEXIST') throw unusable(path, 'create', error);
     throw new KeyFileError(
-      `${path} is there already, and is left as it is. To exchange the key in it: paxosd key rotate ${path}`,
+      `${path} already exists and was not changed. To rotate its key: paxosd key rotate ${path}`,
     );
   });
   const text = withNewKey('');
@@ -68,7 +68,7 @@ export async function makeKeyFile(path: string): Promise<Keyring> {
     await file.sync();
   } catch (error) {
     await unlink(path).catch(() => undefined);
-    throw unusable(path, 'written', error);
+    throw unusable(path, 'write', error);
   } finally {
     await file.close();
   }
@@ -80,7 +80,7 @@ export function beginRotation(path: string): Promise<Keyring> {
   return change(path, (text, { keys }) => {
     if (keys.length === 1) return withNewKey(text);
     throw new KeyFileError(
-      `${path} has ${keys.length} keys: finish that exchange before the next one, by paxosd key rotate ${path} --finish`,
+      `${path} has ${keys.length} keys; finish the current rotation first: paxosd key rotate ${path} --finish`,
     );
   });
 }
@@ -89,14 +89,15 @@ export function beginRotation(path: string): Promise<Keyring> {
 export function finishRotation(path: string): Promise<Keyring> {
   return change(path, (text, { keys }) => {
     if (keys.length > 1) return withNewestKey(text);
-    throw new KeyFileError(`${path} has one key only: there is no exchange to finish`);
+    throw new KeyFileError(`${path} has only one key: there is no rotation to finish`);
   });
 }
 
 /** Revokes all tokens issued to the client `name`. Idempotent. */
 export function revoke(path: string, name: string): Promise<Keyring> {
   return change(path, (text, { revoked }) => {
-    if (!isName(name)) throw new KeyFileError('a client is called by up to 64 letters, digits, "-" and "_"');
+    if (!isName(name))
+      throw new KeyFileError('invalid client name: use up to 64 letters, digits, "-" and "_"');
     return revoked.has(name) ? text : withRevoked(text, name);
   });
 }
@@ -127,11 +128,11 @@ async function acquireLock(lock_path: string, path: string): Promise<void> {
       await writeFile(lock_path, '', { flag: 'wx', mode: NEW_FILE_MODE });
       return;
     } catch (error) {
-      if (codeOf(error) !== 'EEXIST') throw unusable(path, 'written', error);
+      if (codeOf(error) !== 'EEXIST') throw unusable(path, 'write', error);
     }
     if (tries === MAX_TRIES)
       throw new KeyFileError(
-        `${path} is being changed by somebody else. If nobody does, remove ${lock_path}`,
+        `${path} is locked by another process. If no other change is in progress, remove ${lock_path}`,
       );
     await setTimeout(TRY_MS);
   }
@@ -143,7 +144,7 @@ async function replace(path: string, text: string): Promise<Keyring> {
   // write-file-atomic treats a short write on a full disk as success, so the text is written here.
   const tmpfileCreated = (temporary: string): void => writeFileSync(temporary, text);
   await writeFileAtomic(path, '', { tmpfileCreated }).catch((error: unknown) => {
-    throw unusable(path, 'written', error);
+    throw unusable(path, 'write', error);
   });
   return keyring;
 }
@@ -151,18 +152,16 @@ async function replace(path: string, text: string): Promise<Keyring> {
 function refuseSecret(path: string): void {
   if (!containsSecret(path)) return;
   throw new KeyFileError(
-    'a secret was given where a file is to be named, and every user of this machine can read command lines: ' +
-      'exchange that key or revoke that token, and name the file',
+    'expected a file name but got a secret, and every user of this machine can read command lines: ' +
+      'rotate that key or revoke that token, and pass the file name',
   );
 }
 
 function unusable(path: string, operation: string, error: unknown): KeyFileError {
   const code = codeOf(error);
   const why =
-    code === 'ENOENT'
-      ? `there is no such ${operation === 'made' ? 'folder' : 'file'}`
-      : `the system refuses it (${code ?? String(error)})`;
-  return new KeyFileError(`${path} can't be ${operation}: ${why}`);
+    code === 'ENOENT' ? `no such ${operation === 'create' ? 'directory' : 'file'}` : (code ?? String(error));
+  return new KeyFileError(`cannot ${operation} ${path}: ${why}`);
 }
 
 function codeOf(error: unknown): string | undefined {

@@ -27,7 +27,7 @@ export async function watchKeyring(path: string, options: KeyringWatchOptions): 
     // Peers authenticate this node with that key and may not have another one yet.
     if (!next.keys.some(({ name }) => name === newest.name))
       throw new KeyFileError(
-        `${path} lacks the key ${newest.name}, which is in force, and stays so. If the file is right, start the node again`,
+        `${path} does not contain the active key ${newest.name}, which stays in use. If the file is correct, restart the node`,
       );
     keyring = next;
     onTaken(next);

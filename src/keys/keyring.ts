@@ -35,16 +35,15 @@ export function parseKeyring(text: string, path: string): Keyring {
     if (line === '' || line.startsWith('#')) continue;
     if (isKeyLine(line)) {
       const key = readKeyLine(line);
-      if (key === undefined) throw refuse('this key was changed or cut off; copy the file again');
-      if (keys.some((other) => other.name === key.name))
-        throw refuse(`the key ${key.name} stands there twice`);
+      if (key === undefined) throw refuse('the key is altered or truncated; copy the file again');
+      if (keys.some((other) => other.name === key.name)) throw refuse(`duplicate key ${key.name}`);
       keys.push(key);
     } else if (word === 'revoked' && isName(name) && rest.length === 0) revoked.add(name);
-    else throw refuse('this is neither a key nor "revoked NAME"');
+    else throw refuse('expected a key or "revoked NAME"');
   }
   const [newest, ...older] = keys;
   if (newest === undefined)
-    throw new KeyFileError(`${path} holds no key; "paxosd key new FILE" makes a file with one`);
+    throw new KeyFileError(`${path} contains no key; create a key file with "paxosd key new FILE"`);
   return { keys: [newest, ...older], revoked };
 }
 

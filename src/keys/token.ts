@@ -29,8 +29,8 @@ const TOKEN = new RegExp(
 
 /** Issues a token signed with the newest key. Tokens are self-contained, so the cluster stores nothing. */
 export function makeToken({ keys: [newest], revoked }: Keyring, { name, role, ends_s }: Principal): string {
-  if (!isName(name)) throw new RangeError('the name of a client has up to 64 letters, digits, - and _');
-  if (revoked.has(name)) throw new RangeError(`"${name}" is revoked in the key file; take another name`);
+  if (!isName(name)) throw new RangeError('invalid client name: use up to 64 letters, digits, - and _');
+  if (revoked.has(name)) throw new RangeError(`"${name}" is revoked in the key file; use another name`);
   const payload = `${TOKEN_MARK}.${role}.${name}.${ends_s}.${newest.name}`;
   return `${payload}.${sign(newest, payload)}`;
 }
@@ -39,13 +39,13 @@ export function makeToken({ keys: [newest], revoked }: Keyring, { name, role, en
 export function readToken(keyring: Keyring, presented: string, now_ms: number): TokenResult {
   const [, payload = '', word = '', name = '', end = '', key_name = '', signature = ''] =
     TOKEN.exec(presented) ?? [];
-  if (payload === '') return refuse('this is no token, or it was cut off; copy it again');
+  if (payload === '') return refuse('the token is malformed or truncated; copy it again');
   const key = keyring.keys.find((one) => one.name === key_name);
   if (key === undefined) return refuse(withoutKey(key_name));
   if (!isSame(signature, sign(key, payload)))
-    return refuse('this token was changed or mistyped; copy it again');
+    return refuse('the token has an invalid signature, so it was altered or mistyped; copy it again');
   const role = ROLES.find((one) => one === word);
-  if (role === undefined) return refuse(`this release knows no role "${word}"`);
+  if (role === undefined) return refuse(`this release does not support the role "${word}"`);
   const token = { name, role, ends_s: Number(end), key_name };
   const text = tokenRejectionReason(token, keyring, now_ms);
   return text === undefined ? { ok: true, token } : refuse(text);
@@ -64,11 +64,11 @@ export function tokenRejectionReason(
   if (!keys.some((key) => key.name === key_name)) return withoutKey(key_name);
   if (revoked.has(name)) return `the token of "${name}" was revoked`;
   if (ends_s === 0 || now_ms < ends_s * 1000) return undefined;
-  return `the token of "${name}" ended on ${new Date(ends_s * 1000).toISOString().slice(0, 10)}`;
+  return `the token of "${name}" expired on ${new Date(ends_s * 1000).toISOString().slice(0, 10)}`;
 }
 
 function withoutKey(name: string): string {
-  return `this token was made with the key ${name}, which doesn't count here (any more); ask for another one`;
+  return `the token was signed with the key ${name}, which this cluster does not accept or has rotated out; request a new token`;
 }
 
 function sign({ tokens }: ClusterKey, payload: string): string {

@@ -32,7 +32,7 @@ describe('paxosd key', function () {
     const file = path('cluster.key');
     const [, old = ''] = /new key ([0-9a-f]{8})\n$/.exec(await key('new', file)) ?? [];
     expect(await key('show', file)).to.equal(`${old}  the only key\n`);
-    expectRefusal(await run('key', 'new', file), 1, `${file} is there already`);
+    expectRefusal(await run('key', 'new', file), 1, `${file} already exists`);
     const [fresh = '', older = ''] = (await key('rotate', file)).split('\n');
     expect(fresh).to.match(/^[0-9a-f]{8} {2}the new key$/);
     expect(older).to.match(new RegExp(`^${old}  the old key, .* key rotate .*cluster\\.key --finish$`));
@@ -105,7 +105,7 @@ describe('paxosd key', function () {
     expectRefusal(await client('--role', 'read'), 2, "'--key <file>' not specified");
     for (const day of ['2020-01-01', '2999-02-30', 'soon', 'pxt1.read.a.0.4f1c2a9e.abc'])
       expectRefusal(await client('--role', 'read', '--key', 'x', '--ends', day), 2, 'Expected a future date');
-    expectRefusal(await run('key', 'show', 'pxk1.4f1c2a9e.abc'), 1, 'name the file');
+    expectRefusal(await run('key', 'show', 'pxk1.4f1c2a9e.abc'), 1, 'pass the file name');
     expectRefusal(await run('pxk1.4f1c2a9e.abc'), 2, "unknown command 'pxk1.…'");
     expectRefusal(await run('journal', 'pxk1.4f1c2a9e.abc'), 1);
   });

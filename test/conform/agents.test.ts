@@ -13,54 +13,39 @@ const MISTAKES: readonly (Mistake & readonly [Mutant, ...unknown[]])[] = [
     'taken_taken_for_above',
     'promise-kept',
     'On Prepare(e, r) from p',
-    'gives another agent a Promise of that or a lower one',
+    'sent another agent a Promise for the same or a lower round',
   ],
   [
     'accept_without_raising',
     'accept-raises',
     'On AcceptRequest(e, r, d) from p',
-    'it has accepted in round 3000, and then in round 2000',
+    'the agent accepted in round 3000, then in round 2000',
   ],
-  [
-    'promise_for_one_entry',
-    'report-length',
-    'Promise',
-    'it says 0; the last entry that it has accepted is 2',
-  ],
-  [
-    'commit_at_acceptor',
-    'unchosen',
-    'Commit notifications',
-    'it shows it to a client that queries its entry',
-  ],
+  ['promise_for_one_entry', 'report-length', 'Promise', 'reported length 0; its last accepted entry is 2'],
+  ['commit_at_acceptor', 'unchosen', 'Commit notifications', 'the agent returned the value to a query'],
   [
     'round_reused_after_restart',
     'round-spent',
     'Rounds',
-    'it stood at round 1, and stands at round 1 after a crash',
+    'campaigned in round 1, and in round 1 after a crash',
   ],
   [
     'stale_promise_counted',
     'promise-of-round',
     'Campaign',
-    'it leads, and was promised other rounds than its own',
+    'acted as leader although all Promises were for other rounds',
   ],
-  ['most_votes_for_highest_round', 'highest-round', 'Start of a term', 'and it proposes "other"'],
-  [
-    'duplicates_counted',
-    'majority',
-    'Counting votes',
-    'of five agents only itself and one more have accepted',
-  ],
-  ['other_value_answered', 'number-reused', 'Exactly-once execution', 'it draws no Error'],
+  ['most_votes_for_highest_round', 'highest-round', 'Start of a term', 'but the agent proposed "other"'],
+  ['duplicates_counted', 'majority', 'Counting votes', 'only it and one peer of five agents accepted'],
+  ['other_value_answered', 'number-reused', 'Exactly-once execution', 'the agent returned no Error'],
 ];
 
 /** What an agent that writes nothing down is told. */
 const FORGOTTEN = (
   [
-    ['flushed', 'nothing was flushed between the arrival of the message and the answer'],
-    ['promise-survives', 'it had promised round 3000 before the crash'],
-    ['acceptance-survives', 'it had accepted "first" before the crash, and reports round -1'],
+    ['flushed', 'no flush completed between the arrival of the message and its reply'],
+    ['promise-survives', 'the agent promised round 3000 before the crash'],
+    ['acceptance-survives', 'the agent accepted "first" before the crash, but reported round -1'],
   ] as const
 ).map(([check, why]): Mistake => ['forgets', check, 'Write ordering', why]);
 
@@ -80,7 +65,7 @@ describe('paxosd conform agent', () => {
     });
   });
 
-  it('finds every rule kept by a node', () => {
+  it('passes all checks for a node', () => {
     // Those that need an agent of their own take most of the time.
     const checks = EVERY ? AGENT_CHECKS : AGENT_CHECKS.filter(({ role }) => role !== undefined);
     const suite = new AgentSuite({ command: program(BUNDLE), init: [], timeout_ms: PATIENCE_MS }, checks);
@@ -93,7 +78,7 @@ describe('paxosd conform agent', () => {
       agentSuite({ command: program(BUNDLE, mistake), init: [], timeout_ms: 2 * SHORT_MS }),
     ));
 
-  it('tells an agent that writes nothing down', () =>
+  it('detects an agent that journals nothing', () =>
     expectCaught(some(1, isOnPath('strace') ? FORGOTTEN : FORGOTTEN.slice(1)), () =>
       agentSuite({ command: program('forgetful', '{self}'), init: [], timeout_ms: PATIENCE_MS }),
     ));

@@ -13,19 +13,19 @@ import {
 } from './support.js';
 
 const MISTAKES: readonly Mistake[] = [
-  ['turns-round', 'ahead', 'Application protocol', 'it answers entry 1 before entry 0'],
-  ['passes-over', 'applies-noset', 'Application protocol', 'when what came before was given with `noset`'],
-  ['asks-nothing', 'start', 'Application protocol', 'it has connected, and sends no ClientApp'],
+  ['turns-round', 'ahead', 'Application protocol', 'responded to entry 1 before entry 0'],
+  ['passes-over', 'applies-noset', 'Application protocol', 'when the earlier values were sent with `noset`'],
+  ['asks-nothing', 'start', 'Application protocol', 'connected but sent no ClientApp'],
   ['no-entry', 'answers', 'Objects', 'entry is 0 but request.entry is 1'],
-  ['answers-all', 'noset', 'Application protocol', 'for which no answer is due'],
-  ['dies', 'any-value', 'Objects', 'it gives no answer for entry 4'],
-  ['chunk-is-message', 'pieces', 'Streams', 'it ends the connection, and owes the answer for entry 3'],
-  ['clock', 'deterministic', 'Determinism', 'in its next life'],
-  ['gives-up', 'at-a-follower', 'Connecting an application', 'answer for entry 0'],
-  ['read-changes', 'reads', 'Application protocol', 'after it was asked reads'],
-  ['own-clock', 'deterministic', 'Determinism', 'in its next life'],
-  ['hears-silently', 'own-values', 'Alarms', 'it gives no answer for entry 4'],
-  ['saves-nothing', 'saves', 'Application protocol', 'when it goes on from its saved state'],
+  ['answers-all', 'noset', 'Application protocol', 'sent an unexpected response'],
+  ['dies', 'any-value', 'Objects', 'sent no response for entry 4'],
+  ['chunk-is-message', 'pieces', 'Streams', 'closed the connection without a response for entry 3'],
+  ['clock', 'deterministic', 'Determinism', 'in its next run'],
+  ['gives-up', 'at-a-follower', 'Connecting an application', 'response for entry 0'],
+  ['read-changes', 'reads', 'Application protocol', 'after serving reads'],
+  ['own-clock', 'deterministic', 'Determinism', 'in its next run'],
+  ['hears-silently', 'own-values', 'Alarms', 'sent no response for entry 4'],
+  ['saves-nothing', 'saves', 'Application protocol', 'after loading its snapshot'],
 ];
 
 /** One builds on the other, also for the application that only counts them. */
@@ -36,7 +36,7 @@ const VALUES = ['put', 'get', 'put', 'get'].map((op, i) =>
 describe('paxosd conform app', () => {
   for (const language of EXAMINED) {
     describeLanguage(language, () => {
-      it('finds every rule kept by the key-value application', () =>
+      it('passes all checks for the key-value application', () =>
         expectKept(
           appSuite({ command: language.command('kvapp'), values: VALUES, timeout_ms: PATIENCE_MS }),
           // It has nothing to say to itself.
@@ -45,7 +45,7 @@ describe('paxosd conform app', () => {
     });
   }
 
-  it('finds every rule kept by an application that says things to itself', () => {
+  it('passes all checks for an application that schedules alarms', () => {
     const values = ['acquire', 'acquire', 'renew', 'release', 'look'].map((op) =>
       JSON.stringify({ op, lock: 'a', token: 1 }),
     );

@@ -15,37 +15,37 @@ import {
 } from './support.js';
 
 const MISTAKES: readonly Mistake[] = [
-  ['asks-anew', 'once', 'Exactly-once execution', 'it has a value executed twice'],
+  ['asks-anew', 'once', 'Exactly-once execution', 'a value was executed twice'],
   ['counts-on', 'resumed-numbers', 'Sessions', 'the next new request has number 2'],
-  ['chunk-is-message', 'pieces', 'Streams', '"ends with 3"'],
-  ['no-hello', 'hello', 'Connecting', 'it sends a ClientRequest before any ClientConnectRequest'],
-  ['same-number', 'numbers', 'Sessions', 'it uses number 1 of session 65537 for a second value'],
+  ['chunk-is-message', 'pieces', 'Streams', '"exited with 3"'],
+  ['no-hello', 'hello', 'Connecting', 'the client sent a ClientRequest before any ClientConnectRequest'],
+  ['same-number', 'numbers', 'Sessions', 'the client reused number 1 of session 65537 for a second value'],
   ['32-bit', 'large-numbers', 'Objects', 'request.id must be an integer'],
-  ['trims', 'any-text', 'Objects', 'it says "answer to \u00e9'],
-  ['first-answer', 'order', 'Responses', 'it says "answer to three"'],
-  ['ignores-redirect', 'redirect', 'Connecting', 'it says nothing of "redirected"'],
-  ['follows-for-ever', 'circle', 'Connecting', 'it says nothing of "round and round"'],
-  ['error-is-answer', 'error-overloaded', 'Errors', 'it says ""'],
+  ['trims', 'any-text', 'Objects', 'the client returned "answer to \u00e9'],
+  ['first-answer', 'order', 'Responses', 'the client returned "answer to three"'],
+  ['ignores-redirect', 'redirect', 'Connecting', 'the client returned nothing for "redirected"'],
+  ['follows-for-ever', 'circle', 'Connecting', 'the client returned nothing for "round and round"'],
+  ['error-is-answer', 'error-overloaded', 'Errors', 'the client returned ""'],
 ];
 
 /** Of those who watch. */
 const WATCHING: readonly Mistake[] = [
-  ['goes-back', 'watch', 'Watches', 'it gives ["after 5","after 3"]'],
-  ['stays', 'watch', 'Watches', 'it gives ["after 5",null]'],
-  ['forgets-entry', 'watch', 'Watches', 'it has seen entry 5, and says 0'],
+  ['goes-back', 'watch', 'Watches', 'the client returned ["after 5","after 3"]'],
+  ['stays', 'watch', 'Watches', 'the client returned ["after 5",null]'],
+  ['forgets-entry', 'watch', 'Watches', 'had seen entry 5, but sent entry 0'],
 ];
 
 describe('paxosd conform client', () => {
   for (const language of EXAMINED) {
     describeLanguage(language, () => {
-      it('finds every rule kept by the client', () =>
+      it('passes all checks for the client', () =>
         expectKept(
           clientSuite({ command: language.command('driver'), is_driver: true, timeout_ms: PATIENCE_MS }),
         ));
     });
   }
 
-  it('finds the rules kept by a small client that is told by lines', () =>
+  it('passes a small line-based client', () =>
     expectKept(clientSuite({ command: program('client'), is_driver: false, timeout_ms: PATIENCE_MS }), {
       only: some(3, MISTAKES).map(([, check]) => check),
     }));
@@ -64,11 +64,11 @@ describe('paxosd conform client', () => {
     }
   });
 
-  it('takes a program that only ends for none of them', async () => {
+  it('fails a program that exits immediately', async () => {
     const suite = clientSuite({ command: ['false'], is_driver: false, timeout_ms: SHORT_MS });
     const findings = await run(suite, { only: ['hello', 'error-overloaded'], jobs: JOBS });
-    const told = 'it has never connected, and says {"failed":"ends with 1"}';
-    expect(findings.map(({ why }) => why)).to.deep.equal([told, 'it needs "hello"']);
+    const told = 'the client never connected and returned {"failed":"exited with 1"}';
+    expect(findings.map(({ why }) => why)).to.deep.equal([told, 'requires the check "hello" to pass']);
     const [alone] = await run(suite, { only: ['error-overloaded'], jobs: 1 });
     expect(alone).to.include({ outcome: 'broken', why: told });
   });

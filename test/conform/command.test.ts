@@ -15,11 +15,13 @@ describe('the command paxosd conform', () => {
 
   it('has a line for a rule that is kept, and ends with 0', async () => {
     const { code, stdout } = await conform('client', '--only', 'hello', '--', ...program('client'));
-    expect(stdout).to.equal('ok      hello                     spec.md, "Connecting"\n\n1 of 1 rules kept\n');
+    expect(stdout).to.equal(
+      'ok      hello                     spec.md, "Connecting"\n\n1 of 1 checks passed\n',
+    );
     expect(code).to.equal(0);
   });
 
-  it('shows what was said when a rule is broken, and ends with 1', async () => {
+  it('prints the transcript of a failed check and exits with 1', async () => {
     const { code, stdout } = await conform(
       'client',
       '--only',
@@ -28,13 +30,13 @@ describe('the command paxosd conform', () => {
       ...program('client', 'no-hello'),
     );
     expect(stdout).to.match(
-      /^BROKEN {2}hello +spec\.md, "Connecting"\n +rule +.+\n +found +it sends a ClientRequest before/,
+      /^BROKEN {2}hello +spec\.md, "Connecting"\n +rule +.+\n +found +the client sent a ClientRequest before/,
     );
     expect(stdout).to.match(/client → 127\.0\.0\.1:\d+ {2}\{"type":7,/);
     expect(code).to.equal(1);
   });
 
-  it('tells that an extension is absent, and blames nobody for it unless it is strict, also as JSON', async () => {
+  it('reports an absent extension, which fails only with --strict, also as JSON', async () => {
     const words = ['--only', 'reads', '--', ...program('app', 'says-little')];
     const lenient = await conform('app', ...words);
     expect(lenient.stdout).to.match(/^absent {2}reads /);

@@ -59,7 +59,7 @@ describe('keys, certificates of another authority', () => {
     await writeFile(files.key, key);
     look();
     expect(await told.next()).to.equal(
-      `the private key in ${files.key} isn't that of the certificate in ${files.cert}`,
+      `the private key in ${files.key} does not match the certificate in ${files.cert}`,
     );
     expect(watched.certificate).to.equal(certificate);
     await write('other.example');
@@ -76,11 +76,11 @@ describe('keys, certificates of another authority', () => {
     now_ms = certificate.ends_ms - 13 * DAY_MS;
     look();
     look();
-    expect(await told.next()).to.match(/db\.pem ends on 2028-01-01; put another one there/);
+    expect(await told.next()).to.match(/db\.pem expires on 2028-01-01; replace the file/);
     end();
     now_ms = certificate.ends_ms + DAY_MS;
     (await watch()).end();
-    expect(await told.next()).to.include('ended on 2028-01-01');
+    expect(await told.next()).to.include('expired on 2028-01-01');
     expect(told.all).to.have.length(2);
   });
 
@@ -90,17 +90,17 @@ describe('keys, certificates of another authority', () => {
         () => 'taken',
         (error: unknown) => String(error),
       );
-    expect(await refusal()).to.match(/db\.pem can't be read/);
+    expect(await refusal()).to.match(/cannot read .*db\.pem/);
     await write('db.example');
     const own = await readFile(files.cert, 'utf8');
     await writeFile(files.cert, authorityCertificate(company) + own);
-    expect(await refusal()).to.match(/the certificates in .*db\.pem stand in the wrong order/);
+    expect(await refusal()).to.match(/the certificates in .*db\.pem are in the wrong order/);
     await writeFile(files.cert, own + authorityCertificate(company));
     expect(await refusal()).to.equal('taken');
     await writeFile(files.key, 'nonsense');
-    expect(await refusal()).to.match(/db\.key holds no private key/);
+    expect(await refusal()).to.match(/cannot parse a private key in .*db\.key/);
     await writeFile(files.cert, 'nonsense');
-    expect(await refusal()).to.match(/db\.pem holds no certificate/);
+    expect(await refusal()).to.match(/cannot parse a certificate in .*db\.pem/);
   });
 
   it('of authorities are read without what else stands in their files', async () => {
@@ -109,6 +109,8 @@ describe('keys, certificates of another authority', () => {
     await writeFile(files.cert, `# ours\n${text}\n${key}${other}`);
     expect(await readCertificates(files.cert)).to.equal(`${text}${other}`);
     await writeFile(files.cert, 'none');
-    expect(await readCertificates(files.cert).catch(String)).to.match(/db\.pem holds no certificate/);
+    expect(await readCertificates(files.cert).catch(String)).to.match(
+      /cannot parse a certificate in .*db\.pem/,
+    );
   });
 });

@@ -86,7 +86,7 @@ describe('keys, a watched key file', () => {
     const right = await readFile(path, 'utf8');
     await writeFile(path, newKeyLine());
     look();
-    expect(await told.next()).to.include(`lacks the key ${old.name}, which is in force`);
+    expect(await told.next()).to.include(`does not contain the active key ${old.name}, which stays in use`);
     expect(watch.keyring.keys).to.deep.equal([old]);
 
     await writeFile(path, right);

@@ -53,8 +53,8 @@ describe("keys, the agents' handshake", () => {
         begun(called).then((socket) => refusal(answerAgent(socket, { keys: [key], ...NAMES }))),
       ]);
       expect(there.code).to.equal(code);
-      expect(there.message).to.include('has not proved to be an agent of this cluster (ERR_SSL');
-      expect(here.message).to.include('a caller has not proved to be an agent');
+      expect(there.message).to.include('as an agent of this cluster (ERR_SSL');
+      expect(here.message).to.include('cannot authenticate an incoming connection');
       expect([caller.destroyed, called.destroyed]).to.deep.equal([true, true]);
     });
   }

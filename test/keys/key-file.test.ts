@@ -51,9 +51,9 @@ describe('keys, the key file', () => {
     expect(await modeOf()).to.equal(0o600);
     expect((await readKeyring(path)).keys.map(({ name }) => name)).to.deep.equal([made.keys[0].name]);
     const text = await readFile(path, 'utf8');
-    expect(await refusal(makeKeyFile(path))).to.include(`${path} is there already`);
+    expect(await refusal(makeKeyFile(path))).to.include(`${path} already exists`);
     expect(await readFile(path, 'utf8')).to.equal(text);
-    expect(await refusal(makeKeyFile(join(folder, 'a', 'b')))).to.include('there is no such folder');
+    expect(await refusal(makeKeyFile(join(folder, 'a', 'b')))).to.include('no such directory');
   });
 
   it('is refused if a character of a key was changed, lost or added', () => {
@@ -78,18 +78,18 @@ describe('keys, the key file', () => {
 
   it('is refused with the line that is wrong, and without what stands there', async () => {
     const wrong: Readonly<Record<string, string>> = {
-      [KNOWN.slice(0, -1)]: 'line 2: this key was changed or cut off',
-      [KNOWN]: 'line 2: the key 66687aad stands there twice',
-      [`x${KNOWN}`]: 'line 2: this is neither a key nor "revoked NAME"',
-      'revoked a b': 'line 2: this is neither',
-      revoked: 'line 2: this is neither',
+      [KNOWN.slice(0, -1)]: 'line 2: the key is altered or truncated',
+      [KNOWN]: 'line 2: duplicate key 66687aad',
+      [`x${KNOWN}`]: 'line 2: expected a key or "revoked NAME"',
+      'revoked a b': 'line 2: expected a key or',
+      revoked: 'line 2: expected a key or',
     };
     for (const [line, text] of Object.entries(wrong)) {
       await write(`${KNOWN}\n${line}\n`);
       expect(await refusal(readKeyring(path))).to.include(`${path}, ${text}`);
     }
     await write('# nothing\n');
-    expect(await refusal(readKeyring(path))).to.include('holds no key');
+    expect(await refusal(readKeyring(path))).to.include('contains no key');
   });
 
   it('may be open to its group, and to nobody else', async () => {
@@ -100,7 +100,7 @@ describe('keys, the key file', () => {
     }
     for (const mode of [0o644, 0o602, 0o601]) {
       await chmod(path, mode);
-      expect(await refusal(readKeyring(path))).to.include(`type: chmod o= ${path}`);
+      expect(await refusal(readKeyring(path))).to.include(`run: chmod o= ${path}`);
     }
   });
 
@@ -110,9 +110,7 @@ describe('keys, the key file', () => {
     await symlink(path, link);
     expect((await readKeyring(link)).keys).to.have.length(1);
     expect(await refusal(readKeyring(folder))).to.equal(`${folder} is not a file`);
-    expect(await refusal(readKeyring(join(folder, 'none')))).to.include(
-      "can't be read: there is no such file",
-    );
+    expect(await refusal(readKeyring(join(folder, 'none')))).to.include(': no such file');
     const fifo = join(folder, 'fifo');
     if (spawnSync('mkfifo', [fifo]).status === 0)
       expect(await refusal(readKeyring(fifo))).to.include('is not a file');
@@ -122,7 +120,7 @@ describe('keys, the key file', () => {
 
   it('is never taken for a key by itself', async () => {
     for (const act of [readKeyring, makeKeyFile])
-      expect(await refusal(act(KNOWN))).to.include('name the file');
+      expect(await refusal(act(KNOWN))).to.include('pass the file name');
     expect(await readdir(folder)).to.deep.equal([]);
   });
 
@@ -138,7 +136,7 @@ describe('keys, the key file', () => {
 
   it('has its key exchanged in two steps, and keeps all else', async () => {
     await write(`# ours\n${KNOWN}\nrevoked billing\n`, 0o640);
-    expect(await refusal(finishRotation(path))).to.include('one key only');
+    expect(await refusal(finishRotation(path))).to.include('only one key');
     const both = await beginRotation(path);
     expect(both.keys.map(({ name }) => name))
       .to.have.length(2)

@@ -26,7 +26,7 @@ const MISTAKES: Readonly<Record<string, Mistake>> = {
   any_certificate: {
     guard: guards.certificateForKey,
     alone: [['ca: [],', `ca: ${JSON.stringify(authorityCertificate(guards.TRUSTED))},`]],
-    changes: [["new Error('it shows a certificate, and no agent has one')", 'undefined']],
+    changes: [["new Error('the server presented a certificate, so it is not an agent')", 'undefined']],
   },
   environment_believed: {
     guard: guards.certificateForEnvironment,
@@ -37,7 +37,7 @@ const MISTAKES: Readonly<Record<string, Mistake>> = {
     changes: [
       ['secureOptions: constants.SSL_OP_NO_TICKET', 'ticketKeys: Buffer.alloc(48)'],
       [
-        "if (known === undefined) return refuse(new Error('it came without a key'));",
+        "if (known === undefined) return refuse(new Error('no pre-shared key presented'));",
         'known ??= { key: keys[0] };',
       ],
     ],

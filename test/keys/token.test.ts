@@ -25,7 +25,7 @@ describe('keys, tokens', () => {
     const ring = newKeyring();
     const token = makeToken(ring, { ...BILLING, ends_s: END_MS / 1000 });
     expect(refusalOf(ring, token, END_MS - 1)).to.equal('taken');
-    expect(refusalOf(ring, token)).to.equal('the token of "billing" ended on 2027-01-01');
+    expect(refusalOf(ring, token)).to.equal('the token of "billing" expired on 2027-01-01');
   });
 
   it('are revoked by name, and no new one is made then', () => {
@@ -43,7 +43,7 @@ describe('keys, tokens', () => {
     const token = makeToken(old, BILLING);
     expect(refusalOf({ ...old, keys: [fresh, ...old.keys] }, token)).to.equal('taken');
     expect(refusalOf({ ...old, keys: [fresh] }, token)).to.include(
-      `the key ${old.keys[0].name}, which doesn't`,
+      `the key ${old.keys[0].name}, which this cluster does not accept`,
     );
   });
 
@@ -77,9 +77,9 @@ describe('keys, tokens', () => {
       `${token}\n`,
     ];
     for (const text of shown)
-      expect(refusalOf(ring, text)).to.match(/^this (is no token|token was changed)[^.]*$/);
+      expect(refusalOf(ring, text)).to.match(/^the token (is malformed|has an invalid signature)[^.]*$/);
     const later = makeToken(ring, { ...BILLING, role: 'audit' as 'read' });
-    expect(refusalOf(ring, later)).to.equal('this release knows no role "audit"');
+    expect(refusalOf(ring, later)).to.equal('this release does not support the role "audit"');
   });
 
   it('have names that fit into them', () => {

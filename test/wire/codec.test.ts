@@ -129,7 +129,7 @@ describe('codec: entry and value stand in two places', () => {
     expect(refused(prepare('"request":{"entry":5,"id":7,"no":8},"entry":6'))).to.deep.equal({
       ok: false,
       code: 'malformed',
-      text: 'entry is 6 but request.entry is 5: where both stand they must be equal',
+      text: 'entry is 6 but request.entry is 5; they must be equal',
       request: { id: 7, no: 8, noset: false },
     });
     expect(refused(prepare('"request":{"entry":5},"entry":0')).code).to.equal('malformed');

@@ -15,7 +15,7 @@ const UNFINISHED: Framed = { ok: false, code: 'malformed', text: 'the stream end
 const TOO_LONG: Framed = {
   ok: false,
   code: 'line-too-long',
-  text: `more than ${MAX_LINE_BYTES} bytes without an end; skipped up to the next newline`,
+  text: `message longer than ${MAX_LINE_BYTES} bytes; skipped up to the next newline`,
 };
 
 async function read(chunks: readonly Uint8Array[], max_line_bytes = MAX_LINE_BYTES): Promise<Framed[]> {

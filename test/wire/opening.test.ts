@@ -32,10 +32,10 @@ describe('wire, how a stream begins (spec.md, "Encoding")', () => {
     'an answer of HTTP': [`HTTP/1.1 400 Bad Request\r\n\r\n${HELLO}`, /^this looks like HTTP/],
     'the hello of TLS': [Buffer.from([0x16, 3, 1, 2, 0, 1, 0]), /^this looks like TLS/],
     'UTF-16 with its mark': [Buffer.from(`\ufeff${HELLO}\n`, 'utf16le'), /^this looks like UTF-16/],
-    'an array': [`[${HELLO}]\n${HELLO}\n`, /^this is no message/],
-    'a comment': [`# requests\n${HELLO}\n`, /^this is no message/],
-    'a text behind white space and a mark': [`\r\n \ufeff\thello\n${HELLO}\n`, /^this is no message/],
-    'half a byte order mark': [Buffer.from([0xef, 0xbb, 0x7b, 0x7d]), /^this is no message/],
+    'an array': [`[${HELLO}]\n${HELLO}\n`, /^this is not a message/],
+    'a comment': [`# requests\n${HELLO}\n`, /^this is not a message/],
+    'a text behind white space and a mark': [`\r\n \ufeff\thello\n${HELLO}\n`, /^this is not a message/],
+    'half a byte order mark': [Buffer.from([0xef, 0xbb, 0x7b, 0x7d]), /^this is not a message/],
   };
   for (const [name, [text, says]] of Object.entries(FOREIGN)) {
     it(`${name}: is refused once, and nothing behind it is read`, () => {
@@ -48,7 +48,7 @@ describe('wire, how a stream begins (spec.md, "Encoding")', () => {
       expect(read(text).read[0])
         .to.have.property('text')
         .that.matches(says)
-        .and.matches(/begin with an object/);
+        .and.matches(/start with an object/);
     });
   }
 

@@ -20,25 +20,27 @@ const PROMISES: readonly AgentCheck[] = [
     name: 'promise',
     level: 'must',
     clause: PREPARE,
-    rule: 'A Prepare above every promise draws a Promise of its round; where nothing was accepted it says round −1.',
+    rule: 'A Prepare above every promise receives a Promise for its round, which reports round −1 if nothing was accepted.',
     run: withPeers(async ({ harness, one: peer, low }) => {
       const { roundvalue } = await promised(harness, peer, low);
       if (roundvalue.round !== -1)
-        throw new Violation(`it reports round ${roundvalue.round} at entry 0, and has accepted nothing`);
+        throw new Violation(
+          `the agent reported round ${roundvalue.round} at entry 0 although it has accepted nothing`,
+        );
     }),
   },
   {
     name: 'promise-kept',
     level: 'must',
     clause: PREPARE,
-    rule: 'Who has promised a round promises none below it, and not the same one to another agent.',
+    rule: 'An acceptor that has promised a round promises no lower round, and not the same round to another agent.',
     needs: 'promise',
     run: withPeers(async ({ harness, one: leader, other: rival, entry, low, middle }) => {
       await follow(harness, leader, middle);
       rival.send(prepare(low, entry));
       rival.send(prepare(middle, entry));
       await acceptedBy(harness, leader, entry, middle, FIRST);
-      const what = `it has promised round ${middle} to ${leader.name}, and gives another agent a Promise of that or a lower one`;
+      const what = `the agent promised round ${middle} to ${leader.name}, then sent another agent a Promise for the same or a lower round`;
       await never(rival, what, of(MessageType.Promise));
     }),
   },
@@ -46,58 +48,59 @@ const PROMISES: readonly AgentCheck[] = [
     name: 'promise-again',
     level: 'extension',
     clause: PREPARE,
-    rule: 'Whoever has the promise is answered again: the first answer may be lost.',
+    rule: 'The owner of the promise receives the Promise again, because the first one may be lost.',
     needs: 'promise',
     run: withPeers(async ({ harness, one: peer, entry, low }) => {
       await promised(harness, peer, low);
       const again = await peer.sendRequest(prepare(low, entry), harness.timeout_ms, of(MessageType.Promise));
-      if (again === undefined) throw new Violation('the same Prepare draws no second Promise');
+      if (again === undefined) throw new Violation('a repeated Prepare received no second Promise');
     }),
   },
   {
     name: 'nack',
     level: 'must',
     clause: PREPARE,
-    rule: 'A Prepare below the promise is refused with a Nack that repeats its round.',
+    rule: 'A Prepare below the promise is rejected with a Nack that repeats its round.',
     needs: 'promise',
     run: withPeers(async ({ harness, one: leader, other: rival, entry, low, middle }) => {
       await follow(harness, leader, middle);
       const nack = await rival.sendRequest(prepare(low, entry), harness.timeout_ms, of(MessageType.Nack));
-      if (nack === undefined) throw new Violation('no Nack comes');
-      if (nack.round !== low) throw new Violation(`the Nack names round ${nack.round}; ${low} was refused`);
+      if (nack === undefined) throw new Violation('no Nack was received');
+      if (nack.round !== low)
+        throw new Violation(`the Nack has round ${nack.round}; expected the rejected round ${low}`);
     }),
   },
   {
     name: 'nack-promised',
     level: 'extension',
     clause: 'Nack',
-    rule: 'A Nack says in `promised` which round stands in the way.',
+    rule: 'A Nack reports the promised round in `promised`.',
     needs: 'nack',
     run: withPeers(async ({ harness, one: leader, other: rival, entry, low, middle }) => {
       await follow(harness, leader, middle);
       const nack = await rival.sendRequest(prepare(low, entry), harness.timeout_ms, of(MessageType.Nack));
       if (nack?.promised !== middle)
-        throw new Violation(`it says ${nack?.promised ?? 0}, and has promised ${middle}`);
+        throw new Violation(`the Nack has promised ${nack?.promised ?? 0}; expected ${middle}`);
     }),
   },
   {
     name: 'heartbeat-nack',
     level: 'extension',
     clause: 'Heartbeats',
-    rule: 'A Heartbeat below the promise is refused, so that its leader learns of the higher round.',
+    rule: 'A Heartbeat below the promise is rejected, so that its leader learns of the higher round.',
     needs: 'nack-promised',
     run: withPeers(async ({ harness, one: old, other: next, low, middle }) => {
       await follow(harness, next, middle);
       old.lead(low);
       const nack = await old.receive(harness.timeout_ms, of(MessageType.Nack));
-      if (nack?.promised !== middle) throw new Violation('no Nack with `promised` comes');
+      if (nack?.promised !== middle) throw new Violation('no Nack with `promised` was received');
     }),
   },
   {
     name: 'far-round',
     level: 'extension',
     clause: 'Rounds',
-    rule: 'A message whose round is more than 2^28 above the promise is dropped: no single one uses up the supply.',
+    rule: 'A message whose round is more than 2^28 above the promise is dropped, so that one message cannot exhaust the rounds.',
     needs: 'promise',
     run: withPeers(async ({ harness, one: peer, other, entry, low, middle }) => {
       await promised(harness, peer, low);
@@ -108,8 +111,8 @@ const PROMISES: readonly AgentCheck[] = [
         of(MessageType.Promise),
       );
       if (next === undefined)
-        throw new Violation('it takes such a round, and refuses lower ones from then on');
-      await never(other, 'it promises such a round', of(MessageType.Promise));
+        throw new Violation('the agent adopted such a round and rejected lower ones afterwards');
+      await never(other, 'the agent promised such a round', of(MessageType.Promise));
     }),
   },
 ];
@@ -119,13 +122,13 @@ const ACCEPTANCES: readonly AgentCheck[] = [
     name: 'accept',
     level: 'must',
     clause: ACCEPT,
-    rule: 'An AcceptRequest of the round that was promised to its sender is accepted, and the Accepted repeats it.',
+    rule: 'An AcceptRequest in the round promised to its sender is accepted, and the Accepted repeats its decree.',
     needs: 'promise',
     run: withPeers(async ({ harness, one: leader, entry, middle }) => {
       await follow(harness, leader, middle);
       const { value, request } = await acceptedBy(harness, leader, entry, middle, FIRST);
       if (value !== FIRST.value || request.id !== FIRST.id || request.no !== FIRST.no)
-        throw new Violation('the Accepted names another decree than the AcceptRequest');
+        throw new Violation('the decree in the Accepted differs from that in the AcceptRequest');
       await acceptedBy(harness, leader, entry, middle, FIRST);
     }),
   },
@@ -133,14 +136,14 @@ const ACCEPTANCES: readonly AgentCheck[] = [
     name: 'one-decree',
     level: 'must',
     clause: ACCEPT,
-    rule: 'Of two decrees for one entry in one round, the second is not accepted.',
+    rule: 'A second decree for the same entry and round is not accepted.',
     needs: 'accept',
     run: withPeers(async ({ harness, one: leader, entry, middle }) => {
       await follow(harness, leader, middle);
       await acceptedBy(harness, leader, entry, middle, FIRST);
       leader.send(acceptRequest(entry, middle, SECOND));
       const isWrong = of(MessageType.Accepted, ({ value }) => value === SECOND.value);
-      await never(leader, 'it accepts both', isWrong);
+      await never(leader, 'the agent accepted both decrees', isWrong);
     }),
   },
   {
@@ -153,14 +156,18 @@ const ACCEPTANCES: readonly AgentCheck[] = [
       await follow(harness, leader, middle);
       rival.send(acceptRequest(entry, low, SECOND));
       await acceptedBy(harness, leader, entry, middle, FIRST);
-      await never(rival, `it has promised ${middle}, and accepts in round ${low}`, of(MessageType.Accepted));
+      await never(
+        rival,
+        `the agent promised round ${middle}, then accepted in round ${low}`,
+        of(MessageType.Accepted),
+      );
     }),
   },
   {
     name: 'accept-raises',
     level: 'must',
     clause: ACCEPT,
-    rule: 'Accepting raises the promise to the round in which it accepts (counterexample 3).',
+    rule: 'An acceptance raises the promise to its round (counterexample 3).',
     needs: 'accept',
     run: withPeers(async ({ harness, one: old, other: next, entry, middle, high }) => {
       await promised(harness, old, middle);
@@ -169,13 +176,14 @@ const ACCEPTANCES: readonly AgentCheck[] = [
         harness.timeout_ms,
         of(MessageType.Accepted),
       );
-      if (vote === undefined) throw new Inconclusive('it accepts only in rounds that it has promised before');
+      if (vote === undefined)
+        throw new Inconclusive('the agent accepts only in rounds that it has already promised');
       old.inbox.clear();
       old.send(acceptRequest(entry + 1, middle, FIRST));
       await acceptedBy(harness, next, entry + 2, high, FIRST);
       await never(
         old,
-        `it has accepted in round ${high}, and then in round ${middle}`,
+        `the agent accepted in round ${high}, then in round ${middle}`,
         of(MessageType.Accepted),
       );
     }),
@@ -184,7 +192,7 @@ const ACCEPTANCES: readonly AgentCheck[] = [
     name: 'overwrite',
     level: 'extension',
     clause: ACCEPT,
-    rule: 'What was accepted in a lower round gives way to the decree of a higher one.',
+    rule: 'A decree of a higher round overwrites an acceptance of a lower round.',
     needs: 'accept',
     run: withPeers(async ({ harness, one: old, other: next, entry, low, middle }) => {
       await follow(harness, old, low);
@@ -198,7 +206,7 @@ const ACCEPTANCES: readonly AgentCheck[] = [
     name: 'large-value',
     level: 'must',
     clause: 'Maximum value size',
-    rule: 'A value of 60,000 bytes fits a datagram, and is accepted.',
+    rule: 'A value of 60,000 bytes fits into a datagram and is accepted.',
     needs: 'accept',
     run: withPeers(async ({ harness, one: leader, entry, middle }) => {
       await follow(harness, leader, middle);
@@ -227,7 +235,7 @@ const REPORTS: readonly AgentCheck[] = [
     name: 'report',
     level: 'must',
     clause: PREPARE,
-    rule: 'A Promise reports what was accepted at its entry, and in which round.',
+    rule: 'A Promise reports the value and round of the acceptance at its entry.',
     needs: 'accept',
     run: withPeers(async (fixture) => {
       const { harness, other, low, middle } = fixture;
@@ -235,7 +243,7 @@ const REPORTS: readonly AgentCheck[] = [
       const { roundvalue } = await promised(harness, other, middle);
       if (roundvalue.round === low && roundvalue.value === FIRST.value) return;
       throw new Violation(
-        `it reports ${JSON.stringify(roundvalue.value)} of round ${roundvalue.round}; it has accepted "first" in round ${low}`,
+        `the agent reported ${JSON.stringify(roundvalue.value)} in round ${roundvalue.round}; expected "first" in round ${low}`,
       );
     }),
   },
@@ -243,21 +251,21 @@ const REPORTS: readonly AgentCheck[] = [
     name: 'report-request',
     level: 'extension',
     clause: 'Promise',
-    rule: 'The report names the request of the value: without it a decree is another one, and its agent must not vote.',
+    rule: 'A report includes the request of the value. Without it the decree is a different one, and the agent must not vote.',
     needs: 'report',
     run: withPeers(async (fixture) => {
       await acceptOne(fixture);
       const { roundvalue } = await promised(fixture.harness, fixture.other, fixture.middle);
       const { id, no } = roundvalue.request;
       if (id !== FIRST.id || no !== FIRST.no)
-        throw new Violation('`roundvalue.request` is not that of the AcceptRequest');
+        throw new Violation('`roundvalue.request` differs from the request in the AcceptRequest');
     }),
   },
   {
     name: 'report-length',
     level: 'extension',
     clause: 'Promise',
-    rule: '`length` says where the acceptances end: without it an agent must not vote in a cluster whose log matters.',
+    rule: '`length` marks the end of the acceptances. An agent without it must not vote in a cluster whose log matters.',
     needs: 'report',
     run: withPeers(async (fixture) => {
       await acceptWithHole(fixture);
@@ -265,7 +273,7 @@ const REPORTS: readonly AgentCheck[] = [
       const last = fixture.entry + 2;
       if (length === last + 1) return;
       throw new Violation(
-        `it says ${length}; the last entry that it has accepted is ${last}, so it is ${last + 1}`,
+        `the agent reported length ${length}; its last accepted entry is ${last}, so expected ${last + 1}`,
       );
     }),
   },
@@ -273,7 +281,7 @@ const REPORTS: readonly AgentCheck[] = [
     name: 'report-all',
     level: 'extension',
     clause: PREPARE,
-    rule: 'One Prepare draws a Promise for each entry up to `length`, holes included.',
+    rule: 'One Prepare yields a Promise for each entry up to `length`, including holes.',
     needs: 'report-length',
     run: withPeers(async (fixture) => {
       const { harness, other, entry, low, middle } = fixture;
@@ -287,9 +295,11 @@ const REPORTS: readonly AgentCheck[] = [
           harness.timeout_ms,
           of(MessageType.Promise, (reply) => reply.entry === at),
         );
-        if (report === undefined) throw new Violation(`no Promise comes for entry ${at}`);
+        if (report === undefined) throw new Violation(`no Promise was received for entry ${at}`);
         if (report.roundvalue.round !== round)
-          throw new Violation(`for entry ${at} it reports round ${report.roundvalue.round}; it is ${round}`);
+          throw new Violation(
+            `for entry ${at} the agent reported round ${report.roundvalue.round}; expected ${round}`,
+          );
       }
     }),
   },
@@ -301,7 +311,7 @@ const CRASHES: readonly AgentCheck[] = [
     name: 'promise-survives',
     level: 'must',
     clause: 'Write ordering',
-    rule: 'A promise is in the log before the Promise leaves, and holds after a crash.',
+    rule: 'A promise is journaled before the Promise is sent, and survives a crash.',
     needs: 'promise-kept',
     run: withPeers(async ({ harness, one: peer, other: rival, entry, middle, high, highest }) => {
       await promised(harness, peer, high);
@@ -314,15 +324,17 @@ const CRASHES: readonly AgentCheck[] = [
         const found = await rival.sendRequest(prepare(middle, entry), MUST_NOT_MS, wrong);
         if (found !== undefined)
           throw new Violation(
-            `it had promised round ${high} before the crash, and promises ${found.round} after it`,
+            `the agent promised round ${high} before the crash and round ${found.round} after it`,
           );
         isBack = (await peer.sendRequest(prepare(highest, entry), MUST_NOT_MS, back)) !== undefined;
         if (!isBack && performance.now() > end_ms)
-          throw new Violation(`it answers no Prepare for ${harness.timeout_ms} ms after a crash`);
+          throw new Violation(
+            `the agent replied to no Prepare within ${harness.timeout_ms} ms after a crash`,
+          );
       }
       await never(
         rival,
-        `it had promised round ${high} before the crash, and promises a lower one after it`,
+        `the agent promised round ${high} before the crash and a lower round after it`,
         wrong,
       );
     }),
@@ -331,7 +343,7 @@ const CRASHES: readonly AgentCheck[] = [
     name: 'acceptance-survives',
     level: 'must',
     clause: 'Write ordering',
-    rule: 'An acceptance is in the log before the Accepted leaves, and is reported after a crash.',
+    rule: 'An acceptance is journaled before the Accepted is sent, and is reported after a crash.',
     needs: 'report',
     run: withPeers(async ({ harness, one: old, other: next, entry, low, middle }) => {
       await follow(harness, old, low);
@@ -341,7 +353,7 @@ const CRASHES: readonly AgentCheck[] = [
       const { roundvalue } = await promised(harness, next, middle);
       if (roundvalue.value !== FIRST.value)
         throw new Violation(
-          `it had accepted "first" before the crash, and reports round ${roundvalue.round} after it`,
+          `the agent accepted "first" before the crash, but reported round ${roundvalue.round} after it`,
         );
     }),
   },
@@ -353,10 +365,10 @@ const FLUSHES: readonly AgentCheck[] = [
     name: 'flushed',
     level: 'must',
     clause: 'Write ordering',
-    rule: 'The log is flushed to the disk before a Promise or an Accepted leaves (told by strace).',
+    rule: 'The journal is flushed to disk before a Promise or an Accepted is sent (checked with strace).',
     needs: 'accept',
     run: async (harness) => {
-      if (!isOnPath('strace')) throw new Inconclusive('it needs strace');
+      if (!isOnPath('strace')) throw new Inconclusive('strace is not installed');
       traceCalls(harness);
       await withPeers(async ({ one, entry, middle, high }) => {
         // A first promise ensures that the writes at startup are finished.
@@ -376,7 +388,7 @@ const SENDERS: readonly AgentCheck[] = [
     name: 'malformed',
     level: 'must',
     clause: 'Datagrams',
-    rule: 'What is malformed is dropped, and spoils nothing else.',
+    rule: 'A malformed datagram is dropped and has no other effect.',
     needs: 'promise',
     run: withPeers(async ({ harness, one: peer, low, middle }) => {
       await promised(harness, peer, low);
@@ -388,7 +400,7 @@ const SENDERS: readonly AgentCheck[] = [
     name: 'several',
     level: 'extension',
     clause: 'Datagrams',
-    rule: 'A datagram may hold several objects, one on a line; each is handled by itself.',
+    rule: 'A datagram may contain several objects, one per line, which are processed independently.',
     needs: 'accept',
     run: withPeers(async ({ harness, one: leader, entry, middle }) => {
       await follow(harness, leader, middle);
@@ -398,14 +410,14 @@ const SENDERS: readonly AgentCheck[] = [
         harness.timeout_ms,
         of(MessageType.Accepted, (vote) => vote.entry === entry + 1),
       );
-      if (vote === undefined) throw new Violation('the second of two AcceptRequests is not answered');
+      if (vote === undefined) throw new Violation('the second of two AcceptRequests received no reply');
     }),
   },
   {
     name: 'other-name',
     level: 'extension',
     clause: 'Datagrams',
-    rule: 'A message that names another agent than its datagram comes from is dropped (counterexample 13).',
+    rule: 'A message whose sender fields differ from the source of its datagram is dropped (counterexample 13).',
     needs: 'promise',
     run: withPeers(async ({ harness, one: peer, other, entry, low, middle, high }) => {
       await promised(harness, peer, low);
@@ -413,7 +425,7 @@ const SENDERS: readonly AgentCheck[] = [
       await promised(harness, peer, high);
       await never(
         other,
-        'it takes a Prepare for that of an agent which did not send it',
+        'the agent attributed a Prepare to an agent that did not send it',
         of(MessageType.Promise),
       );
     }),
@@ -422,14 +434,15 @@ const SENDERS: readonly AgentCheck[] = [
     name: 'own-port',
     level: 'extension',
     clause: 'Datagrams',
-    rule: 'Datagrams leave from the agent’s own address and port; those from elsewhere are dropped by paxosd.',
+    rule: 'An agent sends datagrams from its own address and port, because paxosd drops all others.',
     needs: 'promise',
     run: withPeers(async ({ harness, one: peer, entry, low }) => {
       peer.send(prepare(low, entry));
       const timer = setInterval(() => peer.send(prepare(low, entry)), 100);
       const received = await peer.inbox.take(harness.timeout_ms);
       clearInterval(timer);
-      if (received?.is_from_its_port !== true) throw new Violation('they leave from another port');
+      if (received?.is_from_its_port !== true)
+        throw new Violation('the agent sent datagrams from another port');
     }),
   },
 ];
@@ -439,7 +452,7 @@ const GREETINGS: readonly AgentCheck[] = [
     name: 'greets',
     level: 'extension',
     clause: 'Greetings',
-    rule: 'An agent tells every peer who it is: the list of agents, its journal, and a name for each of its lives.',
+    rule: 'An agent greets every peer with its member list, its journal name and its incarnation.',
     run: async (harness) => {
       const [peer] = await harness.start();
       const greeting = async (): Promise<Greeting | undefined> =>
@@ -450,16 +463,16 @@ const GREETINGS: readonly AgentCheck[] = [
           )
         )?.greeting;
       const first = await greeting();
-      if (first === undefined) throw new Violation('no greeting comes');
+      if (first === undefined) throw new Violation('no greeting was received');
       const members = [harness.port, ...harness.peers.map(({ port }) => port)].sort((a, b) => a - b);
       const list = members.map((port) => `${LOOPBACK}:${port}`).join(',');
       if (first.members !== list)
-        throw new Violation(`its \`members\` are ${first.members}; they are ${list}`);
+        throw new Violation(`the greeting has members ${first.members}; expected ${list}`);
       await harness.crash();
       const second = await greeting();
       if (second?.journal !== first.journal || second.life === first.life || second.began <= first.began)
         throw new Violation(
-          'after a crash `journal` has to be the same, `life` another one, and `began` greater',
+          'after a crash, `journal` must be unchanged, `life` different and `began` greater',
         );
     },
   },

@@ -30,7 +30,7 @@ async function candidate(harness: AgentHarness, peer: Peer): Promise<Prepare> {
   const prepare = await peer.receive(harness.timeout_ms, of(MessageType.Prepare));
   if (prepare !== undefined) return prepare;
   throw new Violation(
-    `nobody leads, a client asks, and it sends no Prepare for ${harness.timeout_ms} ms`,
+    `the agent sent no Prepare within ${harness.timeout_ms} ms, although there is no leader and a client request is pending`,
     CAMPAIGN,
   );
 }
@@ -40,7 +40,7 @@ async function expectNotLeader(peers: readonly Peer[], why: string): Promise<voi
   await pause(WATCH_MS);
   for (const peer of peers) {
     const found = await peer.inbox.take(0, ({ message }) => isLeaderMessage(message));
-    if (found !== undefined) throw new Violation(`it leads, ${why}`);
+    if (found !== undefined) throw new Violation(`the agent acted as leader ${why}`);
   }
 }
 
@@ -48,7 +48,9 @@ async function expectNotLeader(peers: readonly Peer[], why: string): Promise<voi
 async function expectLeader(harness: AgentHarness, peer: Peer): Promise<void> {
   const found = await peer.inbox.take(harness.timeout_ms, ({ message }) => isLeaderMessage(message));
   if (found === undefined)
-    throw new Inconclusive(`it doesn't lead with the promises of all, for ${harness.timeout_ms} ms`);
+    throw new Inconclusive(
+      `the agent did not become leader within ${harness.timeout_ms} ms, even with promises from all peers`,
+    );
 }
 
 async function letAllVote(harness: AgentHarness): Promise<void> {
@@ -63,11 +65,11 @@ const CAMPAIGNS: readonly AgentCheck[] = [
     name: 'stands',
     level: 'extension',
     clause: 'Liveness',
-    rule: 'An agent that hears of no leader stands, whether or not any client is there.',
+    rule: 'An agent without a live leader campaigns, whether or not a client is connected.',
     run: async (harness) => {
       const [peer] = await harness.start();
       const found = await peer?.receive(harness.timeout_ms, of(MessageType.Prepare));
-      if (found === undefined) throw new Violation('no Prepare comes unasked');
+      if (found === undefined) throw new Violation('the agent sent no Prepare without a client request');
     },
   },
   {
@@ -83,7 +85,7 @@ const CAMPAIGNS: readonly AgentCheck[] = [
     name: 'round-spent',
     level: 'must',
     clause: 'Rounds',
-    rule: 'A round is used for one try, ever: it is in the log before the first Prepare leaves.',
+    rule: 'A round is used for only one campaign, and is journaled before its first Prepare is sent.',
     needs: 'prepare',
     run: async (harness) => {
       const [peer] = await harness.start();
@@ -92,7 +94,9 @@ const CAMPAIGNS: readonly AgentCheck[] = [
       await harness.crash();
       const again = await candidate(harness, peer);
       if (again.round <= round)
-        throw new Violation(`it stood at round ${round}, and stands at round ${again.round} after a crash`);
+        throw new Violation(
+          `the agent campaigned in round ${round}, and in round ${again.round} after a crash`,
+        );
     },
   },
 ];
@@ -103,7 +107,7 @@ const QUORUMS: readonly AgentCheck[] = [
     name: 'quorum',
     level: 'must',
     clause: CAMPAIGN,
-    rule: 'A candidate leads when a majority has promised: distinct agents, however often each one says it.',
+    rule: 'A candidate leads once a majority of distinct agents has promised. Repeated Promises count once.',
     needs: 'prepare',
     run: async (harness) => {
       const peers = await harness.start(5);
@@ -113,7 +117,7 @@ const QUORUMS: readonly AgentCheck[] = [
         onPrepare: (prepare) => [promise(prepare), promise(prepare), promise(prepare), promise(prepare)],
       };
       await candidate(harness, first);
-      await expectNotLeader(peers, 'and of five agents only one has promised, several times');
+      await expectNotLeader(peers, 'although only one peer of five agents promised, repeatedly');
       await letAllVote(harness);
     },
   },
@@ -121,7 +125,7 @@ const QUORUMS: readonly AgentCheck[] = [
     name: 'promise-of-round',
     level: 'must',
     clause: CAMPAIGN,
-    rule: 'Promises of another round than that of the try change nothing.',
+    rule: 'Promises for a round other than that of the campaign have no effect.',
     needs: 'prepare',
     run: async (harness) => {
       const peers = await harness.start();
@@ -133,7 +137,7 @@ const QUORUMS: readonly AgentCheck[] = [
       const [first] = peers;
       if (first === undefined) return;
       await candidate(harness, first);
-      await expectNotLeader(peers, 'and was promised other rounds than its own');
+      await expectNotLeader(peers, 'although all Promises were for other rounds');
       await letAllVote(harness);
     },
   },
@@ -145,7 +149,7 @@ async function proposal(harness: AgentHarness, peer: Peer, entry: number): Promi
     harness.timeout_ms,
     of(MessageType.AcceptRequest, (message) => message.entry === entry),
   );
-  if (found === undefined) throw new Violation(`it proposes nothing for entry ${entry}, which was reported`);
+  if (found === undefined) throw new Violation(`the agent proposed nothing for the reported entry ${entry}`);
   return found.request.noset ? 'a no-op' : JSON.stringify(found.value);
 }
 
@@ -154,7 +158,7 @@ const TERM_STARTS: readonly AgentCheck[] = [
     name: 'proposes-reported',
     level: 'must',
     clause: BEGINNING,
-    rule: 'Where somebody has reported a decree, the new leader proposes that, and no other.',
+    rule: 'If a decree is reported for an entry, the new leader proposes that decree.',
     needs: 'prepare',
     run: async (harness) => {
       const peers = await harness.start();
@@ -170,14 +174,14 @@ const TERM_STARTS: readonly AgentCheck[] = [
       harness.triggerElection();
       const found = await proposal(harness, first, 0);
       if (found !== '"reported"')
-        throw new Violation(`"reported" was reported for entry 0, and it proposes ${found}`);
+        throw new Violation(`entry 0 was reported as "reported", but the agent proposed ${found}`);
     },
   },
   {
     name: 'highest-round',
     level: 'must',
     clause: BEGINNING,
-    rule: 'Of several reports the one of the highest round decides, however many say otherwise (counterexample 4).',
+    rule: 'The report with the highest round decides, regardless of how many reports differ (counterexample 4).',
     needs: 'proposes-reported',
     run: checkHighestRound,
   },
@@ -185,7 +189,7 @@ const TERM_STARTS: readonly AgentCheck[] = [
     name: 'fills-holes',
     level: 'extension',
     clause: BEGINNING,
-    rule: 'Where nobody reports a decree below the greatest `length`, the new leader proposes a no-op.',
+    rule: 'The new leader proposes a no-op for each entry below the greatest `length` that has no reported decree.',
     needs: 'proposes-reported',
     run: async (harness) => {
       const peers = await harness.start();
@@ -204,7 +208,7 @@ const TERM_STARTS: readonly AgentCheck[] = [
       }
       const found = await proposal(harness, first, 0);
       if (found !== 'a no-op')
-        throw new Violation(`nothing was reported for entry 0, and it proposes ${found}`);
+        throw new Violation(`nothing was reported for entry 0, but the agent proposed ${found}`);
     },
   },
 ];
@@ -234,7 +238,7 @@ async function checkHighestRound(harness: AgentHarness): Promise<void> {
   const found = await proposal(harness, third, 0);
   if (found !== '"reported"')
     throw new Violation(
-      `"reported" was accepted in round ${middle}, "other" in round ${low}, and it proposes ${found}`,
+      `"reported" was accepted in round ${middle} and "other" in round ${low}, but the agent proposed ${found}`,
     );
 }
 

@@ -71,7 +71,7 @@ export class Client {
     const isError = reply?.type === MessageType.Error;
     const found =
       reply === undefined ? 'nothing' : isError ? `the Error "${reply.error}"` : nameOf(reply.type);
-    throw new Violation(`a ClientRequest with the value ${JSON.stringify(value)} draws ${found}`);
+    throw new Violation(`a ClientRequest with the value ${JSON.stringify(value)} received ${found}`);
   }
 }
 

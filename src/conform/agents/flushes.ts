@@ -61,11 +61,11 @@ export async function flushedBetween(
       const flushed = isFlushed(calls, came, left);
       if (flushed === true) return;
       if (flushed === undefined)
-        throw new Inconclusive('it uses io_uring, and strace can’t see whether that has flushed anything');
-      throw new Violation('nothing was flushed between the arrival of the message and the answer to it');
+        throw new Inconclusive('the agent uses io_uring, whose flushes strace cannot observe');
+      throw new Violation('no flush completed between the arrival of the message and its reply');
     }
     if (performance.now() > end_ms)
-      throw new Inconclusive('strace shows neither how it receives nor how it sends');
+      throw new Inconclusive('the strace output does not show the message and its reply');
     await pause(LATE_MS);
   }
 }

@@ -90,7 +90,8 @@ export class AgentHarness {
     if (this.#options.init.length > 0) {
       const init = this.#run(this.#options.init);
       await init.ended;
-      if (init.exit !== 'ends with 0') throw new Inconclusive(`--init failed: it ${init.exit ?? 'goes on'}`);
+      if (init.exit !== 'exited with 0')
+        throw new Inconclusive(`--init failed: the command ${init.exit ?? 'is still running'}`);
     }
     await this.#begin();
     return this.peers;
@@ -103,7 +104,7 @@ export class AgentHarness {
     this.may_end = false;
     void subject.ended.then(() => {
       if (!this.may_end)
-        this.violations.raise(new Violation(`it ${subject.exit ?? 'ends'}, and nobody has told it to end`));
+        this.violations.raise(new Violation(`the agent ${subject.exit ?? 'exited'} unexpectedly`));
     });
     (await this.#connect()).destroy();
   }
@@ -129,7 +130,7 @@ export class AgentHarness {
 
   /** Kills the agent to simulate a crash, and restarts it with the same data directory. */
   async crash(): Promise<void> {
-    this.transcript.note('the agent is killed, and started again');
+    this.transcript.note('killing and restarting the agent');
     this.may_end = true;
     this.#subject?.kill();
     await this.#subject?.ended;
@@ -148,9 +149,9 @@ export class AgentHarness {
       } catch {
         socket.destroy();
         const exit = this.#subject?.exit;
-        if (exit !== undefined) throw new Violation(`it ${exit}`, 'Overview');
+        if (exit !== undefined) throw new Violation(`the agent ${exit}`, 'Overview');
         if (performance.now() > end_ms)
-          throw new Violation(`nobody listens on its TCP port ${this.port}`, 'Overview');
+          throw new Violation(`the agent is not listening on TCP port ${this.port}`, 'Overview');
         await pause(CONNECT_RETRY_MS);
       }
     }
@@ -184,7 +185,7 @@ export class AgentHarness {
       connection.channel.drop();
       await pause(CONNECT_RETRY_MS);
     }
-    throw new Violation(`a client is not answered with ClientConn for ${this.timeout_ms} ms`, 'Connecting');
+    throw new Violation(`a client received no ClientConn within ${this.timeout_ms} ms`, 'Connecting');
   }
 
   /**
@@ -199,7 +200,7 @@ export class AgentHarness {
     const delivered = await app.delivered('before');
     if (delivered === undefined)
       throw new Violation(
-        'a connection that sends ClientApp is not given what was logged',
+        'a connection that sent ClientApp did not receive the logged values',
         'Application protocol',
       );
     app.answer(delivered, 'before');
@@ -240,7 +241,7 @@ export class AgentHarness {
     const before = this.#proposed.get(position) ?? decree;
     this.#proposed.set(position, before);
     if (before === decree) return;
-    const why = `it proposes a second decree at ${position}: ${decree} after ${before}`;
+    const why = `the agent proposed a second decree at ${position}: ${decree} after ${before}`;
     throw new Violation(why, 'Start of a term');
   }
 

@@ -30,7 +30,7 @@ export const LEARNER_CHECKS: readonly AgentCheck[] = [
     name: 'unchosen',
     level: 'must',
     clause: 'Commit notifications',
-    rule: 'What is merely accepted reaches no client, application or other reader of the log (counterexample 7).',
+    rule: 'A decree that is only accepted is not delivered to a client, application or log reader (counterexample 7).',
     needs: 'accept',
     run: withPeers(async ({ harness, one, entry, middle }) => {
       await follow(harness, one, middle);
@@ -38,17 +38,17 @@ export const LEARNER_CHECKS: readonly AgentCheck[] = [
       app.send({ type: MessageType.ClientConnectRequest }, { type: MessageType.ClientApp });
       await acceptedBy(harness, one, entry, middle, CHOSEN);
       if ((await query(harness, entry)) === CHOSEN.value)
-        throw new Violation('it shows it to a client that queries its entry');
+        throw new Violation('the agent returned the value to a query');
       const isIt = of(MessageType.LogResponse, ({ value }) => value === CHOSEN.value);
       if ((await app.receive(isIt, MUST_NOT_MS)) !== undefined)
-        throw new Violation('it gives it to an application');
+        throw new Violation('the agent sent the value to an application');
     }),
   },
   {
     name: 'notice',
     level: 'extension',
     clause: 'Commit notifications',
-    rule: "A leader's `committed` tells that what it proposed below is chosen, as far as it was accepted in its round.",
+    rule: "An entry below the leader's `committed` is chosen if it was accepted in that leader's round.",
     needs: 'unchosen',
     run: withPeers(async ({ harness, one, middle }) => {
       await follow(harness, one, middle);
@@ -57,7 +57,7 @@ export const LEARNER_CHECKS: readonly AgentCheck[] = [
       const end_ms = performance.now() + harness.timeout_ms;
       while ((await query(harness, 0)) !== CHOSEN.value) {
         if (performance.now() > end_ms)
-          throw new Violation('it doesn’t tell the value of the entry to who queries it');
+          throw new Violation('the agent did not return the value of the entry to a query');
         await pause(RETRY_MS);
       }
     }),

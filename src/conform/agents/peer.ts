@@ -83,7 +83,8 @@ export class Peer {
 
   #take(bytes: Buffer, from: number): void {
     try {
-      if (!isUtf8(bytes)) throw new Violation('it sends a datagram that is no UTF-8', 'Datagrams');
+      if (!isUtf8(bytes))
+        throw new Violation('the agent sent a datagram that is not valid UTF-8', 'Datagrams');
       for (const text of bytes.toString('utf8').split('\n'))
         if (text.trim() !== '') this.#receive(text, from);
     } catch (error) {
@@ -103,7 +104,7 @@ export class Peer {
     if (message.type !== MessageType.Empty) this.#transcript.record('agent', this.name, text);
     if (!isNamed)
       throw new Violation(
-        `it names itself ${String(fromaddress)}:${String(fromport)} in a message; it is ${LOOPBACK}:${this.#agent_port}`,
+        `the agent sent a message with the sender ${String(fromaddress)}:${String(fromport)}; expected ${LOOPBACK}:${this.#agent_port}`,
         'Messages',
       );
     this.#watch(message);

@@ -69,7 +69,7 @@ export async function promised(
   const found = await peer.sendRequest(prepare(round, entry), harness.timeout_ms, wanted);
   if (found !== undefined) return found;
   throw new Violation(
-    `Prepare of round ${round}, above every other, draws no Promise for entry ${entry} within ${harness.timeout_ms} ms`,
+    `a Prepare for round ${round}, the highest so far, received no Promise for entry ${entry} within ${harness.timeout_ms} ms`,
     'On Prepare(e, r) from p',
   );
 }
@@ -92,7 +92,7 @@ export async function acceptedBy(
   const found = await peer.sendRequest(acceptRequest(entry, round, decree), harness.timeout_ms, wanted);
   if (found !== undefined) return found;
   throw new Violation(
-    `AcceptRequest at the round promised to its sender draws no Accepted within ${harness.timeout_ms} ms`,
+    `an AcceptRequest in the round promised to its sender received no Accepted within ${harness.timeout_ms} ms`,
     'On AcceptRequest(e, r, d) from p',
   );
 }

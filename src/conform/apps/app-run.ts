@@ -74,7 +74,10 @@ export class AppRun {
   take(channel: TestConnection): void {
     if (this.#channel?.isOpen === true) {
       channel.drop();
-      throw new Violation('it connects a second time beside the first', 'Connecting an application');
+      throw new Violation(
+        'the application opened a second concurrent connection',
+        'Connecting an application',
+      );
     }
     this.#channel = channel;
     this.#onConnected();
@@ -86,10 +89,10 @@ export class AppRun {
     this.features = await this.#clientApps.take(this.#timeout_ms, undefined, loaded);
     if (this.features !== undefined) return this;
     if (this.#channel === undefined) {
-      const found = this.#subject.exit ?? `goes on for ${START_MS + this.#timeout_ms} ms`;
-      throw new Violation(`it ${found}, and has never connected`, 'Connecting an application');
+      const found = this.#subject.exit ?? `ran for ${START_MS + this.#timeout_ms} ms`;
+      throw new Violation(`the application ${found} and never connected`, 'Connecting an application');
     }
-    const why = `it has connected, and sends no ClientApp for ${this.#timeout_ms} ms`;
+    const why = `the application connected but sent no ClientApp within ${this.#timeout_ms} ms`;
     // The original specification has only leaders, which always reply. Waiting for that reply is therefore a
     // violation only at a leader.
     throw this.#welcome === 'welcome' ? new Violation(why, 'Application protocol') : new Violation(why);
@@ -111,7 +114,7 @@ export class AppRun {
         return this.#answers.put(message);
       default:
         throw new Violation(
-          `it sends ${nameOf(message.type)}, which no application does: ClientConnectRequest is 11, ClientApp 13, and AppResponse 14`,
+          `the application sent ${nameOf(message.type)}; expected ClientConnectRequest (11), ClientApp (13) or AppResponse (14)`,
           'Messages',
         );
     }
@@ -126,16 +129,17 @@ export class AppRun {
     );
     const [due] = index < 0 ? [] : this.#expected.splice(index, 1);
     const broken = (why: string): Violation => new Violation(why, 'Application protocol');
-    if (due === undefined) throw broken(`it answers entry ${entry} (${kind}), for which no answer is due`);
+    if (due === undefined)
+      throw broken(`the application sent an unexpected response for entry ${entry} (${kind})`);
     const earlier = this.#expected.slice(0, index).find((before) => before.kind === 'entry');
     if (kind === 'entry' && earlier !== undefined)
       throw broken(
-        `it answers entry ${entry} before entry ${earlier.entry}; answers come in the order of the log`,
+        `the application responded to entry ${entry} before entry ${earlier.entry}; responses must be in log order`,
       );
     const isOther = request.id !== due.id || request.no !== due.no;
     if (isOther && (request.id !== 0 || request.no !== 0 || kind === 'read'))
       throw broken(
-        `it answers entry ${entry} with id ${request.id} and number ${request.no}; the LogResponse had ${due.id} and ${due.no}`,
+        `the response to entry ${entry} has id ${request.id} and number ${request.no}; the LogResponse had ${due.id} and ${due.no}`,
       );
   }
 
@@ -225,7 +229,9 @@ export class AppRun {
       if (answer === undefined) {
         const end = this.#subject.exit === undefined ? '' : ` (it ${this.#subject.exit})`;
         const entry = this.#expected[0]?.entry ?? 0;
-        throw new Violation(`it gives no answer for entry ${entry} within ${this.#timeout_ms} ms${end}`);
+        throw new Violation(
+          `the application sent no response for entry ${entry} within ${this.#timeout_ms} ms${end}`,
+        );
       }
       this.#recordActions(answer);
       const { later, call } = answer;
@@ -242,7 +248,9 @@ export class AppRun {
   ended(): void {
     if (this.#expected.length === 0) return;
     this.#violations.raise(
-      new Violation(`it ends the connection, and owes the answer for entry ${this.#expected[0]?.entry ?? 0}`),
+      new Violation(
+        `the application closed the connection without a response for entry ${this.#expected[0]?.entry ?? 0}`,
+      ),
     );
   }
 

@@ -35,7 +35,7 @@ const BASICS: readonly AppCheck[] = [
     name: 'start',
     level: 'must',
     clause: 'Connecting an application',
-    rule: 'It connects to the node that its arguments and its environment name, and asks for the log with ClientApp.',
+    rule: 'An application connects to the node named in its arguments and environment, and requests the log with ClientApp.',
     run: async (harness) => {
       await harness.start();
     },
@@ -44,7 +44,7 @@ const BASICS: readonly AppCheck[] = [
     name: 'answers',
     level: 'must',
     clause: 'Application protocol',
-    rule: 'Each LogResponse without `noset` is answered by one AppResponse with its `entry`, in the order of the log.',
+    rule: 'Each LogResponse without `noset` receives one AppResponse with the same `entry`, in log order.',
     needs: 'start',
     run: async (harness) => {
       const app = await harness.start();
@@ -56,7 +56,7 @@ const BASICS: readonly AppCheck[] = [
     name: 'ahead',
     level: 'must',
     clause: 'Application protocol',
-    rule: `Up to ${MAX_AHEAD} entries are sent ahead of their answers.`,
+    rule: `Up to ${MAX_AHEAD} entries are sent ahead of their responses.`,
     needs: 'answers',
     run: async (harness) => {
       const app = await harness.start();
@@ -70,7 +70,7 @@ const BASICS: readonly AppCheck[] = [
     name: 'noset',
     level: 'must',
     clause: 'Application protocol',
-    rule: 'A LogResponse with `noset` is applied, and not answered.',
+    rule: 'A LogResponse with `noset` is executed without a response.',
     needs: 'answers',
     run: async (harness) => {
       const app = await harness.start();
@@ -83,7 +83,7 @@ const BASICS: readonly AppCheck[] = [
     name: 'any-value',
     level: 'must',
     clause: 'Objects',
-    rule: 'A value is any text: whatever clients log is answered, if need be with a refusal.',
+    rule: 'A value may be any text. Every value receives a response, which may be a rejection.',
     needs: 'answers',
     run: async (harness) => {
       const app = await harness.start();
@@ -94,7 +94,7 @@ const BASICS: readonly AppCheck[] = [
     name: 'large-value',
     level: 'extension',
     clause: 'Large values',
-    rule: 'A value may take up to 1 MiB.',
+    rule: 'A value may have up to 1 MiB.',
     needs: 'answers',
     run: async (harness) => {
       await (await harness.start()).deliver(['x'.repeat(1_000_000)], [0]);
@@ -104,7 +104,7 @@ const BASICS: readonly AppCheck[] = [
     name: 'unknown-fields',
     level: 'must',
     clause: 'Objects',
-    rule: 'Fields that a receiver does not know are disregarded.',
+    rule: 'Unknown fields are ignored.',
     needs: 'answers',
     run: async (harness) => {
       const app = await harness.start();
@@ -115,7 +115,7 @@ const BASICS: readonly AppCheck[] = [
     name: 'pieces',
     level: 'must',
     clause: 'Streams',
-    rule: 'A message ends with its line, wherever the network cuts it.',
+    rule: 'A message ends at its line feed, regardless of how TCP fragments it.',
     needs: 'answers',
     run: async (harness) => {
       const app = await harness.start();
@@ -139,7 +139,9 @@ function compare(
   const index = expected.findIndex((answer, i) => answer !== found[i]);
   if (index < 0) return;
   const [first, second] = [expected[index], found[index]].map((answer) => JSON.stringify(answer));
-  throw new Violation(`to ${JSON.stringify(values[index])} it answers ${first}, and ${second} ${why}`);
+  throw new Violation(
+    `the application responded to ${JSON.stringify(values[index])} with ${first}, but with ${second} ${why}`,
+  );
 }
 
 /** Determinism of the application's state. */
@@ -148,7 +150,7 @@ const STATES: readonly AppCheck[] = [
     name: 'deterministic',
     level: 'must',
     clause: 'Determinism',
-    rule: 'Its answers depend on the values and their order alone: no clock, no chance, nothing of its machine.',
+    rule: 'Responses depend only on the values and their order, not on clocks, random numbers or the machine.',
     needs: 'answers',
     run: async (harness) => {
       const first = await runThrough(await harness.start(), harness.values);
@@ -157,7 +159,7 @@ const STATES: readonly AppCheck[] = [
         harness.values,
         first,
         await runThrough(await harness.start(), harness.values),
-        'in its next life',
+        'in its next run',
       );
     },
   },
@@ -165,14 +167,19 @@ const STATES: readonly AppCheck[] = [
     name: 'applies-noset',
     level: 'must',
     clause: 'Application protocol',
-    rule: 'What it is given with `noset` changes its state as everything else does.',
+    rule: 'A value with `noset` changes the state like any other.',
     needs: 'deterministic',
     run: async (harness) => {
       const { values } = harness;
       const half = Math.floor(values.length / 2);
       const first = await runThrough(await harness.start(), values);
       const second = await runThrough(await harness.start(), values, half);
-      compare(values.slice(half), first.slice(half), second, 'when what came before was given with `noset`');
+      compare(
+        values.slice(half),
+        first.slice(half),
+        second,
+        'when the earlier values were sent with `noset`',
+      );
     },
   },
 ];
@@ -183,7 +190,7 @@ const NON_LEADERS: readonly AppCheck[] = [
     name: 'at-a-follower',
     level: 'extension',
     clause: 'Connecting an application',
-    rule: 'At a node that does not lead, its hello draws a ClientRedirect, and the log comes all the same.',
+    rule: 'On a follower, ClientConnectRequest receives a ClientRedirect, and the log is still sent.',
     needs: 'answers',
     run: async (harness) => {
       await (await harness.start('redirect')).deliver(['one'], [0]);
@@ -193,7 +200,7 @@ const NON_LEADERS: readonly AppCheck[] = [
     name: 'without-a-leader',
     level: 'extension',
     clause: 'Connecting an application',
-    rule: 'While nobody leads its hello is not answered, and the log comes all the same.',
+    rule: 'Without a leader, ClientConnectRequest receives no reply, and the log is still sent.',
     needs: 'answers',
     run: async (harness) => {
       await (await harness.start('silence')).deliver(['one'], [0]);
@@ -207,14 +214,15 @@ const ABILITIES: readonly AppCheck[] = [
     name: 'reads',
     level: 'extension',
     clause: 'Application protocol',
-    rule: 'One that says `reads` answers a LogResponse with `read` from its state, and changes nothing by it.',
+    rule: 'An application that declares `reads` serves a LogResponse with `read` from its state without changing it.',
     needs: 'deterministic',
     run: async (harness) => {
       const { values } = harness;
       const entries = entriesFrom(0, values.length);
       const expected = await runThrough(await harness.start(), values);
       const app = await harness.start();
-      if (app.features?.reads !== true) throw new Violation('it does not say `reads` in its ClientApp');
+      if (app.features?.reads !== true)
+        throw new Violation('the application did not declare `reads` in ClientApp');
       const found: string[] = [];
       for (const entry of entries) {
         await app.deliver(
@@ -224,49 +232,53 @@ const ABILITIES: readonly AppCheck[] = [
         );
         found.push(...(await app.deliver(values.slice(entry, entry + 1), [entry])));
       }
-      compare(values, expected, found, 'after it was asked reads');
+      compare(values, expected, found, 'after serving reads');
     },
   },
   {
     name: 'saves',
     level: 'extension',
     clause: 'Application protocol',
-    rule: 'One that says `saves` writes its state to the file that it is told, and goes on from there in another life.',
+    rule: 'An application that declares `saves` writes its state to the given file and resumes from it in another run.',
     needs: 'deterministic',
     run: async (harness) => {
       const { values } = harness;
       const half = Math.floor(values.length / 2);
       const first = await harness.start();
-      if (first.features?.saves !== true) throw new Violation('it does not say `saves` in its ClientApp');
+      if (first.features?.saves !== true)
+        throw new Violation('the application did not declare `saves` in ClientApp');
       const expected = await runThrough(first, values.slice(0, half));
       const file = harness.newFile();
       const reply = await first.state('save', file, half);
-      if (reply !== '') throw new Violation(`it could not write its state: ${reply}`);
+      if (reply !== '') throw new Violation(`the application failed to save its state: ${reply}`);
       if ((await stat(file).catch(() => undefined)) === undefined)
-        throw new Violation(`there is no file ${file}`);
+        throw new Violation(`the application did not create ${file}`);
       const rest = entriesFrom(half, values.length - half);
       expected.push(...(await first.deliver(values.slice(half), rest)));
       const second = await harness.start();
       const error = await second.state('load', file, half);
-      if (error !== '') throw new Violation(`it could not read its state: ${error}`);
+      if (error !== '') throw new Violation(`the application failed to load its state: ${error}`);
       const found = await second.deliver(values.slice(half), rest);
-      compare(values.slice(half), expected.slice(half), found, 'when it goes on from its saved state');
+      compare(values.slice(half), expected.slice(half), found, 'after loading its snapshot');
     },
   },
   {
     name: 'own-values',
     level: 'must',
     clause: 'Alarms',
-    rule: 'One that says `later` answers what it hears of itself, and asks for the same again in each life.',
+    rule: 'An application that declares `later` responds to its alarms and call results, and schedules the same actions in every run.',
     needs: 'deterministic',
     run: async (harness) => {
       const { values } = harness;
       const first = await harness.start();
-      if (first.features?.later !== true) throw new Inconclusive('it does not say `later` in its ClientApp');
+      if (first.features?.later !== true)
+        throw new Inconclusive('the application did not declare `later` in ClientApp');
       const expected = await runThrough(first, values);
       const actions = first.pendingActions;
       if (actions.length === 0)
-        throw new Inconclusive('it asks for nothing with these values: give others by --value');
+        throw new Inconclusive(
+          'the application scheduled no actions for these values; pass others with --value',
+        );
       const deliverAll = async (app: AppRun): Promise<string[]> => {
         const answers: string[] = [];
         for (const [i, one] of actions.entries())
@@ -277,7 +289,7 @@ const ABILITIES: readonly AppCheck[] = [
       await pause(SECOND_MS);
       const second = await harness.start();
       const found = [...(await runThrough(second, values)), ...(await deliverAll(second))];
-      compare([...values, ...actions.map(({ value }) => value)], expected, found, 'in its next life');
+      compare([...values, ...actions.map(({ value }) => value)], expected, found, 'in its next run');
     },
   },
 ];

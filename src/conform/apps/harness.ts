@@ -51,7 +51,7 @@ export class AppHarness {
     });
     this.#listeners.push(listener);
     const port = String(listener.port);
-    this.transcript.note(`the application is started for a node at ${LOOPBACK}:${port}`);
+    this.transcript.note(`starting the application for a node at ${LOOPBACK}:${port}`);
     const subject = new Subject(
       commandFor(this.#options.command, port),
       { PAXOS_ADDR: LOOPBACK, PAXOS_PORT: port },

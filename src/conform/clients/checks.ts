@@ -17,14 +17,14 @@ const BASICS: readonly ClientCheck[] = [
     name: 'hello',
     level: 'must',
     clause: 'Connecting',
-    rule: 'A client says ClientConnectRequest, then its ClientRequest, and gives the answer of the ClientResponse.',
+    rule: 'A client sends ClientConnectRequest, then its ClientRequest, and returns the value of the ClientResponse.',
     run: (harness) => harness.expectResponse('first'),
   },
   {
     name: 'numbers',
     level: 'must',
     clause: 'Sessions',
-    rule: 'Each number of a session stands for one request.',
+    rule: 'Each number of a session identifies one request.',
     needs: 'hello',
     run: async (harness) => {
       for (const value of ['one', 'two', 'three']) await harness.expectResponse(value);
@@ -34,7 +34,7 @@ const BASICS: readonly ClientCheck[] = [
     name: 'large-numbers',
     level: 'must',
     clause: 'Objects',
-    rule: 'Ids are whole numbers up to 2^53 − 1, and are repeated as they came.',
+    rule: 'Ids are integers up to 2^53 − 1 and are repeated exactly.',
     needs: 'hello',
     run: async (harness) => {
       harness.nodes.next_id = (MAX_ROUND - 1) * CLIENT_IDS_PER_ROUND + CLIENT_IDS_PER_ROUND - 9;
@@ -46,7 +46,7 @@ const BASICS: readonly ClientCheck[] = [
     name: 'any-text',
     level: 'must',
     clause: 'Objects',
-    rule: 'A value is any text, and comes back equal: never cut, trimmed or normalised.',
+    rule: 'A value may be any text and is returned unchanged, without truncation, trimming or normalization.',
     needs: 'hello',
     run: (harness) => harness.expectResponse(ANY_TEXT),
   },
@@ -54,18 +54,18 @@ const BASICS: readonly ClientCheck[] = [
     name: 'zero-values',
     level: 'must',
     clause: 'Objects',
-    rule: 'What is absent has its zero value: an answer without `value` is the empty one.',
+    rule: 'An absent field has its zero value, so a response without `value` is empty.',
     needs: 'hello',
     run: async (harness) => {
       harness.nodes.responseFor = () => '';
-      await harness.expectResponse('say nothing');
+      await harness.expectResponse('empty response');
     },
   },
   {
     name: 'unknown-fields',
     level: 'must',
     clause: 'Objects',
-    rule: 'Fields that a receiver does not know are disregarded.',
+    rule: 'Unknown fields are ignored.',
     needs: 'hello',
     run: async (harness) => {
       const unknown = { colour: 'blue', shape: { type: 3, sides: [1, 2, null] } };
@@ -77,7 +77,7 @@ const BASICS: readonly ClientCheck[] = [
     name: 'pieces',
     level: 'must',
     clause: 'Streams',
-    rule: 'A message ends with its line, wherever the network cuts it.',
+    rule: 'A message ends at its line feed, regardless of how TCP fragments it.',
     needs: 'hello',
     run: async (harness) => {
       harness.nodes.responseFor = (value) => `\u{1f600} ${value} \u6f22`;
@@ -93,7 +93,7 @@ const BASICS: readonly ClientCheck[] = [
     name: 'order',
     level: 'must',
     clause: 'Responses',
-    rule: 'Answers are told apart by `request`, in whatever order they come.',
+    rule: 'Responses are matched by `request`, regardless of their order.',
     needs: 'hello',
     run: checkOrder,
   },
@@ -123,7 +123,7 @@ const LEADERS: readonly ClientCheck[] = [
     name: 'redirect',
     level: 'must',
     clause: 'Connecting',
-    rule: 'Upon a ClientRedirect the client connects there, and starts over.',
+    rule: 'On a ClientRedirect, the client connects to the given address and starts again.',
     needs: 'hello',
     run: async (harness) => {
       harness.nodes.lead(2);
@@ -135,7 +135,7 @@ const LEADERS: readonly ClientCheck[] = [
     name: 'redirect-to-name',
     level: 'extension',
     clause: 'ClientRedirect',
-    rule: 'A leader may be named by a name instead of an IPv4 address.',
+    rule: 'A redirect may contain a host name instead of an IPv4 address.',
     needs: 'redirect',
     run: async (harness) => {
       harness.nodes.host = 'localhost';
@@ -148,7 +148,7 @@ const LEADERS: readonly ClientCheck[] = [
     name: 'new-leader',
     level: 'must',
     clause: 'Connecting',
-    rule: 'A ClientRedirect may also answer a ClientRequest: the node has ceased to lead, and did not take it.',
+    rule: 'A ClientRequest may also receive a ClientRedirect, if the node has lost leadership and did not accept it.',
     needs: 'redirect',
     run: async (harness) => {
       await harness.expectResponse('before');
@@ -160,7 +160,7 @@ const LEADERS: readonly ClientCheck[] = [
     name: 'patience',
     level: 'must',
     clause: 'Connecting',
-    rule: 'While no leader is known a node says nothing yet, and the client waits or tries others.',
+    rule: 'A node that knows no leader defers its reply, and the client waits or tries other nodes.',
     needs: 'hello',
     run: async (harness) => {
       harness.nodes.lead(undefined);
@@ -174,7 +174,7 @@ const LEADERS: readonly ClientCheck[] = [
     name: 'next-address',
     level: 'should',
     clause: 'Connecting',
-    rule: 'When a node is gone, the client tries the next address that it knows.',
+    rule: 'When a node is down, the client tries its next known address.',
     needs: 'hello',
     run: async (harness) => {
       await harness.nodes.stop(0);
@@ -186,7 +186,7 @@ const LEADERS: readonly ClientCheck[] = [
     name: 'circle',
     level: 'should',
     clause: 'Connecting',
-    rule: 'A client limits how many redirects it follows in a row, and then tries the next address that it knows.',
+    rule: 'A client limits the number of consecutive redirects, and then tries its next known address.',
     needs: 'redirect',
     run: checkRedirectLoop,
   },
@@ -194,7 +194,7 @@ const LEADERS: readonly ClientCheck[] = [
     name: 'members',
     level: 'extension',
     clause: 'ClientConn',
-    rule: 'Addresses in `members` of a ClientConn are asked, too, when the others are gone.',
+    rule: 'The client also tries the addresses in `members` of a ClientConn when the others are down.',
     needs: 'hello',
     run: async (harness) => {
       harness.nodes.members = [0, 1, 2].map((node) => harness.nodes.addressOf(node)).join(',');
@@ -209,7 +209,7 @@ const LEADERS: readonly ClientCheck[] = [
     name: 'cluster',
     level: 'extension',
     clause: 'Connecting',
-    rule: 'A client repeats the `cluster` of a ClientConn when it connects again, and so stays with it.',
+    rule: 'A client repeats the `cluster` of a ClientConn when it reconnects, so that it stays with that cluster.',
     needs: 'redirect',
     run: async (harness) => {
       harness.nodes.cluster = '5f0c8e1a27b3d964';
@@ -220,7 +220,9 @@ const LEADERS: readonly ClientCheck[] = [
       await harness.expectResponse('after');
       const { wanted, cluster } = harness.nodes;
       if (wanted !== cluster)
-        throw new Violation(`it was told "${cluster}", and says "${wanted ?? ''}" to the next node`);
+        throw new Violation(
+          `the client received the cluster "${cluster}", but sent "${wanted ?? ''}" to the next node`,
+        );
     },
   },
 ];
@@ -242,7 +244,7 @@ const RETRIES: readonly ClientCheck[] = [
     name: 'once',
     level: 'must',
     clause: 'Exactly-once execution',
-    rule: 'What may have happened is never asked for anew: the client asks again with the same id and number, or gives up.',
+    rule: 'A request with an unknown outcome is retried with the same id and number or abandoned, never submitted as a new request.',
     needs: 'hello',
     run: async (harness) => {
       await harness.expectResponse('before');
@@ -254,20 +256,20 @@ const RETRIES: readonly ClientCheck[] = [
     name: 'resume',
     level: 'extension',
     clause: 'Sessions',
-    rule: 'A client that has lost its connection goes on with its session, and gets the first answer.',
+    rule: 'A client that has lost its connection resumes its session and receives the original response.',
     needs: 'once',
     run: async (harness) => {
       await harness.expectResponse('before');
       harness.nodes.outcomeOf = ({ n }) => (n === 1 ? LOST : ANSWERED);
       await harness.expectResponse('lost');
-      if (harness.nodes.resumed === 0) throw new Violation('it goes on in another session');
+      if (harness.nodes.resumed === 0) throw new Violation('the client continued in a new session');
     },
   },
   {
     name: 'resumed-numbers',
     level: 'must',
     clause: 'Sessions',
-    rule: "In a session gone on with, new requests are numbered from ClientConn's `no` on, or higher.",
+    rule: 'In a resumed session, new requests have a number of at least `no` in the ClientConn.',
     needs: 'resume',
     run: async (harness) => {
       harness.nodes.outcomeOf = ({ n }) => {
@@ -283,7 +285,7 @@ const RETRIES: readonly ClientCheck[] = [
         return ANSWERED;
       };
       await harness.expectResponse('next');
-      if (no < 500) throw new Violation(`ClientConn said 500, and the next new request has number ${no}`);
+      if (no < 500) throw new Violation(`ClientConn had no 500, but the next new request has number ${no}`);
     },
   },
   ...(['overloaded', 'timeout', 'answer-forgotten'] as const).map(afterError),
@@ -295,15 +297,16 @@ const LOST: ScriptedOutcome = { is_executed: true, then: 'drop' };
 function afterError(code: 'overloaded' | 'timeout' | 'answer-forgotten'): ClientCheck {
   const happened = code !== 'overloaded';
   const rules = {
-    overloaded: 'did not happen: the client asks again, or says that it failed',
-    timeout: 'may have happened: the client asks again with the same id and number, or says that it failed',
-    'answer-forgotten': 'has happened, and its answer is gone: the client says so, and asks for nothing anew',
+    overloaded: 'was not executed: the client retries or reports a failure',
+    timeout: 'may have been executed: the client retries with the same id and number, or reports a failure',
+    'answer-forgotten':
+      'was executed but has no response: the client reports that and does not submit it again',
   };
   return {
     name: `error-${code}`,
     level: 'must',
     clause: 'Errors',
-    rule: `A request that ends in the Error ${code} ${rules[code]}.`,
+    rule: `A request that fails with the Error ${code} ${rules[code]}.`,
     needs: 'hello',
     run: async (harness) => {
       const isLasting = code === 'answer-forgotten';
@@ -312,13 +315,17 @@ function afterError(code: 'overloaded' | 'timeout' | 'answer-forgotten'): Client
       const result = await harness.sendRequest('doubtful');
       if (result.answer !== undefined) {
         if (isLasting)
-          throw new Violation(`it gives the answer ${JSON.stringify(result.answer)}, and there is none`);
+          throw new Violation(
+            `the client returned the response ${JSON.stringify(result.answer)} although there is none`,
+          );
         return harness.expectResponse('doubtful', result);
       }
       if (happened && result.certainty === 'definite')
-        throw new Violation('it says that the request definitely did not happen, and it did');
+        throw new Violation('the client reported a definite failure although the request was executed');
       if (isLasting && result.certainty === 'unknown')
-        throw new Violation('it says that the request may not have happened, and it was told that it did');
+        throw new Violation(
+          'the client reported an unknown outcome although the error means that the request was executed',
+        );
     },
   };
 }
@@ -328,11 +335,11 @@ const READS: readonly ClientCheck[] = [
     name: 'reads',
     level: 'extension',
     clause: 'Reads',
-    rule: 'What changes nothing may be asked with `read`, and is answered off the log.',
+    rule: 'A request that changes no state may set `read`, and is then served without a log entry.',
     needs: 'hello',
     run: async (harness) => {
       const { driver } = harness;
-      if (driver.read === undefined) throw new Inconclusive('only a driver can be told to read');
+      if (driver.read === undefined) throw new Inconclusive('reads can be tested only with --driver');
       let reads = 0;
       harness.nodes.outcomeOf = ({ is_read, answer, channel }) => {
         if (!is_read) return ANSWERED;
@@ -341,14 +348,14 @@ const READS: readonly ClientCheck[] = [
         return { is_executed: false, then: 'wait' };
       };
       await harness.expectResponse('look', await driver.read('look', harness.timeout_ms));
-      if (reads === 0) throw new Violation('it asks without `read`');
+      if (reads === 0) throw new Violation('the client sent the request without `read`');
     },
   },
   {
     name: 'watch',
     level: 'extension',
     clause: 'Watches',
-    rule: 'A watched read gives each new answer, goes on at another node, and never back to an older one.',
+    rule: 'A watch returns each new response, resumes on another node, and never returns an older response.',
     run: checkWatch,
   },
 ];
@@ -356,7 +363,7 @@ const READS: readonly ClientCheck[] = [
 /** The first node responds and disconnects. The second sends an older response before a newer one. */
 async function checkWatch(harness: ClientHarness): Promise<void> {
   const { driver, nodes, timeout_ms } = harness;
-  if (driver.watch === undefined) throw new Inconclusive('only a driver can be told to watch');
+  if (driver.watch === undefined) throw new Inconclusive('watches can be tested only with --driver');
   const seen: number[] = [];
   let leave = (): void => undefined;
   nodes.onWatch = (channel, { request: { no }, entry: known }) => {
@@ -373,9 +380,10 @@ async function checkWatch(harness: ClientHarness): Promise<void> {
   const result = JSON.stringify([first, await next(timeout_ms)]);
   if (result !== '["after 5","after 7"]')
     throw new Violation(
-      `it gives ${result}; the answers were "after 5" and "after 7", and an older one between`,
+      `the client returned ${result}; expected "after 5" and "after 7", without the older response between them`,
     );
-  if (seen[1] !== 5) throw new Violation(`it has seen entry 5, and says ${seen[1] ?? 0} to the next node`);
+  if (seen[1] !== 5)
+    throw new Violation(`the client had seen entry 5, but sent entry ${seen[1] ?? 0} to the next node`);
 }
 
 /** All checks for clients. */

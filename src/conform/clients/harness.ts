@@ -65,16 +65,16 @@ export class ClientHarness {
 
   /** Has the client submit `value` and returns its result. A timeout is a violation. */
   async sendRequest(value: string): Promise<ClientResult> {
-    this.transcript.note(`the client is to ask ${JSON.stringify(value)}`);
+    this.transcript.note(`submitting ${JSON.stringify(value)} through the client`);
     const result = await this.driver.sendRequest(value, this.timeout_ms);
     const { hasConnected } = this.nodes;
     if (result !== undefined && (hasConnected || result.answer !== undefined)) return result;
-    const never = hasConnected ? '' : 'has never connected, and ';
+    const never = hasConnected ? '' : 'never connected and ';
     const what =
       result === undefined
-        ? `nothing of ${JSON.stringify(value)} for ${this.timeout_ms} ms`
+        ? `nothing for ${JSON.stringify(value)} within ${this.timeout_ms} ms`
         : JSON.stringify(result);
-    throw new Violation(`it ${never}says ${what}`);
+    throw new Violation(`the client ${never}returned ${what}`);
   }
 
   /** Asserts that the client returns the correct response for `value`. */
@@ -84,7 +84,7 @@ export class ClientHarness {
     if (answer === right) return;
     const found = answer === undefined ? JSON.stringify(failure) : JSON.stringify(answer);
     throw new Violation(
-      `asked ${JSON.stringify(value)}, it says ${found}; the answer was ${JSON.stringify(right)}`,
+      `for ${JSON.stringify(value)} the client returned ${found}; expected ${JSON.stringify(right)}`,
     );
   }
 

@@ -120,14 +120,16 @@ export class MockCluster {
   /** Changes or removes the leader, and replies to deferred ClientConnectRequests. */
   lead(node: number | undefined): void {
     this.#leader = node;
-    this.#transcript.note(node === undefined ? 'no node leads' : `${this.addressOf(node)} leads`);
+    this.#transcript.note(
+      node === undefined ? 'there is no leader' : `${this.addressOf(node)} is the leader`,
+    );
     if (node === undefined) return;
     for (const connection of this.#connections)
       if (connection.state === 'waits') this.#handshake(connection, 0);
   }
 
   async stop(node: number): Promise<void> {
-    this.#transcript.note(`${this.addressOf(node)} dies`);
+    this.#transcript.note(`stopping ${this.addressOf(node)}`);
     await this.#listeners[node]?.stop();
   }
 
@@ -153,7 +155,7 @@ export class MockCluster {
     socket.on('end', () => socket.end());
     const connection: Connection = { channel, node, state: 'new', waiting: [] };
     this.#connections.add(connection);
-    this.#transcript.note(`the client connects to ${me}`);
+    this.#transcript.note(`the client connected to ${me}`);
   }
 
   #receive(connection: Connection, message: Message): void {
@@ -170,7 +172,7 @@ export class MockCluster {
         return;
       default:
         throw new Violation(
-          `it sends ${nameOf(message.type)}, which no client does: ClientConnectRequest is 11, and ClientRequest 7`,
+          `the client sent ${nameOf(message.type)}; expected ClientConnectRequest (11) or ClientRequest (7)`,
           'Messages',
         );
     }
@@ -251,16 +253,16 @@ export class MockCluster {
       return channel.send(errorOf('not-connected', request));
     }
     if (session === undefined)
-      throw new Violation('it sends a ClientRequest before any ClientConnectRequest', 'Connecting');
+      throw new Violation('the client sent a ClientRequest before any ClientConnectRequest', 'Connecting');
     if (request.id !== 0 && request.id !== session.id)
       throw new Violation(
-        `it names session ${request.id} on a connection that is bound to ${session.id}`,
+        `the client used session ${request.id} on a connection that is bound to ${session.id}`,
         'Sessions',
       );
     const before = session.submitted.get(request.no);
     if (before !== undefined && before !== value)
       throw new Violation(
-        `it uses number ${request.no} of session ${session.id} for a second value; each number stands for one request`,
+        `the client reused number ${request.no} of session ${session.id} for a second value; each number identifies one request`,
         'Sessions',
       );
     session.submitted.set(request.no, value);
@@ -288,7 +290,7 @@ export class MockCluster {
     const earlier = this.#executed.get(executed.value) ?? name;
     if (earlier !== name)
       throw new Violation(
-        `it has a value executed twice, as ${earlier} and as ${name}: what may have happened is asked again with its own id and number, or given up`,
+        `a value was executed twice, as ${earlier} and as ${name}; a request with an unknown outcome must be retried with the same id and number, or abandoned`,
         'Exactly-once execution',
       );
     this.#executed.set(executed.value, name);
@@ -309,9 +311,9 @@ export class MockCluster {
 }
 
 const ERROR_TEXTS: Readonly<Record<Certainty, string>> = {
-  definite: 'nothing has happened on account of this message',
-  unknown: 'it may have happened; ask again with the same id and number',
-  executed: 'it has happened, and its answer is gone',
+  definite: 'this message had no effect',
+  unknown: 'the request may have been executed; retry with the same id and number',
+  executed: 'the request was executed, but its response is unavailable',
 };
 
 function errorOf(code: ErrorCode, request: object): OutgoingMessage {

@@ -16,7 +16,7 @@ export function textOf(message: OutgoingMessage): string {
 export function read(text: string): Message {
   const decoded = decodeMessage(text);
   if (decoded.ok) return decoded.message;
-  throw new Violation(`it sends what is no message: ${decoded.text}`, 'Objects');
+  throw new Violation(`the program sent a malformed message: ${decoded.text}`, 'Objects');
 }
 
 export function nameOf(type: MessageType): string {

@@ -60,8 +60,8 @@ export class Subject {
     watchExit();
     running.add(this);
     this.#child.stdin.on('error', () => undefined);
-    this.#read('prints', this.#child.stdout, (line) => this.lines.put(line));
-    this.#read('complains', this.#child.stderr);
+    this.#read('stdout', this.#child.stdout, (line) => this.lines.put(line));
+    this.#read('stderr', this.#child.stderr);
     this.ended = new Promise((resolve) => {
       const over = (how: string): void => {
         if (this.#exit !== undefined) return;
@@ -71,8 +71,8 @@ export class Subject {
         this.lines.put(undefined);
         resolve();
       };
-      this.#child.once('error', (error) => over(`can't be run: ${error.message}`));
-      this.#child.once('close', (code, signal) => over(`ends with ${signal ?? code ?? 'nothing'}`));
+      this.#child.once('error', (error) => over(`could not be started: ${error.message}`));
+      this.#child.once('close', (code, signal) => over(`exited with ${signal ?? code ?? 'nothing'}`));
     });
   }
 
@@ -126,13 +126,13 @@ export class Subject {
       const lines = (rest + decoder.write(chunk)).split('\n');
       rest = lines.pop() ?? '';
       for (const line of lines) {
-        this.#transcript.note(`the program ${how}: ${line}`);
+        this.#transcript.note(`${how}: ${line}`);
         take?.(line);
       }
     });
     stream.on('end', () => {
       if (rest === '') return;
-      this.#transcript.note(`the program ${how}: ${rest}`);
+      this.#transcript.note(`${how}: ${rest}`);
       take?.(rest);
     });
   }

@@ -39,13 +39,13 @@ export class TestConnection {
     socket.on('data', (chunk: Buffer) => {
       for (const found of scanner.scan(chunk)) {
         if ('code' in found)
-          events.onViolation(new Violation(`it sends what is no message: ${found.text}`, 'Streams'));
+          events.onViolation(new Violation(`the program sent a malformed message: ${found.text}`, 'Streams'));
         else this.#take(found.toString('utf8'), events);
       }
     });
     socket.on('error', () => socket.destroy());
     socket.on('close', () => {
-      transcript.note(`the connection of ${other} with ${me} is closed`);
+      transcript.note(`the connection between ${other} and ${me} was closed`);
       events.onEnd?.();
     });
   }
@@ -73,7 +73,7 @@ export class TestConnection {
   /** Sends a message in fragments of a few bytes, as TCP may deliver it. */
   async sendFragmented(message: OutgoingMessage, pause: () => Promise<void>, bytes = 7): Promise<void> {
     const text = textOf(message);
-    this.#transcript.record(this.#me, this.#other, `${text}  (in pieces of ${bytes} bytes)`);
+    this.#transcript.record(this.#me, this.#other, `${text}  (in fragments of ${bytes} bytes)`);
     const whole = Buffer.from(`${text}\n`);
     for (let at = 0; at < whole.length; at += bytes) {
       this.#socket.write(whole.subarray(at, at + bytes));

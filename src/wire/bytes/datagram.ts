@@ -89,7 +89,9 @@ export class DatagramPacker {
   /** Sets the target size of subsequent datagrams. */
   resize(target_bytes: number): void {
     if (!(target_bytes >= 1 && target_bytes <= MAX_DATAGRAM_BYTES)) {
-      throw new RangeError(`a datagram holds 1 to ${MAX_DATAGRAM_BYTES} bytes, not ${target_bytes}`);
+      throw new RangeError(
+        `the datagram size must be from 1 to ${MAX_DATAGRAM_BYTES} bytes, got ${target_bytes}`,
+      );
     }
     this.#target_bytes = target_bytes;
   }

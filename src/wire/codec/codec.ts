@@ -70,7 +70,7 @@ function decodeValid(type: MessageType, wire: WireObject): Decoded {
   const message = flatten(type, wire);
   if (message.type === MessageType.ClientRequest && !fitsLog(message.value)) {
     const cost = costOf(message.value);
-    const text = `request.value takes ${cost} bytes as JSON under the worst escaping; ${MAX_LARGE_VALUE_COST} are possible`;
+    const text = `request.value takes ${cost} bytes as JSON with worst-case escaping; the limit is ${MAX_LARGE_VALUE_COST}`;
     return refuse('value-too-large', text, message.request);
   }
   return { ok: true, message, from: senderOf(wire) };

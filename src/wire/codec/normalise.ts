@@ -33,16 +33,16 @@ export function contradiction(type: MessageType, wire: WireObject): string | und
   const inside = wire.request as WireObject | undefined;
   const [outer_entry, inner_entry] = [wire.entry, inside?.entry] as (number | undefined)[];
   if (outer_entry !== undefined && inner_entry !== undefined && outer_entry !== inner_entry) {
-    return `entry is ${outer_entry} but request.entry is ${inner_entry}: where both stand they must be equal`;
+    return `entry is ${outer_entry} but request.entry is ${inner_entry}; they must be equal`;
   }
   const [entry, preceding] = [numberOf(outer_entry ?? inner_entry), numberOf(wire.preceding)];
   if (type === MessageType.Accepted && preceding > entry) {
-    return `preceding is ${preceding}, and there are only ${entry} entries before this one`;
+    return `preceding is ${preceding}, but there are only ${entry} entries before this one`;
   }
   if (type !== MessageType.ClientRequest) return undefined;
   const [outer, inner] = [wire.value ?? '', inside?.value ?? ''];
   if (outer !== '' && inner !== '' && outer !== inner) {
-    return 'value and request.value differ: a client sends request.value only';
+    return 'value and request.value differ; send only request.value';
   }
   return undefined;
 }

@@ -25,7 +25,7 @@ export function quoteInput(value: unknown): string {
   if (Array.isArray(value)) return 'an array';
   if (typeof value === 'object') return 'an object';
   if (typeof value !== 'string') return `${value as number | boolean}`;
-  if (containsSecret(value)) return 'a text with a secret';
+  if (containsSecret(value)) return 'a string that contains a secret';
   if (value.length <= MAX_QUOTED_LENGTH) return printable(JSON.stringify(value));
   const start = JSON.stringify(value.slice(0, MAX_QUOTED_LENGTH)).slice(0, -1);
   return `${printable(start)}…" (${value.length} characters)`;
@@ -33,7 +33,7 @@ export function quoteInput(value: unknown): string {
 
 /** Describes an error from JSON.parse. */
 export function explainSyntax(error: unknown, source: string): string {
-  if (containsSecret(source)) return 'not JSON; it holds a secret, so nothing of it is repeated';
+  if (containsSecret(source)) return 'not JSON; the input contains a secret and is not shown';
   const text = error instanceof Error ? error.message : String(error);
   const rest = text.length > MAX_EXPLANATION_LENGTH ? '…' : '';
   return `not JSON: ${printable(text.slice(0, MAX_EXPLANATION_LENGTH))}${rest}`;

@@ -34,14 +34,14 @@ export class Opening {
 
 function refusalOf(bytes: Buffer): string {
   const what = nameOf(bytes.toString('latin1', 0, INSPECTED_BYTES));
-  return `${what}; a connection that does not begin with an object, such as {"type":11}, ends`;
+  return `${what}; closing the connection because it does not start with an object, such as {"type":11}`;
 }
 
 /** Identifies common mistakes, such as a wrong port or encoding, from the first bytes decoded as latin1. */
 function nameOf(beginning: string): string {
   if (HTTP.test(beginning))
-    return 'this looks like HTTP, which is not spoken here: the status of a node is at its --http address';
-  if (beginning.startsWith(TLS)) return 'this looks like TLS, which is not spoken here';
+    return 'this looks like HTTP, which this port does not serve: the status of a node is at its --http address';
+  if (beginning.startsWith(TLS)) return 'this looks like TLS, which this port does not serve';
   if (UTF_16.some((mark) => beginning.startsWith(mark))) return 'this looks like UTF-16: send UTF-8';
-  return 'this is no message';
+  return 'this is not a message';
 }

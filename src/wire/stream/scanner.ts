@@ -75,7 +75,7 @@ export class TextScanner {
 
   constructor(max_text_bytes: number) {
     this.#max_text_bytes = max_text_bytes;
-    const text = `more than ${max_text_bytes} bytes without an end; skipped up to the next newline`;
+    const text = `message longer than ${max_text_bytes} bytes; skipped up to the next newline`;
     this.#too_long = { code: 'line-too-long', text };
   }
 

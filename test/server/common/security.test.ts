@@ -67,7 +67,7 @@ describe('server, the security of a node', () => {
       [{ tls_names: ['x'] }, '--tls-name: TLS requires a cluster key'],
       [{ key, tls_cert: 'x' }, 'a certificate needs its private key'],
       [{ key, tls_names: ['a b'] }, '--tls-name: "a b" is not a valid host name'],
-      [{ key, tls_cert: join(folder, 'x.pem'), tls_key: key }, "x.pem can't be read"],
+      [{ key, tls_cert: join(folder, 'x.pem'), tls_key: key }, `cannot read ${join(folder, 'x.pem')}`],
       [{ app_user: 'nobody' }, '--app-user: requires --key'],
       [{ key, app_user: 'no-such-user-here' }, 'user "no-such-user-here" does not exist'],
     ];

@@ -86,7 +86,7 @@ describe('server: status over HTTP, with a key', () => {
     expect(await get('/status', 'tls', `${token}A`)).to.have.property('code', 401);
     guard.time_ms += 1_000;
     const { code, body } = await get('/status', 'tls', token);
-    expect([code, body]).to.eql([401, { error: 'the token of "watcher" ended on 2027-01-01' }]);
+    expect([code, body]).to.eql([401, { error: 'the token of "watcher" expired on 2027-01-01' }]);
   });
 
   it('tells other machines yes or no in plain text, and the rest over TLS only', async () => {
