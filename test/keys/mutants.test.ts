@@ -50,7 +50,7 @@ const MISTAKES: Readonly<Record<string, Mistake>> = {
   },
   window_off: {
     guard: guards.repeatedDatagram,
-    changes: [["if (!this.#came.isNew(counter)) return 'repeated';", '']],
+    changes: [["if (!this.#received.isNew(counter)) return 'repeated';", '']],
   },
   keys_kept: {
     guard: guards.earlierLife,
@@ -64,8 +64,8 @@ const MISTAKES: Readonly<Record<string, Mistake>> = {
     guard: guards.anyCharacterChanged,
     changes: [
       [
-        'shown.length === right.length && timingSafeEqual(Buffer.from(shown), Buffer.from(right))',
-        'shown.slice(0, 8) === right.slice(0, 8)',
+        'presented.length === right.length && timingSafeEqual(Buffer.from(presented), Buffer.from(right))',
+        'presented.slice(0, 8) === right.slice(0, 8)',
       ],
     ],
   },

@@ -57,11 +57,11 @@ describe('keys, tokens', () => {
       tokenRejectionReason(shown.token, { ...ring, revoked: new Set(['billing']) }, 0),
       tokenRejectionReason(shown.token, newKeyring(), 0),
     ];
-    expect(objections.map((text) => /ended|revoked|another one/.exec(text ?? 'fine')?.[0])).to.deep.equal([
+    expect(objections.map((text) => /expired|revoked|request a new token/.exec(text ?? 'fine')?.[0])).to.deep.equal([
       undefined,
-      'ended',
+      'expired',
       'revoked',
-      'another one',
+      'request a new token',
     ]);
   });
 
