@@ -103,9 +103,7 @@ async function failureReport(error: unknown): Promise<string> {
 }
 
 async function exit(code: number, report: string): Promise<never> {
-  await deployment.destroy();
   await new Promise((resolve) => process.stdout.write(`${report}\n`, resolve));
-  // Destroyed twice, because a concurrent check may have started a process in the meantime.
   await deployment.destroy();
   process.exit(code);
 }

@@ -8,9 +8,8 @@ export const RELEASES = { '0.1.0': '53c6164', '0.2.0': 'a690255', '0.3.0': '788e
 
 export type Release = keyof typeof RELEASES;
 
-const RELEASE_CACHE = resolve(
-  process.env['OPERATIONS_RELEASES'] ?? join(PROJECT, 'node_modules/.cache/paxosd-releases'),
-);
+/** Complete checkouts with their own dependencies: release 0.1.0 needs packages that the project no longer has. */
+const RELEASE_CACHE = join(PROJECT, 'node_modules/.cache/paxosd-release-checkouts');
 
 const BUILD_TIMEOUT_MS = 600_000;
 

@@ -222,8 +222,11 @@ export class Deployment {
 
   /** Kills every process of the run. */
   async destroy(): Promise<void> {
-    const all = [...this.#processes, ...this.machines.flatMap(({ processes }) => processes)];
-    for (const child of all) child.signal('SIGKILL');
-    await poll(() => all.every(({ running }) => !running), TRANSITION_TIMEOUT_MS);
+    // An interrupted step can start another process at any time, so each round lists them again.
+    await poll(() => {
+      const all = [...this.#processes, ...this.machines.flatMap(({ processes }) => processes)];
+      for (const child of all) child.signal('SIGKILL');
+      return all.every(({ running }) => !running);
+    }, TRANSITION_TIMEOUT_MS);
   }
 }

@@ -84,9 +84,9 @@ function installRelease(release: Release): Procedure {
       const is_supported = !(release === '0.1.0' && has_key) && !(release < '0.3.0' && mode === 'keep');
       return !isInstalled(deployment) && has_releases && is_supported;
     },
-    run(deployment, random) {
+    async run(deployment, random) {
       deployment.installFrom(releaseBuild(release));
-      return install.run(deployment, random);
+      await install.run(deployment, random);
     },
   };
 }
@@ -97,9 +97,10 @@ const rollingUpgrade: Procedure = {
   weight: 10,
   precondition: (deployment) => deployment.build !== BUILD_UNDER_TEST,
   async run(deployment, random) {
-    const order = [...(await deployment.replicas()), await deployment.primary()];
+    const order = await deployment.replicas();
+    order.push(deployment.model.members.find((machine) => !order.includes(machine))!);
     const checked = random.below(order.length - 1);
-    for (const [i, machine] of [...new Set([...order, ...deployment.model.members])].entries()) {
+    for (const [i, machine] of order.entries()) {
       await deployment.stop([machine]);
       machine.build = BUILD_UNDER_TEST;
       await deployment.start([machine]);

@@ -1,22 +1,27 @@
 import { freePorts, LOOPBACK } from '../../support/cluster-ports.js';
 import type { Deployment } from '../harness/deployment.js';
 import type { Machine } from '../harness/machine.js';
+import { within } from '../harness/violation.js';
 import { INITIAL_MEMBERS } from './installation.js';
 import { isHealthy, type Procedure } from './procedure.js';
 
 const MAX_MEMBERS = 5;
 
-/** Initializes and starts a member that `add` or `replace` has announced, and waits until it votes. */
-async function join(deployment: Deployment, machine: Machine, via: Machine): Promise<void> {
+/** Initializes and starts a member that `add` or `replace` has announced. */
+export async function startNewMember(deployment: Deployment, machine: Machine, via: Machine): Promise<void> {
   await deployment.request('init', ...deployment.directoryFlags(machine), '--join', via.address);
   await deployment.start([machine]);
-  deployment.model.members.push(machine);
+}
+
+async function awaitVoter(deployment: Deployment, machine: Machine, via: Machine): Promise<void> {
   await deployment.request('members', via.address, '--wait');
+  deployment.model.members.push(machine);
 }
 
 export async function addMember(deployment: Deployment, machine: Machine, via: Machine): Promise<void> {
   await deployment.request('add', machine.address, '--ask', via.address);
-  await join(deployment, machine, via);
+  await startNewMember(deployment, machine, via);
+  await awaitVoter(deployment, machine, via);
 }
 
 function dropFromModel({ model }: Deployment, machine: Machine): void {
@@ -28,6 +33,21 @@ const add: Procedure = {
   precondition: (deployment) => isHealthy(deployment) && deployment.model.members.length < MAX_MEMBERS,
   async run(deployment, random) {
     await addMember(deployment, await deployment.newMachine(), random.pick(deployment.model.members));
+  },
+};
+
+const addThroughLearner: Procedure = {
+  name: 'add-through-learner',
+  weight: 0.5,
+  precondition: (deployment) => add.precondition(deployment),
+  async run(deployment, random) {
+    const machine = await deployment.newMachine();
+    const via = random.pick(deployment.model.members);
+    await deployment.request('add', machine.address, '--learner', '--ask', via.address);
+    await startNewMember(deployment, machine, via);
+    await within('recovery', `the learner ${machine.name} serves no write`, () => deployment.write(machine));
+    await deployment.request('add', machine.address, '--ask', via.address);
+    await awaitVoter(deployment, machine, via);
   },
 };
 
@@ -60,7 +80,8 @@ const replace: Procedure = {
     const successor = random.chance(0.5) ? lost : await deployment.newMachine();
     const via = random.pick(deployment.model.members);
     await deployment.request('replace', lost.address, successor.address, '--ask', via.address);
-    await join(deployment, successor, via);
+    await startNewMember(deployment, successor, via);
+    await awaitVoter(deployment, successor, via);
   },
 };
 
@@ -78,4 +99,4 @@ const move: Procedure = {
   },
 };
 
-export const MEMBERSHIP: readonly Procedure[] = [add, remove, replace, move];
+export const MEMBERSHIP: readonly Procedure[] = [add, addThroughLearner, remove, replace, move];

@@ -10,6 +10,7 @@ import { DETECTION_TIMEOUT_MS } from '../harness/timeouts.js';
 import { poll } from '../harness/violation.js';
 import { awaitRecovery } from '../invariants.js';
 import { insertByHand } from './installation.js';
+import { addMember, startNewMember } from './membership.js';
 import { isHealthy, isHealthySqlite, pickSignal, type Procedure } from './procedure.js';
 import { switchoverCommand } from './restarts.js';
 
@@ -34,6 +35,12 @@ interface WrongFlags extends Pick<Procedure, 'name' | 'weight' | 'precondition'>
   overrides(machine: Machine, unused_port: number, deployment: Deployment): Flags;
 }
 
+async function applyOverrides(deployment: Deployment, machine: Machine, mistake: WrongFlags): Promise<void> {
+  machine.overrides = mistake.overrides(machine, (await freePorts(1))[0]!, deployment);
+  const flags = Object.entries(machine.overrides).map(([flag, value]) => `${flag} ${value ?? '(omitted)'}`);
+  deployment.trace(`${machine.name} gets ${flags.join(', ')}`);
+}
+
 /** Restarts replicas with wrong flags. The correction restarts them with the right ones. */
 function wrongFlags(mistake: WrongFlags): Procedure {
   return {
@@ -42,12 +49,7 @@ function wrongFlags(mistake: WrongFlags): Procedure {
       const replicas = await someReplicas(deployment, random);
       const machines = mistake.is_detectable ? replicas : [random.pick(replicas)];
       await deployment.stop(machines);
-      for (const machine of machines) {
-        machine.overrides = mistake.overrides(machine, (await freePorts(1))[0]!, deployment);
-        deployment.trace(
-          `${machine.name} gets the flags ${JSON.stringify(Object.entries(machine.overrides))}`,
-        );
-      }
+      for (const machine of machines) await applyOverrides(deployment, machine, mistake);
       deployment.model.recordMistake(machines, async () => {
         await deployment.stop(machines);
         for (const machine of machines) {
@@ -62,7 +64,39 @@ function wrongFlags(mistake: WrongFlags): Procedure {
   };
 }
 
-const FLAG_MISTAKES: readonly WrongFlags[] = [
+/**
+ * A replica's disk is replaced, and the new member gets the wrong flags at its first start, when its data directory
+ * has no earlier flags to compare them with. The correction removes that member and adds another.
+ */
+function wrongFlagsOnNewMember(mistake: WrongFlags): Procedure {
+  return {
+    name: `${mistake.name}-on-new-member`,
+    weight: 0.5,
+    precondition: (deployment) => mistake.precondition(deployment),
+    async run(deployment, random) {
+      const { model } = deployment;
+      const machine = random.pick(await deployment.replicas());
+      const via = random.pick(model.members.filter((member) => member !== machine));
+      await deployment.stop([machine], 'SIGKILL');
+      machine.useNewDataDirectory();
+      await deployment.request('replace', machine.address, machine.address, '--ask', via.address);
+      await applyOverrides(deployment, machine, mistake);
+      model.recordMistake([machine], async () => {
+        await deployment.request('remove', machine.address, '--ask', via.address);
+        await deployment.stop([machine]);
+        model.members = model.healthy;
+        machine.overrides = {};
+        machine.useNewDataDirectory();
+        await addMember(deployment, machine, via);
+      });
+      await startNewMember(deployment, machine, via);
+      await trySwitchover(deployment, machine);
+    },
+  };
+}
+
+/** Mistakes in the flags that name the service. */
+const SERVICE_FLAG_MISTAKES: readonly WrongFlags[] = [
   {
     name: 'missing-service-flags',
     precondition: isHealthy,
@@ -71,13 +105,6 @@ const FLAG_MISTAKES: readonly WrongFlags[] = [
       options.mode === 'app'
         ? { '--app': undefined, '--app-on': undefined }
         : Object.fromEntries(Object.keys(service.flags(machine)).map((flag) => [flag, undefined])),
-  },
-  {
-    name: 'missing-key-flag',
-    weight: 0.5,
-    precondition: (deployment) => isHealthy(deployment) && deployment.token !== undefined,
-    is_detectable: true,
-    overrides: () => ({ '--key': undefined }),
   },
   {
     name: 'wrong-command-path',
@@ -99,6 +126,16 @@ const FLAG_MISTAKES: readonly WrongFlags[] = [
     precondition: isHealthySqlite,
     is_detectable: false,
     overrides: ({ ports }, unused_port) => ({ '--front': `${LOOPBACK}:${ports.proxy}=${unused_port}` }),
+  },
+];
+
+const NODE_FLAG_MISTAKES: readonly WrongFlags[] = [
+  {
+    name: 'missing-key-flag',
+    weight: 0.5,
+    precondition: (deployment) => isHealthy(deployment) && deployment.token !== undefined,
+    is_detectable: true,
+    overrides: () => ({ '--key': undefined }),
   },
   {
     name: 'wrong-listen-port',
@@ -206,7 +243,8 @@ export const correctMistake: Procedure = {
 };
 
 export const MISTAKES: readonly Procedure[] = [
-  ...FLAG_MISTAKES.map(wrongFlags),
+  ...[...SERVICE_FLAG_MISTAKES, ...NODE_FLAG_MISTAKES].map(wrongFlags),
+  ...SERVICE_FLAG_MISTAKES.map(wrongFlagsOnNewMember),
   editOnReplica,
   editWhileStopped,
   runByHand,
