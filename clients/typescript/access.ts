@@ -4,22 +4,25 @@ import { lookupOnce } from './lookup.js';
 import type { Met } from './met.js';
 import type { ServerAddress } from './messages.js';
 
-/** How nodes are reached. */
+/** Settings for connecting to nodes. */
 export interface Access {
-  /** Its cluster is said in the first message of each connection, so that nodes of others refuse it. */
+  /**
+   * The cluster name is sent in the first message of each connection, so that nodes of other clusters refuse
+   * it.
+   */
   readonly met?: Met;
   readonly lookup?: LookupFunction | undefined;
-  /** What is shown to them, over TLS; undefined: nothing, in plain text. */
+  /** The credentials to present over TLS. If undefined, the connection is unauthenticated plain text. */
   readonly credentials?: ClientFile | undefined;
 }
 
-/** A connection that is being made, and what its first message has to bear. */
+/** A connecting socket and the token that its first message must carry. */
 export interface Opened {
   readonly socket: Socket;
   readonly token: string | undefined;
 }
 
-/** Begins to connect to a node. The first message has to bear the token, if there is one. */
+/** Starts connecting to a node. The first message must carry the token, if there is one. */
 export function openSocket(server: ServerAddress, access: Access): Opened {
   const { credentials, met } = access;
   const look = access.lookup ?? lookupOnce;
@@ -29,7 +32,7 @@ export function openSocket(server: ServerAddress, access: Access): Opened {
   return { socket, token: undefined };
 }
 
-/** What a refusal leaves open to those who have shown nothing. */
+/** Adds the remedy to an authentication error if the client has no credentials. */
 export function advise(code: string, text: string, { credentials }: Access): string {
   if (code !== 'not-allowed' || credentials !== undefined || !/\b(token|TLS)\b/.test(text)) return text;
   return `${text}; name a client file: by "credentials", ${CLIENT_VARIABLE} or --as`;

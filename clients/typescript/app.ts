@@ -17,62 +17,64 @@ import type { Received, ServerAddress } from './messages.js';
 import { Wishes, type AppRequest, type TimedRequest } from './requests.js';
 
 /**
- * Handles one value and returns the answer. It must be deterministic: the same values in the same order give the same
- * answers, on every node and on every replay; so no clock but that of `TimedRequest`, no
- * randomness, no files or network that others change.
+ * Handles one value and returns the response. It must be deterministic: the same values in the same order
+ * produce the same responses on every node and in every replay. Use no clock except that of `TimedRequest`,
+ * no randomness, and no files or network resources that other processes change.
  */
 export type AppHandler = (value: string, request: AppRequest) => string | Promise<string>;
 
-/** The same for a program with `later`: the time comes with each value. */
+/** The handler of an application with a `later` option. Each request carries its timestamp. */
 export type TimedHandler = (value: string, request: TimedRequest) => string | Promise<string>;
 
-/** What an application can do beside handling values. */
+/** Optional features of an application. */
 export interface AppOptions {
   /**
-   * Answers a value that a client has asked with `Client.read`, from the state as it is, and changes nothing. `entry` tells that
-   * every value below it has been handled. Without this, such values are logged, and handled like all others; they still are
-   * now and then, so that the handler must answer them, too.
+   * Handles a value from `Client.read` and must not change the state. Every value below `entry` has been
+   * applied. Without this option, reads are logged and passed to the main handler. Some reads are logged even
+   * with it, so the main handler must handle them too.
    */
   readonly read?: AppHandler;
-  /** How its state is kept. Without this the application is given the whole log whenever it starts, and the log never ends. */
+  /**
+   * Saves and loads snapshots. Without it, the log is never compacted and is replayed in full at every start.
+   */
   readonly state?: AppState;
-  /** The first entry that it wants, if it has a state of its own that the ones before have led to. */
+  /** The first entry to receive, for an application that persists its own state. */
   readonly first?: number;
   /**
-   * The path of a client file with the role `app`, for one that connects to the client port of a node with a key. Default: what
-   * PAXOSD_CLIENT names in the environment; `''`: none.
+   * The path of a client file with the role `app`, needed to connect to the client port of a node with a
+   * cluster key. Default: the environment variable PAXOSD_CLIENT. `''` means no credentials.
    */
   readonly credentials?: string;
 }
 
-/** What a program can do that is told the time, and says things to itself. */
+/** Options of an application that uses time, alarms and outbound calls. */
 export interface TimedOptions extends Omit<AppOptions, 'read' | 'first'> {
   /**
-   * Hears what the application has said to itself with `request.later`, when its time has come, and what came of `request.call`.
-   * What it returns is for nobody.
+   * Handles an expired alarm (`request.later`) or the result of a call (`request.call`). The return value is
+   * ignored.
    */
   readonly later: (value: string, request: TimedRequest) => unknown;
   readonly read?: TimedHandler;
 }
 
-/** How an application writes its state to a file, all that the values so far have led to, and reads it from there. */
+/** Writes the complete application state to a snapshot file and restores it from there. */
 export interface AppState {
   save(path: string): void | Promise<void>;
-  /** Called before anything else, if at all; in the same program or a later version of it. */
+  /** Called at most once, before any value. The file may come from an earlier version of the application. */
   load(path: string): void | Promise<void>;
 }
 
 /**
- * A handler throws this to refuse a value: the answer is `error: MESSAGE`, the same on every node. Whatever else it
- * throws ends the process.
+ * Thrown by a handler to reject a value. The response is `error: MESSAGE` on every node. Any other exception
+ * terminates the process.
  */
 export class AppError extends Error {
   override readonly name = 'AppError';
 }
 
 /**
- * Reads where the node is from `-paxos_addr=A -paxos_port=P` (one or two dashes, `=` or a space), else from the
- * environment's PAXOS_ADDR and PAXOS_PORT. Throws RangeError that says what is missing.
+ * Reads the node's address from `-paxos_addr=A -paxos_port=P` (one or two dashes, `=` or a space), or else
+ * from the environment variables PAXOS_ADDR and PAXOS_PORT. Throws RangeError if it is missing.
  */
 export function readAppAddress(argv: readonly string[], env: NodeJS.ProcessEnv): ServerAddress {
   const host = readFlag(argv, 'paxos_addr') ?? env['PAXOS_ADDR'];
@@ -93,14 +95,14 @@ function readFlag(argv: readonly string[], name: string): string | undefined {
   return undefined;
 }
 
-/** How long a failing application's last answers may take to leave. */
+/** Time limit for flushing the last responses of a failing application. */
 const LAST_WORDS_MS = 1000;
 
-/** The same as below, for a program that says things to itself: each request has a time. */
+/** Overload for an application with a `later` handler. Each request carries its timestamp. */
 export function serveApp(node: ServerAddress, handle: TimedHandler, options: TimedOptions): Promise<void>;
 /**
- * Connects to the node as its application and answers every value of the log, in order, until the connection closes.
- * Rejects when the node can't be reached, or with what the handler threw.
+ * Connects to the node as its application and handles every value of the log in order until the connection
+ * closes. Rejects if the node is unreachable or the handler throws.
  */
 export function serveApp(node: ServerAddress, handle: AppHandler, options?: AppOptions): Promise<void>;
 export async function serveApp(
@@ -154,10 +156,12 @@ async function serve(node: ServerAddress, application: Application): Promise<voi
 
 type AnyOptions = Partial<TimedOptions> & Pick<AppOptions, 'first'>;
 
-/** A program as it has described itself. */
+/** The handler together with its options. */
 type Application = AnyOptions & { readonly handle: TimedHandler };
 
-/** A client that has shown a token needs no session, and an application's token gives none. */
+/**
+ * Encodes the handshake. With a token it opens no session: none is needed, and the role `app` permits none.
+ */
 function hello({ first = 0, read, state, later }: Application, token: string | undefined): string {
   const app = {
     type: MessageType.ClientApp,
@@ -170,27 +174,29 @@ function hello({ first = 0, read, state, later }: Application, token: string | u
   return encodeLine({ type: MessageType.ClientConnectRequest }) + encodeLine(app);
 }
 
-/** Answers that leave together hold no more than about so many characters. */
+/** Approximate maximum length of a batch of responses, in characters. */
 const TOGETHER_LENGTH = 64 * 1024;
 
-/** How long an answer may wait for others: a slow handler must not keep it from its client. */
+/** Maximum batching delay, so that a slow handler does not hold back earlier responses. */
 const TOGETHER_MS = 10;
 
-/** Answers to values that came in one chunk leave in one, as far as they are there when the turn of the loop ends. */
+/**
+ * Batches the responses to one input chunk into one write, as far as they are ready by the end of the tick.
+ */
 class Answers {
   readonly #socket: Socket;
   #text = '';
   #soon: NodeJS.Immediate | undefined;
-  /** When the oldest of the values came whose answers are here, at the latest. */
+  /** Upper bound on the arrival time of the oldest value in the batch. */
   #began_ms = 0;
-  /** While the node takes no more. */
+  /** Set while the socket applies backpressure. */
   #full: Promise<void> | undefined;
 
   constructor(socket: Socket) {
     this.#socket = socket;
   }
 
-  /** A promise only where the answers so far have to leave first. */
+  /** Returns a promise only if the caller must wait for the socket to drain. */
   add(answer: string | undefined): Promise<void> | undefined {
     if (answer === undefined) return undefined;
     this.#text += answer;
@@ -198,17 +204,17 @@ class Answers {
     return mayWait ? undefined : this.leave();
   }
 
-  /** Values have come. */
+  /** Records that new values have arrived. */
   begin(): void {
     this.#began_ms = performance.now();
   }
 
-  /** At the end of this turn. */
+  /** Flushes at the end of this tick. */
   leaveSoon(): void {
     this.#soon ??= setImmediate(() => void this.leave());
   }
 
-  /** Resolves when there is room for more; undefined if there is. */
+  /** Writes the batch. Under backpressure, returns a promise that resolves when the socket has drained. */
   leave(): Promise<void> | undefined {
     clearImmediate(this.#soon);
     this.#soon = undefined;
@@ -221,18 +227,18 @@ class Answers {
   }
 }
 
-/** Lines that may wait for a handler that takes its time before the node is read no further. */
+/** The socket is paused while this many lines wait for a slow handler. */
 const MAX_WAITING_LINES = 1024;
 
 /**
- * The lines that a socket brings, one after the other. Those that have arrived are there at once, without a promise or
- * an event each: a line through a stream of its own costs as much as carrying out what it asks for.
+ * Splits a socket's input into lines. Buffered lines are returned synchronously, because a stream event or
+ * promise for each line costs as much as executing the request.
  */
 class WaitingLines {
   readonly #socket: Readable;
   #lines: string[] = [];
   #taken = 0;
-  /** The beginning of a line whose end has not arrived. */
+  /** The incomplete last line. */
   #rest = '';
   #over = false;
   #failure: Error | undefined;
@@ -242,12 +248,12 @@ class WaitingLines {
     this.#socket = socket;
     socket.setEncoding('utf8');
     socket.on('data', (chunk: string) => this.#put(chunk));
-    // Whatever broke: the node is gone, and what it said last may be cut.
+    // After any close, the last line may be truncated.
     socket.on('close', () => this.#end());
   }
 
   #put(chunk: string): void {
-    // Pieces of a long line are only strung together.
+    // Chunks without a newline are only concatenated, so that a long line is not scanned repeatedly.
     const lines = chunk.includes('\n') ? (this.#rest + chunk).split('\n') : [this.#rest + chunk];
     this.#rest = lines.pop() ?? '';
     for (const line of lines) this.#lines.push(line);
@@ -268,7 +274,7 @@ class WaitingLines {
     this.#wake?.();
   }
 
-  /** The next line, if it has arrived. */
+  /** Returns the next buffered line, if any. */
   take(): string | undefined {
     const line = this.#lines[this.#taken++];
     if (line !== undefined) return line;
@@ -278,7 +284,7 @@ class WaitingLines {
     return undefined;
   }
 
-  /** The next line; undefined when none will come any more. Rejects where the stream broke. */
+  /** Resolves with the next line, or undefined at the end of input. Rejects if a line is too long. */
   async next(): Promise<string | undefined> {
     for (;;) {
       const line = this.take();
@@ -289,7 +295,7 @@ class WaitingLines {
   }
 }
 
-/** The last line may have been cut by the end of the connection. */
+/** Decodes a line. A truncated last line of a closed connection is ignored. */
 function readLine(line: string, isOver: boolean): Received[] {
   try {
     return decodeLine(line);
@@ -299,7 +305,7 @@ function readLine(line: string, isOver: boolean): Received[] {
   }
 }
 
-/** Sends the answers given so far; a node that doesn't take them is not waited for long. */
+/** Sends the buffered responses, waiting at most `FINAL_FLUSH_TIMEOUT_MS` for the node to read them. */
 function flush(socket: Socket): Promise<void> {
   return new Promise((resolve) => {
     socket.once('close', () => resolve());
@@ -319,7 +325,9 @@ function drained(socket: Socket): Promise<void> {
   });
 }
 
-/** The line that answers a message, if it asks for an answer. A promise only if the handler gives one. */
+/**
+ * Applies a message and returns the response line, if one is due. Returns a promise only if the handler does.
+ */
 function apply(
   message: Received,
   application: Application,
@@ -349,14 +357,14 @@ function wishesFor({ time_ms, read }: Received): Wishes {
   );
 }
 
-/** What the handler returns for whom the value is; what `later` returns is no answer, but may have to be waited for. */
+/** Calls the handler for the message. The result of `later` is awaited but not used as a response. */
 function answerOf(
   message: Received,
   { handle, read, later }: Application,
   wishes: Wishes | undefined,
 ): unknown {
   const { value, id, no, entry } = message;
-  // Without `later`, a handler asks for no more than these: that is what its type says.
+  // Without `later`, the handler's type admits only these fields.
   const request = wishes?.requestOf(message) ?? ({ id, no, entry } as TimedRequest);
   if (!message.later || later === undefined)
     return (message.read ? (read ?? handle) : handle)(value, request);
@@ -364,7 +372,7 @@ function answerOf(
   return isThenable(done) ? Promise.resolve(done).then(() => '') : '';
 }
 
-/** Writes the state, or reads it, and says that this is done, or why not. */
+/** Saves or loads a snapshot and returns the line that reports success or the error. */
 async function keepState({ entry, save, load }: Received, state: AppState | undefined): Promise<string> {
   const done = { type: MessageType.AppResponse, entry, save, load };
   try {
@@ -382,7 +390,7 @@ function isThenable(answer: unknown): answer is PromiseLike<unknown> {
   return typeof answer === 'object' && answer !== null && 'then' in answer;
 }
 
-/** What is answered to a value that the handler refused; throws if it failed otherwise. */
+/** Returns the response for an `AppError`. Throws for any other error. */
 function excuse(error: unknown, entry: number): string {
   if (error instanceof AppError) return `error: ${error.message}`;
   throw failure(error, entry);
@@ -409,17 +417,17 @@ function answerLine(
   }
   if (id === 0 || no === 0 || entry === 0 || answer === '')
     return encodeLine({ type, request: { id, no }, entry, value: answer, read });
-  // The same, without a look at every member: this is what an application does all the time.
+  // Fast path for the common case: the same bytes as `encodeLine`, without visiting each member.
   const value = quote(answer);
   const end = read ? ',"read":true}' : '}';
   return `{"type":${type},"request":{"id":${id},"no":${no}},"entry":${entry},"value":${value}${end}\n`;
 }
 
-/** The same as below, for a program that says things to itself: each request has a time. */
+/** Overload for an application with a `later` handler. Each request carries its timestamp. */
 export function runApp(handle: TimedHandler, options: TimedOptions): Promise<never>;
 /**
- * The whole life of an application process: reads its flags, serves, and exits: 0 when the node closes the connection,
- * 1 when the node can't be found or the handler fails, with the reason on stderr.
+ * Runs an application process: parses its flags, serves the node and exits. The exit code is 0 when the node
+ * closes the connection, and 1, with the reason on stderr, when the node is unreachable or the handler fails.
  */
 export function runApp(handle: AppHandler, options?: AppOptions): Promise<never>;
 export async function runApp(handle: TimedHandler, options?: AnyOptions): Promise<never> {

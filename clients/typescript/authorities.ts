@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import tls from 'node:tls';
 
-/** Where systems keep the certificates that they trust, in one file: Debian and Alpine, Fedora, SUSE, and others. */
+/** Locations of the system CA bundle on Debian and Alpine, Fedora, SUSE and other systems. */
 const BUNDLES = [
   '/etc/ssl/certs/ca-certificates.crt',
   '/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem',
@@ -10,19 +10,19 @@ const BUNDLES = [
   '/etc/ssl/cert.pem',
 ];
 
-/** Newer versions of Node find out what the system trusts, also where that is in no file. */
+/** Newer versions of Node.js can read the system trust store, even if it is not a file. */
 interface Newer {
   readonly getCACertificates?: (type: 'system') => string[];
 }
 
 /**
- * The authorities that this machine trusts, for client files that name none. Node itself knows only those that it brings along, and
- * what `NODE_EXTRA_CA_CERTS` names; these go on to count. `SSL_CERT_FILE` stands for the system's own, as everywhere.
+ * Returns the CA certificates for a client file that contains none: those bundled with Node.js, those in
+ * `NODE_EXTRA_CA_CERTS`, and the system trust store, which `SSL_CERT_FILE` overrides.
  */
 export function trustedHere(): string {
   const { SSL_CERT_FILE: named = '', NODE_EXTRA_CA_CERTS: extra = '' } = process.env;
   const others = [...readFirst([extra]), ...(named === '' ? system() : readFirst([named]))];
-  // Node reads one long text in half the time that many take it.
+  // Node.js parses one concatenated string in half the time of an array.
   return [...tls.rootCertificates, ...others].join('\n');
 }
 
@@ -31,13 +31,13 @@ function system(): string[] {
   return getCACertificates?.('system') ?? readFirst(BUNDLES);
 }
 
-/** The first of these files that is there, if any is. */
+/** Returns the content of the first readable file, if any. */
 function readFirst(paths: readonly string[]): string[] {
   for (const path of paths) {
     try {
       if (path !== '') return [readFileSync(path, 'latin1')];
     } catch {
-      // Systems have one of them.
+      // Try the next location.
     }
   }
   return [];

@@ -25,55 +25,64 @@ export type { ClientOptions, ReadOptions, RequestOptions, Session, WatchOptions 
 export type { Answer } from './pending.js';
 
 const DEFAULT_TIMEOUT_MS = 10_000;
-/** A living node greets at once, or waits for an election, which another node may see end earlier. */
+/**
+ * A live node completes the handshake immediately or waits for an election, whose result another node may
+ * learn first.
+ */
 const DEFAULT_GREETING_MS = 2000;
-/** Several times what an election takes. */
+/** Several times the duration of an election. */
 const DEFAULT_SILENCE_MS = 3000;
 const DEFAULT_MAX_IN_FLIGHT = 64;
-/** Many times a round trip, and half of what a cluster takes to notice that its leader is gone. */
+/** Many round trips, and half the time that a cluster needs to detect a leader failure. */
 const DEFAULT_BESIDE_MS = 200;
-/** A new number is at most so far above the oldest unanswered one: nodes remember a session's last 256. */
+/**
+ * Maximum distance of a new request number from the oldest unanswered one. Nodes retain the last 256 of a
+ * session.
+ */
 const NUMBER_WINDOW = 128;
 
-/** Errors after which the same request is asked again on the same connection, a little later. */
+/** Errors after which the request is retried on the same connection after a delay. */
 const ASK_AGAIN = new Set(['overloaded', 'too-many-requests', 'timeout', 'app-left']);
-/** Errors that tell of the node, not the request: another node is asked. */
+/** Errors that concern the node rather than the request. The request is retried on another node. */
 const GO_ELSEWHERE = new Set(['no-leader', 'leadership-lost', 'stopping', 'not-connected']);
 
 /**
- * A client of a cluster (clients/README.md). It finds the leader, keeps one session over reconnections, and asks again
- * with the same number until the request's time is up, so that each request is executed at most once.
+ * A client of a cluster (clients/README.md). It finds the leader, keeps one session across reconnections, and
+ * retries with the same request number until the timeout, so that each request is executed at most once.
  */
 export class Client {
   readonly #options: ClientOptions;
   readonly #servers: readonly ServerAddress[];
   readonly #timeout_ms: number;
   readonly #max_in_flight: number;
-  /** How long nodes may be silent. */
+  /** Timeouts for unresponsive nodes. */
   readonly #limits: { readonly beside_ms: number; readonly greeting_ms: number; readonly silence_ms: number };
   readonly #credentials: ClientFile | undefined;
-  /** It stays with one cluster, whatever stands at the addresses that it was given. */
+  /** Pins the client to one cluster, even if another cluster later listens at the configured addresses. */
   readonly #met = new Met();
   readonly #finder: Finder;
   readonly #near: NearReads;
   readonly #watches: Watches;
   #session: { id: number; no: number } | undefined;
-  /** The session is over: nothing new is sent in it, and what is on its way may still be answered. */
+  /** The session has ended. No new request is sent in it, but requests in flight may still complete. */
   #retiring = false;
   #connection: Connection | undefined;
-  /** Watches over the connection's requests. */
+  /** Detects a server that stops responding on the current connection. */
   #vigil: Vigil | undefined;
-  /** How many requests were asked for. */
+  /** The number of requests submitted so far. */
   #enqueued = 0;
   /** Requests that have no number yet. */
   readonly #waiting: Pending[] = [];
-  /** Requests by their number. */
+  /** Requests by number. */
   readonly #numbered = new Map<number, Pending>();
-  /** Each asks for an outcome in a session of its own. */
+  /** Helper clients, each of which resolves an unknown outcome in an earlier session. */
   readonly #others = new Set<Client>();
   #closed = false;
 
-  /** Throws RangeError when a server's name or the client file can't be read. Connects when the first request is made. */
+  /**
+   * Throws RangeError if a server address or the client file is invalid. The first request opens the
+   * connection.
+   */
   constructor(options: ClientOptions) {
     this.#options = options;
     this.#servers = parseServers(options.servers);
@@ -103,14 +112,14 @@ export class Client {
     });
   }
 
-  /** The session as it stands, to go on with in another client; undefined before the first connection. */
+  /** The current session, which another client can resume. Undefined before the first connection. */
   get session(): Session | undefined {
     return this.#session && { ...this.#session };
   }
 
   /**
-   * Why no node serves this client at the moment, as its errors will say if that lasts; undefined while one does, and
-   * before anybody was asked.
+   * The reason why the client has no connection, as a timeout error would report it. Undefined while it is
+   * connected and before the first attempt has failed.
    */
   get trouble(): string | undefined {
     const reason = this.#connection === undefined ? this.#finder.reason : undefined;
@@ -118,21 +127,22 @@ export class Client {
   }
 
   /**
-   * Logs `value` and resolves with the application's answer. Any number of requests may be made at once; they are
-   * numbered, and executed, in the order of the calls as long as nothing fails. Rejects with DefiniteError,
-   * UnknownOutcomeError or ExecutedError.
+   * Appends `value` to the log and resolves with the application's response. Concurrent requests are numbered
+   * and, unless a failure occurs, executed in call order. Rejects with DefiniteError, UnknownOutcomeError or
+   * ExecutedError.
    */
   request(value: string, options: RequestOptions = {}): Promise<Answer> {
     return this.#requestOf(value, false, options);
   }
 
   /**
-   * As `request`, for a value that changes nothing. Where the application answers reads it isn't logged, and waits for
-   * no disk, but is linearizable all the same: the answer knows of everything that anybody was answered before. Reads
-   * overtake requests that are still on their way. It is asked again until its time is up, and never has an unknown outcome.
+   * Like `request`, for a value that changes no state. If the application handles reads, the value is not
+   * logged and waits for no disk write. The read is still linearizable: it reflects every request that
+   * completed before it. Reads can overtake requests in flight. A read is retried until its timeout and never
+   * has an unknown outcome.
    */
   read(value: string, options: ReadOptions = {}): Promise<Answer> {
-    // Who may only read is given no session.
+    // Read-only credentials cannot open a session.
     if (this.#credentials?.readsOnly === true && isLoggable(value))
       return this.#near.readAlone(value, { timeout_ms: this.#timeout_ms, ...options });
     const ask = (asked: RequestOptions): Promise<Answer> => this.#requestOf(value, true, asked);
@@ -150,27 +160,31 @@ export class Client {
   }
 
   /**
-   * Asks what changes nothing, and gives each new answer as soon as there is one, until the loop over them is left. Any node answers.
-   * Whoever is slow misses answers, and gets the newest. Rejects with DefiniteError if no first answer comes in time.
+   * Watches a read and yields each new response until the caller leaves the loop. Any node can serve a watch.
+   * A slow consumer skips to the latest response. Rejects with DefiniteError if the first response does not
+   * arrive in time.
    */
   watch(value: string, options: WatchOptions = {}): AsyncGenerator<News, void> {
     return this.#watches.watch(value, { timeout_ms: this.#timeout_ms, ...options });
   }
 
-  /** The value chosen at an entry of the log. Changes nothing. `not-known-chosen`: the entry may be filled later. */
+  /**
+   * Returns the value chosen at a log entry, without changing anything. After `not-known-chosen`, the entry
+   * may still be filled later.
+   */
   query(entry: number, options: RequestOptions = {}): Promise<Answer> {
     return this.#enqueue(new Pending('', entry), options);
   }
 
   /**
-   * Did it happen? Asks again with the id and number of a request whose outcome is unknown. If it had happened, its
-   * first answer comes; if not, it happens now; in either case once. Rejects like `request`.
+   * Resolves an unknown outcome by retrying the request with its original id and number. If it was executed,
+   * the original response is returned. Otherwise it is executed now. Rejects like `request`.
    */
   outcome(error: UnknownOutcomeError, options: RequestOptions = {}): Promise<Answer> {
     return this.askAgain(error.asked, options);
   }
 
-  /** `outcome` for an id and number that were noted elsewhere, with the same value as then. */
+  /** Like `outcome`, for an id and number that the caller has stored. The value must be the original one. */
   async askAgain(asked: Asked, options: RequestOptions = {}): Promise<Answer> {
     if (this.#closed) throw requestError('unknown', 'closed', 'the client was closed', asked);
     if (asked.entry !== undefined) return this.query(asked.entry, options);
@@ -183,7 +197,10 @@ export class Client {
     return this.#start(pending, options);
   }
 
-  /** Ends the connection. What is unanswered is rejected: unknown if it was sent, definite if not. */
+  /**
+   * Closes the client. Pending requests fail with an unknown outcome if they were sent, and definitely
+   * otherwise.
+   */
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
@@ -232,7 +249,7 @@ export class Client {
     return answer;
   }
 
-  /** Has a caller wait for a request, for a time of its own. */
+  /** Attaches a caller, with its own timeout, to a request. */
   #join(pending: Pending, options: RequestOptions): Promise<Answer> {
     const timeout_ms = options.timeout_ms ?? this.#timeout_ms;
     const caller = new Caller();
@@ -242,7 +259,7 @@ export class Client {
     return caller.promise;
   }
 
-  /** Sends what may be sent, and connects if that is needed. */
+  /** Sends all requests that are ready, connecting first if necessary. */
   #pump(): void {
     if (this.#closed) return;
     const connection = this.#connection;
@@ -263,10 +280,10 @@ export class Client {
   #mayNumber(): boolean {
     if (this.#retiring || this.#session === undefined || this.#numbered.size >= this.#max_in_flight)
       return false;
-    // Requests stand in the map in the order of their numbers, but for those asked again from before.
+    // The map is ordered by request number, except for retries of earlier requests.
     const oldest = first(this.#numbered, (pending) => !pending.isOld)?.no ?? this.#session.no;
     if (this.#session.no >= oldest + NUMBER_WINDOW) return false;
-    // A node's sign of life would have to wait behind a second one.
+    // Only one large request may be in flight, because a ping would be queued behind a second one.
     return this.#waiting[0]?.isLong !== true || first(this.#numbered, ({ isLong }) => isLong) === undefined;
   }
 
@@ -286,7 +303,7 @@ export class Client {
     connection.send({ type: MessageType.ClientRequest, request, read });
   }
 
-  /** A node that is silent while requests wait is watched: it may be stopped, or cut off. */
+  /** Runs the failure detector while requests are in flight. The node may be suspended or partitioned. */
   #watch(): void {
     if (first(this.#numbered, (pending) => pending.inFlight) === undefined) this.#vigil?.end();
     else this.#vigil?.begin();
@@ -294,7 +311,7 @@ export class Client {
 
   #adopt(greeting: Extract<Greeting, { kind: 'connected' }>, asked: number): void {
     const { connection, id, no } = greeting;
-    // Whoever was connected until now has been silent for too long.
+    // Any previous connection has been unresponsive for too long.
     this.#disconnect();
     if (asked > 0 && id !== asked)
       this.#loseSession('session-lost', `a node gave session ${id} instead of ${asked}`);
@@ -338,7 +355,10 @@ export class Client {
     this.#settled();
   }
 
-  /** The request that a message speaks of. A query's answer may carry the number of the request that it found. */
+  /**
+   * Finds the request that a message refers to. A query response may carry the number of the request that it
+   * found.
+   */
   #find(message: Received): Pending | undefined {
     if (message.id > 0 && message.id !== this.#session?.id) return this.#findQuery(message);
     const pending = this.#numbered.get(message.no);
@@ -368,14 +388,14 @@ export class Client {
     if (GO_ELSEWHERE.has(code)) return this.#lost(code, text);
     if (ASK_AGAIN.has(code)) return this.#askAgainLater(pending);
     if (SESSION_OVER.has(code)) this.#retiring = true;
-    // A session that is forgotten executes nothing, so what was sent in it once, and refused, goes on in the next one.
+    // An expired session executes nothing, so a request that was sent only once can move to the next session.
     const isOver = SESSION_OVER.has(code) && (pending.read || (wasSentOnce && code !== 'session-taken-over'));
     if (isOver) this.#takeBack(pending);
     else this.#reject(pending, certaintyAfter(pending.doubt, code), code, text);
     this.#settled();
   }
 
-  /** An unreadable request is refused without its number; alone on its way, it is known all the same. */
+  /** The error for a malformed request has no number, but is unambiguous if only one request is in flight. */
   #onlyOneInFlight(code: string): Pending | undefined {
     if (code !== 'malformed' && code !== 'line-too-long' && code !== 'value-too-large') return undefined;
     const inFlight = [...this.#numbered.values()].filter((pending) => pending.inFlight);
@@ -383,7 +403,8 @@ export class Client {
   }
 
   #connectionRefused(code: string, text: string): void {
-    // Asked under two names, one node has taken the session over for a later connection of this client.
+    // If one node is known under two addresses, this client's own later handshake may have taken the session
+    // over.
     const isLost = SESSION_OVER.has(code) && !(code === 'session-taken-over' && this.#finder.hasRivals);
     if (this.#connection !== undefined) this.#finder.note(this.#connection.server, code, text);
     this.#disconnect();
@@ -398,7 +419,7 @@ export class Client {
     this.#watch();
   }
 
-  /** The connection is of no more use; its requests are asked again elsewhere. */
+  /** Drops the connection. Its requests are retried on another node. */
   #lost(code: string, text: string): void {
     if (this.#connection !== undefined) this.#finder.note(this.#connection.server, code, text);
     this.#disconnect();
@@ -413,7 +434,9 @@ export class Client {
     for (const pending of this.#numbered.values()) pending.disconnected();
   }
 
-  /** What was sent in the session can't be known any more; what was not gets a number of the next one. */
+  /**
+   * Fails the requests that may have been executed in the lost session. The others move to the next session.
+   */
   #loseSession(code: string, text: string): void {
     this.#session = undefined;
     this.#retiring = false;
@@ -427,7 +450,7 @@ export class Client {
     this.#waiting.unshift(...unsent);
   }
 
-  /** It goes on in the next session, before all that were asked after it. */
+  /** Requeues a request for the next session, ahead of all requests that were submitted after it. */
   #takeBack(pending: Pending): void {
     this.#numbered.delete(pending.no);
     pending.renumbered();
@@ -456,7 +479,7 @@ export class Client {
     for (const caller of pending.callers) caller.reject(pending.error(certainty, code, text));
   }
 
-  /** One who waits for it gets no answer any more. After the last one its place is free for those that wait. */
+  /** Fails one caller of a request. When no caller remains, the request is discarded and frees its slot. */
   #dismiss(pending: Pending, caller: Caller, certainty: Certainty, code: string, text: string): void {
     caller.rest();
     caller.reject(pending.error(certainty, code, text));

@@ -6,20 +6,20 @@ import type { Met } from './met.js';
 import { decodeLine, encodeLine, MAX_LINE_LENGTH, MessageType, ProtocolError } from './messages.js';
 import type { Received, ServerAddress } from './messages.js';
 
-/** One connection to a node, as messages. `onClosed` comes once, and no message after it. */
+/** A message-oriented connection to a node. `onClosed` is called once, and no message follows it. */
 export class Connection {
   readonly server: ServerAddress;
   readonly #socket: Socket;
   #onMessage: (message: Received) => void;
   #onClosed: (reason: string) => void;
-  /** Who this is, and to which cluster it wants, for the first message. */
+  /** The token and cluster name to add to the first message. */
   #first: { readonly token?: string; readonly cluster?: string } | undefined;
   readonly #met: Met | undefined;
-  /** The other side, or an error, has ended it. */
+  /** Closed by the peer or by an error. */
   #ended = false;
-  /** The owner wants no more of it. */
+  /** Closed by the owner. */
   #dropped = false;
-  /** What happened while it had no owner. */
+  /** Events queued between `hold` and `handOver`. */
   #held: (() => void)[] | undefined;
 
   constructor(
@@ -45,7 +45,7 @@ export class Connection {
     this.#socket.pipe(lines);
   }
 
-  /** Sends one message; on a closed connection it goes nowhere. */
+  /** Sends one message. Does nothing if the connection is closed. */
   send(message: object): void {
     if (this.#ended || this.#dropped) return;
     const first = this.#first;
@@ -53,12 +53,12 @@ export class Connection {
     this.#socket.write(encodeLine(first === undefined ? message : { ...message, ...first }));
   }
 
-  /** Keeps whatever comes until `handOver`: messages may follow the greeting in one chunk. */
+  /** Queues events until `handOver`, because messages may follow the handshake in the same chunk. */
   hold(): void {
     this.#held = [];
   }
 
-  /** Hands the connection, and what was held, to its new owner. */
+  /** Installs the callbacks of a new owner and delivers the queued events. */
   handOver(onMessage: (message: Received) => void, onClosed: (reason: string) => void): void {
     this.#onMessage = onMessage;
     this.#onClosed = onClosed;
@@ -67,7 +67,7 @@ export class Connection {
     for (const happen of held) happen();
   }
 
-  /** Ends the connection without a word to its owner. */
+  /** Closes the connection without notifying its owner. */
   drop(): void {
     this.#dropped = true;
     this.#socket.destroy();

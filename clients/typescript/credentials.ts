@@ -12,42 +12,44 @@ import { countHandshake } from './handshakes.js';
 import { reasonOf } from './lookup.js';
 import { formatServer, withoutSecrets, type ServerAddress } from './messages.js';
 
-/** The environment names a client file where the program doesn't. */
+/** The environment variable that holds the default path of the client file. */
 export const CLIENT_VARIABLE = 'PAXOSD_CLIENT';
 
-/** The name that nodes prove to have, wherever they are reached, if the file names no other. */
+/** The name expected in node certificates, at any address, unless the client file specifies another. */
 const NODE_NAME = 'paxosd';
 
-/** Certificates of a company take some hundred kilobytes; a file that was named by mistake isn't read to its end. */
+/**
+ * Large enough for a corporate CA bundle of a few hundred kilobytes. Bounds the read if the path is wrong.
+ */
 const MAX_FILE_BYTES = 1024 * 1024;
 
-/** Something else than a file may stand there, such as a pipe into which nobody writes. */
+/** Opening must not block if the path is a FIFO without a writer. */
 const NOT_WAITING = constants.O_RDONLY | (process.platform === 'win32' ? 0 : constants.O_NONBLOCK);
 
-/** The rights of those who are neither a file's owner nor of its group. */
+/** Permission bits for users other than the owner and the group. */
 const OTHERS = 0o007;
 
-/** Members come and go: tickets of so many are kept. */
+/** Bounds the cache of TLS session tickets, because the membership changes over time. */
 const MAX_TICKETS = 64;
 
-/** Tokens of those who may not write. */
+/** Matches the tokens of roles that cannot write. */
 const READERS = /^pxt1\.(read|app)\./;
 
 interface Contents {
   readonly token: string;
-  /** By which name nodes prove themselves, if their certificates are of another authority than the cluster's. */
+  /** The name expected in node certificates that are issued by an external CA. */
   readonly name: string | undefined;
   readonly context: SecureContext;
-  /** What nodes have given, by their names: who comes back with it has less to compute. */
+  /** TLS session tickets by server address. Resuming a session makes the handshake cheaper. */
   readonly tickets: Map<string, Buffer>;
 }
 
-/** Files that were read, by their paths: a thousand clients share what one has prepared. */
+/** Client files by path, so that all clients of a process share one TLS context. */
 const files = new Map<string, ClientFile>();
 
 /**
- * The client file that a program names, or else the environment; undefined if neither does, or an empty text. Throws
- * RangeError if it is of no use.
+ * Returns the client file at `path`, or by default the one in PAXOSD_CLIENT. Returns undefined if the path is
+ * unset or empty. Throws RangeError if the file is invalid.
  */
 export function credentialsFrom(
   path: string | undefined,
@@ -64,22 +66,22 @@ export function credentialsFrom(
 }
 
 /**
- * What `paxosd key client` has made: a client's token, and the certificates by which it knows the nodes. The file is looked
- * at for each connection, so that another one in its place counts without a restart.
+ * A client file created by `paxosd key client`: a token and the CA certificates that authenticate the nodes.
+ * The file is checked for changes at each connection, so it can be replaced without a restart.
  */
 export class ClientFile {
   readonly #path: string;
   #contents: Contents | undefined;
-  /** Who served a client of this process last, and since when. */
+  /** The leader that a client of this process found most recently, and when. */
   leader: { readonly server: ServerAddress; readonly found_ms: number } | undefined;
-  /** Tells whether the file is the one that was read. */
+  /** File metadata that detects a change since the last read. */
   #stamp = '';
 
   constructor(path: string) {
     this.#path = path;
   }
 
-  /** Throws RangeError, with what to do. */
+  /** Reloads the file if it has changed. Throws RangeError with the cause and the remedy. */
   read(): Contents {
     const file = this.#open();
     try {
@@ -96,8 +98,8 @@ export class ClientFile {
   }
 
   /**
-   * Connects over TLS 1.3. What is written waits until the node has proved to be of the cluster; nothing says that the platform
-   * would hold it back so long.
+   * Connects over TLS 1.3. The socket is corked until the node is authenticated, because Node.js does not
+   * guarantee that earlier writes are held back.
    */
   connect(server: ServerAddress, lookup: LookupFunction): { socket: TLSSocket; token: string } {
     const { token, name = NODE_NAME, context, tickets } = this.#newest();
@@ -109,7 +111,7 @@ export class ClientFile {
       lookup,
       secureContext: context,
       servername: name,
-      // Whatever the environment says.
+      // Overrides NODE_TLS_REJECT_UNAUTHORIZED.
       rejectUnauthorized: true,
       ...(session && { session }),
     });
@@ -124,12 +126,12 @@ export class ClientFile {
     return { socket, token };
   }
 
-  /** Whether nodes open no session for this client. */
+  /** Whether the role of the token forbids sessions. */
   get readsOnly(): boolean {
     return READERS.test(this.#contents?.token ?? '');
   }
 
-  /** Why a connection has failed, and what to do. */
+  /** Describes a connection error and its remedy. */
   explain(error: NodeJS.ErrnoException): string {
     const { code = '', message } = error;
     if (TIME_CODES.has(code))
@@ -142,13 +144,13 @@ export class ClientFile {
       );
     if (CERTIFICATE_CODES.has(code))
       return `its certificate doesn't fit ${this.#path}: that file is of another cluster, or of a key that was exchanged`;
-    // A node without a key answers in plain text, or not at all.
+    // A node without a cluster key responds in plain text or not at all.
     if (code.startsWith('ERR_SSL_') || message.includes('before secure TLS connection'))
       return `it doesn't speak TLS: the node has no key, and wants no client file; or it is no node`;
     return reasonOf(error);
   }
 
-  /** One that has become unreadable counts as it was. */
+  /** Returns the current contents, or the last valid contents if the file has become unreadable. */
   #newest(): Contents {
     try {
       return this.read();
@@ -190,7 +192,7 @@ export class ClientFile {
         `${this.#path} is no client file, or was cut off: "paxosd key client" writes a line "token …" and certificates`,
       );
     try {
-      // The platform passes over what it can't read.
+      // `createSecureContext` silently ignores invalid certificates.
       for (const certificate of certificates ?? []) new X509Certificate(certificate);
       const context = createSecureContext({
         ca: certificates ?? trustedHere(),

@@ -1,5 +1,8 @@
 #!/usr/bin/env node
-/** What the transcript needs of a language: its client on stdin and stdout, and an app (clients/README.md, "Driver"). */
+/**
+ * Test driver for the transcript: exposes the client on stdin and stdout, or runs an application
+ * (clients/README.md, "Driver").
+ */
 import split2 from 'split2';
 import { AppError, runApp } from './app.js';
 import { Client, type Answer } from './client.js';
@@ -22,7 +25,7 @@ interface Call {
 }
 
 const clients = new Map<string, Client>();
-/** Outcomes that are unknown, by the call that they are of. */
+/** Errors with an unknown outcome, by call name. */
 const unknown = new Map<string, UnknownOutcomeError>();
 
 function print(result: object): void {

@@ -5,19 +5,21 @@ import { formatServer, type ServerAddress } from './messages.js';
 import { backoff_ms } from './pending.js';
 import { Timer } from './timer.js';
 
-/** Redirects followed in a row; past it two nodes name each other, and the next server is asked. */
+/**
+ * Maximum consecutive redirects. Beyond it, the nodes are assumed to redirect in a loop and the next server
+ * is tried.
+ */
 const MAX_REDIRECTS = 8;
 
-/** How soon others are asked again whether the silent leader that they named still leads. */
+/** Delay before the next attempt when a redirect points to an unresponsive leader. */
 const ELECTION_PAUSE_MS = 100;
 
-/** The error of those who show no token, or one that doesn't count. */
+/** The error code for a missing or invalid token. */
 const NOT_ALLOWED = 'not-allowed';
 
-/** Errors by which a session is over. */
+/** Error codes that end a session. */
 export const SESSION_OVER = new Set(['no-such-session', 'session-expired', 'session-taken-over']);
 
-/** How a leader is looked for. */
 export interface FinderOptions {
   readonly servers: readonly ServerAddress[];
   readonly greeting_ms: number;
@@ -25,46 +27,47 @@ export interface FinderOptions {
   readonly access: Access;
 }
 
-/** For whom it is looked for. */
+/** Callbacks into the client that needs the leader. */
 export interface Seeker {
-  /** The session to go on with; 0 for a new one. */
+  /** The session to resume, or 0 for a new one. */
   readonly session: () => number;
-  /** Whether anybody still waits for a leader. */
+  /** Whether any request still needs a leader. */
   readonly isWaiting: () => boolean;
-  /** A node has taken the session that it was asked for, or given a new one. */
+  /** A node has resumed the requested session or opened a new one. */
   readonly onFound: (found: Extract<Greeting, { kind: 'connected' }>, asked: number) => void;
-  /** Every server that is known refuses this client, whoever leads. */
+  /** Every known server has denied access. */
   readonly onBarred: (code: string, text: string) => void;
-  /** The session can't be gone on with. */
+  /** The session cannot be resumed. */
   readonly onSessionOver: (code: string, text: string) => void;
 }
 
 /**
- * Looks for the leader (clients/README.md, "Client"): asks servers in turn, the next as soon as one has refused, or
- * hasn't answered for a moment; then it is asked beside it, and whoever greets first is taken.
+ * Finds the leader (clients/README.md, "Client"). It tries the servers in turn and moves on when one refuses.
+ * If a server does not respond within the hedge delay, the next is tried concurrently, and the first
+ * completed handshake wins.
  */
 export class Finder {
   readonly #options: FinderOptions;
   readonly #seeker: Seeker;
-  /** Attempts since the last answer; they grow the back-off. */
+  /** Attempts since the last response. Determines the backoff. */
   #attempts = 0;
   #turn = 0;
   #redirects = 0;
-  /** Who is asked before the others: the leader that a node named, or whoever has refused the session. */
+  /** The server to try first: the target of a redirect, or the node that refused the session. */
   #next: ServerAddress | undefined;
-  /** Who is being asked, by name, and the session that it was asked for. */
+  /** Handshakes in progress by server address, each with the session that it requested. */
   readonly #asking = new Map<string, { readonly abort: AbortController; readonly session: number }>();
-  /** The last failure of each server since the last connection. */
+  /** The last failure of each server since the last successful connection. */
   readonly #failures = new Map<string, { code: string; text: string }>();
   #running = false;
-  /** When this search began. */
+  /** The start time of this search. */
   #began_ms = 0;
-  /** It waits for its turn to ask. */
+  /** Waiting for the handshake limiter. */
   #isInLine = false;
-  /** A node that is connected and silent: not asked, and not believed to lead because others say so. */
+  /** The connected but unresponsive node. It is not tried again, even if other nodes redirect to it. */
   #doubted: string | undefined;
   #timer: Timer | undefined;
-  /** Until when an earlier greeting of this client may still take its session over from its connection. */
+  /** Until this time, an abandoned handshake of this client may still take over its session. */
   #rivalsUntil_ms = 0;
 
   constructor(options: FinderOptions, seeker: Seeker) {
@@ -72,7 +75,7 @@ export class Finder {
     this.#seeker = seeker;
   }
 
-  /** Begins to look, or goes on; `doubted`: beside a connection that may be dead. */
+  /** Starts or continues the search. `suspect` is the server of an existing connection that may be dead. */
   start(doubted?: ServerAddress): void {
     const name = doubted && formatServer(doubted);
     if (this.#running && this.#doubted === name) return;
@@ -85,7 +88,7 @@ export class Finder {
     this.#proceed();
   }
 
-  /** Ends the search, and what was begun for it. */
+  /** Stops the search and aborts its handshakes. */
   stop(): void {
     this.#running = false;
     this.#timer?.stop();
@@ -94,12 +97,12 @@ export class Finder {
     this.#asking.clear();
   }
 
-  /** A request was answered: the next search begins without delay. */
+  /** Resets the backoff after a successful request. */
   succeeded(): void {
     this.#attempts = 0;
   }
 
-  /** A node has named the leader. */
+  /** Tries the given leader first. */
   prefer(leader: ServerAddress): void {
     this.#next = leader;
   }
@@ -108,7 +111,7 @@ export class Finder {
     this.#failures.set(formatServer(server), { code, text });
   }
 
-  /** Whether it may be this client itself that has taken its session over, by asking one node under two names. */
+  /** Whether this client may have taken over its own session by contacting one node under two addresses. */
   get hasRivals(): boolean {
     return this.#asksForSession || performance.now() < this.#rivalsUntil_ms;
   }
@@ -117,7 +120,7 @@ export class Finder {
     return [...this.#asking.values()].some(({ session }) => session > 0);
   }
 
-  /** Why nobody was found: what a node said comes first, then who could not be reached. */
+  /** The reason why no leader was found. Errors from nodes come before connection failures. */
   get reason(): { code: string; text: string } | undefined {
     const failures = [...this.#failures];
     const told = failures.filter(([, { code }]) => code !== UNREACHABLE);
@@ -128,7 +131,7 @@ export class Finder {
     return { code: first[1].code, text };
   }
 
-  /** Asks the next server, after a pause if many were asked in vain, or for at least so long. */
+  /** Tries the next server after the backoff, but no sooner than `least_ms`. */
   #proceed(least_ms = 0): void {
     this.#timer?.stop();
     if (!this.#running) return;
@@ -141,7 +144,7 @@ export class Finder {
     else this.#askInTurn();
   }
 
-  /** No node's time runs while this client waits for others of its process. */
+  /** Waits for the handshake limiter first, so that the wait does not count against the node's timeout. */
   #askInTurn(): void {
     if (this.#options.access.credentials === undefined) return this.#ask();
     if (this.#isInLine) return;
@@ -170,19 +173,19 @@ export class Finder {
     });
   }
 
-  /** Whom to ask in turn. */
+  /** The servers to try, including alternate addresses. */
   get #candidates(): readonly ServerAddress[] {
     const { access, servers } = this.#options;
     return access.met?.beside(servers) ?? servers;
   }
 
-  /** Those that the caller named, and members that have come since. */
+  /** The configured servers and the members discovered since. */
   get #servers(): readonly ServerAddress[] {
     const { access, servers } = this.#options;
     return access.met?.among(servers) ?? servers;
   }
 
-  /** Whoever was named, else the next in turn that isn't being asked already. */
+  /** Returns the preferred server, or else the next one that has no handshake in progress. */
   #choose(): ServerAddress | undefined {
     const servers = this.#candidates;
     const named = this.#next;
@@ -197,7 +200,10 @@ export class Finder {
     return undefined;
   }
 
-  /** Whom another client of this process has found to lead since this one looks: a handshake elsewhere would be for nothing. */
+  /**
+   * Returns the leader that another client of this process has found during this search, which saves TLS
+   * handshakes.
+   */
   #findTold(): ServerAddress | undefined {
     const { server, found_ms = 0 } = this.#options.access.credentials?.leader ?? {};
     if (server === undefined || found_ms < this.#began_ms) return undefined;
@@ -224,7 +230,8 @@ export class Finder {
     if (greeting.kind === 'redirected') return this.#redirect(server, greeting.leader);
     this.note(server, greeting.code, greeting.text);
     if (greeting.code === NOT_ALLOWED && this.#isBarred()) return this.#giveUp();
-    // Beside a connection that may live, nobody else's word ends the session: a deposed leader doesn't know it.
+    // While the old connection may be alive, another node cannot end the session: a deposed leader may not
+    // know it.
     if (session > 0 && SESSION_OVER.has(greeting.code) && this.#doubted === undefined) {
       this.stop();
       this.#running = true;
@@ -238,7 +245,10 @@ export class Finder {
     return this.#servers.every((server) => this.#failures.get(formatServer(server))?.code === NOT_ALLOWED);
   }
 
-  /** Who asks again later may have been let in meanwhile, or goes on in the cluster that is there in place of the old one. */
+  /**
+   * Fails the waiting requests and forgets the cluster name. A later request may be authorized, or reach a
+   * replacement cluster.
+   */
   #giveUp(): void {
     const { code, text } = this.reason ?? { code: NOT_ALLOWED, text: '' };
     this.stop();

@@ -5,39 +5,39 @@ import { isSignOfLife, LIFE_QUESTION, MessageType } from './messages.js';
 import type { Received, ServerAddress } from './messages.js';
 import { Timer } from './timer.js';
 
-/** How a node answered a ClientConnectRequest (spec.md, "Clients"). */
+/** A node's response to a ClientConnectRequest (spec.md, "Clients"). */
 export type Greeting =
   | {
       readonly kind: 'connected';
       readonly connection: Connection;
       readonly id: number;
       readonly no: number;
-      /** The name of its cluster; empty: it says none. */
+      /** The cluster name, or empty if the node sent none. */
       readonly cluster: string;
     }
   | { readonly kind: 'redirected'; readonly leader: ServerAddress }
   | { readonly kind: 'refused'; readonly code: string; readonly text: string };
 
-/** The code that this side gives to a node which could not be talked to. */
+/** The local error code for a node that could not be reached. */
 export const UNREACHABLE = 'unreachable';
 
-/** How a node is greeted. */
 export interface Hello {
-  /** The session to go on with; 0 for a new one. */
+  /** The session to resume, or 0 for a new one. */
   readonly session: number;
-  /** How long it may take without a sign of life. */
+  /** Timeout for a node that responds to neither the handshake nor a ping. */
   readonly greeting_ms: number;
-  /** After how long it is asked for one. */
+  /** Delay before the first ping. */
   readonly beside_ms: number;
   readonly access: Access;
   readonly signal: AbortSignal;
-  /** It is up, and can't say yet who leads. */
+  /** Called when the node responds to a ping but does not know the leader yet. */
   readonly onAlive: () => void;
 }
 
 /**
- * Connects and says hello. Never throws: a node that can't be reached, or gives no sign of life, has refused with the
- * code `unreachable`. One that lives is waited for: it answers as soon as it knows a leader, or gives up itself.
+ * Connects and opens a session. Never rejects: an unreachable or unresponsive node yields the code
+ * `unreachable`. There is no timeout while the node responds to pings, because it completes the handshake
+ * once it knows a leader, or times out itself.
  */
 export function greet(server: ServerAddress, hello: Hello): Promise<Greeting> {
   const { session, greeting_ms, beside_ms, access, signal, onAlive } = hello;
@@ -102,7 +102,7 @@ function readGreeting(message: Received, connection: Connection, access: Access)
   }
 }
 
-/** Where a ClientRedirect points; one that names nobody says that there is no leader. */
+/** Parses a ClientRedirect. One without an address means that there is no leader. */
 export function readRedirect(message: Received): Greeting {
   const port = Number(message.leaderport);
   if (message.leaderaddress === '' || !Number.isInteger(port) || port < 1 || port > 65_535) {

@@ -1,24 +1,25 @@
 import type { EventEmitter } from 'node:events';
 
 /**
- * A handshake takes some milliseconds of work on both sides. When a leader dies all clients of a process connect again: if
- * they did so at once, each would take so long that nodes seemed silent, and others were asked beside them, for nothing.
+ * Limit on concurrent TLS handshakes in this process. Each costs milliseconds of CPU on both sides. If all
+ * clients reconnected simultaneously after a leader failure, the delay would trigger needless hedged
+ * attempts.
  */
 export const MAX_HANDSHAKES = 32;
 
-/** One that takes longer waits for the other side, and holds nobody up. */
+/** A handshake that takes longer is waiting for the peer and no longer counts against the limit. */
 const COUNTED_MS = 100;
 
 const waiting: (() => void)[] = [];
 let under_way = 0;
 
-/** Lets a connection begin as soon as there is room: at once, or after those that came before it. */
+/** Calls `connect` when a handshake slot is free, in FIFO order. */
 export function inTurn(connect: () => void): void {
   waiting.push(connect);
   goOn();
 }
 
-/** Counts the handshake of a new connection. */
+/** Counts the handshake of a new connection against the limit. */
 export function countHandshake(socket: EventEmitter): void {
   under_way++;
   const end = (): void => {

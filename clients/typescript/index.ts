@@ -1,6 +1,6 @@
 /**
- * `paxosd/client`: a client of a paxosd cluster, and a kit for applications that a cluster runs (clients/README.md).
- * It needs nothing of paxosd itself.
+ * `paxosd/client`: the paxosd client library and application SDK (clients/README.md). It does not depend on
+ * the server code.
  */
 export {
   Client,

@@ -2,20 +2,20 @@ import { closeSync, createReadStream, openSync, writeFileSync } from 'node:fs';
 import { isLong, isPrintable, quote } from './long-text.js';
 
 /**
- * The key-value application's language: what a value asks, and what the answer says (clients/README.md, "Key-value
- * application"). Answers are the same bytes in every language: members in the order given here, no spaces, strings
- * escaped as JSON.stringify does.
+ * A request to the key-value application (clients/README.md, "Key-value application"). Responses are
+ * byte-identical in every language: members in the order given here, no spaces, and strings escaped as by
+ * JSON.stringify.
  */
 export type KvRequest =
   | { readonly op: 'put'; readonly key: string; readonly value: string }
   | { readonly op: 'get'; readonly key: string };
 
-/** What the application answers: the value put or found, or one of `KvError`. */
+/** A response of the key-value application: the value stored or found, or a `KvError`. */
 export type KvAnswer =
   | { readonly ok: true; readonly value: string }
   | { readonly ok: false; readonly error: string };
 
-/** The answers' errors. */
+/** The error texts in responses. They are replicated state and must not change. */
 export const KvError = {
   Malformed: 'not a key-value request',
   UnknownOperation: 'unknown operation',
@@ -25,8 +25,8 @@ export const KvError = {
 } as const;
 
 /**
- * A JSON object whose members are all strings. JSON parsers differ in what they take for numbers, in how deep they
- * follow, and in what they do to characters; over these texts they agree, and answers must.
+ * Grammar of a JSON object whose members are all strings. JSON parsers differ on numbers, nesting depth and
+ * character handling, but agree on this subset, so responses are the same in every language.
  */
 const SPACE = '[ \\t\\n\\r]*';
 const STRING = '"[^"\\\\\\x00-\\x1f]*(?:\\\\(?:["\\\\/bfnrt]|u[0-9a-fA-F]{4})[^"\\\\\\x00-\\x1f]*)*"';
@@ -34,26 +34,26 @@ const MEMBER = `${SPACE}${STRING}${SPACE}:${SPACE}${STRING}${SPACE}`;
 const REQUEST = new RegExp(`^${SPACE}\\{(?:${MEMBER}(?:,${MEMBER})*|${SPACE})\\}${SPACE}$`);
 
 const PLAIN_STRING = '"([ !#-[\\]-~]*)"';
-/** A put of nothing that has to be escaped, as `encodeKvRequest` writes it. */
+/** A put without escapes, as `encodeKvRequest` writes it. */
 const PLAIN_PUT = new RegExp(`^\\{"op":"put","key":${PLAIN_STRING},"value":${PLAIN_STRING}\\}$`);
 const PLAIN_GET = new RegExp(`^\\{"op":"get","key":${PLAIN_STRING}\\}$`);
-/** How one begins, up to its value. */
+/** The prefix of such a put, up to its value. */
 const PLAIN_PUT_OPENING = new RegExp(`^\\{"op":"put","key":${PLAIN_STRING},"value":(?=")`);
 
-/** Characters of a file that are written together. */
+/** Size of the write buffer for snapshots, in characters. */
 const WRITTEN_AT_ONCE = 256 * 1024;
 
-/** Up to the value, how an answer begins that has one. */
+/** The prefix of a successful response, up to its value. */
 const GRANTED = '{"ok":true,"value":';
 
-/** The value that asks for an operation. */
+/** Encodes an operation as a request value. */
 export function encodeKvRequest(request: KvRequest): string {
   return request.op === 'put'
     ? JSON.stringify({ op: 'put', key: request.key, value: request.value })
     : JSON.stringify({ op: 'get', key: request.key });
 }
 
-/** Reads an answer; undefined when it isn't one of a key-value application. */
+/** Decodes a response. Returns undefined if it does not come from a key-value application. */
 export function decodeKvAnswer(text: string): KvAnswer | undefined {
   let answer: unknown;
   try {
@@ -72,12 +72,12 @@ export function decodeKvAnswer(text: string): KvAnswer | undefined {
   return undefined;
 }
 
-/** The key-value application: its keys, and what one value does to them. */
+/** The state machine of the key-value application. */
 export class KvStore {
-  /** Of each key the answer to whoever puts or gets its value: that is written once, however often it is asked for. */
+  /** The encoded response for each key, so that a value is encoded only once. */
   readonly #answers = new Map<string, string>();
 
-  /** Carries out one value of the log and returns the answer. Never throws: any text is a value. */
+  /** Applies one value of the log and returns the response. Never throws, whatever the input. */
   apply(value: string): string {
     if (isLong(value)) return this.#applyLong(value);
     const put = PLAIN_PUT.exec(value);
@@ -86,13 +86,13 @@ export class KvStore {
     return this.#putPlain(key, `"${plain}"}`);
   }
 
-  /** Answers a get, and changes nothing: as a read, a put is no operation. */
+  /** Handles a read. A put is rejected as an unknown operation. */
   look(value: string): string {
     const get = PLAIN_GET.exec(value);
     return get === null ? this.#answer(value, false) : this.#find(get[1] ?? '');
   }
 
-  /** Writes all keys to a file, one on each line. */
+  /** Writes a snapshot with one key per line. */
   save(path: string): void {
     const file = openSync(path, 'w');
     try {
@@ -109,7 +109,7 @@ export class KvStore {
     }
   }
 
-  /** Reads what `save` has written, in the place of what is here. */
+  /** Replaces the state with a snapshot written by `save`. */
   async load(path: string): Promise<void> {
     this.#answers.clear();
     let rest = '';
@@ -149,9 +149,12 @@ export class KvStore {
     return this.#putPlain(key, value.slice(opening.length));
   }
 
-  /** By far the most frequent request; there is nothing to parse, or to escape in its answer, which ends as it does. */
+  /**
+   * Fast path for the most frequent request. It needs no parsing or escaping, and the response reuses its
+   * suffix.
+   */
   #putPlain(key: string, end: string): string {
-    // A new key is copied: a part of a text keeps all of it in memory.
+    // Copy a new key, because a V8 substring retains the entire original string.
     const own = this.#answers.has(key) ? key : Buffer.from(key).toString();
     return this.#put(own, GRANTED + end);
   }

@@ -15,7 +15,7 @@ const Exit = { Ok: 0, NotFound: 1, Usage: 2, Definite: 3, Unknown: 4, Unreachabl
 
 const DEFAULT_TIMEOUT_MS = 10_000;
 
-/** How long a person at a terminal waits before the command says why. */
+/** Delay before the command reports on a terminal why it is still waiting. */
 const PATIENCE_MS = 1500;
 
 const EXAMPLES = `
@@ -71,7 +71,7 @@ function parseRequest(command: Command, [operation, key, ...words]: readonly str
   return { op: 'get', key };
 }
 
-/** Asks, prints the outcome, and returns the exit code. */
+/** Sends the request, prints the outcome and returns the exit code. */
 async function run(servers: string, request: KvRequest, words: string[], options: Options): Promise<number> {
   const client = new Client({
     servers,
@@ -111,7 +111,7 @@ async function report(text: string): Promise<number> {
   const answer = decodeKvAnswer(text);
   if (answer?.ok) {
     const error = await print(process.stdout, `${answer.value}\n`);
-    // Who has left, as in `kvclient … | head -c 10`, has read enough.
+    // A closed pipe, as in `kvclient … | head -c 10`, is not an error.
     if (error === undefined || error.code === 'EPIPE') return Exit.Ok;
     say(`it happened, but the answer can't be printed: ${error.message}`);
     return Exit.Executed;
@@ -148,7 +148,7 @@ function howToAsk(asked: Asked, servers: string, words: string[], { as }: Option
   return `It may have happened (id ${asked.id}, no ${asked.no}). To find out, and to have it happen once if it did not:\n  ${command}`;
 }
 
-/** As a shell takes it. */
+/** Quotes an argument for a POSIX shell. */
 function quote(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 }
@@ -190,7 +190,7 @@ async function main(given: readonly string[]): Promise<number> {
     }
     command.parse(given, { from: 'user' });
     const [servers = '', ...behind] = command.args;
-    // What stands behind `--` and the servers is text, whatever it looks like.
+    // If `--` precedes the servers, no later argument is an option.
     const isText = given.at(-command.args.length - 1) === '--';
     const { words, options } = isText ? { words: behind, options: [] } : splitWords(behind);
     command.parse([...given.slice(0, -command.args.length), ...options, servers, ...words], { from: 'user' });

@@ -1,21 +1,24 @@
 /**
- * Long texts as JSON, and back. JSON.stringify looks at every character by itself; where hardly one has to be escaped, it is
- * several times as fast to search for those that have.
+ * Fast JSON encoding and decoding of long strings. JSON.stringify inspects every character. If few characters
+ * need escaping, searching for them is several times faster.
  */
 
-/** For shorter texts it is slower. */
+/** Shorter strings are faster with JSON.stringify. */
 const LONG = 1024;
 
-/** And for those that hold more quotes or backslashes than these, and one in so many characters, as documents of JSON do. */
+/**
+ * So are strings with more than `FEW` quotes or backslashes plus one per `RARE` characters, such as JSON
+ * documents.
+ */
 const FEW = 12;
 const RARE = 256;
 
 const CONTROLS = Array.from({ length: 0x20 }, (_, code) => String.fromCharCode(code));
 
-/** Texts without such a character are kept as bytes: the platform needn't look at them to say so. */
+/** V8 stores strings without such characters as one-byte strings, for which this test takes constant time. */
 const BEYOND_LATIN = /[^\0-\xff]/;
 
-/** Whether JSON writes all of a text as it is, but quotes and backslashes. False for some of which it would. */
+/** Whether only quotes and backslashes need escaping. May return false negatives. */
 export function isPrintable(text: string): boolean {
   return !BEYOND_LATIN.test(text) && !CONTROLS.some((control) => text.includes(control));
 }
@@ -30,18 +33,21 @@ function isRare(text: string, character: string): boolean {
   return at < 0;
 }
 
-/** As JSON.stringify. */
+/** Equivalent to JSON.stringify. */
 export function quote(text: string): string {
   const isPlain = isLong(text) && isRare(text, '"') && isRare(text, '\\') && isPrintable(text);
   if (!isPlain) return JSON.stringify(text);
   return `"${text.replaceAll('\\', '\\\\').replaceAll('"', '\\"')}"`;
 }
 
-/** As JSON.parse, for the JSON text of a string that JSON.stringify or a node has written. Throws for one that is cut. */
+/**
+ * Equivalent to JSON.parse for a string literal written by JSON.stringify or a node. Throws if it is
+ * truncated.
+ */
 export function unquote(literal: string): string {
   if (isLong(literal) && literal.endsWith('"') && isRare(literal, '\\')) {
     const parts = literal.slice(1, -1).split('\\"');
-    // Of one part nothing would be copied: it would keep all in memory that it came with.
+    // A single part would not be copied and would retain the entire input string.
     if (parts.length > 1 && !parts.some((part) => part.includes('"') || part.includes('\\')))
       return parts.join('"');
   }

@@ -4,7 +4,7 @@ import type { LookupFunction } from 'node:net';
 
 type Addresses = Promise<LookupAddress[]>;
 
-/** Looks names up by `look`, never twice at a time each; what came of it holds for so long. */
+/** Wraps `look` so that concurrent lookups of a name are merged and the result is cached for `kept_ms`. */
 function share(look: (name: string) => Addresses, kept_ms: number): LookupFunction {
   const known = new Map<string, { readonly addresses: Addresses; until_ms: number }>();
   const addressesOf = (name: string): Addresses => {
@@ -38,12 +38,12 @@ function lookHere(name: string): Addresses {
 }
 
 /**
- * Looks a name up as `dns.lookup` does, but never twice at a time. Each look-up holds one of the few threads that also
- * read the program's files until the name server has answered, or the system has given it up; nobody can break it off.
+ * Like `dns.lookup`, but merges concurrent lookups of a name. A lookup cannot be cancelled, and it occupies
+ * one of the few threads that also perform file I/O until it completes or times out.
  */
 export const lookupOnce: LookupFunction = share(lookHere, 0);
 
-/** Looks its argument up, and prints what came of it. */
+/** Resolves its argument and prints the result. */
 const SCRIPT = `require('node:dns').lookup(process.argv[1], { all: true }, (error, found) => {
   process.stdout.write(JSON.stringify(error ? { code: error.code, message: error.message } : found));
 });`;
@@ -63,17 +63,17 @@ function lookElsewhere(name: string): Addresses {
   });
 }
 
-/** A process for each attempt to connect would be too many. */
+/** Cache lifetime. Avoids a process for each connection attempt. */
 const KEPT_MS = 5000;
 
 /**
- * Looks a name up in a process of its own, for `new Client({ lookup: lookupApart })`. A program that has looked a name up
- * itself can't end before the name server has answered, or the system has given it up after 10 s and more: `process.exit`
- * waits, too. What was found holds for 5 s.
+ * Resolves a name in a child process, for `new Client({ lookup: lookupInSubprocess })`. A pending lookup in
+ * the main process blocks even `process.exit` until the name server responds or the resolver times out, which
+ * takes 10 s or more. Results are cached for 5 s.
  */
 export const lookupApart: LookupFunction = share(lookElsewhere, KEPT_MS);
 
-/** Why no connection came about: of a name with several addresses, what each of them has said. */
+/** Describes a connection failure, with one error for each address of the host name. */
 export function reasonOf(error: Error): string {
   if (!(error instanceof AggregateError)) return error.message;
   return error.errors.map((one) => (one instanceof Error ? one.message : String(one))).join(', ');

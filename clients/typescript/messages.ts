@@ -1,8 +1,8 @@
 import { unquote } from './long-text.js';
 
 /**
- * The messages between a node and its clients and applications (spec.md, "Messages"), and how they are written and
- * read. Zero values are left out on the wire and read back as 0, "" and false (spec.md, "Encoding").
+ * The types of the messages between a node and its clients and applications (spec.md, "Messages"). Zero
+ * values are omitted on the wire and decoded as 0, "" and false (spec.md, "Encoding").
  */
 export const MessageType = {
   ClientRequest: 7,
@@ -16,18 +16,24 @@ export const MessageType = {
   Error: 16,
 } as const;
 
-/** The longest line taken from a node, in characters; more means that it doesn't speak this protocol. */
+/** Maximum length of a line from a node, in characters. A longer line is a protocol error. */
 export const MAX_LINE_LENGTH = 16 * 1024 * 1024;
 
-/** The largest value that any cluster takes, as counted by `valueCost`: a constant of the format (spec.md, "Limits"). */
+/**
+ * The largest value that a cluster accepts, as measured by `valueCost`. It is a constant of the format
+ * (spec.md, "Limits").
+ */
 export const MAX_VALUE_COST = 1_048_576;
 
-/** What is longer is large for a node, which reads no second one from a connection before it has answered the first. */
+/**
+ * Longer values are large. A node reads no second large value from a connection until it has responded to the
+ * first.
+ */
 export const LARGE_LENGTH = 65_034;
 
 /**
- * The length of a value's JSON text under the worst escaping in use, for each UTF-16 unit: two for `"`, `\` and `/`;
- * six for control characters, `<`, `>`, `&` and whatever is beyond ASCII; one for the rest (spec.md, "Limits").
+ * Returns the worst-case length of a value as JSON text. Each UTF-16 unit counts two for `"`, `\` and `/`,
+ * six for control characters, `<`, `>`, `&` and non-ASCII characters, and one otherwise (spec.md, "Limits").
  */
 export function valueCost(value: string): number {
   const two = value.match(/["\\/]/g)?.length ?? 0;
@@ -36,12 +42,15 @@ export function valueCost(value: string): number {
   return value.length + two + 5 * six;
 }
 
-/** Whether nodes will take a value. A larger one is better refused here: a node may cut its line off unread. */
+/**
+ * Whether nodes accept a value of this size. The client checks first, because a node may discard an oversized
+ * line unread.
+ */
 export function isLoggable(value: string): boolean {
   return value.length * 6 <= MAX_VALUE_COST || valueCost(value) <= MAX_VALUE_COST;
 }
 
-/** A received message, flat and complete: what was absent holds its zero value. */
+/** A decoded message, flattened. Absent fields have their zero value. */
 export interface Received {
   readonly type: number;
   readonly id: number;
@@ -49,25 +58,25 @@ export interface Received {
   readonly noset: boolean;
   readonly entry: number;
   readonly value: string;
-  /** Off the log: a LogResponse that only asks, or an answer that no entry holds. */
+  /** Marks a read-only request or its response. Neither has a log entry. */
   readonly read: boolean;
-  /** The answer to a read comes again whenever it changes. */
+  /** The response is sent again whenever it changes. */
   readonly watch: boolean;
-  /** A LogResponse that holds no entry: the file to write the state to, or to read it from. */
+  /** In a LogResponse without an entry: the path of the snapshot to save or load. */
   readonly save: string;
   readonly load: string;
   readonly error: string;
   readonly leaderaddress: string;
   readonly leaderport: string;
-  /** Of a ClientRedirect: the number of the leader's machine, if `leaderaddress` is a name. */
+  /** In a ClientRedirect: the leader's IP address, if `leaderaddress` is a host name. */
   readonly leaderhost: string;
-  /** Of a ClientConn: where the members are, if they have changed. */
+  /** In a ClientConn: the member addresses, if they have changed. */
   readonly members: string;
-  /** Of a ClientConn: the name of the node's cluster. */
+  /** In a ClientConn: the cluster name. */
   readonly cluster: string;
-  /** Of a LogResponse: when the value was logged, in milliseconds since 1970. */
+  /** In a LogResponse: the time at which the value was logged, in milliseconds since the Unix epoch. */
   readonly time_ms: number;
-  /** The application has said this value to itself; if a call has ended, its name, what came of it, and what it printed. */
+  /** Marks an alarm or a call result. A call result also has the call's name, outcome and output. */
   readonly later: boolean;
   readonly called: string;
   readonly outcome: string;
@@ -78,25 +87,25 @@ export interface Received {
 const BEYOND_ALL_ENTRIES = Number.MAX_SAFE_INTEGER;
 
 /**
- * Asks a node for a sign of life: any node says at once that it doesn't know this entry, whatever else it waits for
- * (spec.md, "Responses").
+ * A ping: a query for an entry that cannot exist. Any node rejects it immediately, even while other requests
+ * wait (spec.md, "Answers").
  */
 export const LIFE_QUESTION = {
   type: MessageType.ClientRequest,
   request: { noset: true, entry: BEYOND_ALL_ENTRIES },
 } as const;
 
-/** Whether a message answers `LIFE_QUESTION`. */
+/** Whether a message is the response to `PING`. */
 export function isSignOfLife({ no, noset, entry }: Received): boolean {
   return no === 0 && noset && entry === BEYOND_ALL_ENTRIES;
 }
 
-/** What arrived is not a message of this protocol; nothing more can be read from the connection. */
+/** The peer violated the protocol. The connection is unusable. */
 export class ProtocolError extends Error {
   override readonly name = 'ProtocolError';
 }
 
-/** One message as it travels: a line of JSON with its newline, without its zero values. */
+/** Encodes a message as one line of JSON, including the newline and omitting zero values. */
 export function encodeLine(message: object): string {
   return `${JSON.stringify(message, withoutZero)}\n`;
 }
@@ -108,16 +117,19 @@ function withoutZero(_key: string, value: unknown): unknown {
 }
 
 const NUMBER = '([1-9]\\d{0,14})';
-/** How a LogResponse begins as nodes write it, up to its value, whose JSON text is nearly all that follows. */
+/** The prefix of a LogResponse as nodes write it, up to its value. */
 const LOG_RESPONSE = new RegExp(
   `^\\{"type":${MessageType.LogResponse},"fromaddress":"[\\d.]+","fromport":"\\d+",` +
     `"request":\\{"id":${NUMBER},"no":${NUMBER},"entry":${NUMBER}(,"noset":true)?\\},"entry":${NUMBER},"value":(?=")`,
 );
-/** How it ends behind a value: of a read, and for a program that is told the time. */
+/** The optional fields after the value: the read flag and the timestamp. */
 const END = /(,"read":true)?(?:,"time_ms":([1-9]\d{0,14}))?\}$/;
 const END_LENGTH = ',"read":true,"time_ms":123456789012345}'.length;
 
-/** Applications read hardly anything else: to parse only its value takes half the time. Undefined for any other line. */
+/**
+ * Fast path for a LogResponse, which is nearly all of an application's input. Parsing only the value takes
+ * half the time. Returns undefined for any other line.
+ */
 export function decodeLogResponse(line: string): Received | undefined {
   const parts = LOG_RESPONSE.exec(line);
   if (parts === null || !line.endsWith('}')) return undefined;
@@ -150,7 +162,7 @@ export function decodeLogResponse(line: string): Received | undefined {
   };
 }
 
-/** What a text in quotes says; undefined if it ends before its last one. */
+/** Parses a string literal. Returns undefined if the text is not exactly one literal. */
 function parseString(literal: string): string | undefined {
   try {
     return unquote(literal);
@@ -159,7 +171,7 @@ function parseString(literal: string): string | undefined {
   }
 }
 
-/** Reads a line: usually one message, but several objects on a line are taken too. Throws ProtocolError. */
+/** Decodes a line, which may contain several messages. Throws ProtocolError. */
 export function decodeLine(line: string): Received[] {
   const text = line.trim();
   if (text === '') return [];
@@ -173,7 +185,7 @@ export function decodeLine(line: string): Received[] {
   }
 }
 
-/** Cuts `{…}{…}` into its objects; text that isn't made of them comes back in one piece. */
+/** Splits `{…}{…}` into its objects. Any other text is returned as one part. */
 function splitObjects(text: string): string[] {
   const parts: string[] = [];
   let depth = 0;
@@ -227,7 +239,7 @@ function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** A field of the object itself, never one that every object inherits; or what an absent one stands for. */
+/** Returns an own property, never an inherited one, or `absent`. */
 function own(object: object, field: string, absent?: unknown): unknown {
   return Object.hasOwn(object, field) ? (object as Readonly<Record<string, unknown>>)[field] : absent;
 }
@@ -246,23 +258,23 @@ function text(object: object, field: string): string {
 
 const SECRET = /(px[kt]1)\.[\w.-]*/g;
 
-/** Text for an error: of a token or a key in it only the beginning is left. */
+/** Redacts tokens and keys in an error message, leaving only their prefix. */
 export function withoutSecrets(text: string): string {
   return text.replaceAll(SECRET, '$1.…');
 }
 
-/** Where a node listens. */
+/** The address of a node. */
 export interface ServerAddress {
   readonly host: string;
   readonly port: number;
 }
 
-/** Where a bare port is looked for. */
+/** The host of a server that is given as a bare port. */
 const DEFAULT_HOST = '127.0.0.1';
 
 /**
- * Reads `HOST:PORT` or `PORT`, several of them separated by commas or as a list. A bare port is on 127.0.0.1.
- * Throws RangeError that says which one is wrong.
+ * Parses `HOST:PORT` or `PORT` items, comma-separated or as a list. A bare port refers to 127.0.0.1. Throws a
+ * RangeError that identifies the invalid item.
  */
 export function parseServers(servers: string | readonly string[]): ServerAddress[] {
   const parts = (typeof servers === 'string' ? [servers] : servers).flatMap((part) => part.split(','));
@@ -271,7 +283,7 @@ export function parseServers(servers: string | readonly string[]): ServerAddress
   return named.map(parseServer);
 }
 
-/** The servers that a node names; what makes no sense among them is passed over. */
+/** Parses a member list from a node, skipping invalid items. */
 export function serversIn(members: string): ServerAddress[] {
   return members.split(',').flatMap((member) => readServer(member) ?? []);
 }
@@ -295,7 +307,7 @@ function readServer(server: string): ServerAddress | undefined {
   return undefined;
 }
 
-/** `HOST:PORT`, as people write it; an IPv6 address stands in brackets. */
+/** Formats an address as `HOST:PORT`, with an IPv6 address in brackets. */
 export function formatServer({ host, port }: ServerAddress): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }

@@ -1,40 +1,40 @@
 import type { LookupFunction } from 'node:net';
 import { formatServer, serversIn, type Received, type ServerAddress } from './messages.js';
 
-/** What a client has found out about its cluster, whoever it is connected to. */
+/** The cluster name and member addresses that a client has discovered, shared by all its connections. */
 export class Met {
-  /** By the name that its nodes gave; undefined: none yet, or none that said one. */
+  /** The cluster name. Undefined until a node has sent one. */
   cluster: string | undefined;
-  /** Where the members are, if they have changed: those that this client was given may all be gone one day. */
+  /** The latest member addresses. The configured servers may all be replaced eventually. */
   members: readonly ServerAddress[] = [];
   /**
-   * Further addresses of servers that were given by a name. They are asked as other servers are: the first one may take
-   * connections and say nothing.
+   * Alternate addresses of host names. They are tried like other servers, because the first address may
+   * accept connections without responding.
    */
   readonly #others = new Map<string, readonly ServerAddress[]>();
 
-  /** A node has named the leader, and may know by which number it is found where nobody looks names up. */
+  /** Records the leader's IP address from a redirect, for clients that cannot resolve its host name. */
   redirected({ leaderaddress: host, leaderhost, leaderport }: Received): void {
     const port = Number(leaderport);
     if (leaderhost !== '') this.#others.set(formatServer({ host, port }), [{ host: leaderhost, port }]);
   }
 
-  /** A node has said where the members are: when it was greeted, because they have changed, or with an answer. */
+  /** Records the member addresses from a handshake, a membership notification or a response. */
   moved({ members }: Received): void {
     if (members !== '') this.members = serversIn(members);
   }
 
-  /** These servers, and the members. */
+  /** Returns the given servers and the discovered members. */
   among(servers: readonly ServerAddress[]): readonly ServerAddress[] {
     return together(servers, this.members);
   }
 
-  /** The same, and the further addresses of their names. */
+  /** Returns the given servers, the discovered members and their alternate addresses. */
   beside(servers: readonly ServerAddress[]): readonly ServerAddress[] {
     return together(this.among(servers), [...this.#others.values()].flat());
   }
 
-  /** Notes which addresses a server's name has when it is looked up. */
+  /** Wraps `lookup` to record the alternate addresses of a server's host name. */
   noting(lookup: LookupFunction, server: ServerAddress): LookupFunction {
     return (name, options, callback) =>
       lookup(name, { ...options, all: true }, (error, found, family) => {

@@ -7,25 +7,25 @@ import type { ReadOptions, RequestOptions } from './options.js';
 import { backoff_ms, type Answer } from './pending.js';
 import { Timer } from './timer.js';
 
-/** Reads on their way at once: half of what nodes take of a connection. */
+/** Maximum reads in flight: half of a node's limit per connection. */
 const MAX_READS_IN_FLIGHT = 64;
 
-/** The error of those who show a token that doesn't count. */
+/** The error code for an invalid token. */
 const NOT_ALLOWED = 'not-allowed';
 
-/** A server that could not answer isn't asked again for so long. */
+/** How long a failed server is skipped. */
 const PAUSE_MS = 5000;
 
-/** The greatest age that a message can name: it allows any. */
+/** The largest age that a message can carry. It permits any staleness. */
 const ANY_AGE_MS = Number.MAX_SAFE_INTEGER;
 
 const NOBODY = { code: UNREACHABLE, text: 'no server has answered' };
 
 export interface NearOptions {
   readonly servers: readonly ServerAddress[];
-  /** A read that isn't answered within that is the leader's. */
+  /** A read without a response after this time is sent to the leader. */
   readonly beside_ms: number;
-  /** Where no leader can be asked instead, a server may take so long. */
+  /** The timeout per server if the client cannot fall back to the leader. */
   readonly greeting_ms: number;
   readonly access: Access;
 }
@@ -40,8 +40,8 @@ interface Wanted {
 }
 
 /**
- * Reads that any node answers (clients/README.md, "Client"): over a connection without a session, to the first of the servers
- * that can. What it can't answer comes back without an answer, and is asked of the leader.
+ * Follower reads (clients/README.md, "Client"). Reads go to the first working server over a connection
+ * without a session. A read that the server cannot serve falls back to the leader.
  */
 export class NearReads {
   readonly #options: NearOptions;
@@ -49,11 +49,11 @@ export class NearReads {
   #last_no = 0;
   readonly #sent = new Map<number, Wanted>();
   #waiting: Wanted[] = [];
-  /** Until when a server isn't asked, by its name. */
+  /** The time until which each failed server is skipped, by address. */
   readonly #paused = new Map<string, number>();
-  /** Why a server has failed lately: what the last one said, or else that one is silent. */
+  /** The most recent error from a server, or else a timeout. */
   #refusal: { readonly code: string; readonly text: string } | undefined;
-  /** Who leads, as a server has said to those who can't ask the leader by a session. */
+  /** The target of the last redirect, for a client that cannot open a session. */
   #leader: ServerAddress | undefined;
   #isAlone = false;
   #closed = false;
@@ -62,7 +62,7 @@ export class NearReads {
     this.#options = options;
   }
 
-  /** The answer of one of the servers; or, if none gives it soon enough, of `otherwise` in the rest of the time. */
+  /** Reads from any server. If none responds in time, calls `otherwise` with the remaining timeout. */
   async read(
     value: string,
     { age_ms = 0, timeout_ms, signal }: ReadOptions & { readonly timeout_ms: number },
@@ -75,7 +75,7 @@ export class NearReads {
     return answer ?? (await otherwise({ timeout_ms: left_ms, ...(signal && { signal }) }));
   }
 
-  /** For those who are given no session: the servers are asked in turn until one answers, or the time is up. */
+  /** Reads without a session: tries the servers in turn until one responds or the timeout expires. */
   async readAlone(
     value: string,
     { age_ms = 0, timeout_ms, signal }: ReadOptions & { readonly timeout_ms: number },
@@ -93,7 +93,7 @@ export class NearReads {
       const answer = await this.#ask(value, age_ms, signal, wait_ms);
       if (answer !== undefined) return answer;
       if (this.#next() !== undefined) continue;
-      // All were asked in vain.
+      // Every server has failed.
       this.#paused.clear();
       await new Promise((resolve) => setTimeout(resolve, backoff_ms(rounds++)));
     }
@@ -139,7 +139,7 @@ export class NearReads {
     }
   }
 
-  /** The first server that hasn't failed lately. */
+  /** Returns the first server that has not failed recently. */
   #next(): ServerAddress | undefined {
     const now_ms = performance.now();
     const { servers, access } = this.#options;
@@ -169,7 +169,7 @@ export class NearReads {
       const greeting = readRedirect(message);
       if (greeting.kind === 'redirected') this.#leader = greeting.leader;
     }
-    // Whatever else it says, it is not the one to ask.
+    // Any other message means that this server cannot serve reads.
     if (type !== MessageType.ClientResponse || !read) {
       const { code, text } = parseErrorText(error);
       return this.#fail(code || UNREACHABLE, text || 'it answers no reads');
@@ -181,7 +181,7 @@ export class NearReads {
     this.#pump();
   }
 
-  /** It takes too long. What else is on its way may come yet, unless this was sent and the node is silent. */
+  /** Handles a read timeout. The server counts as failed only if this is the oldest read in flight. */
   #expire(wanted: Wanted): void {
     const [oldest] = this.#sent.keys();
     if (oldest !== wanted.no) this.#giveUp(wanted);
@@ -195,7 +195,7 @@ export class NearReads {
     finish(wanted, undefined);
   }
 
-  /** This server doesn't answer reads now. One that has ended an idle connection may. */
+  /** Records a failure. The server is not skipped if it only closed an idle connection. */
   #fail(code: string, text: string): void {
     const server = this.#connection?.server;
     if (server !== undefined) this.#refusal = { code, text: `${formatServer(server)}: ${text}` };
@@ -209,7 +209,7 @@ export class NearReads {
     this.#leave();
   }
 
-  /** The leader answers all that is open. */
+  /** Drops the connection. All pending reads fall back to the leader. */
   #leave(): void {
     this.#connection?.drop();
     this.#connection = undefined;

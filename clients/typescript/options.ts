@@ -1,69 +1,83 @@
 import type { LookupFunction } from 'node:net';
 
-/** A session: the id that a node gave, and the number that the next new request will bear. */
+/** A session: the id assigned by a node and the number of the next request. */
 export interface Session {
   readonly id: number;
   readonly no: number;
 }
 
-/** How a client is to work; only `servers` is needed. Times in milliseconds. */
+/** Client options. Only `servers` is required. Times are in milliseconds. */
 export interface ClientOptions {
-  /** `HOST:PORT` or `PORT`, as a list or separated by commas. */
+  /** `HOST:PORT` or `PORT` items, as a list or comma-separated. */
   readonly servers: string | readonly string[];
-  /** Go on with this session of an earlier client, instead of a new one. */
+  /** Resumes the session of an earlier client instead of opening a new one. */
   readonly session?: Session;
-  /** The name of its cluster, as nodes say it in a ClientConn: nodes of another cluster refuse it. Default: that of the first node that it meets. */
+  /**
+   * The cluster name, as sent in a ClientConn. Nodes of other clusters refuse the client. Default: the name
+   * from the first node that it connects to.
+   */
   readonly cluster?: string | undefined;
-  /** How long a request may take, with all reconnecting and asking again, unless it says otherwise. Default 10,000. */
+  /** The default request timeout, including all reconnections and retries. Default 10,000. */
   readonly timeout_ms?: number;
   /**
-   * A server that hasn't answered for so long isn't waited for alone: the next is asked beside it. A connected node that
-   * says nothing for so long while requests wait is asked whether it lives, and doubted after as long again. Default 200.
+   * The hedge delay. If a server does not respond within it, the next server is tried concurrently. A
+   * connected node that sends nothing for this long while requests are pending is pinged, and suspected after
+   * the same time again. Default 200.
    */
   readonly beside_ms?: number;
-  /** How long one node may take to accept a connection and answer the hello, or say that it lives. Default 2,000. */
+  /**
+   * The handshake timeout: the time for one node to accept a connection and respond to the handshake or a
+   * ping. Default 2,000.
+   */
   readonly greeting_ms?: number;
-  /** A node that answers no request for so long while some wait is left for another, alive or not. Default 3,000. */
+  /**
+   * The client leaves a node that responds to no pending request for this long, even if it responds to pings.
+   * Default 3,000.
+   */
   readonly silence_ms?: number;
-  /** Requests on their way at once; further ones wait here. Nodes refuse more than 128. Default 64. */
+  /** Maximum requests in flight. Further requests are queued. Nodes refuse more than 128. Default 64. */
   readonly max_in_flight?: number;
   /**
-   * The path of a client file, as `paxosd key client` makes it, for a cluster that has a key: nodes are then spoken to over TLS
-   * only, and shown its token. Default: what PAXOSD_CLIENT names in the environment; `''`: none.
+   * The path of a client file from `paxosd key client`, for a cluster with a key. The client then uses only
+   * TLS and presents the file's token. Default: the environment variable PAXOSD_CLIENT. `''` means no
+   * credentials.
    */
   readonly credentials?: string;
   /**
-   * How servers' names are looked up, as in `net.connect`. By default once at a time each, by this process, which can't
-   * end while a name server leaves the system waiting; with `lookupApart` it can.
+   * Resolves host names, as in `net.connect`. The default resolves them in this process, which cannot exit
+   * while a lookup is pending. `lookupInSubprocess` avoids that.
    */
   readonly lookup?: LookupFunction;
 }
 
-/** How a single request differs from the client's others. */
+/** Options of a single request. */
 export interface RequestOptions {
-  /** How long it may take, with all reconnecting and asking again; `Infinity`: until it is answered. */
+  /** The timeout, including all reconnections and retries. `Infinity` disables it. */
   readonly timeout_ms?: number;
-  /** Gives it up: it is rejected with the code `cancelled`, unknown if it was sent, definite if not. */
+  /**
+   * Cancels the request with the code `cancelled`. The outcome is unknown if it was sent, and definite
+   * otherwise.
+   */
   readonly signal?: AbortSignal;
 }
 
-/** How a read differs from others. */
+/** Options of a single read. */
 export interface ReadOptions extends RequestOptions {
   /**
-   * Any node may answer it: the first of the servers whose application answers reads there, or else the leader. The answer is as
-   * new as the leader's.
+   * Allows a follower read: the first server whose application handles reads responds, or else the leader.
+   * The read is still linearizable.
    */
   readonly anywhere?: boolean;
-  /** The answer may leave out what is younger than so many milliseconds; `Infinity`: whatever a node has. Any may answer. */
+  /** Allows a follower read that is stale by at most this many milliseconds. `Infinity` accepts any state. */
   readonly age_ms?: number;
 }
 
-/** How a read is watched. */
+/** Options of a watch. */
 export interface WatchOptions {
-  /** How long the first answer may take. */
+  /** The timeout for the first response. */
   readonly timeout_ms?: number;
-  /** Ends it, as leaving the loop does. */
+  /** Ends the watch, like leaving the loop. */
   readonly signal?: AbortSignal;
-  /** That of an answer which was seen earlier: none comes that rests on less of the log. */
+  /** The entry of an earlier response. No response reflects an older state. */
   readonly entry?: number;
 }

@@ -1,11 +1,11 @@
 import type { Writable } from 'node:stream';
 
-/** Whoever reads a program's output may leave, and the disk that takes it may be full: neither ends the program. */
+/** Prevents a closed pipe or a full disk on stdout or stderr from terminating the process. */
 export function surviveOutput(): void {
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);
 }
 
-/** Writes, and waits until it has left. Resolves with what went wrong; undefined if nothing did. */
+/** Writes text and waits until it is flushed. Resolves with the error, if any. */
 export function print(stream: Writable, text: string): Promise<NodeJS.ErrnoException | undefined> {
   return new Promise((resolve) => {
     stream.write(text, (error) => resolve(error ?? undefined));
@@ -13,8 +13,8 @@ export function print(stream: Writable, text: string): Promise<NodeJS.ErrnoExcep
 }
 
 /**
- * Ends the program when all that it has said has left: a pipe takes it at the pace of its reader. What else is under way
- * isn't waited for, such as a look-up at a name server that doesn't answer.
+ * Exits after stdout and stderr are flushed, which depends on the reader of a pipe. Does not wait for other
+ * pending work, such as a DNS lookup.
  */
 export async function exit(code: number): Promise<never> {
   for (const stream of [process.stdout, process.stderr]) if (stream.writable) await print(stream, '');

@@ -2,24 +2,27 @@ import { requestError, type Asked, type Certainty } from './errors.js';
 import { LARGE_LENGTH } from './messages.js';
 import type { Timer } from './timer.js';
 
-/** The answer to a request or a query. */
+/** The response to a request or a query. */
 export interface Answer {
-  /** What the application returned; without an application, the value itself. For a query, the chosen value. */
+  /**
+   * The application's response, or the value itself if there is no application. For a query, the chosen
+   * value.
+   */
   readonly value: string;
-  /** The entry of the log that holds the request; of a read, one below which everything had been executed. */
+  /** The log entry of the request. For a read, all entries below this one had been applied. */
   readonly entry: number;
-  /** The session and number under which it was asked. */
+  /** The session id and the request number. */
   readonly id: number;
   readonly no: number;
 }
 
 const FIRST_BACKOFF_MS = 10;
-/** Short beside an election, long beside a round trip. */
+/** Short compared to an election, long compared to a round trip. */
 const LONGEST_BACKOFF_MS = 200;
 
 /**
- * How long to wait before the next attempt, after `attempts` in vain; nothing before the first. It doubles up to a
- * bound, and half of it is drawn, so that clients which lost the same node don't come back as one.
+ * Returns the delay after `attempts` failed attempts, or 0 if that is negative. The backoff is exponential
+ * and capped. Half of it is jitter, so that clients that lost the same node do not reconnect simultaneously.
  */
 export function backoff_ms(attempts: number): number {
   if (attempts < 0) return 0;
@@ -27,7 +30,7 @@ export function backoff_ms(attempts: number): number {
   return longest * (0.5 + Math.random() / 2);
 }
 
-/** A caller that waits for an answer, and what ends its wait. */
+/** A caller that waits for a response, with its timeout and abort signal. */
 export class Caller {
   readonly promise: Promise<Answer>;
   resolve!: (answer: Answer) => void;
@@ -42,41 +45,41 @@ export class Caller {
     });
   }
 
-  /** Calls `cancel` when the signal says so, at once if it has done so already. */
+  /** Calls `cancel` when the signal is aborted, immediately if it already is. */
   heed(signal: AbortSignal, cancel: () => void): void {
     if (signal.aborted) return cancel();
     signal.addEventListener('abort', cancel, { once: true });
     this.#unheed = (): void => signal.removeEventListener('abort', cancel);
   }
 
-  /** The caller doesn't give up any more. */
+  /** Stops the timeout and removes the abort listener. */
   rest(): void {
     this.#unheed?.();
     this.timer?.stop();
   }
 }
 
-/** A request on its way from the caller to its answer. */
+/** The state of a request from submission to response. */
 export class Pending {
   readonly value: string;
-  /** The entry asked for; undefined for a request that logs a value. */
+  /** The entry to query. Undefined for a request that logs a value. */
   readonly entry: number | undefined;
-  /** It changes nothing: there is never a doubt about it, and it may be asked again in any session. */
+  /** A read changes nothing, so its outcome is never unknown and it can be retried in any session. */
   readonly read: boolean;
-  /** Who waits for its answer: more than one if its outcome was asked for while it was on its way. */
+  /** The waiting callers. There are several if the outcome was requested while the request was pending. */
   readonly callers = new Set<Caller>();
-  /** Its place among all that this client was asked for. */
+  /** The position in submission order. */
   order = 0;
-  /** Its session and its number there; 0: none yet. */
+  /** The session id and request number, or 0 if not assigned yet. */
   id = 0;
   no = 0;
-  /** Numbered long before the requests beside it. */
+  /** A retry of an earlier request, with a number below those of the current requests. */
   isOld = false;
-  /** It was sent on the present connection, and no answer has come. */
+  /** Sent on the current connection and awaiting a response. */
   inFlight = false;
-  /** Some asking of it may have had an effect: from then on a refusal of another asking says nothing definite. */
+  /** An earlier attempt may have been executed, so the rejection of a later attempt is not definite. */
   doubt = false;
-  /** The last refusal, if every asking was refused. */
+  /** The last error, reported if every attempt was rejected. */
   refusal: { code: string; text: string } | undefined;
   #retry: NodeJS.Timeout | undefined;
   #retries = 0;
@@ -87,12 +90,12 @@ export class Pending {
     this.read = read;
   }
 
-  /** Whether it holds a large value. */
+  /** Whether the value is large. */
   get isLong(): boolean {
     return this.value.length > LARGE_LENGTH;
   }
 
-  /** Whether it should be sent now. */
+  /** Whether the request should be sent now. */
   get isReady(): boolean {
     return !this.inFlight && this.#retry === undefined;
   }
@@ -107,14 +110,17 @@ export class Pending {
     this.refusal = { code, text };
   }
 
-  /** The connection is gone: what was on its way may have arrived. Another connection needn't wait. */
+  /**
+   * Records a lost connection. A request in flight may have arrived, and can be retried immediately on the
+   * next connection.
+   */
   disconnected(): void {
     if (this.inFlight) this.doubt = !this.read;
     this.inFlight = false;
     this.#stopRetry();
   }
 
-  /** Calls `ready` when it may be asked again. */
+  /** Calls `ready` after the backoff. */
   retry(ready: () => void): void {
     this.#stopRetry();
     this.#retry = setTimeout(
@@ -126,7 +132,7 @@ export class Pending {
     );
   }
 
-  /** It begins anew, in another session. */
+  /** Resets the request for a new session. */
   renumbered(): void {
     this.disconnected();
     this.id = 0;
@@ -135,18 +141,18 @@ export class Pending {
     this.doubt = false;
   }
 
-  /** What it takes to ask again. */
+  /** The information needed to retry the request. */
   get asked(): Asked {
     return { id: this.id, no: this.no, value: this.value, entry: this.entry };
   }
 
-  /** What its callers get instead of an answer. */
+  /** Creates the error for the callers. The failure of a read is never unknown. */
   error(certainty: Certainty, code: string, text: string): Error {
     const known = this.read && certainty === 'unknown' ? 'definite' : certainty;
     return requestError(known, code, text, this.asked);
   }
 
-  /** Nothing is to happen to it any more. */
+  /** Stops all timers of the request and its callers. */
   stopTimers(): void {
     for (const caller of this.callers) caller.rest();
     this.#stopRetry();

@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** An application that only prints every update, and answers with the value. */
+/** An application that prints every value and returns it as the response. */
 import { runApp } from './app.js';
 import { exit, print } from './output.js';
 import { tellAbout } from './version.js';
@@ -15,7 +15,7 @@ Options:
 
 if (!tellAbout(HELP)) {
   await runApp(async (value, { id, no, entry }) => {
-    // What was answered was shown, however slow the reader is.
+    // Respond only after the line is flushed, however slow the reader is.
     const error = await print(
       process.stdout,
       `entry ${entry}, client ${id}, request ${no}: ${JSON.stringify(value)}\n`,

@@ -1,41 +1,41 @@
 import type { Received } from './messages.js';
 
-/** What an application is told about a value beside the value. */
+/** The metadata of a value that is passed to an application. */
 export interface AppRequest {
-  /** The client's session and its number for this request. */
+  /** The client's session id and request number. */
   readonly id: number;
   readonly no: number;
-  /** The value's place in the log. */
+  /** The log entry of the value. */
   readonly entry: number;
 }
 
 /**
- * What a program with a `later` handler is told about a value, and what it may ask for with its answer. If it throws `AppError`,
- * nothing comes of that either.
+ * The request of an application with a `later` handler. It can schedule alarms and calls, which are discarded
+ * if the handler throws `AppError`.
  */
 export interface TimedRequest extends AppRequest {
   /**
-   * When the value was logged, in milliseconds since 1970, UTC: the same on every node and in each life, and never less than
-   * before. While a read is answered: now.
+   * The time at which the value was logged, in milliseconds since the Unix epoch. It is the same on every
+   * node and in every replay, and never decreases. For a read, it is the current time.
    */
   readonly time_ms: number;
-  /** For `later`, if a call has ended: its name, what came of it, and what it has printed. */
+  /** For a call result in the `later` handler: the call's name, outcome and output. */
   readonly called: string;
   readonly outcome: '' | 'done' | 'refused' | 'unknown';
   readonly answer: string;
   /**
-   * Has `later` hear this value at `at_ms`, or at once if that is over. What waits with the same value already is moved there;
-   * without a time, it is given up.
+   * Schedules an alarm that passes `value` to the `later` handler at `at_ms`, or immediately if that is in
+   * the past. An existing alarm with the same value is rescheduled, or cancelled if `at_ms` is omitted.
    */
   readonly later: (value: string, at_ms?: number) => void;
   /**
-   * Has the leader's node do what it was told by `--call NAME=…`, with this value. `later` hears what came of it: after
-   * `until_ms` that this is unknown.
+   * Makes the leader perform the call configured by `--call NAME=…` with `value`. The `later` handler
+   * receives the result. After `until_ms`, the outcome is `unknown`.
    */
   readonly call: (name: string, value: string, until_ms?: number) => void;
 }
 
-/** A node takes no answer with more. */
+/** A node rejects a response with more alarms and calls. */
 const MAX_WISHES = 256;
 
 interface Alarm {
@@ -49,13 +49,13 @@ interface Call {
   readonly until_ms: number;
 }
 
-/** What an application has asked for while it handled one value. */
+/** The alarms and calls that an application requested while handling one value. */
 export class Wishes {
   readonly later: Alarm[] = [];
   readonly call: Call[] = [];
   #isOpen: boolean;
 
-  /** A read changes nothing, so nothing can be asked for with its answer. */
+  /** `isOpen` is false for a read, which cannot schedule anything. */
   constructor(isOpen: boolean) {
     this.#isOpen = isOpen;
   }
@@ -64,7 +64,7 @@ export class Wishes {
     return this.later.length + this.call.length === 0;
   }
 
-  /** The answer leaves: whatever was asked for from now on would be lost. */
+  /** Called when the response is sent. Later alarms and calls would be lost, so they throw. */
   close(): void {
     this.#isOpen = false;
   }
@@ -74,14 +74,14 @@ export class Wishes {
       throw new Error(
         '`later` and `call` can be said while a value is handled, neither in a read nor afterwards',
       );
-    // Not every program is checked by a compiler.
+    // JavaScript callers are not type-checked.
     if (!texts.every((text) => typeof text === 'string'))
       throw new TypeError('`later` and `call` take texts, and a time in milliseconds');
     if (this.later.length + this.call.length === MAX_WISHES)
       throw new RangeError(`with one answer, \`later\` and \`call\` can be said ${MAX_WISHES} times at most`);
   }
 
-  /** The functions stand by themselves: a handler may take the request apart. */
+  /** The functions do not use `this`, so a handler can destructure the request. */
   requestOf({ id, no, entry, time_ms, called, outcome, answer }: Received): TimedRequest {
     return {
       id,
@@ -104,8 +104,8 @@ export class Wishes {
 }
 
 /**
- * A fraction is rounded up: nothing happens early. Zero, which stands for no time, is long ago like any other; and what is further away
- * than a message can say never comes.
+ * Converts a time for the wire. Fractions are rounded up, so that nothing fires early. The result is at least
+ * 1, because 0 means no time, and at most the largest integer that a message can carry.
  */
 function wholeTime(at_ms: number | undefined): number {
   if (at_ms === undefined) return 0;

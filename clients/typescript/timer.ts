@@ -1,9 +1,9 @@
-/** The longest time that a timer of the platform can run; it takes anything longer for 1 ms. */
+/** The maximum delay of a Node.js timer. A longer delay is treated as 1 ms. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
 /**
- * Calls back once after `delay_ms`, however long that is; never for `Infinity`. What had arrived by then is read first:
- * a process that was stopped, or busy, hears its answers before it says that none came.
+ * A one-shot timer for any delay. `Infinity` never fires. Pending input is read before the callback runs, so
+ * that a suspended or busy process does not time out on a response that has already arrived.
  */
 export class Timer {
   readonly #callback: () => void;
@@ -27,7 +27,7 @@ export class Timer {
     this.#part = setTimeout(() => {
       this.#left_ms -= part_ms;
       if (this.#left_ms > 0) this.#runPart();
-      // A phase of polling lies between the timers of a turn and this.
+      // The event loop polls for I/O between timers and immediates.
       else this.#last = setImmediate(this.#callback);
     }, part_ms);
   }

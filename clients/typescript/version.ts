@@ -1,13 +1,15 @@
 import { existsSync, readFileSync } from 'node:fs';
 
-/** The version of the package that this file is in. */
+/** Returns the version of the enclosing package. */
 export function readVersion(): string {
   let file = new URL('package.json', import.meta.url);
   while (!existsSync(file) && file.pathname !== '/package.json') file = new URL('../package.json', file);
   return (JSON.parse(readFileSync(file, 'utf8')) as { version: string }).version;
 }
 
-/** Answers `--help` and `--version` of a program that takes nothing else; false if neither is asked for. */
+/**
+ * Handles `--help` and `--version` for a program without other options. Returns false if neither is given.
+ */
 export function tellAbout(help: string): boolean {
   const [word] = process.argv.slice(2);
   if (word === '--help' || word === '-h') process.stdout.write(help);

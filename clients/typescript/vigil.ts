@@ -1,40 +1,40 @@
 import { Timer } from './timer.js';
 
-/** What is done when a node says nothing while requests wait for it. */
+/** Reactions to a node that is unresponsive while requests are pending. */
 export interface VigilActs {
-  /** It is asked for a sign of life. */
+  /** Ping the node. */
   readonly ask: () => void;
-  /** It gave none: others are asked beside it. */
+  /** The ping timed out: try other servers concurrently. */
   readonly doubt: () => void;
-  /** It has spoken after all. */
+  /** The suspected node has responded. */
   readonly trust: () => void;
-  /** Alive or not, it has answered nothing for too long. */
+  /** No request has received a response for too long, whether or not pings did. */
   readonly giveUp: () => void;
 }
 
-/** Each look that finds answers takes so much back of what false alarms have added to the patience. */
+/** Decay factor of the ping timeout, applied at each check that finds responses. */
 const RECOVERY = 0.99;
 
 /**
- * Watches over the requests that are on their way on one connection (clients/README.md, "Client"). A node whose
- * application takes its time says all the same that it lives; a machine that is off, or cut off, doesn't. Only the time
- * counts in which somebody waits, be it one long request or many short ones that were given up; what this process slept
- * through doesn't.
+ * Detects an unresponsive node while requests are in flight on one connection (clients/README.md, "Client").
+ * A node with a slow application still responds to pings, but a crashed or partitioned node does not. Time
+ * counts only while a request is pending, accumulates across cancelled requests, and excludes periods in
+ * which this process was suspended.
  */
 export class Vigil {
   readonly #acts: VigilActs;
   readonly #beside_ms: number;
   readonly #silence_ms: number;
-  /** How long a living node may take to say that it lives. Each false alarm doubles it. */
+  /** The ping timeout. Each false suspicion doubles it. */
   #patience_ms: number;
-  /** How long nothing may be heard before it is asked. Each sign of life without an answer doubles it. */
+  /** The idle time before a ping. It doubles each time a ping succeeds while requests get no response. */
   #pause_ms: number;
-  /** For how long there was no answer. */
+  /** Time since the last response. */
   #silent_ms = 0;
   #stage: 'calm' | 'asked' | 'doubted' = 'calm';
-  /** What came since the last look. Looking at a clock for each message would cost more. */
+  /** The input since the last check. This is cheaper than reading the clock for each message. */
   #heard: 'nothing' | 'life' | 'answers' = 'nothing';
-  /** The time from the last look to the next, and what has passed of it. */
+  /** The current check interval and its elapsed part. */
   #look_ms = 0;
   #passed_ms = 0;
   #begun_ms = 0;
@@ -47,14 +47,14 @@ export class Vigil {
     this.#enter('calm');
   }
 
-  /** Requests are on their way. */
+  /** Called when requests are in flight. */
   begin(): void {
     if (this.#timer !== undefined) return;
     this.#run();
     if (this.#stage === 'doubted') this.#acts.doubt();
   }
 
-  /** Nothing is on its way any more: it was answered, or given up. */
+  /** Called when no request is in flight. */
   end(): void {
     if (this.#timer === undefined) return;
     this.#timer.stop();
@@ -62,7 +62,7 @@ export class Vigil {
     this.#passed_ms = Math.min(this.#look_ms, this.#passed_ms + performance.now() - this.#begun_ms);
   }
 
-  /** The node has said that it lives, or something else. */
+  /** Records a ping response or any other message from the node. */
   hear(what: 'life' | 'answers'): void {
     if (this.#heard !== 'answers') this.#heard = what;
     const isFalseAlarm = this.#stage === 'doubted';
@@ -86,7 +86,7 @@ export class Vigil {
     });
   }
 
-  /** Looks at what came in the time that has passed, and says what is to be done about it. */
+  /** Evaluates the input since the last check and returns the action to take. */
   #check(passed_ms: number): (() => void) | undefined {
     const [heard, stage] = [this.#heard, this.#stage];
     this.#heard = 'nothing';

@@ -15,65 +15,67 @@ import type { WatchOptions } from './options.js';
 import { backoff_ms } from './pending.js';
 import { Timer } from './timer.js';
 
-/** An answer to a watched read. */
+/** One result of a watch. */
 export interface News {
   readonly value: string;
-  /** It is the answer after all entries of the log below this. */
+  /** The result reflects all log entries below this one. */
   readonly entry: number;
 }
 
-/** A node that has said nothing for so long is asked whether it lives. */
+/** A node is pinged after this much idle time. */
 const QUIET_MS = 15_000;
 
-/** How often a node of an older release is asked, which answers once. */
+/** Polling interval for a node of an older release, which responds only once. */
 const POLL_MS = 1000;
 
-/** An answer was seen that isn't of this cluster, or lies behind the backup that it was restored from. */
+/**
+ * The client has seen an entry that this log lacks: the cluster was replaced or restored from an older
+ * backup.
+ */
 const OTHER_LOG = 'not-known-chosen';
 
-/** Errors that another node would say, too. */
+/** Errors that every node would return. */
 const FINAL = new Set(['malformed', 'line-too-long', 'value-too-large', 'answer-too-large', OTHER_LOG]);
 
-/** No application answers reads; where one did before, it is being started again. */
+/** No application handles reads. If one did before, it is restarting. */
 const NO_READS = 'not-connected';
 
 const NOT_ALLOWED = 'not-allowed';
 
 export interface WatchedOptions {
   readonly servers: readonly ServerAddress[];
-  /** How long a node may take until it has shown a sign of life. */
+  /** The timeout for a node's first message or ping response. */
   readonly greeting_ms: number;
   readonly access: Access;
 }
 
 /**
- * A read that is answered whenever its answer changes (clients/README.md, "Watches"), over a connection of its own. It goes on at
- * another server when one fails, and never goes back to an older state. Whoever doesn't take an answer in time gets the next one in
- * its place.
+ * A running watch with its own connection (clients/README.md, "Watches"). It fails over to another server and
+ * never returns an older state. A result that the consumer has not taken is replaced by the next one.
  */
 export class Watched {
   readonly #options: WatchedOptions;
   readonly #value: string;
-  /** What was told last. */
+  /** The most recent result. */
   #last: News | undefined;
   #entry: number;
-  /** What is to be told, and who waits for it. */
+  /** The result that the consumer has not taken yet. */
   #next: News | undefined;
   #wake: () => void = () => undefined;
   #error: DefiniteError | undefined;
   #closed = false;
   #connection: Connection | undefined;
-  /** The node's time until it has said something, or until it is asked again. */
+  /** The timer for the ping timeout, the next ping, the next poll or the reconnection. */
   #timer: Timer | undefined;
-  /** The time for the first answer. */
+  /** The timeout for the first result. */
   #deadline: Timer;
-  /** Whether a node of an older release is about to be asked again. */
+  /** Whether a poll of a node of an older release is scheduled. */
   #isPollDue = false;
   #turn = 0;
   #attempts = 0;
-  /** The leader, as the last server has said. */
+  /** The target of the last redirect. */
   #named: ServerAddress | undefined;
-  /** Why each server has failed since the last answer, in the order in which they did. */
+  /** The failure of each server since the last result, in order of occurrence. */
   readonly #failures = new Map<string, { readonly code: string; readonly text: string }>();
 
   constructor(value: string, timeout_ms: number, entry: number, options: WatchedOptions) {
@@ -88,7 +90,10 @@ export class Watched {
     else this.#fail('value-too-large', 'with its quotes and other signs it is more than can be asked');
   }
 
-  /** The newest answer that wasn't told yet; undefined: it was closed. Rejects with a DefiniteError when there can't be one. */
+  /**
+   * Resolves with the latest undelivered result, or undefined after `close`. Rejects with DefiniteError if
+   * the watch has failed.
+   */
   async next(): Promise<News | undefined> {
     while (this.#next === undefined && this.#error === undefined && !this.#closed)
       await new Promise<void>((resolve) => (this.#wake = resolve));
@@ -178,7 +183,7 @@ export class Watched {
     this.#isPollDue = true;
   }
 
-  /** Whoever has spoken lives, and is asked again when nothing came for a while. */
+  /** Schedules a ping for when the connection has been idle. */
   #expectLife(): void {
     const { greeting_ms } = this.#options;
     this.#timer = this.#replaceTimer(QUIET_MS, () => {
@@ -210,7 +215,7 @@ export class Watched {
       this.#fail(NOT_ALLOWED, this.#reason.text);
   }
 
-  /** Goes on at the next server: at once, if not all were asked in vain. */
+  /** Fails over to the next server, with a backoff once all servers have failed. */
   #leave(code: string, text: string): void {
     if (this.#connection === undefined) return;
     this.#failures.set(formatServer(this.#connection.server), { code, text });
@@ -221,7 +226,7 @@ export class Watched {
   }
 }
 
-/** What a client watches. */
+/** The open watches of a client. */
 export class Watches {
   readonly #options: WatchedOptions;
   readonly #open = new Set<Watched>();

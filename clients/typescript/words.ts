@@ -1,20 +1,20 @@
 import { isUtf8 } from 'node:buffer';
 import { readFileSync } from 'node:fs';
 
-/** What stands for bytes that aren't UTF-8 when the platform has read the command line. */
+/** Node.js replaces invalid UTF-8 in arguments with this character. */
 const REPLACEMENT = '\ufffd';
 
-/** The first word of the command line that isn't UTF-8, as it can be shown; undefined if all are. */
+/** Returns the first argument that is not valid UTF-8, in printable form, or undefined. */
 export function findForeignWord(words: readonly string[]): string | undefined {
   const suspects = words.flatMap((word, i) => (word.includes(REPLACEMENT) ? [i] : []));
   if (suspects.length === 0) return undefined;
   const bytes = readWordsAsBytes(words.length);
-  // Where the bytes can't be seen, the character itself is the less likely reason.
+  // Without the raw bytes, assume invalid UTF-8, which is more likely than a literal U+FFFD.
   const foreign = suspects.find((i) => bytes === undefined || !isUtf8(bytes[i] ?? Buffer.alloc(0)));
   return foreign === undefined ? undefined : (bytes?.[foreign]?.toString('latin1') ?? words[foreign]);
 }
 
-/** The last words of the command line as they came; undefined where the system doesn't show them. */
+/** Returns the raw bytes of the last `count` arguments, or undefined if /proc is unavailable. */
 function readWordsAsBytes(count: number): Buffer[] | undefined {
   let line: Buffer;
   try {
@@ -31,18 +31,18 @@ function readWordsAsBytes(count: number): Buffer[] | undefined {
   return words.slice(-count);
 }
 
-/** What options may be followed by, to be known for options behind the servers. */
+/** The options that are recognized after the servers, with the pattern of their operand. */
 const OPERANDS: Readonly<Record<string, RegExp>> = {
   '--timeout-ms': /^[1-9][0-9]{0,8}$/,
   '--ask': /^[1-9][0-9]*:[1-9][0-9]*$/,
 };
 
-/** Operation, key, and then the value, which may look like anything. */
+/** The operation and the key precede the value, which may look like an option. */
 const WORDS_BEFORE_VALUE = 2;
 
 /**
- * Separates `put k v --timeout-ms 100` into words and options. An option and its operand are two words, so that a single
- * one, such as a script's `"$text"`, is never taken for them; behind `--` nothing is.
+ * Separates `put k v --timeout-ms 100` into positional arguments and options. An option and its operand must
+ * be two arguments, so that a script's `"$text"` is never mistaken for one. Nothing after `--` is an option.
  */
 export function splitWords(given: readonly string[]): { words: string[]; options: string[] } {
   const words: string[] = [];
