@@ -14,49 +14,46 @@ import (
 	"time"
 )
 
-// Handler handles one value and returns the answer. It must be deterministic: the same values in the same order give
-// the same answers, on every node and on every replay; so no clock, no randomness, no files or network that others
-// change, and no order that a map gives.
+// Handler handles one value and returns the response. It must be deterministic: the same values in the same
+// order produce the same responses on every node and in every replay. Do not depend on the clock, randomness,
+// map iteration order, or files and network resources that other processes change.
 //
-// An [AppError] refuses the value. Any other error, and a panic, ends the process: on every node, and after every
-// restart, so what clients can send must never lead to one.
+// An [AppError] rejects the value. Any other error or a panic terminates the process, on every node and after
+// every restart, so no client input may cause one.
 type Handler func(value string, request AppRequest) (string, error)
 
-// App is an application of a cluster.
+// App is a replicated application.
 type App struct {
-	// Handle is given every value of the log, in order.
+	// Handle receives every value of the log, in order.
 	Handle Handler
-	// Read answers a value that a client has asked with [Client.Read], from the state as it is, and changes nothing;
-	// every value below the request's entry has been handled. Without it such values are logged, and handled like all
-	// others; they still are now and then, so that Handle must answer them, too.
+	// Read handles a value from [Client.Read] and must not change the state. Every value below the request's
+	// entry has been applied. If Read is nil, reads are logged and passed to Handle. Some reads are logged
+	// even if it is set, so Handle must handle them too.
 	Read Handler
-	// Save writes the state, all that the values so far have led to, to the file that is named, and Load reads it from
-	// there, before anything else. Without them the application is given the whole log whenever it starts, and the log
-	// never ends.
+	// Save writes the complete state to the given snapshot file, and Load restores it from there before any
+	// value is handled. Without them, the log is never compacted and is replayed in full at every start.
 	Save, Load func(path string) error
-	// First is the first entry that is wanted, by an application with a state of its own that the ones before have led
-	// to.
+	// First is the first entry to receive, for an application that persists its own state.
 	First uint64
-	// Credentials is the path of a client file with the role app, for an application that connects to the client port
-	// of a node with a key. Default: what PAXOSD_CLIENT names in the environment.
+	// Credentials is the path of a client file with the role app, needed to connect to the client port of a
+	// node with a cluster key. Default: the environment variable PAXOSD_CLIENT.
 	Credentials string
 }
 
-// TimedHandler is the [Handler] of a [TimedApp]: the time comes with each value, and is the only clock.
+// TimedHandler is the [Handler] of a [TimedApp]. The timestamp of the request is its only clock.
 type TimedHandler func(value string, request TimedRequest) (string, error)
 
-// TimedApp is an application that is told the time, and says things to itself. The rest is as in [App].
+// TimedApp is an [App] that also uses time, alarms and outbound calls.
 type TimedApp struct {
 	Handle TimedHandler
-	// Later hears what the application has said to itself with [TimedRequest.Later], when its time has come, and what
-	// came of [TimedRequest.Call].
+	// Later handles an expired alarm ([TimedRequest.Later]) or the result of a call ([TimedRequest.Call]).
 	Later       func(value string, request TimedRequest) error
 	Read        TimedHandler
 	Save, Load  func(path string) error
 	Credentials string
 }
 
-// timed is the same application with handlers that pass over the time.
+// timed adapts the application to handlers that ignore the time.
 func (app App) timed() TimedApp {
 	return TimedApp{
 		Handle: app.Handle.timed(), Read: app.Read.timed(), Save: app.Save, Load: app.Load, Credentials: app.Credentials,
@@ -70,19 +67,18 @@ func (handle Handler) timed() TimedHandler {
 	return func(value string, request TimedRequest) (string, error) { return handle(value, request.AppRequest) }
 }
 
-// AppError is the error by which a handler refuses a value: the answer is "error: " and this text, the same on every
-// node.
+// AppError rejects a value. The response is "error: " followed by this text, on every node.
 type AppError string
 
 func (e AppError) Error() string { return string(e) }
 
-// Refuse makes an [AppError] as [fmt.Sprintf] makes a text.
+// Refuse returns an [AppError] formatted by [fmt.Sprintf].
 func Refuse(format string, arguments ...any) error {
 	return AppError(fmt.Sprintf(format, arguments...))
 }
 
-// AppAddress finds where the node is: in -paxos_addr=A -paxos_port=P (one or two dashes, = or a space), else in the
-// environment's PAXOS_ADDR and PAXOS_PORT.
+// AppAddress reads the node's address from -paxos_addr=A -paxos_port=P (one or two dashes, = or a space), or
+// else from the environment variables PAXOS_ADDR and PAXOS_PORT.
 func AppAddress(arguments []string) (string, error) {
 	host, port := readFlag(arguments, "paxos_addr"), readFlag(arguments, "paxos_port")
 	if host == "" {
@@ -111,8 +107,9 @@ func readFlag(arguments []string, name string) string {
 	return ""
 }
 
-// RunApp is the whole life of an application's process: it reads the flags, serves, and exits; with 0 when the node
-// closes the connection, with 1 when the node can't be found or the handler fails, with the reason on standard error.
+// RunApp runs an application process: it parses the flags, serves the node and exits. The exit code is 0 when
+// the node closes the connection, and 1, with the reason on standard error, when the node is unreachable or
+// the handler fails.
 func RunApp(app App) {
 	run(func(node string) error { return ServeApp(context.Background(), node, app) })
 }
@@ -134,8 +131,9 @@ func run(serve func(node string) error) {
 	os.Exit(0)
 }
 
-// ServeApp connects to a node as its application and answers every value of the log, in order, until the connection
-// closes or the context ends. The error says why the node can't be reached, or at which entry the handler failed.
+// ServeApp connects to a node as its application and handles every value of the log in order, until the
+// connection closes or the context is done. It returns an error if the node is unreachable or the handler
+// fails.
 func ServeApp(ctx context.Context, node string, app App) error {
 	return app.timed().connect(ctx, node, app.First)
 }
@@ -148,7 +146,7 @@ func ServeTimedApp(ctx context.Context, node string, app TimedApp) error {
 	return app.connect(ctx, node, 0)
 }
 
-// connect serves from the first entry that is wanted on.
+// connect serves the log from the given entry.
 func (app TimedApp) connect(ctx context.Context, node string, entry uint64) error {
 	if (app.Save == nil) != (app.Load == nil) {
 		return errors.New("Save and Load belong together: what one writes the other reads")
@@ -168,7 +166,7 @@ func (app TimedApp) connect(ctx context.Context, node string, entry uint64) erro
 	}
 	hello := append(message{Type: typeClientConnectRequest}.line(), first.line()...)
 	if own != nil {
-		// Who has shown who he is needs no session, and an application's token gives none.
+		// With a token, no session is opened: none is needed, and the role app permits none.
 		shown = own.newest()
 		first.Token = shown.token
 		hello = first.line()
@@ -195,11 +193,11 @@ func (app TimedApp) connect(ctx context.Context, node string, entry uint64) erro
 	return ctx.Err()
 }
 
-// How long a failing application's last answers may take to leave.
+// Time limit for flushing the last responses of a failing application.
 const lastWordsTime = time.Second
 
-// lastWords has the answers leave that were given before a failure. A connection that is closed while something is
-// unread would take them back.
+// flushAndClose delivers the responses that preceded a failure. It drains the input, because closing a socket
+// with unread data resets the connection and can discard them.
 func lastWords(socket net.Conn, answers *bufio.Writer) {
 	socket.SetDeadline(time.Now().Add(lastWordsTime))
 	if half, ok := socket.(interface{ CloseWrite() error }); ok && answers.Flush() == nil && half.CloseWrite() == nil {
@@ -207,12 +205,12 @@ func lastWords(socket net.Conn, answers *bufio.Writer) {
 	}
 }
 
-// How long an answer may wait for those to values that came with it: a slow handler must not keep it from its client.
+// Maximum batching delay, so that a slow handler does not hold back earlier responses.
 const togetherTime = 10 * time.Millisecond
 
 func (app TimedApp) serve(node *bufio.Reader, answers *bufio.Writer) error {
 	for began := time.Now(); ; {
-		// Answers to values that came together leave together.
+		// The responses to values that arrived together are sent in one write.
 		leave := !hasLine(node) || time.Since(began) > togetherTime
 		if leave && answers.Flush() != nil {
 			return nil
@@ -238,7 +236,7 @@ func (app TimedApp) serve(node *bufio.Reader, answers *bufio.Writer) error {
 	}
 }
 
-// hasLine says whether a whole line has arrived.
+// hasLine reports whether a complete line is buffered.
 func hasLine(reader *bufio.Reader) bool {
 	arrived, _ := reader.Peek(reader.Buffered())
 	return bytes.IndexByte(arrived, '\n') >= 0
@@ -284,7 +282,7 @@ func (app TimedApp) take(m *message, answers io.Writer) error {
 	return nil
 }
 
-// handlerOf finds for whom a value is.
+// handlerOf returns the handler for a message.
 func (app TimedApp) handlerOf(m *message) TimedHandler {
 	switch {
 	case app.Later != nil && bytes.Equal(m.Later, saysTrue):
@@ -295,7 +293,7 @@ func (app TimedApp) handlerOf(m *message) TimedHandler {
 	return app.Handle
 }
 
-// keepState writes the state to a file, or reads it from there. Where that panics nothing is lost either: the node tries again.
+// saveOrLoad saves or loads a snapshot. A panic becomes an error, and the node retries later.
 func (app TimedApp) keepState(save, load string) (err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
@@ -312,7 +310,7 @@ func (app TimedApp) keepState(save, load string) (err error) {
 	return app.Load(load)
 }
 
-// attempt makes an error of a panic, so that the answers before it still leave.
+// attempt converts a panic to an error, so that earlier responses are still sent.
 func attempt(handle TimedHandler, value string, request TimedRequest) (answer string, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {

@@ -9,51 +9,55 @@ import (
 	"paxosd/internal/text"
 )
 
-// Session is a session: the id that a node gave, and the number that the next new request will bear.
+// Session is the id assigned by a node and the number of the next request.
 type Session struct{ ID, No uint64 }
 
-// Answer is the answer to a request.
+// Answer is the response to a request.
 type Answer struct {
-	// Value is what the application returned; without an application, the value itself. For a query, the chosen value.
+	// Value is the application's response, or the value itself if there is no application. For a query, it is
+	// the chosen value.
 	Value string
-	// Entry is the entry of the log that holds the request; of a read, one below which everything had been executed.
+	// Entry is the log entry of the request. For a read, all entries below it had been applied.
 	Entry uint64
-	// ID and No are the session and the number under which it was asked.
+	// ID and No are the session id and the request number.
 	ID, No uint64
 }
 
-// Options are what a [Client] can be told. The zero value of each field stands for its default.
+// Options configure a [Client]. The zero value of each field selects its default.
 type Options struct {
-	// Session is one of an earlier client, to go on with.
+	// Session resumes the session of an earlier client.
 	Session *Session
-	// Timeout is how long a request may take whose context has no deadline: 10 s.
+	// Timeout limits a request whose context has no deadline. Default: 10 s.
 	Timeout time.Duration
-	// Beside is how long a server is waited for alone before the next is asked beside it: 200 ms.
+	// Beside is the hedge delay: if a server does not respond within it, the next is tried concurrently.
+	// Default: 200 ms.
 	Beside time.Duration
-	// Greeting is how long a server may take to answer the hello, or say that it lives: 2 s.
+	// Greeting is the time for a server to respond to the handshake or a ping. Default: 2 s.
 	Greeting time.Duration
-	// Silence is how long a node may answer nothing while requests wait before it is left, alive or not: 3 s.
+	// Silence is the time after which the client leaves a node that responds to no pending request, even if
+	// it responds to pings. Default: 3 s.
 	Silence time.Duration
-	// MaxInFlight is how many requests are on their way at once: 64.
+	// MaxInFlight is the maximum number of requests in flight. Default: 64.
 	MaxInFlight int
-	// Credentials is the path of a client file, as `paxosd key client` makes it, for a cluster with a key. Nodes are
-	// then spoken to over TLS only. Default: what PAXOSD_CLIENT names in the environment.
+	// Credentials is the path of a client file from "paxosd key client", for a cluster with a key. The client
+	// then uses only TLS. Default: the environment variable PAXOSD_CLIENT.
 	Credentials string
-	// IgnoreEnvironment has PAXOSD_CLIENT name nothing.
+	// IgnoreEnvironment ignores PAXOSD_CLIENT.
 	IgnoreEnvironment bool
 }
 
-// Client is a client of a cluster. It finds the leader, keeps one session over reconnections, and asks again with the
-// same number until the request's time is up, so that each request is executed at most once. Any number of goroutines
-// may use it.
+// Client is a client of a cluster. It finds the leader, keeps one session across reconnections, and retries
+// with the same request number until the timeout, so that each request is executed at most once. It is safe
+// for concurrent use.
 type Client struct {
 	core        *core
 	timeout     time.Duration
 	credentials *credentials
 }
 
-// NewClient makes a client of the cluster whose nodes these are: HOST:PORT or PORT, separated by commas, the more the
-// better. It connects with the first request. The error says which server, or what of the client file, can't be read.
+// NewClient returns a client for the given servers: comma-separated HOST:PORT or PORT items, preferably all
+// nodes. The first request opens the connection. It returns an error if a server address or the client file
+// is invalid.
 func NewClient(servers string, options *Options) (*Client, error) {
 	o := Options{}
 	if options != nil {
@@ -91,7 +95,8 @@ func orDefault(given, standard time.Duration) time.Duration {
 	return given
 }
 
-// Session is the session as it stands, to go on with in another client; nil before the first connection.
+// Session returns the current session, which another client can resume. It is nil before the first
+// connection.
 func (c *Client) Session() *Session {
 	c.core.Lock()
 	defer c.core.Unlock()
@@ -102,8 +107,8 @@ func (c *Client) Session() *Session {
 	return &session
 }
 
-// Trouble is why no node serves this client at the moment, as its errors will say if that lasts; empty while one does,
-// and before anybody was asked.
+// Trouble returns the reason why the client has no connection, as a timeout error would report it. It is
+// empty while the client is connected and before the first attempt has failed.
 func (c *Client) Trouble() string {
 	c.core.Lock()
 	defer c.core.Unlock()
@@ -113,15 +118,15 @@ func (c *Client) Trouble() string {
 	return ""
 }
 
-// Request logs a value and returns the application's answer. It is asked again until the context ends; without a
-// deadline, until [Options].Timeout has passed. The error is an [*Error], and says by [errors.Is] whether it happened:
-// [ErrDefinite], [ErrUnknown] or [ErrExecuted].
+// Request appends a value to the log and returns the application's response. It retries until the context is
+// done or, without a deadline, for [Options].Timeout. The error is an [*Error] that matches [ErrDefinite],
+// [ErrUnknown] or [ErrExecuted] with [errors.Is].
 func (c *Client) Request(ctx context.Context, value string) (Answer, error) {
 	return c.wait(ctx, c.submit(ctx, value, c.ask(value, false)))
 }
 
-// Submit is as [Client.Request], but returns at once: any number of requests may be on their way. They are numbered,
-// and executed, in the order of the calls as long as nothing fails.
+// Submit is like [Client.Request] but returns immediately. Concurrent requests are numbered and, unless a
+// failure occurs, executed in call order.
 func (c *Client) Submit(ctx context.Context, value string) *Call {
 	call := c.submit(ctx, value, c.ask(value, false))
 	if ctx.Done() != nil && !call.isDone() {
@@ -130,9 +135,9 @@ func (c *Client) Submit(ctx context.Context, value string) *Call {
 	return call
 }
 
-// Read is as [Client.Request], for a value that changes nothing. Where the application answers reads it isn't logged,
-// and waits for no disk, but is linearizable all the same: the answer knows of everything that anybody was answered
-// before. It is asked again until its time is up, and never has an unknown outcome.
+// Read is like [Client.Request], for a value that changes no state. If the application handles reads, the
+// value is not logged and waits for no disk write. The read is still linearizable: it reflects every request
+// that completed before it. It is retried until its timeout and never has an unknown outcome.
 func (c *Client) Read(ctx context.Context, value string) (Answer, error) {
 	if c.credentials.readsOnly() {
 		return c.ReadAnywhere(ctx, value, 0)
@@ -140,9 +145,9 @@ func (c *Client) Read(ctx context.Context, value string) (Answer, error) {
 	return c.wait(ctx, c.submit(ctx, value, c.ask(value, true)))
 }
 
-// ReadAnywhere is as [Client.Read], but any node may answer, the first of the client's servers whose application
-// answers reads there, or else the leader. The answer may leave out what is younger than age; with 0 it is as new as
-// the leader's, with [Forever] whatever a node has.
+// ReadAnywhere performs a follower read: the first server whose application handles reads responds, or else
+// the leader. The response is stale by at most age. With 0 the read is linearizable, and [Forever] accepts
+// any state.
 func (c *Client) ReadAnywhere(ctx context.Context, value string, age time.Duration) (Answer, error) {
 	return c.wait(ctx, c.submit(ctx, value, func(call *Call) {
 		near := c.core.near
@@ -160,15 +165,15 @@ func (c *Client) ReadAnywhere(ctx context.Context, value string, age time.Durati
 	}))
 }
 
-// Query returns the value chosen at an entry of the log, and changes nothing. The code not-known-chosen says that the
-// entry may be filled later.
+// Query returns the value chosen at a log entry, without changing anything. After not-known-chosen, the entry
+// may still be filled later.
 func (c *Client) Query(ctx context.Context, entry uint64) (Answer, error) {
 	return c.AskAgain(ctx, Asked{Query: true, Entry: entry})
 }
 
-// Outcome finds out whether a request happened whose error says [ErrUnknown]. It is asked again with the same id and
-// number: if it had happened, its first answer comes; if not, it happens now; in either case once. Any other error is
-// returned as it is.
+// Outcome resolves an error that matches [ErrUnknown] by retrying the request with its original id and
+// number. If it was executed, the original response is returned. Otherwise it is executed now. Any other
+// error is returned unchanged.
 func (c *Client) Outcome(ctx context.Context, err error) (Answer, error) {
 	var unknown *Error
 	if !errors.As(err, &unknown) || unknown.Certainty != Unknown {
@@ -177,12 +182,14 @@ func (c *Client) Outcome(ctx context.Context, err error) (Answer, error) {
 	return c.AskAgain(ctx, unknown.Asked)
 }
 
-// AskAgain is [Client.Outcome] for an id and number that were noted elsewhere, with the same value as then.
+// AskAgain is like [Client.Outcome], for an id and number that the caller has stored. The value must be the
+// original one.
 func (c *Client) AskAgain(ctx context.Context, asked Asked) (Answer, error) {
 	return c.wait(ctx, c.start(ctx, asked, func(call *Call) { c.core.askAgain(asked, call) }))
 }
 
-// Close ends the connection. What is unanswered fails: unknown if it was sent, definite if not.
+// Close closes the client. Pending requests fail with an unknown outcome if they were sent, and definitely
+// otherwise.
 func (c *Client) Close() {
 	c.core.Lock()
 	defer c.core.Unlock()
@@ -193,7 +200,8 @@ func (c *Client) ask(value string, isRead bool) func(*Call) {
 	return func(call *Call) { c.core.request(newPending(Asked{Value: value}, isRead, call)) }
 }
 
-// whyUnfit says why no node would take a value: it might cut such a line off unread. Without a code it is fit.
+// validateValue returns an empty code if nodes accept the value. The client checks first, because a node may
+// discard an oversized line unread.
 func whyUnfit(value string) trouble {
 	if !text.Valid(value) {
 		return trouble{codeMalformed, "the value isn't UTF-8; encode bytes as text, such as base64"}
@@ -215,7 +223,7 @@ func (c *Client) submit(ctx context.Context, value string, ask func(*Call)) *Cal
 	return call
 }
 
-// start begins a call that has until the context's deadline, or for the client's timeout.
+// start begins a call that is limited by the context's deadline or else by the client's timeout.
 func (c *Client) start(ctx context.Context, asked Asked, ask func(*Call)) *Call {
 	call := &Call{done: make(chan struct{})}
 	if until, ok := ctx.Deadline(); ok {
@@ -237,8 +245,8 @@ func (c *Client) start(ctx context.Context, asked Asked, ask func(*Call)) *Call 
 	return call
 }
 
-// wait gives a call up when its context is cancelled. A deadline is the call's own: what had arrived by then is read
-// first.
+// wait cancels the call when its context is cancelled. Deadlines are left to the call's own timer, which
+// reads pending input first.
 func (c *Client) wait(ctx context.Context, call *Call) (Answer, error) {
 	select {
 	case <-call.done:

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// startNode is a node that leads, and answers each value with itself in capitals; to "wait" it says nothing.
+// startNode starts a mock leader that returns each value in upper case and never responds to "wait".
 func startNode() (servers string, stop func()) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -99,7 +99,7 @@ func TestContextsEndRequests(t *testing.T) {
 	}
 }
 
-// Whatever was last said of the servers: to a program that has set a deadline it has passed.
+// An expired deadline matches DeadlineExceeded, whatever the last server error was.
 func TestADeadlineIsOneWithoutAServerToo(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -117,7 +117,7 @@ func TestADeadlineIsOneWithoutAServerToo(t *testing.T) {
 	if !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) || !errors.Is(err, ErrDefinite) {
 		t.Error("out of time:", err)
 	}
-	// A client that may only read has no session.
+	// A read-only client has no session.
 	ctx, cancel = context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
 	_, err = client.submit(ctx, "a", func(call *Call) { client.core.near.readAlone(call, "a", 0) }).Answer()
@@ -151,7 +151,7 @@ func TestServers(t *testing.T) {
 	}
 }
 
-// The page is what all languages go by, and is itself compared with the nodes' codes.
+// spec.md is the reference for all languages. Another test compares it with the codes of the server.
 func TestCodesAreThoseOfTheContract(t *testing.T) {
 	contract, err := os.ReadFile("../../spec.md")
 	if err != nil {

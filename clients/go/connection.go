@@ -12,8 +12,8 @@ import (
 	"sync"
 )
 
-// connection is one connection to a node, as messages. While the loop is held, onMessage is called for each of them,
-// and onClosed once, with the reason; nothing comes after it, or after drop.
+// connection is a message-oriented connection to a node. Its callbacks run with the loop locked. onClosed is
+// called once, and no callback follows it or drop.
 type connection struct {
 	server      server
 	credentials *credentials
@@ -23,13 +23,13 @@ type connection struct {
 	loop *loop
 	met  *met
 	over bool
-	// Who this is, and to which cluster it wants, for the first message: nodes of others refuse it.
+	// The token and cluster name to add to the first message. Nodes of other clusters refuse it.
 	token, cluster string
-	// Nil until there is one.
+	// Nil until connected.
 	socket net.Conn
 	cancel context.CancelFunc
 
-	// What is to be written, by a goroutine of its own: a node that doesn't read keeps nobody waiting.
+	// Output for the writer goroutine, so that a node that does not read blocks no caller.
 	writing sync.Mutex
 	unsent  []byte
 	wake    chan struct{}
@@ -50,7 +50,7 @@ func connect(l *loop, to server, own *credentials, met *met, onMessage func(*mes
 	return c
 }
 
-// dial connects to the first of the server's addresses that takes it; over TLS, if a pass is to be shown.
+// dial connects to a server, over TLS if credentials are given.
 func dial(ctx context.Context, to server, shown *pass) (socket, raw net.Conn, err error) {
 	raw, err = (&net.Dialer{}).DialContext(ctx, "tcp", to.String())
 	if err != nil || shown == nil {
@@ -79,7 +79,7 @@ func (c *connection) run(ctx context.Context, shown *pass) {
 	c.end(c.read(socket))
 }
 
-// open connects to the first of the server's addresses that takes it, or says why none does.
+// open connects to the first address of the server that accepts, or returns the reason for the failure.
 func (c *connection) open(ctx context.Context, shown *pass) (socket, raw net.Conn, reason string) {
 	places, err := placesOf(ctx, c.server)
 	if err != nil {
@@ -103,7 +103,7 @@ func (c *connection) open(ctx context.Context, shown *pass) (socket, raw net.Con
 	return nil, nil, strings.Join(reasons, ", ")
 }
 
-// read hands on what comes, and returns why nothing more does.
+// read delivers messages until the connection fails, and returns the reason.
 func (c *connection) read(socket io.Reader) string {
 	reader := bufio.NewReaderSize(socket, 64<<10)
 	for {
@@ -134,7 +134,7 @@ func (c *connection) read(socket io.Reader) string {
 
 var errTooLong = fmt.Errorf("a line longer than %d bytes", maxLineBytes)
 
-// nextLine reads a line without its end. What it returns holds until it is called again.
+// nextLine reads one line. The result is valid until the next call.
 func nextLine(reader *bufio.Reader) ([]byte, error) {
 	line, err := reader.ReadSlice('\n')
 	if !errors.Is(err, bufio.ErrBufferFull) {
@@ -151,7 +151,7 @@ func nextLine(reader *bufio.Reader) ([]byte, error) {
 	return whole, err
 }
 
-// send has a message written as soon as there is a connection. It is called with the loop held.
+// send queues a message, which is written once the connection is open. The loop must be locked.
 func (c *connection) send(m message) {
 	if c.over {
 		return
@@ -185,7 +185,7 @@ func (c *connection) write(ctx context.Context, socket io.Writer) {
 	}
 }
 
-// drop ends the connection without a word to its owner. It is called with the loop held.
+// drop closes the connection without notifying its owner. The loop must be locked.
 func (c *connection) drop() {
 	c.over = true
 	c.cancel()

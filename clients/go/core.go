@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// A new number is at most so far above the oldest unanswered one: nodes remember a session's last 256.
+// Maximum distance of a new request number from the oldest unanswered one. Nodes retain the last 256 of a
+// session.
 const numberWindow = 128
 
-// core is a client's whole state, and what it does with it (clients/README.md, "Client"). All of it happens with the
-// loop held.
+// core is the client state machine (clients/README.md, "Client"). Its methods require the loop to be locked.
 type core struct {
 	*loop
 	servers     []server
@@ -18,27 +18,27 @@ type core struct {
 	credentials *credentials
 	session     *Session
 	isClosed    bool
-	// The session is over: nothing new is sent in it, and what is on its way may still be answered.
+	// The session has ended. No new request is sent in it, but requests in flight may still complete.
 	isRetiring bool
 	connection *connection
-	// Watches over the connection's requests.
+	// Detects a server that stops responding on the current connection.
 	vigil  *vigil
 	finder *finder
 	near   *nearReads
-	// It stays with one cluster, whatever stands at the addresses that it was given.
+	// Pins the client to one cluster, even if another cluster later listens at the configured addresses.
 	met met
-	// How many requests were asked for.
+	// The number of requests submitted so far.
 	enqueued uint64
-	// Requests that have no number yet; and those that have, in the order in which they got it.
+	// Requests without a number, and numbered requests in the order of numbering.
 	waiting, numbered []*pending
-	// Each asks for an outcome in a session of its own.
+	// Helper clients, each of which resolves an unknown outcome in an earlier session.
 	others  map[*core]bool
 	watched map[*watched]bool
-	// What is done when nothing is asked any more.
+	// Called when no request is pending.
 	onIdle func()
 }
 
-// prepare makes the parts that know the core.
+// prepare creates the components that refer to the core.
 func (c *core) prepare() *core {
 	c.others = map[*core]bool{}
 	c.watched = map[*watched]bool{}
@@ -50,7 +50,7 @@ func (c *core) prepare() *core {
 	return c
 }
 
-// inItsSession is another client like this one, which goes on with the session of a request.
+// inItsSession returns a helper client that resumes the session of a request.
 func (c *core) inItsSession(asked Asked) *core {
 	other := &core{
 		loop: c.loop, servers: c.servers, limits: c.limits, maxInFlight: c.maxInFlight,
@@ -94,7 +94,7 @@ func (c *core) askAgain(asked Asked, call *Call) {
 	c.pump()
 }
 
-// giveUp: the caller has cancelled it. It returns whether it was here.
+// giveUp cancels a call and reports whether it was pending here.
 func (c *core) giveUp(call *Call) bool {
 	why := trouble{codeCancelled, "the caller gave it up"}
 	for _, p := range c.all() {
@@ -116,7 +116,7 @@ func (c *core) giveUp(call *Call) bool {
 	return false
 }
 
-// dismiss: a call gets no answer any more. After the last one the request's place is free for those that wait.
+// dismiss fails one call of a request. When no call remains, the request is discarded and frees its slot.
 func (c *core) dismiss(p *pending, call *Call, certainty Certainty, why trouble) {
 	call.settle(Answer{}, p.errorOf(certainty, why))
 	p.forsake(call)
@@ -171,7 +171,7 @@ func (c *core) bar(why trouble) {
 	c.settled()
 }
 
-// trouble is why nobody serves at the moment; nil while somebody does.
+// problem returns the reason why the client has no connection, or nil.
 func (c *core) trouble() *trouble {
 	if c.connection != nil {
 		return nil
@@ -179,7 +179,7 @@ func (c *core) trouble() *trouble {
 	return c.finder.reason()
 }
 
-// time: each call has its own, though several may wait for one request.
+// time starts the timeout of a call. Each of the calls that wait for one request has its own.
 func (c *core) time(p *pending, call *Call) {
 	if call.until.IsZero() {
 		return
@@ -188,7 +188,7 @@ func (c *core) time(p *pending, call *Call) {
 	call.timer = c.after(limit, func() { c.expire(p, call, limit) })
 }
 
-// pump sends what may be sent, and connects if that is needed.
+// pump sends all requests that are ready, connecting first if necessary.
 func (c *core) pump() {
 	if c.isClosed {
 		return
@@ -253,7 +253,7 @@ func (c *core) send(p *pending) {
 	c.connection.send(message{Type: typeClientRequest, Request: request, Read: p.isRead})
 }
 
-// watch: a node that is silent while requests wait is watched. It may be stopped, or cut off.
+// watch runs the failure detector while requests are in flight. The node may be suspended or partitioned.
 func (c *core) watch() {
 	if c.vigil == nil {
 		return
@@ -268,7 +268,7 @@ func (c *core) watch() {
 }
 
 func (c *core) adopt(found greeting, asked uint64) {
-	// Whoever was connected until now has been silent for too long.
+	// Any previous connection has been unresponsive for too long.
 	c.disconnect()
 	connection := found.connection
 	session := found.session
@@ -296,7 +296,7 @@ func (c *core) adopt(found greeting, asked uint64) {
 	c.pump()
 }
 
-// lost: the connection is of no more use, and its requests are asked again elsewhere.
+// lost drops the connection. Its requests are retried on another node.
 func (c *core) lost(why trouble) {
 	if c.connection != nil {
 		c.finder.note(c.connection.server, why)
@@ -319,7 +319,8 @@ func (c *core) disconnect() {
 	}
 }
 
-// loseSession: what was sent in it can't be known any more; what was not gets a number of the next one.
+// loseSession fails the requests that may have been executed in the lost session. The others move to the next
+// session.
 func (c *core) loseSession(why trouble) {
 	c.session = nil
 	c.isRetiring = false
@@ -338,7 +339,7 @@ func (c *core) loseSession(why trouble) {
 	c.waiting = append(unsent, c.waiting...)
 }
 
-// settled: a request has ended, and others may go on.
+// settled lets other requests proceed after one has completed.
 func (c *core) settled() {
 	if c.isRetiring && len(c.numbered) == 0 {
 		c.disconnect()

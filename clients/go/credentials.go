@@ -20,13 +20,14 @@ import (
 )
 
 const (
-	// The environment names a client file where the program doesn't.
+	// The environment variable that holds the default path of the client file.
 	clientVariable = "PAXOSD_CLIENT"
-	// The name that nodes prove to have, wherever they are reached, if the file names no other.
+	// The name expected in node certificates, at any address, unless the client file specifies another.
 	nodeName = "paxosd"
-	// Certificates of a company take some hundred kilobytes; a file that was named by mistake isn't read to its end.
+	// Large enough for a corporate CA bundle of a few hundred kilobytes. Bounds the read if the path is
+	// wrong.
 	maxFileBytes = 1 << 20
-	// The rights of those who are neither a file's owner nor of its group.
+	// Permission bits for users other than the owner and the group.
 	others = 0o007
 )
 
@@ -35,31 +36,31 @@ var (
 	tokenLine   = regexp.MustCompile(`(?m)^token (pxt1\.[\w.-]+)\s*$`)
 	nameLine    = regexp.MustCompile(`(?m)^name ([\w.-]+)\s*$`)
 	certificate = regexp.MustCompile(`(?m)^-----BEGIN CERTIFICATE-----$[^-]*^-----END CERTIFICATE-----$`)
-	// Tokens of those who are given no session.
+	// Matches the tokens of roles that cannot open a session.
 	readersToken = regexp.MustCompile(`^pxt1\.(read|app)\.`)
 	aboutTokens  = regexp.MustCompile(`\b(token|TLS)\b`)
 )
 
-// pass is a client's token, and how it speaks TLS with nodes of its cluster.
+// identity is a client's token and TLS configuration.
 type pass struct {
 	token  string
 	config *tls.Config
 }
 
-// credentials are a client file, as `paxosd key client` makes it. It is looked at for each connection, so that another
-// one in its place counts without a restart. Nil: there is none, and nodes are spoken to in plain text.
+// credentials is a client file created by "paxosd key client". The file is checked for changes at each
+// connection, so it can be replaced without a restart. Nil means unauthenticated plain text.
 type credentials struct {
 	path string
 	mu   sync.Mutex
-	// What was read last, and of which file.
+	// The last valid contents and the metadata of their file.
 	last *pass
 	from fs.FileInfo
 }
 
-// Files that were read, by their paths: a thousand clients share what one has prepared.
+// Client files by path, so that all clients of a process share one TLS context.
 var files sync.Map
 
-// findCredentials takes the client file that a program names, or else the environment; nil if neither does.
+// findCredentials returns the client file at path, or by default the one in PAXOSD_CLIENT, or nil.
 func findCredentials(path string, ignoreEnvironment bool) (*credentials, error) {
 	if path == "" && !ignoreEnvironment {
 		path = os.Getenv(clientVariable)
@@ -76,11 +77,11 @@ func findCredentials(path string, ignoreEnvironment bool) (*credentials, error) 
 	return file, err
 }
 
-// read says in its error what to do.
+// read reloads the file if it has changed. Its errors include the remedy.
 func (c *credentials) read() (*pass, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// Not waiting: something else than a file may stand there, such as a pipe into which nobody writes.
+	// Opening must not block if the path is a FIFO without a writer.
 	file, err := os.OpenFile(c.path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("the client file %s can't be read: there is no such file", c.path)
@@ -111,7 +112,7 @@ func (c *credentials) read() (*pass, error) {
 	return read, nil
 }
 
-// newest is as read, but a file that has become unreadable counts as it was.
+// newest is like read, but returns the last valid contents if the file has become unreadable.
 func (c *credentials) newest() *pass {
 	if read, err := c.read(); err == nil {
 		return read
@@ -121,7 +122,7 @@ func (c *credentials) newest() *pass {
 	return c.last
 }
 
-// readsOnly says whether nodes open no session for this client.
+// readsOnly reports whether the role of the token forbids sessions.
 func (c *credentials) readsOnly() bool {
 	if c == nil {
 		return false
@@ -157,7 +158,7 @@ func (c *credentials) parse(contents []byte) (*pass, error) {
 		const how = `%s is no client file, or was cut off: "paxosd key client" writes a line "token …" and certificates`
 		return nil, fmt.Errorf(how, c.path)
 	}
-	// Without certificates those count that this machine trusts.
+	// Without certificates, the system trust store applies.
 	var roots *x509.CertPool
 	if certificates != nil {
 		roots = x509.NewCertPool()
@@ -169,7 +170,7 @@ func (c *credentials) parse(contents []byte) (*pass, error) {
 	return &pass{string(token[1]), config}, nil
 }
 
-// explain says why a connection has failed, and what to do.
+// explain describes a connection error and its remedy.
 func (c *credentials) explain(err error) string {
 	var invalid x509.CertificateInvalidError
 	var authority x509.UnknownAuthorityError
@@ -191,14 +192,14 @@ func (c *credentials) explain(err error) string {
 		}
 		const how = "its certificate doesn't fit %s: that file is of another cluster, or of a key that was exchanged"
 		return fmt.Sprintf(how, c.path)
-	// A node without a key answers in plain text, or not at all.
+	// A node without a cluster key responds in plain text or not at all.
 	case errors.As(err, &header), isEnd, !errors.As(err, &own) && strings.HasPrefix(err.Error(), "tls:"):
 		return "it doesn't speak TLS: the node has no key, and wants no client file; or it is no node"
 	}
 	return reasonOf(err)
 }
 
-// reasonOf is why the system has refused something, without the addresses, which are said beside it.
+// reasonOf returns the cause of a network error without the address, which the caller adds.
 func reasonOf(err error) string {
 	var own *net.OpError
 	if errors.As(err, &own) {
@@ -211,7 +212,7 @@ func reasonOf(err error) string {
 	return err.Error()
 }
 
-// advise adds what a refusal leaves open to those who have shown nothing.
+// advise adds the remedy to an authentication error if the client has no credentials.
 func (c *credentials) advise(why trouble) trouble {
 	if why.code == codeNotAllowed && c == nil && aboutTokens.MatchString(why.text) {
 		why.text += `; name a client file: by "credentials", ` + clientVariable + " or --as"

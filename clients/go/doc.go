@@ -1,22 +1,21 @@
-// Package paxosd is a client of a paxosd cluster, and a kit for applications that a cluster runs. It needs nothing but
-// the standard library.
+// Package paxosd is the paxosd client library and application SDK. It depends only on the standard library.
 //
-// A client logs values and gets answers, whichever node leads:
+// A client appends values to the log and receives the responses, whichever node is the leader:
 //
 //	client, err := paxosd.NewClient("7001,7002,7003", nil)
 //	answer, err := client.Request(ctx, "hello")
 //
-// An application takes the values of the log, in order, and gives the answers:
+// An application receives the values of the log in order and produces the responses:
 //
 //	paxosd.RunApp(paxosd.App{Handle: func(value string, request paxosd.AppRequest) (string, error) {
 //		return strings.ToUpper(value), nil
 //	}})
 //
-// A value is any text. Half of a surrogate pair, which JSON can write and UTF-8 can't, stands in it as the three bytes
-// that it would have there.
+// A value is any text. A lone surrogate, which JSON can encode but UTF-8 cannot, is represented by three
+// bytes as in WTF-8.
 //
-// clients/README.md is the contract that the clients of all languages keep.
+// clients/README.md specifies the behaviour of the clients in all languages.
 package paxosd
 
-// Version is that of the release which brings this package.
+// Version is the paxosd release that ships this package.
 const Version = "0.4.0"

@@ -7,50 +7,52 @@ import (
 )
 
 const (
-	// Redirects followed in a row; past it two nodes name each other, and the next server is asked.
+	// Maximum consecutive redirects. Beyond it, the nodes are assumed to redirect in a loop and the next
+	// server is tried.
 	maxRedirects = 8
-	// How soon others are asked again whether the silent leader that they named still leads.
+	// Delay before the next attempt when a redirect points to an unresponsive leader.
 	electionPause = 100 * time.Millisecond
 )
 
-// seeker is for whom a leader is looked for.
+// leaderFinderCallbacks is implemented by the client that needs the leader.
 type seeker interface {
-	// sessionID is the session to go on with; 0 for a new one.
+	// sessionID returns the session to resume, or 0 for a new one.
 	sessionID() uint64
-	// isWaiting says whether anybody still waits for a leader.
+	// isWaiting reports whether any request still needs a leader.
 	isWaiting() bool
-	// adopt: a node has taken the session that it was asked for, or given a new one.
+	// adopt is called when a node has resumed the requested session or opened a new one.
 	adopt(found greeting, asked uint64)
-	// bar: every server that is known refuses this client, whoever leads.
+	// bar is called when every known server has denied access.
 	bar(why trouble)
-	// loseSession: it can't be gone on with.
+	// loseSession is called when the session cannot be resumed.
 	loseSession(why trouble)
 }
 
-// finder looks for the leader (clients/README.md, "Client"): it asks servers in turn, the next as soon as one has
-// refused, or hasn't answered for a moment; then it is asked beside it, and whoever greets first is taken.
+// leaderFinder finds the leader (clients/README.md, "Client"). It tries the servers in turn and moves on when
+// one refuses. If a server does not respond within the hedge delay, the next is tried concurrently, and the
+// first completed handshake wins.
 type finder struct {
 	loop        *loop
 	limits      limits
 	seeker      seeker
 	credentials *credentials
 	met         *met
-	// Those that the caller named.
+	// The configured servers.
 	servers []server
-	// Attempts since the last answer; they grow the back-off.
+	// Attempts since the last response. Determines the backoff.
 	attempts  int
 	turn      int
 	redirects int
-	// Who is asked before the others: the leader that a node named, or whoever has refused the session.
+	// The server to try first: the target of a redirect, or the node that refused the session.
 	next   *server
 	asking map[server]*hello
-	// The last failure of each server since the last connection, in the order in which they failed first.
+	// The last failure of each server since the last successful connection, in order of first failure.
 	failures  []failure
 	isRunning bool
-	// A node that is connected and silent: not asked, and not believed to lead because others say so.
+	// The connected but unresponsive node. It is not tried again, even if other nodes redirect to it.
 	doubted server
 	timer   *timer
-	// Until when an earlier greeting of this client may still take its session over from its connection.
+	// Until this time, an abandoned handshake of this client may still take over its session.
 	rivalsUntil time.Time
 }
 
@@ -59,7 +61,7 @@ type failure struct {
 	why    trouble
 }
 
-// start begins to look, or goes on; with a doubted server, beside a connection that may be dead.
+// start starts or continues the search. suspect is the server of an existing connection that may be dead.
 func (f *finder) start(doubted server) {
 	if f.isRunning && f.doubted == doubted {
 		return
@@ -72,7 +74,7 @@ func (f *finder) start(doubted server) {
 	f.proceed(0)
 }
 
-// stop ends the search, and what was begun for it.
+// stop stops the search and aborts its handshakes.
 func (f *finder) stop() {
 	f.isRunning = false
 	f.timer.stop()
@@ -95,8 +97,8 @@ func (f *finder) note(server server, why trouble) {
 	f.failures = append(f.failures, failure{server, why})
 }
 
-// hasRivals says whether it may be this client itself that has taken its session over, by asking one node under two
-// names.
+// hasRivals reports whether this client may have taken over its own session by contacting one node under two
+// addresses.
 func (f *finder) hasRivals() bool {
 	return f.asksForSession() || time.Now().Before(f.rivalsUntil)
 }
@@ -110,7 +112,8 @@ func (f *finder) asksForSession() bool {
 	return false
 }
 
-// reason is why nobody was found: what a node said comes first, then who could not be reached. Nil: nobody has failed.
+// reason returns why no leader was found, or nil if no attempt has failed. Errors from nodes come before
+// connection failures.
 func (f *finder) reason() *trouble {
 	var code string
 	var told, silent []string
@@ -134,7 +137,7 @@ func (f *finder) reason() *trouble {
 	return &trouble{code, strings.Join(append(told, silent...), "; ")}
 }
 
-// proceed asks the next server, after a pause if many were asked in vain, or for at least so long.
+// proceed tries the next server after the backoff, but no sooner than atLeast.
 func (f *finder) proceed(atLeast time.Duration) {
 	f.timer.stop()
 	if !f.isRunning {
@@ -168,7 +171,7 @@ func (f *finder) ask() {
 	f.asking[server] = greet(f.loop, server, f.credentials, f.met, session, f.limits, onDone, onAlive)
 }
 
-// choose takes whoever was named, else the next in turn that isn't being asked already.
+// choose returns the preferred server, or else the next one that has no handshake in progress.
 func (f *finder) choose() (server, bool) {
 	named := f.next
 	f.next = nil
@@ -209,14 +212,15 @@ func (f *finder) take(server server, session uint64, g greeting) {
 	if g.why.code == codeNotAllowed && f.isBarred() {
 		why := *f.reason()
 		f.stop()
-		// Who asks again later may have been let in meanwhile, or goes on in the cluster that is there in place of the
-		// old one.
+		// Fails the waiting requests and forgets the cluster name. A later request may be authorized, or
+		// reach a replacement cluster.
 		f.failures = nil
 		f.met.cluster = ""
 		f.seeker.bar(why)
 		return
 	}
-	// Beside a connection that may live, nobody else's word ends the session: a deposed leader doesn't know it.
+	// While the old connection may be alive, another node cannot end the session: a deposed leader may not
+	// know it.
 	if session > 0 && sessionOver[g.why.code] && f.doubted.host == "" {
 		f.stop()
 		f.isRunning = true

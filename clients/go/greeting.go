@@ -2,12 +2,11 @@ package paxosd
 
 import "fmt"
 
-// greeting is how a node has answered a hello: connected, if there is a connection; redirected, if there is a leader;
-// else refused.
+// handshakeResult is a connection, a redirect to a leader, or else a refusal.
 type greeting struct {
 	connection *connection
 	session    Session
-	// The name of its cluster; empty: it says none.
+	// The cluster name, or empty if the node sent none.
 	cluster string
 	leader  *server
 	why     trouble
@@ -20,11 +19,11 @@ func readRedirect(m *message) greeting {
 	return greeting{why: trouble{"no-leader", "the node named no leader"}}
 }
 
-// hello connects and says hello. onDone is called once, unless it is given up: a node that can't be reached, or gives
-// no sign of life, has refused with the code unreachable. One that lives is waited for: it answers as soon as it knows
-// a leader, or gives up itself.
+// handshake connects and opens a session. onDone is called once, unless the handshake is cancelled. An
+// unreachable or unresponsive node yields the code unreachable. There is no timeout while the node responds
+// to pings, because it completes the handshake once it knows a leader, or times out itself.
 type hello struct {
-	// The session to go on with; 0 for a new one.
+	// The session to resume, or 0 for a new one.
 	session    uint64
 	limits     limits
 	onDone     func(greeting)
@@ -60,7 +59,7 @@ func (h *hello) settle(g greeting) {
 	}
 	h.question.stop()
 	h.deadline.stop()
-	// At once, so that what follows in the same chunk finds its owner.
+	// Synchronous, so that later messages in the same chunk reach the new owner.
 	h.onDone(g)
 }
 

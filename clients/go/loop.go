@@ -7,26 +7,25 @@ import (
 	"time"
 )
 
-// Forever is a time that never ends, for the fields of [Options].
+// Forever is an infinite duration, for the fields of [Options].
 const Forever = time.Duration(math.MaxInt64)
 
-// A timer that comes so late tells that this process was stopped, or had no processor.
+// A timer that fires this late indicates that the process was suspended or starved of CPU.
 const lateness = 5 * time.Millisecond
 
-// How long such a process reads what had arrived before it says that nothing came.
+// The time for such a process to read pending input before it reports a timeout.
 const grace = 20 * time.Millisecond
 
-// loop has what happens to a client happen one after the other: calls, messages, and what timers do. It is held by
-// whoever does something, and no one waits for anything meanwhile.
+// loop serializes the calls, messages and timers of a client. No code blocks while holding the lock.
 type loop struct{ sync.Mutex }
 
-// timer is an act that is still to come; nil: it never comes.
+// timer is a scheduled action. A nil timer never fires.
 type timer struct {
 	platform *time.Timer
 	stopped  bool
 }
 
-// after does something once, after a delay, unless it is stopped before.
+// after runs act once after the delay, unless the timer is stopped first.
 func (l *loop) after(delay time.Duration, act func()) *timer {
 	if delay == Forever {
 		return nil
@@ -57,7 +56,7 @@ func (t *timer) stop() {
 	}
 }
 
-// twice is a delay doubled, for which there is a bound.
+// twice doubles a delay without overflow.
 func twice(delay time.Duration) time.Duration {
 	if delay > Forever/2 {
 		return Forever
@@ -74,12 +73,13 @@ func least(a, b time.Duration) time.Duration {
 
 const (
 	firstBackoff = 10 * time.Millisecond
-	// Short beside an election, long beside a round trip.
+	// Short compared to an election, long compared to a round trip.
 	longestBackoff = 200 * time.Millisecond
 )
 
-// backoff is how long to wait before the next attempt, after so many in vain; nothing before the first. It doubles up
-// to a bound, and half of it is drawn, so that clients which lost the same node don't come back as one.
+// backoff returns the delay after the given number of failed attempts, or 0 if that is negative. The backoff
+// is exponential and capped. Half of it is jitter, so that clients that lost the same node do not reconnect
+// simultaneously.
 func backoff(attempts int) time.Duration {
 	if attempts < 0 {
 		return 0

@@ -24,20 +24,20 @@ const (
 )
 
 const (
-	// The longest line taken from a node; more means that it doesn't speak this protocol.
+	// Maximum length of a line from a node. A longer line is a protocol error.
 	maxLineBytes = 16 << 20
-	// MaxValueCost is the largest value that a cluster takes, as [ValueCost] counts it.
+	// MaxValueCost is the largest value that a cluster accepts, as measured by [ValueCost].
 	MaxValueCost = 1 << 20
-	// What is longer, in UTF-16 units, is large for a node, which reads no second one from a connection before it has
-	// answered the first.
+	// Values with more UTF-16 units are large. A node reads no second large value from a connection until it
+	// has responded to the first.
 	largeLength = 65_034
-	// The greatest number that the protocol has.
+	// The largest integer in the protocol.
 	maxNumber = 1<<53 - 1
 	// An entry that no log ever reaches.
 	beyondAllEntries = maxNumber
 )
 
-// literal is a string that keeps what the standard library would replace.
+// literal is a string that preserves lone surrogates, which the standard library would replace.
 type literal string
 
 func (l literal) MarshalJSON() ([]byte, error) { return text.Quote(string(l)), nil }
@@ -51,7 +51,7 @@ func (l *literal) UnmarshalJSON(quoted []byte) error {
 	return nil
 }
 
-// asked is the request of a message.
+// asked is the request field of a message.
 type asked struct {
 	ID    uint64  `json:"id,omitempty"`
 	No    uint64  `json:"no,omitempty"`
@@ -60,7 +60,7 @@ type asked struct {
 	Value literal `json:"value,omitempty"`
 }
 
-// message is any message that a client or an application reads or writes. Absent and zero are the same.
+// message is any message of a client or an application. An absent field equals its zero value.
 type message struct {
 	Type          uint64  `json:"type,omitempty"`
 	Request       *asked  `json:"request,omitempty"`
@@ -84,23 +84,23 @@ type message struct {
 	Called        literal `json:"called,omitempty"`
 	Outcome       string  `json:"outcome,omitempty"`
 	Answer        literal `json:"answer,omitempty"`
-	// In an answer a list, else true.
+	// A list in a response, otherwise true.
 	Later json.RawMessage `json:"later,omitempty"`
 	Call  []errand        `json:"call,omitempty"`
 }
 
-// lifeQuestion asks a node for a sign of life: any node says at once that it doesn't know this entry, whatever else it
-// waits for (spec.md, "Responses").
+// ping returns a query for an entry that cannot exist. Any node rejects it immediately, even while other
+// requests wait (spec.md, "Responses").
 func lifeQuestion() message {
 	return message{Type: typeClientRequest, Request: &asked{Noset: true, Entry: beyondAllEntries}}
 }
 
-// isSignOfLife says whether a message answers a lifeQuestion.
+// isPong reports whether a message is the response to a ping.
 func (m *message) isSignOfLife() bool {
 	return m.Request.No == 0 && m.Request.Noset && m.Entry == beyondAllEntries
 }
 
-// line is the message as it travels, with its newline.
+// line encodes the message, including the newline.
 func (m message) line() []byte {
 	var b bytes.Buffer
 	encoder := json.NewEncoder(&b)
@@ -111,8 +111,8 @@ func (m message) line() []byte {
 	return b.Bytes()
 }
 
-// readLine reads a line: usually one message, but several objects on a line are taken too. What was absent holds its
-// zero value, and the entry stands at the top.
+// readLine decodes a line, which may contain several messages. Absent fields have their zero value, and the
+// entry is copied to the top level.
 func readLine(line []byte) ([]*message, error) {
 	var messages []*message
 	for decoder := json.NewDecoder(bytes.NewReader(line)); ; {
@@ -135,9 +135,9 @@ func readLine(line []byte) ([]*message, error) {
 	}
 }
 
-// ValueCost is the length of a value's JSON text under the worst escaping in use (spec.md, "Maximum value size"): two
-// for quotes, backslashes and slashes; six for control characters, <, >, & and each UTF-16 unit beyond ASCII; one for
-// the rest.
+// ValueCost returns the worst-case length of a value as JSON text (spec.md, "Maximum value size"). Each UTF-16
+// unit counts two for quotes, backslashes and slashes, six for control characters, <, >, & and non-ASCII
+// characters, and one otherwise.
 func ValueCost(value string) int {
 	cost := 0
 	for _, r := range text.Printable(value) {
@@ -155,7 +155,7 @@ func ValueCost(value string) int {
 	return cost
 }
 
-// isLong says whether a value is large for a node. JavaScript counts it in units of UTF-16.
+// isLong reports whether a value is large. Nodes measure it in UTF-16 units.
 func isLong(value string) bool {
 	if len(value) <= largeLength {
 		return false

@@ -5,20 +5,21 @@ import (
 	"net"
 )
 
-// met is what a client has found out about its cluster, whoever it is connected to. The loop is held.
+// clusterInfo is the cluster name and member addresses that a client has discovered. It is guarded by the
+// loop.
 type met struct {
-	// By the name that its nodes gave; empty: none yet, or none that said one.
+	// The cluster name. Empty until a node has sent one.
 	cluster string
-	// Where the members are, if they have changed: those that this client was given may all be gone one day.
+	// The latest member addresses. The configured servers may all be replaced eventually.
 	members []server
-	// Further addresses of servers that were given by a name. They are asked as other servers are: the first one may take
-	// connections and say nothing, or lie behind a dead route.
+	// Alternate addresses of host names. They are tried like other servers, because the first address may be
+	// unroutable or accept connections without responding.
 	others []further
 }
 
 type further struct{ of, at server }
 
-// note takes over which addresses a name has now.
+// note records the current addresses of a host name.
 func (m *met) note(of server, places []server) {
 	var others []further
 	for _, one := range m.others {
@@ -32,7 +33,7 @@ func (m *met) note(of server, places []server) {
 	m.others = others
 }
 
-// redirected: a node has named the leader, and may know by which number it is found where nobody looks names up.
+// redirected records the leader's IP address from a redirect, for clients that cannot resolve its host name.
 func (m *met) redirected(by *message) {
 	if port, ok := readPort(by.LeaderPort); ok && by.LeaderHost != "" {
 		leader := server{by.LeaderAddress, port}
@@ -40,19 +41,19 @@ func (m *met) redirected(by *message) {
 	}
 }
 
-// moved: a node has said where the members are, when it was greeted, because they have changed, or with an answer.
+// moved records the member addresses from a handshake, a membership notification or a response.
 func (m *met) moved(by *message) {
 	if by.Members != "" {
 		m.members = serversIn(by.Members)
 	}
 }
 
-// among is these servers, and the members.
+// withMembers returns the given servers and the discovered members.
 func (m *met) among(servers []server) []server {
 	return together(servers, m.members)
 }
 
-// beside is the same, and the further addresses of their names.
+// withAlternates returns the given servers, the discovered members and their alternate addresses.
 func (m *met) beside(servers []server) []server {
 	var others []server
 	for _, one := range m.others {
@@ -76,7 +77,7 @@ func together(servers, others []server) []server {
 	return all
 }
 
-// placesOf looks a server up: one or more.
+// addressesOf resolves a server to one or more addresses.
 func placesOf(ctx context.Context, to server) ([]server, error) {
 	if net.ParseIP(to.host) != nil {
 		return []server{to}, nil

@@ -5,9 +5,9 @@ import (
 )
 
 const (
-	// Reads on their way at once: half of what nodes take of a connection.
+	// Maximum reads in flight: half of a node's limit per connection.
 	maxReadsInFlight = 64
-	// A server that could not answer isn't asked again for so long.
+	// How long a failed server is skipped.
 	failedPause = 5 * time.Second
 )
 
@@ -16,11 +16,11 @@ var (
 	silent = trouble{codeUnreachable, "it is silent"}
 )
 
-// wanted is a read that any node may answer.
+// pendingRead is a follower read that awaits its response.
 type wanted struct {
 	message message
 	timer   *timer
-	// done is called once; with nil, if the leader has to be asked.
+	// done is called once, with nil if the read must fall back to the leader.
 	done func(*Answer)
 }
 
@@ -29,7 +29,7 @@ func (w *wanted) finish(answer *Answer) {
 	w.done(answer)
 }
 
-// nearReads asks over a connection without a session the first of the servers that can answer.
+// followerReads sends reads to the first working server over a connection without a session.
 type nearReads struct {
 	loop        *loop
 	servers     []server
@@ -38,13 +38,13 @@ type nearReads struct {
 	met         *met
 	connection  *connection
 	lastNo      uint64
-	// In the order of the asking.
+	// In submission order.
 	sent, waiting []*wanted
-	// Until when a server isn't asked.
+	// The time until which each failed server is skipped.
 	paused map[server]time.Time
-	// Why a server has failed lately: what the last one said, or else that one is silent.
+	// The most recent error from a server, or else a timeout.
 	refusal trouble
-	// Who leads, as a server has said to those who can't ask the leader by a session.
+	// The target of the last redirect, for a client that cannot open a session.
 	leader   *server
 	isAlone  bool
 	isClosed bool
@@ -57,7 +57,7 @@ func newNearReads(l *loop, servers []server, limits limits, own *credentials, me
 	}
 }
 
-// readAlone is for those who are given no session: the servers are asked in turn until one answers, or the time is up.
+// readAlone reads without a session. It tries the servers in turn until one responds or the timeout expires.
 func (n *nearReads) readAlone(call *Call, value string, age time.Duration) {
 	n.isAlone = true
 	n.refusal = nobody
@@ -91,7 +91,7 @@ func (n *nearReads) readAlone(call *Call, value string, age time.Duration) {
 			} else if n.choose() != nil {
 				ask()
 			} else {
-				// All were asked in vain.
+				// Every server has failed.
 				n.paused = map[server]time.Time{}
 				n.loop.after(backoff(rounds), ask)
 				rounds++
@@ -137,7 +137,7 @@ func (n *nearReads) pump() {
 	}
 }
 
-// choose is the first server that hasn't failed lately; nil: all have.
+// choose returns the first server that has not failed recently, or nil.
 func (n *nearReads) choose() *server {
 	servers := n.servers
 	if n.leader != nil {
@@ -155,7 +155,7 @@ func (n *nearReads) take(m *message) {
 	if m.Type == typeClientRedirect && n.isAlone {
 		n.leader = readRedirect(m).leader
 	}
-	// Whatever else it says, it is not the one to ask.
+	// Any other message means that this server cannot serve reads.
 	if m.Type != typeClientResponse || !m.Read {
 		why := readTrouble(string(m.Error))
 		if why.code == "" {
@@ -174,7 +174,7 @@ func (n *nearReads) take(m *message) {
 	}
 }
 
-// expire: it takes too long. What else is on its way may come yet, unless nothing older was answered either.
+// expire handles a read timeout. The server counts as failed only if this is the oldest read in flight.
 func (n *nearReads) expire(late *wanted) {
 	if len(n.sent) > 0 && n.sent[0] == late {
 		n.fail(silent)
@@ -194,7 +194,7 @@ func withoutRead(all []*wanted, gone *wanted) []*wanted {
 	return kept
 }
 
-// fail: this server doesn't answer reads now. One that has ended an idle connection may.
+// fail records a failure. The server is not skipped if it only closed an idle connection.
 func (n *nearReads) fail(why trouble) {
 	if n.connection != nil {
 		server := n.connection.server
@@ -208,7 +208,7 @@ func (n *nearReads) fail(why trouble) {
 	n.leave()
 }
 
-// leave: the leader answers all that is open.
+// leave drops the connection. All pending reads fall back to the leader.
 func (n *nearReads) leave() {
 	if n.connection != nil {
 		n.connection.drop()

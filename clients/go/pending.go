@@ -2,28 +2,28 @@ package paxosd
 
 import "time"
 
-// pending is a request on its way from the caller to its answer.
+// pending is the state of a request from submission to response.
 type pending struct {
 	asked Asked
-	// It changes nothing: there is never a doubt about it, and it may be asked again in any session.
+	// A read changes nothing, so its outcome is never unknown and it can be retried in any session.
 	isRead bool
-	// Whether it holds a large value.
+	// Whether the value is large.
 	isLong bool
-	// Who waits for its answer: more than one if its outcome was asked for while it was on its way.
+	// The waiting callers. There are several if the outcome was requested while the request was pending.
 	calls []*Call
-	// Its place among all that the client was asked for.
+	// The position in submission order.
 	order uint64
-	// Numbered long before the requests beside it.
+	// A retry of an earlier request, with a number below those of the current requests.
 	isOld bool
-	// It was sent on the present connection, and no answer has come.
+	// Sent on the current connection and awaiting a response.
 	inFlight bool
-	// Some asking may have had an effect: from then on a refusal of another asking says nothing definite.
+	// An earlier attempt may have been executed, so the rejection of a later attempt is not definite.
 	doubt bool
-	// The last refusal, if every asking was refused.
+	// The last error, reported if every attempt was rejected.
 	refusal *trouble
 	retry   *timer
 	retries int
-	// It waits until it may be asked again.
+	// Waiting for the retry backoff.
 	isPaused bool
 }
 
@@ -78,21 +78,22 @@ func (p *pending) refused(certainty Certainty, why trouble) {
 	p.refusal = &why
 }
 
-// disconnected: what was on its way may have arrived. Another connection needn't wait.
+// disconnected records a lost connection. A request in flight may have arrived, and can be retried
+// immediately on the next connection.
 func (p *pending) disconnected() {
 	p.doubt = p.doubt || p.inFlight && !p.isRead
 	p.inFlight = false
 	p.stopRetry()
 }
 
-// renumbered: it begins anew, in another session.
+// renumbered resets the request for a new session.
 func (p *pending) renumbered() {
 	p.disconnected()
 	p.asked.ID, p.asked.No = 0, 0
 	p.isOld, p.doubt = false, false
 }
 
-// askLater calls ready when it may be asked again.
+// askLater calls ready after the backoff.
 func (p *pending) askLater(l *loop, ready func()) {
 	p.stopRetry()
 	p.isPaused = true
@@ -108,20 +109,20 @@ func (p *pending) stopRetry() {
 	p.isPaused = false
 }
 
-// Call is a request that was submitted: its answer may still be to come.
+// Call is a submitted request whose response may still be pending.
 type Call struct {
 	done   chan struct{}
 	answer Answer
 	err    error
-	// When its time is up.
+	// The deadline.
 	until time.Time
 	timer *timer
 }
 
-// Done is closed when there is an answer, or an error.
+// Done returns a channel that is closed when the call has completed.
 func (c *Call) Done() <-chan struct{} { return c.done }
 
-// Answer waits until the request is answered, and returns what [Client.Request] would.
+// Answer waits for the call to complete and returns the same results as [Client.Request].
 func (c *Call) Answer() (Answer, error) {
 	<-c.done
 	return c.answer, c.err
@@ -136,7 +137,7 @@ func (c *Call) isDone() bool {
 	}
 }
 
-// settle ends it, once; the loop is held.
+// settle completes the call, at most once. The loop must be locked.
 func (c *Call) settle(answer Answer, err error) {
 	c.timer.stop()
 	if !c.isDone() {

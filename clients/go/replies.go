@@ -1,6 +1,6 @@
 package paxosd
 
-// What the connected node says, and what follows from it (clients/README.md, "Client").
+// This file handles the messages from the connected node (clients/README.md, "Client").
 
 func (c *core) take(m *message) {
 	what := answers
@@ -37,12 +37,13 @@ func (c *core) answered(m *message) {
 	c.settled()
 }
 
-// isForeign says whether a message is about another session than this one.
+// isForeign reports whether a message refers to another session.
 func (c *core) isForeign(m *message) bool {
 	return m.Request.ID > 0 && m.Request.ID != c.sessionID()
 }
 
-// find is the request that a message speaks of. A query's answer may carry the number of the request that it found.
+// find returns the request that a message refers to. A query response may carry the number of the request
+// that it found.
 func (c *core) find(m *message) *pending {
 	if !c.isForeign(m) {
 		p := c.findNumber(m.Request.No)
@@ -86,7 +87,7 @@ func (c *core) refused(m *message) {
 	case sessionOver[why.code]:
 		c.isRetiring = true
 	}
-	// A session that is forgotten executes nothing, so what was sent in it once, and refused, goes on in the next one.
+	// An expired session executes nothing, so a request that was sent only once can move to the next session.
 	if sessionOver[why.code] && (p.isRead || wasSentOnce && why.code != "session-taken-over") {
 		c.takeBack(p)
 	} else {
@@ -95,7 +96,7 @@ func (c *core) refused(m *message) {
 	c.settled()
 }
 
-// takeBack: it goes on in the next session, before all that were asked after it.
+// takeBack requeues a request for the next session, ahead of all requests that were submitted after it.
 func (c *core) takeBack(p *pending) {
 	c.numbered = without(c.numbered, p)
 	p.renumbered()
@@ -106,7 +107,8 @@ func (c *core) takeBack(p *pending) {
 	c.waiting = append(append(c.waiting[:place:place], p), c.waiting[place:]...)
 }
 
-// onlyOneInFlight: an unreadable request is refused without its number; alone on its way, it is known all the same.
+// onlyOneInFlight attributes the error for a malformed request, which has no number, if only one request is
+// in flight.
 func (c *core) onlyOneInFlight(code string) *pending {
 	if code != "malformed" && code != "line-too-long" && code != "value-too-large" {
 		return nil
@@ -124,7 +126,8 @@ func (c *core) onlyOneInFlight(code string) *pending {
 }
 
 func (c *core) connectionRefused(why trouble) {
-	// Asked under two names, one node has taken the session over for a later connection of this client.
+	// If one node is known under two addresses, this client's own later handshake may have taken the session
+	// over.
 	isOwn := why.code == "session-taken-over" && c.finder.hasRivals()
 	if c.connection != nil {
 		c.finder.note(c.connection.server, why)

@@ -6,33 +6,32 @@ import (
 	"time"
 )
 
-// AppRequest is what an application is told about a value beside the value: the client's session, its number for this
-// request, and the value's place in the log.
+// AppRequest is the metadata of a value: the client's session id, the request number and the log entry.
 type AppRequest struct{ ID, No, Entry uint64 }
 
-// TimedRequest is what a [TimedApp] is told about a value, and what it may ask for with its answer. If the handler
-// returns an [AppError], nothing comes of that either.
+// TimedRequest is the request of a [TimedApp]. It can schedule alarms and calls, which are discarded if the
+// handler returns an [AppError].
 type TimedRequest struct {
 	AppRequest
-	// Time is when the value was logged, in UTC: the same on every node and in each life, and never before that of an
-	// earlier one. While a read is answered it is now.
+	// Time is the time at which the value was logged, in UTC. It is the same on every node and in every
+	// replay, and never decreases. For a read, it is the current time.
 	Time time.Time
-	// Called is for [TimedApp.Later], if a call has ended: its name. Outcome is "done", "refused" or "unknown", and
-	// Answer what was printed.
+	// For a call result in [TimedApp.Later], Called is the call's name, Outcome is "done", "refused" or
+	// "unknown", and Answer is its output.
 	Called, Outcome, Answer string
 
 	wishes *wishes
 }
 
-// Later has [TimedApp.Later] hear this value at a time, or at once if that is over. What waits with the same value
-// already is moved there; the zero time gives it up.
+// Later schedules an alarm that passes value to [TimedApp.Later] at the given time, or immediately if that is
+// in the past. An existing alarm with the same value is rescheduled. The zero time cancels it.
 func (r TimedRequest) Later(value string, at time.Time) {
 	r.wishes.check()
 	r.wishes.later = append(r.wishes.later, alarm{literal(value), milliseconds(at)})
 }
 
-// Call has the leader's node do what it was told by --call NAME=…, with this value. [TimedApp.Later] hears what came of
-// it: after until that this is unknown. The zero time sets no limit.
+// Call makes the leader perform the call configured by --call NAME=… with value. [TimedApp.Later] receives
+// the result. After until, the outcome is "unknown". The zero time sets no limit.
 func (r TimedRequest) Call(name, value string, until time.Time) {
 	r.wishes.check()
 	r.wishes.call = append(r.wishes.call, errand{literal(name), literal(value), milliseconds(until)})
@@ -47,7 +46,7 @@ func requestOf(m *message) TimedRequest {
 	return request
 }
 
-// A node takes no answer with more.
+// A node rejects a response with more alarms and calls.
 const maxWishes = 256
 
 type alarm struct {
@@ -61,11 +60,11 @@ type errand struct {
 	UntilMs int64   `json:"until_ms,omitempty"`
 }
 
-// wishes are what an application has asked for while it handled one value.
+// pendingActions are the alarms and calls that an application requested while handling one value.
 type wishes struct {
 	later []alarm
 	call  []errand
-	// The answer has left: whatever was asked for from now on would be lost.
+	// The response has been sent, so later alarms and calls would be lost.
 	isOver bool
 }
 
@@ -78,8 +77,8 @@ func (w *wishes) check() {
 	}
 }
 
-// milliseconds since 1970, rounded up: nothing happens early. What is long ago is so by any number but zero, which stands
-// for no time.
+// milliseconds converts a time for the wire, rounding up so that nothing fires early. Only the zero time
+// yields 0, which means no time.
 func milliseconds(at time.Time) int64 {
 	switch {
 	case at.IsZero():
@@ -92,7 +91,7 @@ func milliseconds(at time.Time) int64 {
 	return at.Add(time.Millisecond - 1).UnixMilli()
 }
 
-// fields fills in what was asked for.
+// fields adds the alarms and calls to the response.
 func (w *wishes) fields(answer *message) {
 	if w == nil {
 		return
@@ -104,5 +103,5 @@ func (w *wishes) fields(answer *message) {
 	answer.Call = w.call
 }
 
-// saysTrue is the field later where it isn't a list.
+// jsonTrue is the value of the later field when it is a flag.
 var saysTrue = json.RawMessage("true")

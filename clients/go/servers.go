@@ -9,10 +9,10 @@ import (
 	"paxosd/internal/text"
 )
 
-// Where a bare port is looked for.
+// The host of a server that is given as a bare port.
 const defaultHost = "127.0.0.1"
 
-// server is where a node listens.
+// server is the address of a node.
 type server struct {
 	host string
 	port int
@@ -22,7 +22,7 @@ func (s server) String() string {
 	return net.JoinHostPort(s.host, strconv.Itoa(s.port))
 }
 
-// parseServers reads HOST:PORT or PORT, several of them separated by commas.
+// parseServers parses comma-separated HOST:PORT or PORT items.
 func parseServers(list string) ([]server, error) {
 	var servers []server
 	for _, name := range strings.Split(list, ",") {
@@ -42,7 +42,7 @@ func parseServers(list string) ([]server, error) {
 	return servers, nil
 }
 
-// serversIn are the servers that a node names; what makes no sense among them is passed over.
+// serversIn parses a member list from a node, skipping invalid items.
 func serversIn(members string) []server {
 	var servers []server
 	for _, name := range strings.Split(members, ",") {
@@ -53,7 +53,7 @@ func serversIn(members string) []server {
 	return servers
 }
 
-// readServer reads one; an IPv6 address stands in brackets.
+// readServer parses one address. An IPv6 address may be in brackets.
 func readServer(name string) (server, bool) {
 	host := defaultHost
 	colon := strings.LastIndexByte(name, ':')

@@ -2,18 +2,18 @@ package paxosd
 
 import "time"
 
-// limits are how long nodes may be silent.
+// limits are the timeouts for unresponsive nodes.
 type limits struct{ beside, greeting, silence time.Duration }
 
-// acts are what is done when a node says nothing while requests wait for it.
+// acts are the reactions to a node that is unresponsive while requests are pending.
 type acts struct {
-	// ask it for a sign of life.
+	// ask pings the node.
 	ask func()
-	// doubt: it gave none, and others are asked beside it.
+	// doubt tries other servers concurrently after the ping has timed out.
 	doubt func()
-	// trust: it has spoken after all.
+	// trust is called when the suspected node has responded.
 	trust func()
-	// giveUp: alive or not, it has answered nothing for too long.
+	// giveUp is called when no request has received a response for too long, whether or not pings did.
 	giveUp func()
 }
 
@@ -33,25 +33,26 @@ const (
 	answers
 )
 
-// Each look that finds answers takes so much back of what false alarms have added to the patience.
+// Decay factor of the ping timeout, applied at each check that finds responses.
 const recovery = 0.99
 
-// vigil watches over the requests that are on their way on one connection (clients/README.md, "Client"). A node whose
-// application takes its time says all the same that it lives; a machine that is off, or cut off, doesn't. Only the time
-// counts in which somebody waits, be it one long request or many short ones that were given up.
+// failureDetector detects an unresponsive node while requests are in flight on one connection
+// (clients/README.md, "Client"). A node with a slow application still responds to pings, but a crashed or
+// partitioned node does not. Time counts only while a request is pending, and accumulates across cancelled
+// requests.
 type vigil struct {
 	loop   *loop
 	limits limits
 	acts   acts
-	// How long a living node may take to say that it lives. Each false alarm doubles it.
+	// The ping timeout. Each false suspicion doubles it.
 	patience time.Duration
-	// How long nothing may be heard before it is asked. Each sign of life without an answer doubles it.
+	// The idle time before a ping. It doubles each time a ping succeeds while requests get no response.
 	pause time.Duration
-	// For how long there was no answer.
+	// Time since the last response.
 	silent time.Duration
 	stage  stage
 	heard  heard
-	// The time from the last look to the next, and what has passed of it.
+	// The current check interval and its elapsed part.
 	look, passed time.Duration
 	begun        time.Time
 	isWatching   bool
@@ -64,7 +65,7 @@ func newVigil(l *loop, limits limits, acts acts) *vigil {
 	return v
 }
 
-// begin: requests are on their way.
+// begin is called when requests are in flight.
 func (v *vigil) begin() {
 	if v.isWatching {
 		return
@@ -75,7 +76,7 @@ func (v *vigil) begin() {
 	}
 }
 
-// end: nothing is on its way any more. It was answered, or given up.
+// end is called when no request is in flight.
 func (v *vigil) end() {
 	if !v.isWatching {
 		return
@@ -85,7 +86,7 @@ func (v *vigil) end() {
 	v.passed = least(v.look, v.passed+time.Since(v.begun))
 }
 
-// hear: the node has said that it lives, or something else.
+// record records a ping response or any other message from the node.
 func (v *vigil) hear(what heard) {
 	if v.heard != answers {
 		v.heard = what
@@ -128,7 +129,7 @@ func (v *vigil) run() {
 	})
 }
 
-// check looks at what came in the time that has passed, and says what is to be done about it.
+// check evaluates the input since the last check and returns the action to take.
 func (v *vigil) check(passed time.Duration) func() {
 	heard, stage := v.heard, v.stage
 	v.heard = nothing

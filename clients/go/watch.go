@@ -8,35 +8,35 @@ import (
 )
 
 const (
-	// A node that has said nothing for so long is asked whether it lives.
+	// A node is pinged after this much idle time.
 	quietPause = 15 * time.Second
-	// How often a node of an older release is asked, which answers once.
+	// Polling interval for a node of an older release, which responds only once.
 	pollPause = time.Second
-	// No application answers reads; where one did before, it is being started again.
+	// No application handles reads. If one did before, it is restarting.
 	codeNoReads = "not-connected"
 )
 
-// Another node would say these, too. The last one: an answer was seen that isn't of this cluster, or lies behind the backup
-// that it was restored from.
+// Errors that every node would return. The last means that the client has seen an entry that this log lacks:
+// the cluster was replaced or restored from an older backup.
 var finalCodes = map[string]bool{
 	codeMalformed: true, "line-too-long": true, "value-too-large": true, "answer-too-large": true,
 	"not-known-chosen": true,
 }
 
-// News is an answer to a watched read.
+// News is one result of a watch.
 type News struct {
 	Value string
-	// Entry says that this is the answer after all entries of the log below it.
+	// Entry is the log position. The result reflects all entries below it.
 	Entry uint64
-	// Err is why there are no more answers: an [*Error]. Nothing comes behind it.
+	// Err is an [*Error] if the watch has failed. No result follows it.
 	Err error
 }
 
-// Watch asks what changes nothing, and gives each new answer as soon as there is one, until the context ends or the client is
-// closed; then the channel is closed. Any node answers. Whoever is slow misses answers, and gets the newest. The first
-// one has to come within [Options].Timeout.
+// Watch watches a read and sends each new response on the channel, which is closed when the context is done
+// or the client is closed. Any node can serve a watch. A slow consumer skips to the latest response. The
+// first response must arrive within [Options].Timeout.
 //
-// seen is the Entry of an answer that was seen earlier, or 0: none comes that rests on less of the log.
+// seen is the Entry of an earlier response, or 0. No response reflects an older state.
 func (c *Client) Watch(ctx context.Context, value string, seen uint64) <-chan News {
 	news := make(chan News)
 	w := &watched{client: c, value: value, entry: seen, wake: make(chan struct{}, 1), failures: map[server]trouble{}}
@@ -44,35 +44,35 @@ func (c *Client) Watch(ctx context.Context, value string, seen uint64) <-chan Ne
 	return news
 }
 
-// watched is one watched read, over a connection of its own. It goes on at another server when one fails, and never goes
-// back to an older state. All but run happens with the loop held.
+// watchStream is a running watch with its own connection. It fails over to another server and never returns
+// an older state. All methods except run require the loop to be locked.
 type watched struct {
 	client *Client
 	value  string
-	// On how much of the log the last answer rested.
+	// The log position of the last result.
 	entry uint64
-	// What was told last.
+	// The most recent result.
 	last *News
-	// What is to be told, and who waits for it.
+	// The result that the consumer has not taken yet.
 	next     *News
 	isClosed bool
 	wake     chan struct{}
 
 	connection *connection
 	timer      *timer
-	// Whether a node of an older release is about to be asked again.
+	// Whether a poll of a node of an older release is scheduled.
 	isPollDue bool
 	deadline  *timer
 	turn      int
 	attempts  int
-	// The leader, as the last server has said.
+	// The target of the last redirect.
 	named *server
-	// Why servers have failed since the last answer, in the order in which they did.
+	// The failure of each server since the last result, in order of occurrence.
 	failures map[server]trouble
 	failed   []server
 }
 
-// run hands over the newest answer when there is somebody to take it.
+// run delivers the latest result whenever the consumer is ready.
 func (w *watched) run(ctx context.Context, news chan<- News) {
 	core := w.client.core
 	defer close(news)
@@ -198,7 +198,7 @@ func (w *watched) ask() {
 	w.connection.send(message{Type: typeClientRequest, Request: request, Read: true, Watch: true})
 }
 
-// question: the node has so long to say anything.
+// sendPing pings the node and starts the timeout for its next message.
 func (w *watched) question() {
 	core := w.client.core
 	w.connection.send(lifeQuestion())
@@ -217,7 +217,7 @@ func (w *watched) take(m *message) {
 	if m.isSignOfLife() && w.isPollDue {
 		return
 	}
-	// Whoever has spoken lives, and is asked again when nothing came for a while.
+	// Schedules a ping for when the connection has been idle.
 	w.setTimer(quietPause, w.question)
 	switch {
 	case m.isSignOfLife():
@@ -263,7 +263,7 @@ func (w *watched) refused(why trouble) {
 	w.fail(trouble{codeNotAllowed, w.reason().text})
 }
 
-// leave goes on at the next server: at once, if not all were asked in vain.
+// leave fails over to the next server, with a backoff once all servers have failed.
 func (w *watched) leave(why trouble) {
 	if w.connection == nil {
 		return

@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""What the transcript needs of a language: its client on stdin and stdout, and an app (clients/README.md, "Driver")."""
+"""Test driver for the transcript: exposes the client on stdin and stdout, or runs an application
+(clients/README.md, "Driver").
+"""
 
 import json
 import sys
@@ -20,7 +22,7 @@ from paxosd_client import (
 )
 
 clients: Dict[str, Client] = {}
-# Outcomes that are unknown, by the call that they are of.
+# Errors with an unknown outcome, by call name.
 unknown: Dict[str, UnknownOutcomeError] = {}
 printing = threading.Lock()
 
@@ -67,7 +69,7 @@ def take(call: Dict[str, Any]) -> None:
         clients.pop(name).close()
         print_result({"call": call["call"], "closed": True})
     elif call["do"] == "request":
-        # Submitted here, so that the numbers follow the order of the calls.
+        # Submit on this thread, so that requests are numbered in call order.
         report_later(call, client.submit(call["value"], timeout_ms).result)
     elif call["do"] == "read":
         report_later(call, client.submit_read(call["value"], timeout_ms, age_ms=call.get("age_ms")).result)

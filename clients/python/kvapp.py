@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The key-value application, and the language that it speaks (clients/README.md, "Key-value application")."""
+"""The key-value application and its request format (clients/README.md, "Key-value application")."""
 
 import json
 import re
@@ -10,15 +10,15 @@ from paxosd_client import run_app, to_json, well_formed
 
 from _paxosd.output import tell_about  # behind paxosd_client, which finds it
 
-# The answers' errors.
+# The error texts in responses. They are replicated state and must not change.
 MALFORMED = "not a key-value request"
 UNKNOWN_OPERATION = "unknown operation"
 NO_KEY = "key missing"
 NO_VALUE = "value missing"
 NOT_FOUND = "not found"
 
-# A JSON object whose members are all strings. JSON parsers differ in what they take for numbers, in how deep they
-# follow, and in what they do to characters; over these texts they agree, and answers must.
+# Grammar of a JSON object whose members are all strings. JSON parsers differ on numbers, nesting depth and
+# character handling, but agree on this subset, so responses are the same in every language.
 _SPACE = r"[ \t\n\r]*"
 _STRING = r'"[^"\\\x00-\x1f]*(?:\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4})[^"\\\x00-\x1f]*)*"'
 _MEMBER = _SPACE + _STRING + _SPACE + ":" + _SPACE + _STRING + _SPACE
@@ -26,12 +26,12 @@ _REQUEST = re.compile(_SPACE + r"\{(?:" + _MEMBER + "(?:," + _MEMBER + ")*|" + _
 
 
 def put_request(key: str, value: str) -> str:
-    """The value that puts a key."""
+    """Encodes a put request."""
     return to_json({"op": "put", "key": key, "value": value})
 
 
 def get_request(key: str) -> str:
-    """The value that gets a key."""
+    """Encodes a get request."""
     return to_json({"op": "get", "key": key})
 
 
@@ -44,34 +44,34 @@ def refuse(error: str) -> str:
 
 
 class KvStore:
-    """The keys, and what one value of the log does to them."""
+    """The state machine of the key-value application."""
 
     def __init__(self) -> None:
         self._values: Dict[str, str] = {}
 
     def apply(self, text: str) -> str:
-        """Carries out one value of the log and returns the answer. Never raises: any text is a value."""
+        """Applies one value of the log and returns the response. Never raises, whatever the input."""
         return self._answer(text, ("put", "get"))
 
     def look(self, text: str) -> str:
-        """Answers a get, and changes nothing: as a read, a put is no operation."""
+        """Handles a read. A put is rejected as an unknown operation."""
         return self._answer(text, ("get",))
 
     def save(self, path: str) -> None:
-        """Writes all keys to a file, one on each line."""
+        """Writes a snapshot with one key per line."""
         with open(path, "w", encoding="ascii", newline="\n") as file:
             for pair in self._values.items():
                 file.write(json.dumps(pair) + "\n")
 
     def load(self, path: str) -> None:
-        """Reads what `save` has written, in the place of what is here."""
+        """Replaces the state with a snapshot written by `save`."""
         with open(path, encoding="utf-8", newline="\n") as file:
             self._values = dict(json.loads(line) for line in file)
 
     def _answer(self, text: str, operations: Tuple[str, ...]) -> str:
         if _REQUEST.fullmatch(text) is None:
             return refuse(MALFORMED)
-        # Some members need not be there; surrogates that stood apart in the text may now stand together.
+        # Members are optional. Unescaping can make separate surrogates adjacent, so join them.
         request = {well_formed(name): well_formed(member) for name, member in json.loads(text).items()}
         key: Optional[str] = request.get("key")
         value: Optional[str] = request.get("value")

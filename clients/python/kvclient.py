@@ -29,7 +29,7 @@ from _paxosd.output import end, write
 # The command's exit codes (clients/README.md, "Key-value command").
 OK, KEY_NOT_FOUND, USAGE, DEFINITE, UNKNOWN, UNREACHABLE, EXECUTED = range(7)
 
-# How long somebody at a terminal waits before he is told why.
+# Delay before the command reports on a terminal why it is still waiting.
 PATIENCE_S = 1.5
 
 EXAMPLES = """\
@@ -69,17 +69,19 @@ def id_and_no(text: str) -> Tuple[int, int]:
     raise argparse.ArgumentTypeError("write ID:NO, as an earlier kvclient printed it")
 
 
-# What options may be followed by, to be known for options behind the servers.
+# The options that are recognized after the servers, with the pattern of their operand.
 OPERANDS = {"--timeout-ms": "[1-9][0-9]{0,8}", "--ask": "[1-9][0-9]*:[1-9][0-9]*"}
-# Those that only stand in front of the servers.
+# Options that are recognized only before the servers.
 FRONT_OPERANDS = {"--age-ms", "--as"}
-# Operation, key, and then the value, which may look like anything.
+# The operation and the key precede the value, which may look like an option.
 WORDS_BEFORE_VALUE = 2
 
 
 def split_words(given: List[str]) -> Tuple[List[str], List[str]]:
-    """Separates `put k v --timeout-ms 100` into words and options. An option and its operand are two words, so that a
-    single one, such as a script's "$text", is never taken for them; behind `--` nothing is."""
+    """Separates `put k v --timeout-ms 100` into positional arguments and options. An option and its
+    operand must be two arguments, so that a script's "$text" is never mistaken for one. Nothing after
+    `--` is an option.
+    """
     words: List[str] = []
     options: List[str] = []
     rest = list(given)
@@ -95,10 +97,10 @@ def split_words(given: List[str]) -> Tuple[List[str], List[str]]:
 
 
 def split_line(given: List[str]) -> Tuple[List[str], List[str]]:
-    """The options with the servers, and the words."""
+    """Splits the command line into the options with the servers, and the request arguments."""
     at = 0
     while at < len(given) and given[at].startswith("-") and given[at] != "--":
-        # The platform takes `--time 5` too.
+        # argparse also accepts abbreviations such as `--time 5`.
         is_long = len(given[at]) > 2 and any(name.startswith(given[at]) for name in (*OPERANDS, *FRONT_OPERANDS))
         at += 2 if is_long else 1
     if given[at : at + 1] == ["--"]:
@@ -155,7 +157,7 @@ def parse_arguments(given: List[str]) -> Any:
 
 
 def parse_request(words: List[str]) -> str:
-    """The value that asks for what the words say. Raises ValueError."""
+    """Encodes the request given by the arguments. Raises ValueError."""
     operation = words[0] if words else ""
     if operation not in ("put", "get"):
         raise ValueError('unknown operation "%s": write put or get' % operation)
@@ -171,7 +173,7 @@ def parse_request(words: List[str]) -> str:
 
 
 def replace_surrogates(text: str) -> str:
-    """An answer that isn't valid Unicode keeps its valid part."""
+    """Replaces lone surrogates, so that the rest of a response can be printed."""
     return well_formed(text).encode("utf-16-le", "surrogatepass").decode("utf-16-le", "replace")
 
 
@@ -180,7 +182,7 @@ def say(text: str) -> None:
 
 
 def report(text: str) -> int:
-    """Prints an answer and returns the exit code."""
+    """Prints a response and returns the exit code."""
     answer = read_answer(text)
     if answer is None:
         say("it happened, but no key-value application answered. The answer: " + text)
@@ -190,7 +192,7 @@ def report(text: str) -> int:
         say(word)
         return KEY_NOT_FOUND if word == NOT_FOUND else DEFINITE
     error = write(sys.stdout, replace_surrogates(word) + "\n")
-    # Who has left, as in `kvclient.py … | head -c 10`, has read enough.
+    # A closed pipe, as in `kvclient.py … | head -c 10`, is not an error.
     if error is None or isinstance(error, BrokenPipeError):
         return OK
     say("it happened, but the answer can't be printed: %s" % error.strerror)
@@ -220,7 +222,7 @@ def explain_unknown(error: UnknownOutcomeError, arguments: Any) -> None:
 
 
 def complain(client: Client, timeout_ms: int) -> None:
-    """Says what keeps somebody waiting who sits at a terminal."""
+    """Reports on a terminal why the command is still waiting."""
     trouble = client.trouble
     if trouble is not None and sys.stderr is not None and sys.stderr.isatty():
         say("%s\nTrying on for %d ms in all." % (trouble, timeout_ms))

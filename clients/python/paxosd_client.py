@@ -1,4 +1,5 @@
-"""A client of a paxosd cluster, and a kit for applications that a cluster runs. Standard library only, Python 3.8+.
+"""The paxosd client library and application SDK. Requires Python 3.8 or later and only the standard
+library.
 
     with Client("7001,7002,7003") as client:
         print(client.request("hello").value)
@@ -8,8 +9,8 @@
 
     run_app(lambda value, request: value.upper())
 
-clients/README.md is the contract; the names of its sections stand in the docstrings. The work is done in the folder
-`_paxosd` beside this file: who copies one copies both.
+clients/README.md specifies the behaviour, and the docstrings cite its sections. The implementation is
+in the directory `_paxosd` next to this file; copy both together.
 """
 
 import importlib.util
@@ -18,7 +19,9 @@ import sys
 
 
 def _find_package() -> None:
-    """Makes the folder beside this file known where Python doesn't look: when this file was loaded by its path."""
+    """Imports `_paxosd` from the adjacent directory if it is not on the path, as when this file is loaded
+    by its path.
+    """
     if importlib.util.find_spec("_paxosd") is not None:
         return
     folder = os.path.join(os.path.dirname(os.path.abspath(__file__)), "_paxosd")
@@ -135,7 +138,7 @@ __all__ = [
     "well_formed",
 ]
 
-# Tracebacks, logs and pickles go on naming the module that programs import.
+# Tracebacks, logs and pickles must show the public module name.
 for _name in __all__:
     if getattr(globals()[_name], "__module__", "").startswith("_paxosd."):
         globals()[_name].__module__ = __name__

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# What the transcript needs of a language: its client on stdin and stdout, and an application (clients/README.md, "Driver").
+# Test driver for the transcript: exposes the client on stdin and stdout, or runs an application
+# (clients/README.md, "Driver").
 source "${BASH_SOURCE%/*}/paxosd.sh"
 
 declare -A inputs=() asked=()
 
-# Prints what has become of a call.
+# Prints the result of a call.
 report() {
   local status=$1 call=$2 certainty
   if ((status == 0)); then
@@ -21,7 +22,7 @@ report() {
   printf '%s\n' "{\"call\":$call,\"error\":\"$certainty\",\"code\":$REPLY,\"id\":$paxosd_id,\"no\":$paxosd_no}"
 }
 
-# Prints each answer to a watched read, until it is ended.
+# Prints each result of a watch until the process is killed.
 watch() {
   local call=$1
   print_news() {
@@ -32,10 +33,10 @@ watch() {
   report $? "$call"
 }
 
-# One client's calls, one after the other, in a process of its own.
+# Executes the calls of one client sequentially, in its own process.
 serve() {
   local line value call id no other watching='' default_ms=$paxosd_timeout_ms
-  # Whoever holds on to another client's input keeps it from ending.
+  # Close the inherited input pipes of other clients, or they would never see the end of their input.
   for other in "${inputs[@]}"; do
     other=${other%:*}
     exec {other}>&-
@@ -73,7 +74,7 @@ serve() {
   paxosd_close
 }
 
-# The application: its answers tell what it was given.
+# The test application. Its responses echo the request.
 answer() {
   case $1 in
     'refuse me') paxosd_refuse 'no such thing' ;;

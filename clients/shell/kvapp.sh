@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# The key-value application (clients/README.md, "Key-value application").
+# The key-value application (clients/README.md, "Key-value application"). Its response texts are replicated
+# state and must not change.
 source "${BASH_SOURCE%/*}/paxosd.sh"
 
 readonly HELP='usage: kvapp.sh -paxos_addr=ADDRESS -paxos_port=PORT
@@ -13,7 +14,8 @@ options:
   -V, --version  print the version
   -h, --help     print this'
 
-# Both are JSON texts. The letter in front keeps an empty key, @ and * from having a meaning of their own.
+# Keys and values are JSON literals. Keys have a prefix, because the empty string, @ and * are special
+# subscripts.
 declare -A values=()
 
 grant() {
@@ -24,12 +26,13 @@ deny() {
   paxosd_answer="{\"ok\":false,\"error\":\"$1\"}"
 }
 
-# Makes `request` of a JSON object whose members are all strings, as JSON texts; fails if it is anything else.
+# Parses a JSON object whose members are all strings into `request`, as JSON literals. Fails for any other
+# input.
 declare -A request=()
 read_request() {
   local LC_ALL=C IFS='' text=$1 masked outline='' parts i at=0 name=''
   request=()
-  # What is escaped can't end a string. Whatever else a backslash stands before is no JSON.
+  # Mask valid escapes, which cannot end a string. Any remaining backslash is invalid JSON.
   _paxosd_cut "$text"
   _paxosd_pieces=("${_paxosd_pieces[@]//\\[\"\\\/bfnrt]/__}")
   masked="${_paxosd_pieces[*]//\\u[0-9a-fA-F][0-9a-fA-F][0-9a-fA-F][0-9a-fA-F]/______}"
@@ -86,7 +89,7 @@ look() {
   answer "$1" read
 }
 
-# One key on each line, as this application does in every language.
+# Writes a snapshot with one key per line, in the format that all languages share.
 save() {
   local key
   for key in "${!values[@]}"; do printf '[%s,%s]\n' "${key#k}" "${values["$key"]}"; done >"$1"
@@ -96,9 +99,9 @@ load() {
   local line key
   values=()
   while IFS= read -r line; do
-    # As an object it can be taken apart.
+    # paxosd_parse accepts only objects.
     paxosd_parse "{\"pair\":$line}" || return
-    # Another language may have escaped more.
+    # Normalize the escapes, because the snapshot may come from another language.
     paxosd_unquote "${_paxosd_message[pair.0]}" && paxosd_quote "$REPLY" && key=k$REPLY
     paxosd_unquote "${_paxosd_message[pair.1]}" && paxosd_quote "$REPLY" && values["$key"]=$REPLY
   done <"$1"

@@ -22,12 +22,12 @@ Exit codes:
   2  wrong usage                6  it happened, but there is no key-value answer, or it can'\''t be printed
   3  refused; nothing happened'
 
-# How long somebody at a terminal waits before he is told why.
+# Delay before the command reports on a terminal why it is still waiting.
 readonly PATIENCE_MS=1500
 
 say() {
   paxosd_without_secrets "$1"
-  # The exit code says what happened, whoever reads this.
+  # Ignore a closed pipe. The exit code reports the outcome.
   trap '' PIPE
   printf 'kvclient: %s\n' "$REPLY" >&2 2>/dev/null
 }
@@ -37,7 +37,7 @@ misuse() {
   exit "$USAGE"
 }
 
-# Takes an option with what follows it; fails if that isn't as it should be.
+# Parses an option and its operand. Fails if either is invalid.
 take_option() {
   case $1 in
     --timeout-ms) [[ $2 =~ ^[1-9][0-9]{0,8}$ ]] && paxosd_timeout_ms=$2 ;;
@@ -46,8 +46,8 @@ take_option() {
   esac
 }
 
-# Separates `put k v --timeout-ms 100` into words and options. An option and its operand are two words, so that a single one,
-# such as a script's "$text", is never taken for them; behind -- nothing is.
+# Separates `put k v --timeout-ms 100` into positional arguments and options. An option and its operand must
+# be two arguments, so that a script's "$text" is never mistaken for one. Nothing after -- is an option.
 split_words() {
   words=()
   while (($#)); do
@@ -63,7 +63,7 @@ split_words() {
   done
 }
 
-# Ends if a word isn't UTF-8.
+# Exits if an argument is not valid UTF-8.
 check_words() {
   local LC_ALL=C word byte shown
   local tail=$'[\x80-\xbf]'
@@ -81,7 +81,7 @@ check_words() {
   done
 }
 
-# Makes the value that asks for what the words say: $value.
+# Encodes the request given by the arguments into $value.
 write_request() {
   local operation=${1:-} key=${2:-} IFS=' '
   case $operation:$# in
@@ -100,7 +100,7 @@ write_request() {
   value+='}'
 }
 
-# Prints an answer, and ends with what it says.
+# Prints a response and exits with the corresponding code.
 report() {
   local error=''
   _paxosd_message=()
@@ -109,7 +109,7 @@ report() {
     paxosd_unquote "${_paxosd_message[value]}"
     trap '' PIPE
     { error=$(printf '%s\n' "$REPLY" 2>&1 >&3); } 2>/dev/null 3>&1
-    # Who has left, as in "… | head -c 10", has read enough; and who has closed it wanted nothing.
+    # A closed pipe, as in "… | head -c 10", or a closed descriptor is not an error.
     [[ -z $error || $error == *'Broken pipe' ]] && exit
     say "it happened, but the answer can't be printed: ${error##*: }"
     exit "$PAXOSD_EXECUTED"
@@ -123,7 +123,7 @@ report() {
   exit "$PAXOSD_EXECUTED"
 }
 
-# As a shell takes it.
+# Quotes arguments for a POSIX shell.
 quote() {
   local word
   for word; do
@@ -134,7 +134,7 @@ quote() {
 
 explain() {
   local status=$1 own=() dashes=() count=${#words[@]} given=("${words[@]}") id=$paxosd_id no=$paxosd_no
-  # At a cluster with a key, the connection would outlive this program.
+  # A TLS connection would otherwise outlive this process.
   paxosd_close
   case $status in
     "$PAXOSD_UNKNOWN")
@@ -151,7 +151,7 @@ It may have happened (id $id, no $no). To find out, and to have it happen once i
   exit "$status"
 }
 
-# Tells somebody at a terminal once what keeps him waiting.
+# Reports once on a terminal why the command is still waiting.
 complain() {
   [[ -t 2 && $is_told == 0 ]] || return 0
   _paxosd_now

@@ -1,27 +1,27 @@
 # shellcheck shell=bash
-# A client of a paxosd cluster, and a kit for applications that a cluster runs: bash 4.4 or later, and nothing else.
-# At a cluster with a key, openssl as well. README.md beside this file has examples; clients/README.md is the contract.
+# The paxosd client library and application SDK. Requires bash 4.4 or later, and openssl for a cluster with a
+# key. See README.md in this directory for examples and clients/README.md for the specification.
 #
 #   source paxosd.sh
 #   paxosd_open 7001,7002,7003
 #   paxosd_request 'hello' && echo "$paxosd_answer"
 #
-# A request ends with 0, or with what kvclient ends with: $PAXOSD_DEFINITE, $PAXOSD_UNKNOWN, $PAXOSD_UNREACHABLE or
-# $PAXOSD_EXECUTED. Everything is one thing after the other: the next request waits for the answer to this one.
+# A request returns 0 or one of the exit codes of kvclient: $PAXOSD_DEFINITE, $PAXOSD_UNKNOWN,
+# $PAXOSD_UNREACHABLE or $PAXOSD_EXECUTED. Requests are synchronous; there is no pipelining.
 
 readonly PAXOSD_VERSION=0.4.0
 readonly PAXOSD_DEFINITE=3 PAXOSD_UNKNOWN=4 PAXOSD_UNREACHABLE=5 PAXOSD_EXECUTED=6
 
-# Options, in milliseconds: how long a request may take with all reconnecting, how long one node may take to answer the
-# hello, and how long it may be silent while a request waits.
+# Options in milliseconds: the request timeout including all reconnections, the handshake timeout of one node,
+# and the time for which a node may be unresponsive while a request is pending.
 paxosd_timeout_ms=10000 paxosd_greeting_ms=2000 paxosd_silence_ms=3000
 
-# What the last request has brought: the answer and its place in the log, or a code and what was said with it. And its
-# session and number, by which it can be asked again.
+# The result of the last request: the response and its log entry, or an error code and text. The session id
+# and request number allow a retry.
 paxosd_answer='' paxosd_entry=0 paxosd_code='' paxosd_text='' paxosd_id=0 paxosd_no=0
 
-# Called after each node that doesn't serve, with the reason; for programs that want to show it. Variables that it sets have to
-# be its own, by `local`, or bear a name of the program's.
+# A function that is called with the reason after each failed attempt. It must declare its variables `local`
+# or use names that the library does not use.
 paxosd_on_trouble=:
 
 _paxosd_folder=${BASH_SOURCE[0]%/*}

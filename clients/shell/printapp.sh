@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# An application that only prints every update, and answers with the value.
+# An application that prints every value and returns it as the response.
 source "${BASH_SOURCE%/*}/paxosd.sh"
 
 print_update() {

@@ -88,7 +88,7 @@ const BEYOND_ALL_ENTRIES = Number.MAX_SAFE_INTEGER;
 
 /**
  * A ping: a query for an entry that cannot exist. Any node rejects it immediately, even while other requests
- * wait (spec.md, "Answers").
+ * wait (spec.md, "Responses").
  */
 export const LIFE_QUESTION = {
   type: MessageType.ClientRequest,

@@ -1,4 +1,4 @@
-"""The work behind paxosd_client, which is what programs import: nothing here is meant to be used directly."""
+"""The implementation of paxosd_client. Import that module instead of this package."""
 
-# That of the npm package which brings this folder.
+# The version of the npm package that ships this directory.
 VERSION = "0.4.0"

@@ -1,4 +1,4 @@
-"""The kit for applications that a cluster runs (clients/README.md, "Application")."""
+"""The application SDK (clients/README.md, "Application")."""
 
 import io
 import os
@@ -27,7 +27,7 @@ from .messages import (
 )
 from .requests import AppRequest, Wishes, request_of
 
-# How long an answer may wait for those to values that came with it: a slow handler must not keep it from its client.
+# Maximum batching delay, so that a slow handler does not hold back earlier responses.
 _TOGETHER_S = 0.01
 
 AppHandler = Callable[[str, AppRequest], str]
@@ -36,7 +36,9 @@ StateFile = Callable[[str], Any]
 
 
 def read_app_address(argv: Sequence[str], env: Any) -> Server:
-    """Where the node is: `-paxos_addr=A -paxos_port=P` (one or two dashes, `=` or a space), else the environment."""
+    """Reads the node's address from `-paxos_addr=A -paxos_port=P` (one or two dashes, `=` or a space), or
+    else from the environment.
+    """
     host = _read_flag(argv, "paxos_addr") or env.get("PAXOS_ADDR")
     port = _read_flag(argv, "paxos_port") or env.get("PAXOS_PORT")
     if not host or not port:
@@ -70,23 +72,26 @@ def serve_app(
     credentials: Optional[str] = None,
     later: Optional[LaterHandler] = None,
 ) -> None:
-    """Connects to the node as its application and answers every value of the log, in order, until the connection
-    closes. Raises OSError when the node can't be reached, or what the handler raised.
+    """Connects to the node as its application and handles every value of the log in order until the
+    connection closes. Raises OSError if the node is unreachable, and fails if the handler raises.
 
-    read: answers a value that a client has asked with `Client.read`, from the state as it is, and changes nothing; every
-    value below `request.entry` has been handled. Without it such values are logged, and handled like all others; they
-    still are now and then, so that `handle` must answer them, too.
+    read: handles a value from `Client.read` and must not change the state. Every value below
+    `request.entry` has been applied. Without it, reads are logged and passed to `handle`. Some reads
+    are logged even with it, so `handle` must handle them too.
 
-    save, load: write the state, all that the values so far have led to, to the file that is named, and read it from there,
-    before anything else. Without them the application is given the whole log whenever it starts, and the log never ends.
+    save, load: write the complete state to the given snapshot file, and restore it from there before
+    any value is handled. Without them, the log is never compacted and is replayed in full at every
+    start.
 
-    first: the first entry that is wanted, by an application with a state of its own that the ones before have led to.
+    first: the first entry to receive, for an application that persists its own state.
 
-    credentials: the path of a client file with the role `app`, for an application that connects to the client port of a node
-    with a key. Without it, what PAXOSD_CLIENT names in the environment; "": none. Raises ValueError if it is of no use.
+    credentials: the path of a client file with the role `app`, needed to connect to the client port of
+    a node with a cluster key. Default: the environment variable PAXOSD_CLIENT. "" means no credentials.
+    Raises ValueError if the file is invalid.
 
-    later: hears what the application has said to itself with `request.later`, when its time has come, and what came of
-    `request.call`. What it returns is for nobody. With it, each request has a `time_ms`."""
+    later: handles an expired alarm (`request.later`) or the result of a call (`request.call`). The
+    return value is ignored. With this handler, each request has a `time_ms`.
+    """
     if (save is None) != (load is None):
         raise TypeError("save and load belong together: what one writes the other reads")
     if later is not None and first:
@@ -97,7 +102,7 @@ def serve_app(
     if own is None:
         hello = encode_line({"type": CLIENT_CONNECT_REQUEST}) + encode_line(app)
     else:
-        # Who has shown who he is needs no session, and an application's token gives none.
+        # With a token, no session is opened: none is needed, and the role app permits none.
         hello = encode_line({**app, "token": own.newest().token})
     with _connect(node, own) as connection:
         try:
@@ -129,7 +134,7 @@ def _serve_lines(connection: socket.socket, handlers: _Handlers) -> None:
         *lines, rest = (rest + chunk).split(b"\n") if b"\n" in chunk else [rest + chunk]
         if len(rest) > MAX_LINE_BYTES:
             raise ProtocolError("a line longer than %d bytes" % MAX_LINE_BYTES)
-        # Answers to values that came in one chunk leave in one; those before a failure leave too.
+        # The responses to one input chunk are sent in one write, even if a later value fails.
         answers = bytearray()
         left = time.monotonic()
         try:
@@ -154,7 +159,7 @@ def _serve(message: Received, handlers: _Handlers) -> bytes:
 
 
 def _keep_state(message: Received, handlers: _Handlers) -> bytes:
-    """Writes the state, or reads it, and says that this is done, or why not."""
+    """Saves or loads a snapshot and returns the line that reports success or the error."""
     done = {"type": APP_RESPONSE, "entry": message.entry, "save": message.save, "load": message.load}
     try:
         keep = handlers.save if message.save else handlers.load
@@ -204,11 +209,12 @@ def run_app(
     credentials: Optional[str] = None,
     later: Optional[LaterHandler] = None,
 ) -> NoReturn:
-    """The whole life of an application process: reads its flags, serves, and exits: 0 when the node closes the
-    connection, 1 when the node can't be found or the handler fails, with the reason on stderr. What the handler prints
-    is shown line by line, not when the process ends. The rest is as in `serve_app`."""
+    """Runs an application process: parses its flags, serves the node and exits. The exit code is 0 when
+    the node closes the connection, and 1, with the reason on stderr, when the node is unreachable or
+    the handler fails. Standard output is line-buffered. The arguments are those of `serve_app`.
+    """
     if isinstance(sys.stdout, io.TextIOWrapper):
-        # A value that can't be printed, such as half of a surrogate pair, would end the program on every node.
+        # An unencodable value, such as a lone surrogate, would otherwise crash the application on every node.
         sys.stdout.reconfigure(line_buffering=True, errors="backslashreplace")
     try:
         find_credentials(credentials)

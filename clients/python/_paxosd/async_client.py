@@ -1,4 +1,4 @@
-"""The client for programs that live in an event loop: it does its work there, without a thread."""
+"""The asyncio client. It runs in the caller's event loop, without a thread."""
 
 import asyncio
 import threading
@@ -14,7 +14,7 @@ from .watch import News
 
 
 class _Waiter:
-    """Somebody who awaits an answer."""
+    """A task that awaits a response."""
 
     def __init__(self) -> None:
         self.future: "asyncio.Future[Answer]" = asyncio.get_running_loop().create_future()
@@ -35,13 +35,14 @@ class _Waiter:
 
 
 class AsyncClient:
-    """As `Client`, with the same options and errors, for programs that have an event loop, whichever it is:
+    """The asyncio counterpart of `Client`, with the same options and errors. It works with any event loop:
 
         async with AsyncClient("7001,7002,7003") as client:
             answers = await asyncio.gather(*(client.request(value) for value in values))
 
-    Any number of requests may be awaited at once. Whoever cancels one, or the task that awaits it, gives it up: it may
-    have happened if it was sent. When its loop has ended, the client goes on with its session in the next one that it is used in.
+    Any number of requests may be awaited concurrently. Cancelling a request or its task abandons it; if
+    it was sent, it may have been executed. If the event loop is closed, the client resumes its session
+    in the next loop that uses it.
     """
 
     def __init__(
@@ -63,16 +64,17 @@ class AsyncClient:
             max_in_flight=max_in_flight,
             credentials=find_credentials(credentials),
         )
-        # Connections and timers belong to one loop, so there is a core for each; this is the one that was used last.
+        # Connections and timers belong to one loop, so each loop has its own core. This is the most recently
+        # used one.
         self._core = self._new_core(session=session)
         self._cores: Dict[asyncio.AbstractEventLoop, Core] = {}
         self._lock = threading.Lock()
         self._closed = False
 
     def _here(self) -> Core:
-        """The core of the running loop."""
+        """Returns the core of the running loop."""
         loop = asyncio.get_running_loop()
-        # Another thread may have a loop, too.
+        # Other threads may run their own loops.
         with self._lock:
             if loop not in self._cores:
                 self._cores[loop] = self._next_core()
@@ -80,7 +82,7 @@ class AsyncClient:
             return self._core
 
     def _next_core(self) -> Core:
-        """For a loop that has none: it goes on with the session of one whose loop has ended."""
+        """Returns a core for a new loop. It resumes the session of a closed loop, if there is one."""
         if not self._cores:
             return self._core
         ended = [self._cores.pop(old) for old in list(self._cores) if old.is_closed()]
@@ -92,24 +94,28 @@ class AsyncClient:
 
     @property
     def session(self) -> Optional[Session]:
-        """The session as it stands, to go on with in another client; None before the first connection."""
+        """The current session, which another client can resume. None before the first connection."""
         return self._core.session
 
     @property
     def trouble(self) -> Optional[str]:
-        """Why no node serves this client at the moment; None while one does, and before anybody was asked."""
+        """The reason why the client has no connection. None while it is connected and before the first
+        attempt has failed.
+        """
         return self._core.trouble()
 
     async def request(self, value: str, timeout_ms: Optional[float] = None) -> Answer:
-        """Logs `value` and returns the application's answer. Raises DefiniteError (it did not happen),
-        UnknownOutcomeError (it may have; see `outcome`) or ExecutedError (it did; there is no answer)."""
+        """Appends `value` to the log and returns the application's response. Raises DefiniteError (not
+        executed), UnknownOutcomeError (possibly executed; see `outcome`) or ExecutedError (executed,
+        but without a response).
+        """
         value = checked(value)
         return await self._run(lambda core, waiter: core.request(waiter, value, timeout_ms), Asked(0, 0, value))
 
     async def read(
         self, value: str, timeout_ms: Optional[float] = None, anywhere: bool = False, age_ms: Optional[float] = None
     ) -> Answer:
-        """As `request`, for a value that changes nothing; `Client.read` has the whole story."""
+        """Like `request`, for a value that changes no state. See `Client.read`."""
         value = checked(value)
         is_leaders = age_ms is None and not anywhere
         age = age_ms or 0
@@ -123,7 +129,9 @@ class AsyncClient:
         return await self._run(ask, Asked(0, 0, value))
 
     async def watch(self, value: str, timeout_ms: Optional[float] = None, entry: int = 0) -> AsyncIterator[News]:
-        """Gives each new answer to what changes nothing, as `Client.watch`: `async for news in client.watch("17")`."""
+        """Yields each new response to a read, like `Client.watch`: `async for event in
+        client.watch("17")`.
+        """
         value = checked(value)
         if self._closed:
             return
@@ -145,20 +153,26 @@ class AsyncClient:
             core.unwatch(watched)
 
     async def query(self, entry: int, timeout_ms: Optional[float] = None) -> Answer:
-        """The value chosen at an entry of the log. Changes nothing."""
+        """Returns the value chosen at a log entry, without changing anything."""
         return await self._run(lambda core, waiter: core.query(waiter, entry, timeout_ms), Asked(0, 0, "", entry))
 
     async def outcome(self, error: UnknownOutcomeError, timeout_ms: Optional[float] = None) -> Answer:
-        """Did it happen? Asks again with the same id and number. If it had happened, its first answer comes; if not,
-        it happens now; in either case once. Raises like `request`."""
+        """Resolves an unknown outcome by retrying the request with its original id and number. If it was
+        executed, the original response is returned. Otherwise it is executed now. Raises like
+        `request`.
+        """
         return await self.ask_again(error.asked, timeout_ms)
 
     async def ask_again(self, asked: Asked, timeout_ms: Optional[float] = None) -> Answer:
-        """`outcome` for an id and number that were noted elsewhere, with the same value as then."""
+        """Like `outcome`, for an id and number that the caller has stored. The value must be the original
+        one.
+        """
         return await self._run(lambda core, waiter: core.ask_again(waiter, asked, timeout_ms), asked)
 
     async def close(self) -> None:
-        """Ends the connection. What is unanswered fails: unknown if it was sent, definite if not."""
+        """Closes the client. Pending requests fail with an unknown outcome if they were sent, and
+        definitely otherwise.
+        """
         self._closed = True
         here = asyncio.get_running_loop()
         for loop, core in self._cores.items():
@@ -168,7 +182,7 @@ class AsyncClient:
                 core.abandon()
             else:
                 loop.call_soon_threadsafe(core.close)
-        # Connections that were being made end in the next turns of the loop.
+        # Let the loop finish cancelling the connection attempts.
         await asyncio.sleep(0)
 
     async def __aenter__(self) -> "AsyncClient":

@@ -1,4 +1,4 @@
-"""The client that programs use: any of their threads asks, and one of its own does the work."""
+"""The blocking, thread-safe client. A background thread performs the I/O."""
 
 import asyncio
 import os
@@ -21,18 +21,23 @@ from .watch import News, Watched
 
 
 class Client:
-    """A client of a cluster. It finds the leader, keeps one session over reconnections, and asks again with the same
-    number until the request's time is up, so that each request is executed at most once. Any thread may use it, what
-    is to happen after an answer too; and after a fork both processes, each in a session of its own.
+    """A client of a cluster. It finds the leader, keeps one session across reconnections, and retries with
+    the same request number until the timeout, so that each request is executed at most once. Any thread
+    or done callback may use it. After a fork, both processes may use it, each with its own session.
 
-    servers: HOST:PORT or PORT, as a list or separated by commas. session: go on with this one of an earlier client.
-    timeout_ms: how long a request may take unless it says otherwise. greeting_ms: how long one node may take to
-    answer the hello, or say that it lives. silence_ms: a node that answers no request for so long while some wait is
-    left for another, alive or not. beside_ms: a server that hasn't answered for so long isn't waited for alone.
-    credentials: the path of a client file, as `paxosd key client` makes it, for a cluster that has a key; nodes are then
-    spoken to over TLS only, and shown its token. Without it, what PAXOSD_CLIENT names in the environment; "": none.
+    - servers: HOST:PORT or PORT items, as a list or comma-separated.
+    - session: resumes the session of an earlier client.
+    - timeout_ms: the default request timeout.
+    - greeting_ms: the time for one node to respond to the handshake or a ping.
+    - silence_ms: the client leaves a node that responds to no pending request for this long, even if it
+      responds to pings.
+    - beside_ms: the hedge delay. If a server does not respond within it, the next is tried
+      concurrently.
+    - credentials: the path of a client file from `paxosd key client`, for a cluster with a key. The
+      client then uses only TLS and presents the file's token. Default: the environment variable
+      PAXOSD_CLIENT. "" means no credentials.
 
-    Raises ValueError when a server's name or the client file can't be read.
+    Raises ValueError if a server address or the client file is invalid.
     """
 
     def __init__(
@@ -60,8 +65,8 @@ class Client:
         _clients.add(self)
 
     def _begin(self, session: Optional[Session]) -> None:
-        """Everything that can't be shared with another process."""
-        # A signal's handler may ask while its thread is about to.
+        """Initializes the state that cannot be shared with another process."""
+        # Reentrant, because a signal handler may submit a request while its thread holds the lock.
         self._lock = threading.RLock()
         self._core = self._new_core(session=session, max_in_flight=self._max_in_flight)
         self._home = Home(self._give_up)
@@ -70,7 +75,7 @@ class Client:
         self._thread: Optional[threading.Thread] = None
 
     def _begin_anew(self) -> None:
-        """In a forked process: the client's thread, its connection and its session stay with the one that had them."""
+        """Resets the client in a forked child. The thread, connection and session stay with the parent."""
         _left_behind.append((self._loop, self._core))
         if self._selector is not None:
             self._selector.close()
@@ -80,23 +85,24 @@ class Client:
 
     @property
     def session(self) -> Optional[Session]:
-        """The session as it stands, to go on with in another client; None before the first connection."""
+        """The current session, which another client can resume. None before the first connection."""
         return self._core.session
 
     @property
     def trouble(self) -> Optional[str]:
-        """Why no node serves this client at the moment, as its errors will say if that lasts; None while one does, and
-        before anybody was asked."""
+        """The reason why the client has no connection, as a timeout error would report it. None while it
+        is connected and before the first attempt has failed.
+        """
         return self._core.trouble()
 
     def submit(self, value: str, timeout_ms: Optional[float] = None) -> AnswerFuture:
-        """Like `request`, but returns at once with a future of the answer: any number may be on their way."""
+        """Like `request`, but returns a future immediately. Any number of requests may be pending."""
         return self._submit(value, lambda future, value: self._core.request(future, value, timeout_ms))
 
     def submit_read(
         self, value: str, timeout_ms: Optional[float] = None, anywhere: bool = False, age_ms: Optional[float] = None
     ) -> AnswerFuture:
-        """Like `read`, but returns at once with a future of the answer."""
+        """Like `read`, but returns a future immediately."""
         if age_ms is None and not anywhere:
             return self._submit(value, lambda future, value: self._core.request(future, value, timeout_ms, True))
         age = age_ms or 0
@@ -112,39 +118,45 @@ class Client:
         return self._run(lambda future: ask(future, value), Asked(0, 0, value))
 
     def request(self, value: str, timeout_ms: Optional[float] = None) -> Answer:
-        """Logs `value` and returns the application's answer. Raises DefiniteError (it did not happen),
-        UnknownOutcomeError (it may have; see `outcome`) or ExecutedError (it did; there is no answer)."""
+        """Appends `value` to the log and returns the application's response. Raises DefiniteError (not
+        executed), UnknownOutcomeError (possibly executed; see `outcome`) or ExecutedError (executed,
+        but without a response).
+        """
         return self._wait(self.submit(value, timeout_ms))
 
     def read(
         self, value: str, timeout_ms: Optional[float] = None, anywhere: bool = False, age_ms: Optional[float] = None
     ) -> Answer:
-        """As `request`, for a value that changes nothing. Where the application answers reads it isn't logged, and
-        waits for no disk, but is linearizable all the same: the answer knows of everything that anybody was answered
-        before. Reads overtake requests that are still on their way. It is asked again until its time is up, and never has
-        an unknown outcome.
+        """Like `request`, for a value that changes no state. If the application handles reads, the value
+        is not logged and waits for no disk write. The read is still linearizable: it reflects every
+        request that completed before it. Reads can overtake requests in flight. A read is retried until
+        its timeout and never has an unknown outcome.
 
-        anywhere: any node may answer it, the first of the servers whose application answers reads there, or else the
-        leader; the answer is as new as the leader's. age_ms: it may leave out what is younger than so many
-        milliseconds (infinity: whatever a node has), and any node may answer."""
+        - anywhere: allows a linearizable follower read. The first server whose application handles
+          reads responds, or else the leader.
+        - age_ms: allows a follower read that is stale by at most this many milliseconds. Infinity
+          accepts any state.
+        """
         return self._wait(self.submit_read(value, timeout_ms, anywhere, age_ms))
 
     def watch(self, value: str, timeout_ms: Optional[float] = None, entry: int = 0) -> Iterator[News]:
-        """Asks what changes nothing, and gives each new answer as soon as there is one, until the loop over them is left or
-        the client closed:
+        """Watches a read and yields each new response until the caller leaves the loop or closes the
+        client:
 
-            for news in client.watch("17"):
-                print(news.value)
+            for event in client.watch("17"):
+                print(event.value)
 
-        Any node answers. Whoever is slow misses answers, and gets the newest. Raises DefiniteError if no first answer
-        comes in time. entry: that of an answer which was seen earlier; none comes that rests on less of the log."""
+        Any node can serve a watch. A slow consumer skips to the latest response. Raises DefiniteError
+        if the first response does not arrive in time. `entry` is the entry of an earlier response; no
+        response reflects an older state.
+        """
         value = checked(value)
         core: Optional[Core] = None
         ready = threading.Event()
         opening: "Future[Watched]" = Future()
         while not self._closed:
             if core is not self._core:
-                # At the beginning; and after a fork, as the connections stay with the other process.
+                # On the first iteration, and after a fork, because connections stay with the parent.
                 core, ready = self._core, threading.Event()
                 opening = self._open_watch(value, timeout_ms, entry, ready.set)
             try:
@@ -161,7 +173,7 @@ class Client:
                     ready.wait()
                     ready.clear()
             except BaseException:
-                # The loop was left, be it by an error or by Ctrl-C.
+                # The caller left the loop, possibly through an exception or Ctrl-C.
                 self._end_watch(core, opening)
                 raise
 
@@ -180,21 +192,27 @@ class Client:
                 self._loop.call_soon_threadsafe(lambda: self._core.unwatch(opening.result()))
 
     def query(self, entry: int, timeout_ms: Optional[float] = None) -> Answer:
-        """The value chosen at an entry of the log. Changes nothing."""
+        """Returns the value chosen at a log entry, without changing anything."""
         asked = Asked(0, 0, "", entry)
         return self._wait(self._run(lambda future: self._core.query(future, entry, timeout_ms), asked))
 
     def outcome(self, error: UnknownOutcomeError, timeout_ms: Optional[float] = None) -> Answer:
-        """Did it happen? Asks again with the same id and number. If it had happened, its first answer comes; if not,
-        it happens now; in either case once. Raises like `request`."""
+        """Resolves an unknown outcome by retrying the request with its original id and number. If it was
+        executed, the original response is returned. Otherwise it is executed now. Raises like
+        `request`.
+        """
         return self.ask_again(error.asked, timeout_ms)
 
     def ask_again(self, asked: Asked, timeout_ms: Optional[float] = None) -> Answer:
-        """`outcome` for an id and number that were noted elsewhere, with the same value as then."""
+        """Like `outcome`, for an id and number that the caller has stored. The value must be the original
+        one.
+        """
         return self._wait(self._run(lambda future: self._core.ask_again(future, asked, timeout_ms), asked))
 
     def close(self) -> None:
-        """Ends the connection. What is unanswered fails: unknown if it was sent, definite if not."""
+        """Closes the client. Pending requests fail with an unknown outcome if they were sent, and
+        definitely otherwise.
+        """
         with self._lock:
             if self._closed:
                 return
@@ -202,7 +220,7 @@ class Client:
         if self._loop is None or self._thread is None or sys.is_finalizing():
             return
         if threading.current_thread() is self._thread:
-            # A finalizer of somebody's object: the thread can't wait for its own end.
+            # Called from a finalizer on the client's own thread, which cannot join itself.
             self._core.close()
             self._loop.call_soon(self._loop.stop)
             return
@@ -214,7 +232,7 @@ class Client:
 
     async def _close_core(self) -> None:
         self._core.close()
-        # Connections that are being made end before the loop does.
+        # Connection attempts must finish before the loop stops.
         others = [task for task in asyncio.all_tasks() if task is not asyncio.current_task()]
         await asyncio.gather(*others, return_exceptions=True)
 
@@ -226,7 +244,7 @@ class Client:
 
     def _run(self, ask: Callable[[AnswerFuture], None], asked: Asked) -> AnswerFuture:
         with self._lock:
-            # At its very end a program has no threads any more that could answer.
+            # No background thread runs during interpreter shutdown.
             if self._closed or sys.is_finalizing():
                 error = DefiniteError if asked.no == 0 else UnknownOutcomeError
                 raise error("closed", "the client was closed", asked)
@@ -236,7 +254,7 @@ class Client:
         return future
 
     def _start(self) -> asyncio.AbstractEventLoop:
-        """Begins with the first request: many programs fork before that."""
+        """Starts the thread at the first request, because many programs fork before that."""
         self._selector = selectors.DefaultSelector()
         self._loop = asyncio.SelectorEventLoop(self._selector)
         self._thread = threading.Thread(target=self._loop.run_forever, name="paxosd-client", daemon=True)
@@ -250,7 +268,7 @@ class Client:
             answer: Answer = future.result()
             return answer
         finally:
-            # Ctrl-C, or the handler of another signal, has ended the waiting.
+            # Ctrl-C or another signal handler interrupted the wait.
             if not future.done():
                 future.cancel()
 
@@ -268,12 +286,12 @@ def _ask(ask: Callable[[AnswerFuture], None], future: AnswerFuture) -> None:
 
 
 _clients: "weakref.WeakSet[Client]" = weakref.WeakSet()
-# Loops that another process goes on with. To end one here would end it there.
+# Event loops inherited from the parent process. Closing one here would also affect the parent.
 _left_behind: List[Any] = []
 
 
 def _begin_anew() -> None:
-    """In a forked process, before anything else: only the thread that has forked exists in it."""
+    """Runs first in a forked child, where only the forking thread exists."""
     for own in open_sockets:
         own.close()
     open_sockets.clear()

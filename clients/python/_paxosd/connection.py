@@ -1,4 +1,4 @@
-"""One connection to a node, as messages."""
+"""A message-oriented connection to a node."""
 
 import asyncio
 import os
@@ -19,45 +19,46 @@ from .messages import (
     servers_in,
 )
 
-# The sockets of this process. One that is forked from it closes them, or nodes would never see their end.
+# The sockets of this process. A forked child closes its copies, or nodes would never see the connections
+# close.
 open_sockets: Set[socket.socket] = set()
 
 
 class Met:
-    """What a client has found out about its cluster, whoever it is connected to."""
+    """The cluster name and member addresses that a client has discovered, shared by all its connections."""
 
     def __init__(self) -> None:
-        # By the name that its nodes gave; empty: none yet, or none that said one.
+        # The cluster name. Empty until a node has sent one.
         self.cluster = ""
-        # Where the members are, if they have changed: those that this client was given may all be gone one day.
+        # The latest member addresses. The configured servers may all be replaced eventually.
         self.members: List[Server] = []
-        # Further addresses of servers that were given by a name. They are asked as other servers are: the first one may
-        # take connections and say nothing, or lie behind a dead route.
+        # Alternate addresses of host names. They are tried like other servers, because the first address may
+        # be unroutable or accept connections without responding.
         self.others: Dict[Server, List[Server]] = {}
 
     def redirected(self, message: Received) -> None:
-        """A node has named the leader, and may know by which number it is found where nobody looks names up."""
+        """Records the leader's IP address from a redirect, for clients that cannot resolve its host name."""
         if message.leaderhost and message.leaderport.isdecimal():
             port = int(message.leaderport)
             self.others[message.leaderaddress, port] = [(message.leaderhost, port)]
 
     def moved(self, message: Received) -> None:
-        """A node has said where the members are: when it was greeted, because they have changed, or with an answer."""
+        """Records the member addresses from a handshake, a membership notification or a response."""
         if message.members:
             self.members = servers_in(message.members)
 
     def among(self, servers: List[Server]) -> List[Server]:
-        """These servers, and the members."""
+        """Returns the given servers and the discovered members."""
         return list(dict.fromkeys([*servers, *self.members]))
 
     def beside(self, servers: List[Server]) -> List[Server]:
-        """The same, and the further addresses of their names."""
+        """Returns the given servers, the discovered members and their alternate addresses."""
         others = [other for found in self.others.values() for other in found]
         return list(dict.fromkeys([*self.among(servers), *others]))
 
 
 class Connection(asyncio.Protocol):
-    """One connection to a node; `on_closed` comes once, and no message after it."""
+    """A connection to a node. `on_closed` is called once, and no message follows it."""
 
     def __init__(
         self,
@@ -70,7 +71,7 @@ class Connection(asyncio.Protocol):
         self.server = server
         self._credentials = credentials
         self._pass = credentials.newest() if credentials is not None else None
-        # Who this is, and to which cluster it wants, for the first message: nodes of others refuse it.
+        # The token and cluster name to add to the first message. Nodes of other clusters refuse it.
         self._first: Dict[str, str] = {}
         if self._pass is not None:
             self._first["token"] = self._pass.token
@@ -78,7 +79,7 @@ class Connection(asyncio.Protocol):
             self._first["cluster"] = met.cluster
         self.on_message = on_message
         self.on_closed = on_closed
-        # What is to be sent before it is open.
+        # Output buffered until the connection is open.
         self._early = b""
         self._met = met
         self._socket: Optional[socket.socket] = None
@@ -88,7 +89,7 @@ class Connection(asyncio.Protocol):
         self._over = False
 
     async def open(self) -> None:
-        """Connects to the first of the server's addresses that takes it. Raises nothing but cancellation."""
+        """Connects to the first address of the server that accepts. Raises only on cancellation."""
         reasons = []
         try:
             found = await look_up(self.server)
@@ -101,7 +102,7 @@ class Connection(asyncio.Protocol):
                     await self._connect(self._socket, address)
                     return
                 except OSError as error:
-                    # Event loops say it in words of their own.
+                    # Each event loop implementation words this error differently.
                     reason = os.strerror(error.errno) if error.errno else str(error)
                     if self._credentials is not None:
                         reason = self._credentials.explain(error)
@@ -131,7 +132,7 @@ class Connection(asyncio.Protocol):
         self._socket = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        # Loops such as uvloop's have transports that are of no class of asyncio.
+        # The transports of loops such as uvloop do not derive from the asyncio classes.
         self._transport = cast(asyncio.Transport, transport)
         if self._over:
             return self._transport.abort()
@@ -184,13 +185,13 @@ class Connection(asyncio.Protocol):
             self._transport.write(encode_line(message))
 
     def drop(self) -> None:
-        """Ends the connection without a word to its owner."""
+        """Closes the connection without notifying its owner."""
         self._over = True
         if self._transport is not None:
             self._transport.abort()
 
     def abandon(self) -> None:
-        """Ends it after its event loop has: nothing can be asked of the transport any more."""
+        """Closes the socket after the event loop has closed, when the transport is unusable."""
         self._over = True
         self._close_socket()
 

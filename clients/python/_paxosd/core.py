@@ -1,4 +1,4 @@
-"""The client's whole state, and what it does with it, on one event loop (clients/README.md, "Client")."""
+"""The client state machine, on one event loop (clients/README.md, "Client")."""
 
 import asyncio
 from collections import deque
@@ -30,17 +30,18 @@ from .pending import Pending, backoff_ms
 from .vigil import Acts, Limits, Vigil, call_later
 from .watch import Watched
 
-# A new number is at most so far above the oldest unanswered one: nodes remember a session's last 256.
+# Maximum distance of a new request number from the oldest unanswered one. Nodes retain the last 256 of a
+# session.
 NUMBER_WINDOW = 128
 
-# Errors after which the same request is asked again on the same connection, a little later.
+# Errors after which the request is retried on the same connection after a delay.
 ASK_AGAIN = {"overloaded", "too-many-requests", "timeout", "app-left"}
-# Errors that tell of the node, not the request: another node is asked.
+# Errors that concern the node rather than the request. The request is retried on another node.
 GO_ELSEWHERE = {"no-leader", "leadership-lost", "stopping", "not-connected"}
 
 
 class Core:
-    """The client's whole state. All of it lives on one event loop, so nothing here needs a lock."""
+    """The client state. It is confined to one event loop and needs no locks."""
 
     def __init__(
         self,
@@ -58,10 +59,10 @@ class Core:
         self.max_in_flight = max_in_flight
         self.credentials = credentials
         self.closed = False
-        # The session is over: nothing new is sent in it, and what is on its way may still be answered.
+        # The session has ended. No new request is sent in it, but requests in flight may still complete.
         self.retiring = False
         self.connection: Optional[Connection] = None
-        # Watches over the connection's requests.
+        # Detects a server that stops responding on the current connection.
         self.vigil: Optional[Vigil] = None
         seeker = Seeker(
             session=lambda: 0 if self.session is None else self.session.id,
@@ -70,20 +71,20 @@ class Core:
             on_barred=self._bar,
             on_session_over=self._lose_session,
         )
-        # It stays with one cluster, whatever stands at the addresses that it was given.
+        # Pins the client to one cluster, even if another cluster later listens at the configured addresses.
         self.met = Met()
         self.finder = Finder(servers, limits, seeker, credentials, self.met)
         self.near = NearReads(servers, limits, credentials, self.met)
-        # Reads of a client that is given no session.
+        # Pending reads of a client that cannot open a session.
         self.reading: Set["asyncio.Task[None]"] = set()
         self.watched: Set[Watched] = set()
-        # How many requests were asked for.
+        # The number of requests submitted so far.
         self.enqueued = 0
         self.waiting: Deque[Pending] = deque()
         self.numbered: Dict[int, Pending] = {}
-        # Each asks for an outcome in a session of its own.
+        # Helper clients, each of which resolves an unknown outcome in an earlier session.
         self.others: Set["Core"] = set()
-        # What is done when nothing is asked any more.
+        # Called when no request is pending.
         self.on_idle: Callable[[], None] = lambda: None
 
     def request(self, future: Waiter, value: str, timeout_ms: Optional[float], read: bool = False) -> None:
@@ -92,7 +93,7 @@ class Core:
         self._enqueue(Pending(value, None, read), future, timeout_ms)
 
     def read_near(self, future: Waiter, value: str, timeout_ms: Optional[float], age_ms: float) -> None:
-        """A read that any node may answer. What none answers soon is the leader's, in the rest of its time."""
+        """Performs a follower read. If no server responds in time, the leader gets the remaining timeout."""
         limit_ms = self.timeout_ms if timeout_ms is None else timeout_ms
         loop = asyncio.get_running_loop()
         if self._reads_only():
@@ -158,7 +159,7 @@ class Core:
         other.close()
 
     def give_up(self, future: Waiter) -> None:
-        """Its caller has cancelled it."""
+        """Handles the cancellation of a request by its caller."""
         for pending in [*self.numbered.values(), *self.waiting]:
             if future in pending.futures:
                 future.set_running_or_notify_cancel()
@@ -167,7 +168,9 @@ class Core:
             other.give_up(future)
 
     def _dismiss(self, pending: Pending, future: Waiter) -> None:
-        """Who has waited for it does so no more. After the last one its place is free for those that wait."""
+        """Detaches one caller of a request. When no caller remains, the request is discarded and frees its
+        slot.
+        """
         pending.forsake(future)
         if not pending.futures:
             self._forget(pending)
@@ -187,7 +190,7 @@ class Core:
         self._reject_all("closed", "the client was closed")
 
     def abandon(self) -> None:
-        """Its event loop has ended, and with it all that was asked."""
+        """Releases the connections after the event loop has closed."""
         self.closed = True
         for connection in (self.connection, self.near.connection):
             if connection is not None:
@@ -206,7 +209,7 @@ class Core:
         self._settled()
 
     def trouble(self) -> Optional[str]:
-        """Why nobody serves; any thread may ask."""
+        """Returns the reason why the client has no connection. Thread-safe."""
         reason = self.finder.reason() if self.connection is None else None
         return "%s: %s" % reason if reason else None
 
@@ -218,12 +221,12 @@ class Core:
         self._pump()
 
     def _join(self, pending: Pending, future: Waiter, timeout_ms: Optional[float]) -> None:
-        """Has somebody wait for a request, in a time of his own."""
+        """Attaches a caller, with its own timeout, to a request."""
         limit_ms = self.timeout_ms if timeout_ms is None else timeout_ms
         pending.futures[future] = call_later(limit_ms, partial(self._expire, pending, future, limit_ms))
 
     def _pump(self) -> None:
-        """Sends what may be sent, and connects if that is needed."""
+        """Sends all requests that are ready, connecting first if necessary."""
         if self.closed:
             return
         if self.connection is None:
@@ -245,7 +248,7 @@ class Core:
         oldest = next((pending.no for pending in self.numbered.values() if not pending.is_old), session.no)
         if session.no >= oldest + NUMBER_WINDOW:
             return False
-        # A node's sign of life would have to wait behind a second one.
+        # Only one large request may be in flight, because a ping would be queued behind a second one.
         return not self.waiting[0].is_long or not any(pending.is_long for pending in self.numbered.values())
 
     def _number(self, pending: Pending, no: int) -> None:
@@ -265,7 +268,9 @@ class Core:
         connection.send({"type": CLIENT_REQUEST, "request": request, "read": pending.read})
 
     def _watch(self) -> None:
-        """A node that is silent while requests wait is watched: it may be stopped, or cut off."""
+        """Runs the failure detector while requests are in flight. The node may be suspended or
+        partitioned.
+        """
         if self.vigil is None:
             return
         if any(pending.in_flight for pending in self.numbered.values()):
@@ -276,7 +281,7 @@ class Core:
     def _adopt(self, greeting: Greeting, asked: int) -> None:
         connection = greeting.connection
         assert connection is not None
-        # Whoever was connected until now has been silent for too long.
+        # Any previous connection has been unresponsive for too long.
         self._disconnect()
         if asked > 0 and greeting.id != asked:
             self._lose_session("session-lost", "a node gave session %d instead of %d" % (greeting.id, asked))
@@ -317,7 +322,9 @@ class Core:
         self._settled()
 
     def _find(self, message: Received) -> Optional[Pending]:
-        """The request that a message speaks of. A query's answer may carry the request that it found."""
+        """Finds the request that a message refers to. A query response may carry the number of the request
+        that it found.
+        """
         if message.id > 0 and (self.session is None or message.id != self.session.id):
             return self._find_query(message)
         pending = self.numbered.get(message.no)
@@ -345,7 +352,8 @@ class Core:
             return self._ask_again_later(pending)
         if code in SESSION_OVER:
             self.retiring = True
-        # A session that is forgotten executes nothing, so what was sent in it once, and refused, goes on in the next one.
+        # An expired session executes nothing, so a request that was sent only once can move to the next
+        # session.
         if code in SESSION_OVER and (pending.read or (was_sent_once and code != "session-taken-over")):
             self._take_back(pending)
         else:
@@ -353,14 +361,17 @@ class Core:
         self._settled()
 
     def _only_one_in_flight(self, code: str) -> Optional[Pending]:
-        """An unreadable request is refused without its number; alone on its way, it is known all the same."""
+        """The error for a malformed request has no number, but is unambiguous if only one request is in
+        flight.
+        """
         if code not in ("malformed", "line-too-long", "value-too-large"):
             return None
         in_flight = [pending for pending in self.numbered.values() if pending.in_flight]
         return in_flight[0] if len(in_flight) == 1 else None
 
     def _connection_refused(self, code: str, text: str) -> None:
-        # Asked under two names, one node has taken the session over for a later connection of this client.
+        # If one node is known under two addresses, this client's own later handshake may have taken the
+        # session over.
         is_lost = code in SESSION_OVER and not (code == "session-taken-over" and self.finder.has_rivals())
         if self.connection is not None:
             self.finder.note(self.connection.server, code, text)
@@ -381,7 +392,7 @@ class Core:
         self._watch()
 
     def _lost(self, code: str, text: str) -> None:
-        """The connection is of no more use; its requests are asked again elsewhere."""
+        """Drops the connection. Its requests are retried on another node."""
         if self.connection is not None:
             self.finder.note(self.connection.server, code, text)
         self._disconnect()
@@ -398,7 +409,9 @@ class Core:
             pending.disconnected()
 
     def _lose_session(self, code: str, text: str) -> None:
-        """What was sent in the session can't be known any more; what was not gets a number of the next one."""
+        """Fails the requests that may have been executed in the lost session. The others move to the next
+        session.
+        """
         self.session = None
         self.retiring = False
         unsent = []
@@ -413,7 +426,7 @@ class Core:
         self.waiting.extendleft(reversed(unsent))
 
     def _take_back(self, pending: Pending) -> None:
-        """It goes on in the next session, before all that were asked after it."""
+        """Requeues a request for the next session, ahead of all requests that were submitted after it."""
         del self.numbered[pending.no]
         pending.renumbered()
         place = next((i for i, other in enumerate(self.waiting) if other.order > pending.order), len(self.waiting))
@@ -459,7 +472,7 @@ class Core:
 
 
 def checked(value: str) -> str:
-    """The value as it can be sent. Raises DefiniteError if no node would take it."""
+    """Normalizes a value for sending. Raises DefiniteError if it is too large."""
     value = well_formed(value)
     cost = value_cost(value)
     if cost <= MAX_VALUE_COST:

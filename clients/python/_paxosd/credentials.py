@@ -1,4 +1,4 @@
-"""Client files: what a client shows to the nodes of a cluster with a key, and by what it knows them."""
+"""Client files: the token that a client presents and the CA certificates that authenticate the nodes."""
 
 import os
 import re
@@ -8,43 +8,44 @@ from typing import Any, Dict, Mapping, Optional, Tuple
 
 from .messages import without_secrets
 
-# The environment names a client file where the program doesn't.
+# The environment variable that holds the default path of the client file.
 VARIABLE = "PAXOSD_CLIENT"
-# The name that nodes prove to have if the file names no other.
+# The name expected in node certificates unless the client file specifies another.
 NODE_NAME = "paxosd"
-# Certificates of a company take some hundred kilobytes; a file that was named by mistake isn't read to its end.
+# Large enough for a corporate CA bundle of a few hundred kilobytes. Bounds the read if the path is wrong.
 MAX_FILE_BYTES = 1024 * 1024
-# The rights of those who are neither a file's owner nor of its group.
+# Permission bits for users other than the owner and the group.
 OTHERS = 0o007
 
-# What OpenSSL says of certificates that have ended, or not begun yet.
+# OpenSSL's codes for certificates that are expired or not yet valid.
 TIME_CODES = {9, 10}
 
 
 class Pass:
-    """A client's token, and how it speaks TLS with nodes of its cluster. No tuple: those show what is in them."""
+    """A client's token and TLS configuration. Not a tuple, whose repr would reveal the token."""
 
     def __init__(self, token: str, name: str, context: ssl.SSLContext) -> None:
         self.token = token
-        # By which nodes prove themselves, wherever they are reached.
+        # The name expected in node certificates, at any address.
         self.name = name
         self.context = context
 
 
 class Credentials:
-    """What `paxosd key client` has made. The file is looked at for each connection, so that another one in its place
-    counts without a restart."""
+    """A client file created by `paxosd key client`. The file is checked for changes at each connection, so
+    it can be replaced without a restart.
+    """
 
     def __init__(self, path: str) -> None:
         self.path = path
         self._pass: Optional[Pass] = None
-        # Tells whether the file is the one that was read.
+        # File metadata that detects a change since the last read.
         self._stamp: Tuple[Any, ...] = ()
 
     def read(self) -> Pass:
-        """Raises ValueError, with what to do."""
+        """Reloads the file if it has changed. Raises ValueError with the cause and the remedy."""
         try:
-            # Not waiting: something else than a file may stand there, such as a pipe into which nobody writes.
+            # Opening must not block if the path is a FIFO without a writer.
             file = os.open(self.path, os.O_RDONLY | getattr(os, "O_NONBLOCK", 0))
         except OSError as error:
             is_absent = isinstance(error, FileNotFoundError)
@@ -63,7 +64,7 @@ class Credentials:
             os.close(file)
 
     def newest(self) -> Pass:
-        """As `read`, but a file that has become unreadable counts as it was."""
+        """Like `read`, but returns the last valid contents if the file has become unreadable."""
         try:
             return self.read()
         except ValueError:
@@ -73,11 +74,11 @@ class Credentials:
 
     @property
     def reads_only(self) -> bool:
-        """Whether nodes open no session for this client."""
+        """Whether the role of the token forbids sessions."""
         return self._pass is not None and re.match(r"pxt1\.(read|app)\.", self._pass.token) is not None
 
     def explain(self, error: OSError) -> str:
-        """Why a connection has failed, and what to do."""
+        """Describes a connection error and its remedy."""
         if isinstance(error, ssl.SSLCertVerificationError):
             if error.verify_code in TIME_CODES:
                 return "its certificate doesn't hold at the time of this machine; set the clock"
@@ -87,7 +88,7 @@ class Credentials:
                 return "%s: %s" % (what, how)
             how = "that file is of another cluster, or of a key that was exchanged"
             return "its certificate doesn't fit %s: %s" % (self.path, how)
-        # A node without a key answers in plain text, or not at all.
+        # A node without a cluster key responds in plain text or not at all.
         if isinstance(error, (ssl.SSLError, ConnectionResetError)):
             return "it doesn't speak TLS: the node has no key, and wants no client file; or it is no node"
         return error.strerror or str(error)
@@ -124,13 +125,14 @@ class Credentials:
         return Pass(token.group(1), name.group(1) if name else NODE_NAME, context)
 
 
-# Files that were read, by their paths: a thousand clients share what one has prepared.
+# Client files by path, so that all clients of a process share one TLS context.
 _files: Dict[str, Credentials] = {}
 
 
 def find_credentials(path: Optional[str], env: Mapping[str, str] = os.environ) -> Optional[Credentials]:
-    """The client file that a program names, or else the environment; None if neither does, or an empty text. Raises
-    ValueError if it is of no use."""
+    """Returns the client file at `path`, or by default the one in PAXOSD_CLIENT. Returns None if the path
+    is unset or empty. Raises ValueError if the file is invalid.
+    """
     named = env.get(VARIABLE, "") if path is None else os.fspath(path)
     if not named:
         return None
@@ -143,7 +145,7 @@ def find_credentials(path: Optional[str], env: Mapping[str, str] = os.environ) -
 
 
 def advise(code: str, text: str, credentials: Optional[Credentials]) -> str:
-    """What a refusal leaves open to those who have shown nothing."""
+    """Adds the remedy to an authentication error if the client has no credentials."""
     if code != "not-allowed" or credentials is not None or not re.search(r"\b(token|TLS)\b", text):
         return text
     return '%s; name a client file: by "credentials", %s or --as' % (text, VARIABLE)

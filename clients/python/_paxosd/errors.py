@@ -1,9 +1,10 @@
-"""How a request ends: with an answer, or with an error that says what may be concluded (clients/README.md, "Client")."""
+"""Results and errors of requests (clients/README.md, "Client")."""
 
 from typing import NamedTuple, Optional
 
-# What an error says about the request ("Errors"). definite: it did not happen and will not. unknown: it may have
-# happened; ask again with the same id and number. executed: it happened, and its answer can't be given.
+# The certainty of each error code ("Errors"). definite: the request was not executed and never will be.
+# unknown: it may have been executed; retry with the same id and number. executed: it was executed, but its
+# response is unavailable.
 ERROR_CODES = {
     "malformed": "definite",
     "line-too-long": "definite",
@@ -34,14 +35,14 @@ ERROR_CODES = {
 
 
 class Session(NamedTuple):
-    """A session: the id that a node gave, and the number that the next new request will bear."""
+    """A session: the id assigned by a node and the number of the next request."""
 
     id: int
     no: int
 
 
 class Answer(NamedTuple):
-    """The answer to a request: what the application returned, and where the request stands in the log."""
+    """The application's response to a request, and the request's log entry."""
 
     value: str
     entry: int
@@ -50,7 +51,7 @@ class Answer(NamedTuple):
 
 
 class Asked(NamedTuple):
-    """What a request was: enough to ask again. `entry` is set for a query, which changes nothing."""
+    """The identity and value of a request, sufficient to retry it. `entry` is set for a query."""
 
     id: int
     no: int
@@ -59,7 +60,7 @@ class Asked(NamedTuple):
 
 
 class RequestError(Exception):
-    """A request that got no answer. `code` is a node's, or unreachable, closed, session-lost or timeout."""
+    """A failed request. `code` comes from a node, or is unreachable, closed, session-lost or timeout."""
 
     certainty = "unknown"
 
@@ -70,40 +71,41 @@ class RequestError(Exception):
 
 
 class DefiniteError(RequestError):
-    """The request did not happen and will not."""
+    """The request was not executed and never will be."""
 
     certainty = "definite"
 
 
 class UnknownOutcomeError(RequestError):
-    """The request may have happened. `Client.outcome` finds out."""
+    """The request may have been executed. `Client.outcome` resolves this."""
 
     certainty = "unknown"
 
 
 class ExecutedError(RequestError):
-    """The request happened, and its answer can't be given."""
+    """The request was executed, but its response is unavailable."""
 
     certainty = "executed"
 
 
 class ProtocolError(Exception):
-    """What arrived is not a message of this protocol."""
+    """The peer violated the protocol."""
 
 
 class AppError(Exception):
-    """A handler raises this to refuse a value: the answer is `error: MESSAGE`, the same on every node."""
+    """Raised by a handler to reject a value. The response is `error: MESSAGE` on every node."""
 
 
 def certainty_of(code: str) -> str:
-    """What a client may conclude from a code that a node sent; unknown for a code that isn't in the table."""
+    """Returns the certainty of an error code from a node. An unlisted code is treated as unknown."""
     return ERROR_CODES.get(code, "unknown")
 
 
 def certainty_after(doubt: bool, code: str) -> str:
-    """What a refusal says of a request that may have been sent before: a definite one is about the last sending only.
-    But where another value has used the number up, or the entry is passed over, none of them can have happened, nor can
-    any."""
+    """Returns the certainty of an error for a request that may have been sent before. A definite error
+    applies only to the last attempt, unless another value has used the number or the entry was skipped,
+    which rules out all attempts.
+    """
     certainty = certainty_of(code)
     return "unknown" if certainty == "definite" and doubt and code not in ("number-reused", "skipped") else certainty
 

@@ -1,4 +1,4 @@
-"""Looks for the leader (clients/README.md, "Client")."""
+"""Leader discovery (clients/README.md, "Client")."""
 
 import asyncio
 from typing import Callable, Dict, List, NamedTuple, Optional, Tuple
@@ -10,62 +10,66 @@ from .messages import Server, format_server
 from .pending import backoff_ms
 from .vigil import Limits, call_later
 
-# Redirects followed in a row; past it two nodes name each other, and the next server is asked.
+# Maximum consecutive redirects. Beyond it, the nodes are assumed to redirect in a loop and the next server is
+# tried.
 MAX_REDIRECTS = 8
-# How soon others are asked again whether the silent leader that they named still leads.
+# Delay before the next attempt when a redirect points to an unresponsive leader.
 ELECTION_PAUSE_MS = 100
-# The error of those who show no token, or one that doesn't count.
+# The error code for a missing or invalid token.
 NOT_ALLOWED = "not-allowed"
-# Errors by which the session is over.
+# Error codes that end a session.
 SESSION_OVER = {"no-such-session", "session-expired", "session-taken-over"}
 
 
 class Seeker(NamedTuple):
-    """For whom a leader is looked for."""
+    """Callbacks into the client that needs the leader."""
 
-    # The session to go on with; 0 for a new one.
+    # The session to resume, or 0 for a new one.
     session: Callable[[], int]
-    # Whether anybody still waits for a leader.
+    # Whether any request still needs a leader.
     is_waiting: Callable[[], bool]
-    # A node has taken the session that it was asked for, or given a new one.
+    # A node has resumed the requested session or opened a new one.
     on_found: Callable[[Greeting, int], None]
-    # Every server that is known refuses this client, whoever leads.
+    # Every known server has denied access.
     on_barred: Callable[[str, str], None]
-    # The session can't be gone on with.
+    # The session cannot be resumed.
     on_session_over: Callable[[str, str], None]
 
 
 class Finder:
-    """Asks servers in turn, the next as soon as one has refused, or hasn't answered for a moment; then it is asked beside
-    it, and whoever greets first is taken."""
+    """Tries the servers in turn and moves on when one refuses. If a server does not respond within the
+    hedge delay, the next is tried concurrently, and the first completed handshake wins.
+    """
 
     def __init__(
         self, servers: List[Server], limits: Limits, seeker: Seeker, credentials: Optional[Credentials], met: Met
     ) -> None:
-        # Those that the caller named.
+        # The configured servers.
         self._servers = servers
         self._limits = limits
         self._seeker = seeker
         self._credentials = credentials
         self._met = met
-        # Attempts since the last answer; they grow the back-off.
+        # Attempts since the last response. Determines the backoff.
         self._attempts = 0
         self._turn = 0
         self._redirects = 0
-        # Who is asked before the others: the leader that a node named, or whoever has refused the session.
+        # The server to try first: the target of a redirect, or the node that refused the session.
         self._next: Optional[Server] = None
         self._asking: Dict[Server, Hello] = {}
-        # The last failure of each server since the last connection.
+        # The last failure of each server since the last successful connection.
         self._failures: Dict[Server, Tuple[str, str]] = {}
         self._running = False
-        # A node that is connected and silent: not asked, and not believed to lead because others say so.
+        # The connected but unresponsive node. It is not tried again, even if other nodes redirect to it.
         self._doubted: Optional[Server] = None
         self._timer: Optional[asyncio.TimerHandle] = None
-        # Until when an earlier greeting of this client may still take its session over from its connection.
+        # Until this time, an abandoned handshake of this client may still take over its session.
         self._rivals_until = 0.0
 
     def start(self, doubted: Optional[Server] = None) -> None:
-        """Begins to look, or goes on; `doubted`: beside a connection that may be dead."""
+        """Starts or continues the search. `suspect` is the server of an existing connection that may be
+        dead.
+        """
         if self._running and self._doubted == doubted:
             return
         if not self._running:
@@ -75,7 +79,7 @@ class Finder:
         self._proceed()
 
     def stop(self) -> None:
-        """Ends the search, and what was begun for it."""
+        """Stops the search and aborts its handshakes."""
         self._running = False
         self._stop_timer()
         if self._asks_for_session():
@@ -85,25 +89,27 @@ class Finder:
         self._asking.clear()
 
     def succeeded(self) -> None:
-        """A request was answered: the next search begins without delay."""
+        """Resets the backoff after a successful request."""
         self._attempts = 0
 
     def prefer(self, leader: Server) -> None:
-        """A node has named the leader."""
+        """Tries the given leader first."""
         self._next = leader
 
     def note(self, server: Server, code: str, text: str) -> None:
         self._failures[server] = (code, text)
 
     def has_rivals(self) -> bool:
-        """Whether it may be this client itself that has taken its session over, by asking one node under two names."""
+        """Whether this client may have taken over its own session by contacting one node under two
+        addresses.
+        """
         return self._asks_for_session() or asyncio.get_running_loop().time() < self._rivals_until
 
     def _asks_for_session(self) -> bool:
         return any(hello.session > 0 for hello in self._asking.values())
 
     def reason(self) -> Optional[Tuple[str, str]]:
-        """Why nobody was found: what a node said comes first, then who could not be reached."""
+        """The reason why no leader was found. Errors from nodes come before connection failures."""
         failures = sorted(list(self._failures.items()), key=lambda failure: failure[1][0] == UNREACHABLE)
         if not failures:
             return None
@@ -116,7 +122,7 @@ class Finder:
         self._timer = None
 
     def _proceed(self, least_ms: float = 0) -> None:
-        """Asks the next server, after a pause if many were asked in vain, or for at least so long."""
+        """Tries the next server after the backoff, but no sooner than `least_ms`."""
         self._stop_timer()
         if not self._running:
             return
@@ -147,7 +153,7 @@ class Finder:
         )
 
     def _choose(self) -> Optional[Server]:
-        """Whoever was named, else the next in turn that isn't being asked already."""
+        """Returns the preferred server, or else the next one that has no handshake in progress."""
         named, self._next = self._next, None
         if named is not None and self._is_free(named):
             return named
@@ -174,7 +180,8 @@ class Finder:
         self.note(server, greeting.code, greeting.text)
         if greeting.code == NOT_ALLOWED and self._is_barred():
             return self._give_up()
-        # Beside a connection that may live, nobody else's word ends the session: a deposed leader doesn't know it.
+        # While the old connection may be alive, another node cannot end the session: a deposed leader may not
+        # know it.
         if session > 0 and greeting.code in SESSION_OVER and self._doubted is None:
             self.stop()
             self._running = True
@@ -186,8 +193,9 @@ class Finder:
         return all(self._failures.get(server, ("", ""))[0] == NOT_ALLOWED for server in self._met.among(self._servers))
 
     def _give_up(self) -> None:
-        """Who asks again later may have been let in meanwhile, or goes on in the cluster that is there in place of the old
-        one."""
+        """Fails the waiting requests and forgets the cluster name. A later request may be authorized, or
+        reach a replacement cluster.
+        """
         code, text = self.reason() or (NOT_ALLOWED, "")
         self.stop()
         self._failures.clear()

@@ -1,4 +1,6 @@
-"""Futures of answers. The client's own thread never runs what its users have written: it would wait for itself."""
+"""Futures of responses. User callbacks never run on the client's I/O thread, where a request would
+deadlock.
+"""
 
 import logging
 import os
@@ -13,19 +15,19 @@ Callback = Callable[["Future[Answer]"], object]
 
 
 class Waiter(Protocol):
-    """Whoever waits for an answer: a thread, or a task of an event loop."""
+    """A thread or task that waits for a response."""
 
     def settle(self, result: Any) -> None:
-        """Ends it with an answer or an error; once only."""
+        """Completes the wait with a response or an error, at most once."""
 
     def cancelled(self) -> bool:
-        """Whether the answer isn't wanted any more."""
+        """Whether the caller has cancelled the request."""
 
     def set_running_or_notify_cancel(self) -> bool:
-        """Tells those who wait for a cancelled one that it has ended."""
+        """Notifies the waiters of a cancelled future."""
 
 
-# Held while a future is settled, and while this process forks: so no lock of a future is taken over locked.
+# Held while a future is settled and during a fork, so that the child inherits no locked future.
 _settling = threading.Lock()
 
 
@@ -41,7 +43,7 @@ if hasattr(os, "register_at_fork"):
 
 
 class Callbacks:
-    """A thread that runs what is to happen after an answer, one after the other; it begins with the first."""
+    """Runs done callbacks sequentially on a thread that starts with the first one."""
 
     def __init__(self) -> None:
         self._lock = threading.RLock()
@@ -59,7 +61,7 @@ class Callbacks:
         _call(callback, future)
 
     def stop(self) -> None:
-        """Waits until all have run, unless one of them asks for it."""
+        """Waits until all callbacks have run, unless it is called from one of them."""
         with self._lock:
             self._stopped = True
             thread = self._thread
@@ -80,7 +82,7 @@ def _call(callback: Callback, future: "Future[Answer]") -> None:
 
 
 class Home:
-    """What the futures of one client share."""
+    """State shared by the futures of one client."""
 
     def __init__(self, on_cancel: Callable[["AnswerFuture"], None]) -> None:
         self.on_cancel = on_cancel
@@ -89,7 +91,7 @@ class Home:
 
 
 class AnswerFuture(Future):  # type: ignore[type-arg]
-    """The future of an answer. What is to happen when it is done may ask the client again, and wait for that."""
+    """The future of a response. Its done callbacks may make blocking requests."""
 
     def __init__(self, home: "Home") -> None:
         super().__init__()
@@ -109,7 +111,7 @@ class AnswerFuture(Future):  # type: ignore[type-arg]
             self._callbacks.run(fn, self)
 
     def cancel(self) -> bool:
-        """Gives the request up. It may have happened, or may yet, if it was sent."""
+        """Cancels the request. If it was sent, it may have been executed or may still be."""
         was_done = self.done()
         is_cancelled = super().cancel()
         if is_cancelled and not was_done:
@@ -118,13 +120,15 @@ class AnswerFuture(Future):  # type: ignore[type-arg]
         return is_cancelled
 
     def forsake(self) -> None:
-        """The answer comes to another process: who waits in this one is told so, and nothing is to happen after it."""
+        """Cancels the future in a forked child, without running its callbacks. The response goes to the
+        parent.
+        """
         self._callbacks = None
         if super().cancel():
             self.set_running_or_notify_cancel()
 
     def settle(self, result: Any) -> None:
-        """Ends it with an answer or an error; once only. Whoever has cancelled it isn't told any more."""
+        """Completes the future with a response or an error, at most once, unless it was cancelled."""
         self._unanswered.discard(self)
         with _settling:
             if not self.set_running_or_notify_cancel():

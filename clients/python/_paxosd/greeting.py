@@ -1,4 +1,4 @@
-"""How a node is greeted, and what it answers."""
+"""The handshake that opens a session with a node."""
 
 import asyncio
 import re
@@ -19,19 +19,19 @@ from .messages import (
 )
 from .vigil import Limits, call_later
 
-# The code that this side gives to a node which could not be talked to.
+# The local error code for a node that could not be reached.
 UNREACHABLE = "unreachable"
 
 
 class Greeting(NamedTuple):
-    """How a node answered a hello: connected, redirected to `leader`, or refused with `code` and `text`."""
+    """The result of a handshake: connected, redirected to `leader`, or refused with `code` and `text`."""
 
     kind: str
     connection: Optional[Connection] = None
     id: int = 0
     no: int = 0
     leader: Server = ("", 0)
-    # The name of its cluster; empty: it says none.
+    # The cluster name, or empty if the node sent none.
     cluster: str = ""
     code: str = ""
     text: str = ""
@@ -58,9 +58,10 @@ def read_greeting(message: Received, connection: Connection) -> Optional[Greetin
 
 
 class Hello:
-    """Connects and says hello. `on_done` comes once, unless it is given up: a node that can't be reached, or gives no
-    sign of life, has refused with the code `unreachable`. One that lives is waited for: it answers as soon as it knows a
-    leader, or gives up itself."""
+    """Connects and opens a session. `on_done` is called once, unless the handshake is cancelled. An
+    unreachable or unresponsive node yields the code `unreachable`. There is no timeout while the node
+    responds to pings, because it completes the handshake once it knows a leader, or times out itself.
+    """
 
     def __init__(
         self,
@@ -72,7 +73,7 @@ class Hello:
         credentials: Optional[Credentials],
         met: Met,
     ) -> None:
-        # The session to go on with; 0 for a new one.
+        # The session to resume, or 0 for a new one.
         self.session = session
         self._greeting_ms = limits.greeting_ms
         self._on_done = on_done
@@ -101,7 +102,7 @@ class Hello:
             self._stop_timers()
         else:
             self.give_up()
-        # At once, so that what follows in the same chunk finds its owner.
+        # Synchronous, so that later messages in the same chunk reach the new owner.
         self._on_done(greeting)
 
     def _unreachable(self, text: str) -> None:

@@ -1,4 +1,4 @@
-"""Names of servers, looked up so that nobody has to wait for a name server that doesn't answer."""
+"""DNS lookups that do not delay process exit when a name server is unresponsive."""
 
 import asyncio
 import os
@@ -11,12 +11,12 @@ from .messages import Server
 Found = Callable[[Any], None]
 
 _lock = threading.Lock()
-# Who waits for a name that is being looked up.
+# The callbacks that wait for each pending lookup.
 _under_way: Dict[Server, List[Found]] = {}
 
 
 def _forget_threads() -> None:
-    """The threads that look names up don't exist in a forked process."""
+    """Resets the state in a forked child, where the lookup threads do not exist."""
     global _lock
     _lock = threading.Lock()
     _under_way.clear()
@@ -27,8 +27,10 @@ if hasattr(os, "register_at_fork"):
 
 
 async def look_up(server: Server) -> Sequence[Tuple[Any, ...]]:
-    """The addresses of a server, as `socket.getaddrinfo` has them. A name is looked up in a thread of its own, never twice at a time: nobody can break a
-    look-up off, and at its end a program waits for those that the event loop has begun. Raises OSError."""
+    """Returns the addresses of a server, like `socket.getaddrinfo`. Raises OSError. Concurrent lookups of
+    a name are merged and run on a daemon thread, because a lookup cannot be cancelled and Python waits
+    at exit for those of the event loop's executor.
+    """
     host, port = server
     try:
         return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)

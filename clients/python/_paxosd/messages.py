@@ -1,4 +1,4 @@
-"""Messages between a node and its clients and applications, and the names of servers (clients/README.md, "Messages")."""
+"""Message encoding and server addresses (clients/README.md, "Messages")."""
 
 import json
 import re
@@ -9,11 +9,12 @@ from .errors import ProtocolError
 CLIENT_REQUEST, CLIENT_RESPONSE, CLIENT_REDIRECT, CLIENT_CONN, CLIENT_CONNECT_REQUEST = 7, 8, 9, 10, 11
 LOG_RESPONSE, CLIENT_APP, APP_RESPONSE, ERROR = 12, 13, 14, 16
 
-# The longest line taken from a node; more means that it doesn't speak this protocol.
+# Maximum length of a line from a node. A longer line is a protocol error.
 MAX_LINE_BYTES = 16 * 1024 * 1024
-# The largest value that any cluster takes, as counted by value_cost: a constant of the format.
+# The largest value that a cluster accepts, as measured by value_cost. It is a constant of the format.
 MAX_VALUE_COST = 1_048_576
-# What is longer is large for a node, which reads no second one from a connection before it has answered the first.
+# Longer values are large. A node reads no second large value from a connection until it has responded to the
+# first.
 LARGE_LENGTH = 65_034
 MAX_SAFE_INTEGER = 2**53 - 1
 
@@ -21,23 +22,25 @@ Server = Tuple[str, int]
 
 
 def without_secrets(text: str) -> str:
-    """Text for an error: of a token or a key in it only the beginning is left."""
+    """Redacts tokens and keys in an error message, leaving only their prefix."""
     return re.sub(r"(px[kt]1)\.[\w.-]*", r"\1.…", text, flags=re.ASCII)
 
 
 def well_formed(text: str) -> str:
-    """Joins surrogate pairs, so that equal texts are equal strings."""
+    """Joins surrogate pairs, so that equal texts compare equal."""
     return text.encode("utf-16-le", "surrogatepass").decode("utf-16-le", "surrogatepass")
 
 
 def to_json(value: Any) -> str:
-    """Compact JSON, escaped as JSON.stringify does: only quotes, backslashes, controls and lone surrogates."""
+    """Encodes compact JSON like JSON.stringify, escaping only quotes, backslashes, control characters and
+    lone surrogates.
+    """
     text = well_formed(json.dumps(value, ensure_ascii=False, separators=(",", ":")))
     return re.sub("[\ud800-\udfff]", lambda match: "\\u%04x" % ord(match.group()), text)
 
 
 def encode_line(message: Dict[str, Any]) -> bytes:
-    """One message as it travels: a line of JSON with its newline, without its zero values."""
+    """Encodes a message as one line of JSON, including the newline and omitting zero values."""
     return (to_json(_without_zero(message)) + "\n").encode("utf-8")
 
 
@@ -50,17 +53,19 @@ def _without_zero(fields: Any) -> Any:
 
 
 def value_cost(value: str) -> int:
-    """The length of a value's JSON text under the worst escaping in use, for each UTF-16 unit: two for quotes,
-    backslashes and slashes; six for control characters, <, >, & and whatever is beyond ASCII; one for the rest."""
+    """Returns the worst-case length of a value as JSON text. Each UTF-16 unit counts two for quotes,
+    backslashes and slashes, six for control characters, <, >, & and non-ASCII characters, and one
+    otherwise.
+    """
     two = len(re.findall(r'["\\/]', value))
-    # A character beyond the basic plane is two units.
+    # A character outside the Basic Multilingual Plane is two units.
     pairs = len(re.findall("[\U00010000-\U0010ffff]", value))
     six = len(re.findall(r"[^\x20-\x7e]|[<>&]", value)) + pairs
     return len(value) + pairs + two + 5 * six
 
 
 class Received(NamedTuple):
-    """A received message, flat and complete: what was absent holds its zero value."""
+    """A decoded message, flattened. Absent fields have their zero value."""
 
     type: int
     id: int
@@ -68,44 +73,45 @@ class Received(NamedTuple):
     noset: bool
     entry: int
     value: str
-    # Off the log: a LogResponse that only asks, or an answer that no entry holds.
+    # Marks a read-only request or its response. Neither has a log entry.
     read: bool
-    # A LogResponse that holds no entry: the file to write the state to, or to read it from.
+    # In a LogResponse without an entry: the path of the snapshot to save or load.
     save: str
     load: str
     error: str
     leaderaddress: str
     leaderport: str
-    # Of a ClientRedirect: the number of the leader's machine, if `leaderaddress` is a name.
+    # In a ClientRedirect: the leader's IP address, if `leaderaddress` is a host name.
     leaderhost: str
-    # Of a ClientConn: where the members are, if they have changed.
+    # In a ClientConn: the member addresses, if they have changed.
     members: str
-    # Of a ClientConn: the name of the node's cluster.
+    # In a ClientConn: the cluster name.
     cluster: str
-    # The answer to a read comes again whenever it changes.
+    # The response is sent again whenever it changes.
     watch: bool = False
-    # Of a LogResponse: when the value was logged, in milliseconds since 1970.
+    # In a LogResponse: the time at which the value was logged, in milliseconds since the Unix epoch.
     time_ms: int = 0
-    # The application has said this value to itself; if a call has ended, its name, what came of it, and what it printed.
+    # Marks an alarm or a call result. A call result also has the call's name, outcome and output.
     later: bool = False
     called: str = ""
     outcome: str = ""
     answer: str = ""
 
 
-# An entry that no log ever reaches. Any node says at once that it doesn't know it, whatever else it waits for.
+# An entry that no log ever reaches. Any node rejects a query for it immediately, even while other requests
+# wait.
 _BEYOND_ALL_ENTRIES = MAX_SAFE_INTEGER
-# Asks a node for a sign of life.
+# Checks that a node is alive.
 LIFE_QUESTION = {"type": CLIENT_REQUEST, "request": {"noset": True, "entry": _BEYOND_ALL_ENTRIES}}
 
 
 def is_sign_of_life(message: Received) -> bool:
-    """Whether a message answers LIFE_QUESTION."""
+    """Whether a message is the response to PING."""
     return message.no == 0 and message.noset and message.entry == _BEYOND_ALL_ENTRIES
 
 
 def decode_line(line: bytes) -> List[Received]:
-    """Reads a line: usually one message, but several objects on a line are taken too. Raises ProtocolError."""
+    """Decodes a line, which may contain several messages. Raises ProtocolError."""
     try:
         text = line.decode("utf-8").strip(" \t\r\n")
         messages = []
@@ -164,13 +170,15 @@ def _text(fields: Dict[str, Any], name: str) -> str:
 
 
 def parse_error_text(error: str) -> Tuple[str, str]:
-    """Splits `code: text`, as it travels in the `error` field of an Error."""
+    """Splits the `error` field of an Error message, which has the form `code: text`."""
     code, _, text = error.partition(":")
     return code.strip(), text.strip()
 
 
 def parse_servers(servers: Union[str, Sequence[str]]) -> List[Server]:
-    """Reads HOST:PORT or PORT, as a list or separated by commas. Raises ValueError that says which one is wrong."""
+    """Parses HOST:PORT or PORT items, as a list or comma-separated. Raises a ValueError that identifies
+    the invalid item.
+    """
     parts = [servers] if isinstance(servers, str) else list(servers)
     named = [name.strip() for part in parts for name in part.split(",") if name.strip()]
     if not named:
@@ -179,7 +187,7 @@ def parse_servers(servers: Union[str, Sequence[str]]) -> List[Server]:
 
 
 def servers_in(members: str) -> List[Server]:
-    """The servers that a node names; what makes no sense among them is passed over."""
+    """Parses a member list from a node, skipping invalid items."""
     return [server for server in map(_read_server, members.split(",")) if server]
 
 
@@ -202,5 +210,5 @@ def _read_server(name: str) -> Optional[Server]:
 
 
 def format_server(server: Server) -> str:
-    """HOST:PORT, as people write it; an IPv6 address stands in brackets."""
+    """Formats an address as HOST:PORT, with an IPv6 address in brackets."""
     return ("[%s]:%d" if ":" in server[0] else "%s:%d") % server

@@ -1,4 +1,4 @@
-"""Reads that any node answers (clients/README.md, "Client")."""
+"""Follower reads (clients/README.md, "Client")."""
 
 import asyncio
 from typing import Any, Callable, Dict, List, NamedTuple, Optional, Tuple
@@ -21,11 +21,11 @@ from .messages import (
 from .pending import backoff_ms
 from .vigil import Limits, call_later
 
-# Reads on their way at once: half of what nodes take of a connection.
+# Maximum reads in flight: half of a node's limit per connection.
 MAX_READS_IN_FLIGHT = 64
-# The error of those who show a token that doesn't count.
+# The error code for an invalid token.
 NOT_ALLOWED = "not-allowed"
-# A server that could not answer isn't asked again for so long.
+# How long a failed server is skipped.
 PAUSE_S = 5.0
 NOBODY = (UNREACHABLE, "no server has answered")
 
@@ -33,7 +33,7 @@ NOBODY = (UNREACHABLE, "no server has answered")
 class Wanted(NamedTuple):
     no: int
     message: Dict[str, Any]
-    # Called once: with None if the leader has to be asked.
+    # Called once, with None if the read must fall back to the leader.
     done: Callable[[Optional[Answer]], None]
     timer: Optional[asyncio.TimerHandle]
 
@@ -44,30 +44,30 @@ class Wanted(NamedTuple):
 
 
 class NearReads:
-    """Asks over a connection without a session the first of the servers that can answer."""
+    """Sends reads to the first working server over a connection without a session."""
 
     def __init__(self, servers: List[Server], limits: Limits, credentials: Optional[Credentials], met: Met) -> None:
         self.servers = servers
         self.credentials = credentials
         self.met = met
-        # A read that isn't answered within `beside_ms` is the leader's.
+        # A read without a response after `beside_ms` is sent to the leader.
         self.limits = limits
         self.connection: Optional[Connection] = None
         self.opening: Optional["asyncio.Task[None]"] = None
         self.last_no = 0
         self.sent: Dict[int, Wanted] = {}
         self.waiting: List[Wanted] = []
-        # Until when a server isn't asked.
+        # The time until which each failed server is skipped.
         self.paused: Dict[Server, float] = {}
-        # Why a server has failed lately: what the last one said, or else that one is silent.
+        # The most recent error from a server, or else a timeout.
         self.refusal: Optional[Tuple[str, str]] = None
-        # Who leads, as a server has said to those who can't ask the leader by a session.
+        # The target of the last redirect, for a client that cannot open a session.
         self.leader: Optional[Server] = None
         self.alone = False
         self.closed = False
 
     async def read_alone(self, future: Waiter, value: str, age_ms: float, timeout_ms: float) -> None:
-        """For those who are given no session: the servers are asked in turn until one answers, or the time is up."""
+        """Reads without a session: tries the servers in turn until one responds or the timeout expires."""
         loop = asyncio.get_running_loop()
         until = loop.time() + timeout_ms / 1000
         rounds = 0
@@ -84,7 +84,7 @@ class NearReads:
             if answer is not None:
                 return future.settle(answer)
             if self._next() is None:
-                # All were asked in vain.
+                # Every server has failed.
                 self.paused.clear()
                 await asyncio.sleep(backoff_ms(rounds) / 1000)
                 rounds += 1
@@ -121,7 +121,7 @@ class NearReads:
             self.connection.send(wanted.message)
 
     def _next(self) -> Optional[Server]:
-        """The first server that hasn't failed lately."""
+        """Returns the first server that has not failed recently."""
         now = asyncio.get_running_loop().time()
         servers = self.met.beside([*self.servers, *([self.leader] if self.leader else [])])
         return next((one for one in servers if self.paused.get(one, 0) <= now), None)
@@ -139,7 +139,7 @@ class NearReads:
     def _take(self, message: Received) -> None:
         if message.type == CLIENT_REDIRECT and self.alone:
             self.leader = read_redirect(message).leader
-        # Whatever else it says, it is not the one to ask.
+        # Any other message means that this server cannot serve reads.
         if message.type != CLIENT_RESPONSE or not message.read:
             code, text = parse_error_text(message.error)
             return self._fail(code or UNREACHABLE, text or "it answers no reads")
@@ -149,7 +149,7 @@ class NearReads:
             self._pump()
 
     def _expire(self, no: int) -> None:
-        """It takes too long. What else is on its way may come yet, unless nothing older was answered either."""
+        """Handles a read timeout. The server counts as failed only if this is the oldest read in flight."""
         if next(iter(self.sent), None) == no:
             return self._pause() if self.refusal else self._fail(UNREACHABLE, "it is silent")
         late = [one for one in (*self.sent.values(), *self.waiting) if one.no == no]
@@ -159,7 +159,7 @@ class NearReads:
             wanted.finish(None)
 
     def _fail(self, code: str, text: str) -> None:
-        """This server doesn't answer reads now. One that has ended an idle connection may."""
+        """Records a failure. The server is not skipped if it only closed an idle connection."""
         if self.connection is not None:
             self.refusal = (code, "%s: %s" % (format_server(self.connection.server), text))
         self._pause()
@@ -170,7 +170,7 @@ class NearReads:
         self._leave()
 
     def _leave(self) -> None:
-        """The leader answers all that is open."""
+        """Drops the connection. All pending reads fall back to the leader."""
         if self.opening is not None:
             self.opening.cancel()
         if self.connection is not None:

@@ -1,4 +1,4 @@
-"""What programs print, and how they end: also on a full disk, and when whoever read them has left."""
+"""Output and exit of the programs, tolerating a full disk or a closed pipe."""
 
 import os
 import sys
@@ -8,7 +8,7 @@ from . import VERSION
 
 
 def write(stream: Any, text: str) -> Optional[OSError]:
-    """Writes text as UTF-8 and waits until it has left. Returns what went wrong; None if nothing did."""
+    """Writes text as UTF-8 and flushes it. Returns the error, or None."""
     if stream is None:  # it was closed before the program began
         return None
     try:
@@ -22,21 +22,21 @@ def write(stream: Any, text: str) -> Optional[OSError]:
 
 
 def _let_go(stream: Any) -> None:
-    """What a stream still holds goes nowhere. Python tries again at its end, and has an exit code of its own for that."""
+    """Discards buffered output. Otherwise Python would retry the flush at exit and change the exit code."""
     nowhere = os.open(os.devnull, os.O_WRONLY)
     os.dup2(nowhere, stream.fileno())
     os.close(nowhere)
 
 
 def end(code: int) -> NoReturn:
-    """Ends the program with a code that says what happened, whoever reads it."""
+    """Exits with the given code, even if the output cannot be flushed."""
     for stream in (sys.stdout, sys.stderr):
         write(stream, "")
     sys.exit(code)
 
 
 def tell_about(arguments: Sequence[str], text: str) -> None:
-    """Answers `--help` and `--version` of a program that takes nothing else, and ends it."""
+    """Handles `--help` and `--version` for a program without other options, and exits if one is given."""
     if arguments[:1] in (["--help"], ["-h"]):
         write(sys.stdout, text)
         end(0)

@@ -1,4 +1,4 @@
-"""A request on its way, and how long to wait before it is asked again."""
+"""Pending requests and their retry backoff."""
 
 import asyncio
 import random
@@ -9,36 +9,37 @@ from .futures import Waiter
 from .messages import LARGE_LENGTH
 
 FIRST_BACKOFF_MS = 10
-# Short beside an election, long beside a round trip.
+# Short compared to an election, long compared to a round trip.
 LONGEST_BACKOFF_MS = 200
 
 
 def backoff_ms(attempts: int) -> float:
-    """How long to wait before the next attempt; it doubles up to a bound, and half of it is drawn."""
+    """Returns the delay before the next attempt: a capped exponential backoff, half of which is jitter."""
     if attempts < 0:
         return 0
     return min(LONGEST_BACKOFF_MS, FIRST_BACKOFF_MS * 2 ** min(attempts, 10)) * random.uniform(0.5, 1)
 
 
 class Pending:
-    """A request on its way from the caller to its answer."""
+    """The state of a request from submission to response."""
 
     def __init__(self, value: str, entry: Optional[int], read: bool = False) -> None:
         self.value = value
         self.entry = entry
-        # It changes nothing: there is never a doubt about it, and it may be asked again in any session.
+        # A read changes nothing, so its outcome is never unknown and it can be retried in any session.
         self.read = read
-        # Who waits for its answer, and what ends that: more than one if its outcome was asked for while it was on its way.
+        # The waiting callers and their timers. There are several if the outcome was requested while the
+        # request was pending.
         self.futures: Dict[Waiter, Optional[asyncio.TimerHandle]] = {}
-        # Its place among all that the client was asked for.
+        # The position in submission order.
         self.order = 0
         self.id = 0
         self.no = 0
-        # Numbered long before the requests beside it.
+        # A retry of an earlier request, with a number below those of the current requests.
         self.is_old = False
-        # It was sent on the present connection, and no answer has come.
+        # Sent on the current connection and awaiting a response.
         self.in_flight = False
-        # Some asking may have had an effect: from then on a refusal of another asking says nothing definite.
+        # An earlier attempt may have been executed, so the rejection of a later attempt is not definite.
         self.doubt = False
         self.refusal: Optional[Tuple[str, str]] = None
         self.retry_timer: Optional[asyncio.TimerHandle] = None
@@ -50,7 +51,7 @@ class Pending:
 
     @property
     def is_long(self) -> bool:
-        """Whether it holds a large value."""
+        """Whether the value is large."""
         return len(self.value) > LARGE_LENGTH
 
     @property
@@ -64,7 +65,7 @@ class Pending:
         self._settle(self.error(certainty, code, text))
 
     def error(self, certainty: str, code: str, text: str) -> Exception:
-        """What those who wait get instead of an answer."""
+        """Creates the error for the callers. The failure of a read is never unknown."""
         known = "definite" if self.read and certainty == "unknown" else certainty
         return request_error(known, code, text, self.asked)
 
@@ -74,7 +75,7 @@ class Pending:
             future.settle(result)
 
     def forsake(self, future: Waiter) -> None:
-        """Takes one of those away who wait for it."""
+        """Removes one waiting caller."""
         timer = self.futures.pop(future)
         if timer is not None:
             timer.cancel()
@@ -85,13 +86,15 @@ class Pending:
         self.refusal = (code, text)
 
     def disconnected(self) -> None:
-        """What was on its way may have arrived. Another connection needn't wait."""
+        """Records a lost connection. A request in flight may have arrived, and can be retried immediately
+        on the next connection.
+        """
         self.doubt = self.doubt or (self.in_flight and not self.read)
         self.in_flight = False
         self.stop_retry()
 
     def renumbered(self) -> None:
-        """It begins anew, in another session."""
+        """Resets the request for a new session."""
         self.disconnected()
         self.id = self.no = 0
         self.is_old = self.doubt = False

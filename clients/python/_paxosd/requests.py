@@ -1,16 +1,16 @@
-"""What an application is told about a value, and what it may wish for with its answer."""
+"""The request metadata that an application receives, and the alarms and calls that it schedules."""
 
 import math
 from typing import Any, Dict, List, NamedTuple, Optional
 
 from .messages import MAX_SAFE_INTEGER, Received
 
-# A node takes no answer with more.
+# A node rejects a response with more alarms and calls.
 MAX_WISHES = 256
 
 
 class Wishes:
-    """What an application has asked for while it handled one value."""
+    """The alarms and calls that an application requested while handling one value."""
 
     def __init__(self) -> None:
         self.later: List[Dict[str, Any]] = []
@@ -25,13 +25,14 @@ class Wishes:
         wishes.append({**texts, time: _whole(at_ms, time)})
 
     def fields(self) -> Dict[str, Any]:
-        """As they stand in the answer."""
+        """Returns the fields for the response message."""
         return {name: wishes for name, wishes in (("later", self.later), ("call", self.call)) if wishes}
 
 
 def _whole(at_ms: Optional[float], name: str) -> int:
-    """A fraction is rounded up: nothing happens early. Zero, which stands for no time, is long ago like any other; and what is
-    further away than a message can say never comes."""
+    """Converts a time for the wire. Fractions are rounded up, so that nothing fires early. The result is
+    at least 1, because 0 means no time, and at most the largest integer that a message can carry.
+    """
     if at_ms is None:
         return 0
     if at_ms != at_ms:
@@ -46,30 +47,35 @@ class _Place(NamedTuple):
 
 
 class AppRequest(_Place):
-    """What an application is told about a value beside the value: `id` and `no`, the client's session and its number for this
-    request, and `entry`, the value's place in the log.
+    """The metadata of a value: `id` and `no` are the client's session id and request number, and `entry`
+    is the log entry.
 
-    A program that names a `later` handler is told more, and may ask for something with its answer. If it raises AppError,
-    nothing comes of that either."""
+    An application with a `later` handler also receives the timestamp and can schedule alarms and calls,
+    which are discarded if the handler raises AppError.
+    """
 
-    # When the value was logged, in milliseconds since 1970, UTC: the same on every node and in each life, and never less than
-    # before. While a read is answered: now.
+    # The time at which the value was logged, in milliseconds since the Unix epoch. It is the same on every
+    # node and in every replay, and never decreases. For a read, it is the current time.
     time_ms: int = 0
-    # For the `later` handler, if a call has ended: its name; "done", "refused" or "unknown"; and what it has printed.
+    # For a call result in the `later` handler: the call's name, its outcome ("done", "refused" or "unknown")
+    # and its output.
     called: str = ""
     outcome: str = ""
     answer: str = ""
     _wishes: Optional[Wishes] = None
 
     def later(self, value: str, at_ms: Optional[float] = None) -> None:
-        """Have the `later` handler hear this value at `at_ms`, or at once if that is over. What waits with the same value already
-        is moved there; without a time, it is given up."""
+        """Schedules an alarm that passes `value` to the `later` handler at `at_ms`, or immediately if that
+        is in the past. An existing alarm with the same value is rescheduled, or cancelled if `at_ms` is
+        omitted.
+        """
         wishes = self._open()
         wishes.add(wishes.later, at_ms, "at_ms", value=value)
 
     def call(self, name: str, value: str, until_ms: Optional[float] = None) -> None:
-        """Have the leader's node do what it was told by `--call NAME=…`, with this value. The `later` handler hears what came of it:
-        after `until_ms` that this is unknown."""
+        """Makes the leader perform the call configured by `--call NAME=…` with `value`. The `later`
+        handler receives the result. After `until_ms`, the outcome is "unknown".
+        """
         wishes = self._open()
         wishes.add(wishes.call, until_ms, "until_ms", name=name, value=value)
 

@@ -1,22 +1,22 @@
-"""Watches over requests that are on their way (clients/README.md, "Client")."""
+"""Failure detection for requests in flight (clients/README.md, "Client")."""
 
 import asyncio
 import math
 from typing import Callable, NamedTuple, Optional
 
-# Each look that finds answers takes so much back of what false alarms have added to the patience.
+# Decay factor of the ping timeout, applied at each check that finds responses.
 RECOVERY = 0.99
 
 
 def call_later(delay_ms: float, callback: Callable[[], None]) -> Optional[asyncio.TimerHandle]:
-    """Calls back after `delay_ms`; never for infinity. What had arrived by then is read first."""
+    """Calls back after `delay_ms`, or never if it is infinite. Pending input is read first."""
     if math.isinf(delay_ms):
         return None
     return asyncio.get_running_loop().call_later(delay_ms / 1000, callback)
 
 
 class Limits(NamedTuple):
-    """How long nodes may be silent, in milliseconds."""
+    """Timeouts for unresponsive nodes, in milliseconds."""
 
     beside_ms: float
     greeting_ms: float
@@ -24,36 +24,38 @@ class Limits(NamedTuple):
 
 
 class Acts(NamedTuple):
-    """What is done when a node says nothing while requests wait for it."""
+    """Reactions to a node that is unresponsive while requests are pending."""
 
-    # It is asked for a sign of life.
+    # Ping the node.
     ask: Callable[[], None]
-    # It gave none: others are asked beside it.
+    # The ping timed out: try other servers concurrently.
     doubt: Callable[[], None]
-    # It has spoken after all.
+    # The suspected node has responded.
     trust: Callable[[], None]
-    # Alive or not, it has answered nothing for too long.
+    # No request has received a response for too long, whether or not pings did.
     give_up: Callable[[], None]
 
 
 class Vigil:
-    """Watches over the requests on one connection. A node whose application takes its time says all the same that it
-    lives; a machine that is off, or cut off, doesn't. Only the time counts in which somebody waits, be it one long
-    request or many short ones that were given up; what this process slept through doesn't."""
+    """Detects an unresponsive node while requests are in flight on one connection. A node with a slow
+    application still responds to pings, but a crashed or partitioned node does not. Time counts only
+    while a request is pending, accumulates across cancelled requests, and excludes periods in which
+    this process was suspended.
+    """
 
     def __init__(self, limits: Limits, acts: Acts) -> None:
         self._beside_ms = limits.beside_ms
         self._silence_ms = limits.silence_ms
         self._acts = acts
-        # How long a living node may take to say that it lives. Each false alarm doubles it.
+        # The ping timeout. Each false suspicion doubles it.
         self._patience_ms = limits.beside_ms
-        # How long nothing may be heard before it is asked. Each sign of life without an answer doubles it.
+        # The idle time before a ping. It doubles each time a ping succeeds while requests get no response.
         self._pause_ms = limits.beside_ms
-        # For how long there was no answer.
+        # Time since the last response.
         self._silent_ms = 0.0
         self._heard = "nothing"
         self._time = asyncio.get_running_loop().time
-        # The time from the last look to the next, and what has passed of it.
+        # The current check interval and its elapsed part.
         self._look_ms = 0.0
         self._passed_ms = 0.0
         self._begun = 0.0
@@ -62,7 +64,7 @@ class Vigil:
         self._enter("calm")
 
     def begin(self) -> None:
-        """Requests are on their way."""
+        """Called when requests are in flight."""
         if self._watching:
             return
         self._run()
@@ -70,7 +72,7 @@ class Vigil:
             self._acts.doubt()
 
     def end(self) -> None:
-        """Nothing is on its way any more: it was answered, or given up."""
+        """Called when no request is in flight."""
         if not self._watching:
             return
         self._watching = False
@@ -79,7 +81,7 @@ class Vigil:
         self._passed_ms = min(self._look_ms, self._passed_ms + (self._time() - self._begun) * 1000)
 
     def hear(self, what: str) -> None:
-        """The node has said that it lives ("life"), or something else ("answers")."""
+        """Records a ping response ("pong") or any other message ("answers") from the node."""
         if self._heard != "answers":
             self._heard = what
         is_false_alarm = self._stage == "doubted"
@@ -110,7 +112,7 @@ class Vigil:
             act()
 
     def _check(self, passed_ms: float) -> Optional[Callable[[], None]]:
-        """Looks at what came in the time that has passed, and says what is to be done about it."""
+        """Evaluates the input since the last check and returns the action to take."""
         heard, stage = self._heard, self._stage
         self._heard = "nothing"
         self._silent_ms = 0 if heard == "answers" else self._silent_ms + passed_ms

@@ -1,4 +1,4 @@
-"""Reads that are answered whenever their answer changes (clients/README.md, "Watches")."""
+"""Watches: reads whose response is sent again whenever it changes (clients/README.md, "Watches")."""
 
 import asyncio
 from typing import Callable, Dict, List, NamedTuple, Optional, Tuple
@@ -22,28 +22,29 @@ from .messages import (
 from .pending import backoff_ms
 from .vigil import Limits, call_later
 
-# A node that has said nothing for so long is asked whether it lives.
+# A node is pinged after this much idle time.
 QUIET_MS = 15_000
-# How often a node of an older release is asked, which answers once.
+# Polling interval for a node of an older release, which responds only once.
 POLL_MS = 1000
-# Errors that another node would say, too. The last one: an answer was seen that isn't of this cluster, or lies behind the
-# backup that it was restored from.
+# Errors that every node would return. The last means that the client has seen an entry that this log lacks:
+# the cluster was replaced or restored from an older backup.
 FINAL = {"malformed", "line-too-long", "value-too-large", "answer-too-large", "not-known-chosen"}
-# No application answers reads; where one did before, it is being started again.
+# No application handles reads. If one did before, it is restarting.
 NO_READS = "not-connected"
 NOT_ALLOWED = "not-allowed"
 
 
 class News(NamedTuple):
-    """An answer to a watched read: the application's after all entries of the log below `entry`."""
+    """One result of a watch. It reflects all log entries below `entry`."""
 
     value: str
     entry: int
 
 
 class Watched:
-    """One watched read, over a connection of its own. It goes on at another server when one fails, and never goes back
-    to an older state. Whoever doesn't take an answer in time finds the next one in its place."""
+    """A running watch with its own connection. It fails over to another server and never returns an older
+    state. A result that the consumer has not taken is replaced by the next one.
+    """
 
     def __init__(
         self,
@@ -62,7 +63,7 @@ class Watched:
         self.limits = limits
         self.credentials = credentials
         self.met = met
-        # Called when there is an answer to take, or the end.
+        # Called when a result is available or the watch has ended.
         self.wake = wake
         self.closed = False
         self.error: Optional[DefiniteError] = None
@@ -71,19 +72,19 @@ class Watched:
         self._connection: Optional[Connection] = None
         self._opening: Optional["asyncio.Task[None]"] = None
         self._timer: Optional[asyncio.TimerHandle] = None
-        # Whether a node of an older release is about to be asked again.
+        # Whether a poll of a node of an older release is scheduled.
         self._poll_due = False
         self._turn = 0
         self._attempts = 0
-        # The leader, as the last server has said.
+        # The target of the last redirect.
         self._named: Optional[Server] = None
-        # Why each server has failed since the last answer.
+        # The failure of each server since the last result.
         self._failures: Dict[Server, Tuple[str, str]] = {}
         self._deadline = call_later(timeout_ms, lambda: self._expire(timeout_ms))
         self._connect()
 
     def take(self) -> Optional[News]:
-        """The newest answer that wasn't taken yet. Any thread may ask."""
+        """Returns the latest undelivered result, if any. Thread-safe."""
         newest, self._newest = self._newest, None
         return newest
 
@@ -92,7 +93,7 @@ class Watched:
         self._stop()
 
     def abandon(self) -> None:
-        """Its event loop has ended."""
+        """Releases the connection after the event loop has closed."""
         self.closed = True
         if self._connection is not None:
             self._connection.abandon()
@@ -151,12 +152,12 @@ class Watched:
             self._connection.send({"type": CLIENT_REQUEST, "request": request, "read": True, "watch": True})
 
     def _expect_word(self) -> None:
-        """The node has so long to say anything."""
+        """Starts the timeout for the node's next message."""
         silence_ms = self.limits.greeting_ms
         self._set_timer(silence_ms, lambda: self._leave(UNREACHABLE, "silent for %d ms" % silence_ms))
 
     def _rest(self) -> None:
-        """Whoever has spoken lives, and is asked again when nothing came for a while."""
+        """Schedules a ping for when the connection has been idle."""
 
         def question() -> None:
             if self._connection is not None:
@@ -204,7 +205,7 @@ class Watched:
             self._fail(NOT_ALLOWED, self._reason()[1])
 
     def _leave(self, code: str, text: str) -> None:
-        """Goes on at the next server: at once, if not all were asked in vain."""
+        """Fails over to the next server, with a backoff once all servers have failed."""
         if self._connection is None:
             return
         self._failures[self._connection.server] = (code, text)

@@ -13,7 +13,7 @@ use crate::transport::{self, reason_of};
 use crate::world::next_line;
 use crate::{Credentials, FatalError};
 
-/// By this a handler refuses a value: the answer is `error: ` and this text, the same on every node.
+/// Returned by a handler to reject a value. The response is `error: ` followed by this text, on every node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AppError(pub String);
 
@@ -37,7 +37,7 @@ type Later<S> = Box<dyn FnMut(&mut S, &str, &TimedRequest)>;
 type Saver<S> = Box<dyn FnMut(&S, &Path) -> io::Result<()>>;
 type Loader<S> = Box<dyn FnMut(&mut S, &Path) -> io::Result<()>>;
 
-/// An application: its state, and what a value does to it.
+/// A replicated application: its state and its handlers.
 pub struct App<S> {
     state: S,
     handle: Handler<S>,
@@ -49,12 +49,13 @@ pub struct App<S> {
 }
 
 impl<S> App<S> {
-    /// `handle` is given every value of the log, in order, and returns the answer. It must be deterministic: the same
-    /// values in the same order give the same answers, on every node and on every replay; so no clock but
-    /// [`TimedRequest::time`], no randomness, no files or network that others change, and no order that a `HashMap` gives.
+    /// `handle` receives every value of the log in order and returns the response. It must be deterministic:
+    /// the same values in the same order produce the same responses on every node and in every replay. Do not
+    /// depend on any clock except [`TimedRequest::time`], randomness, `HashMap` iteration order, or files and
+    /// network resources that other processes change.
     ///
-    /// Where it panics the process ends: on every node, and after every restart, so what clients can send must never
-    /// lead there.
+    /// A panic terminates the process, on every node and after every restart, so no client input may cause
+    /// one.
     pub fn new(
         state: S,
         mut handle: impl FnMut(&mut S, &str, &AppRequest) -> Result<String, AppError> + 'static,
@@ -62,9 +63,8 @@ impl<S> App<S> {
         Self::made_of(state, Box::new(move |state, value, request| handle(state, value, &request.untimed())), None)
     }
 
-    /// An application that is told the time, and says things to itself: `later` hears what `handle` or itself has said with
-    /// [`TimedRequest::later`], when its time has come, and what came of [`TimedRequest::call`]. The rest is as in
-    /// [`App::new`].
+    /// Like [`App::new`], for an application that uses time, alarms and outbound calls. `later` handles an
+    /// expired alarm ([`TimedRequest::later`]) or the result of a call ([`TimedRequest::call`]).
     pub fn with_later(
         state: S,
         handle: impl FnMut(&mut S, &str, &TimedRequest) -> Result<String, AppError> + 'static,
@@ -77,15 +77,16 @@ impl<S> App<S> {
         Self { state, handle, read: None, keep: None, later, first: 0, credentials: Credentials::default() }
     }
 
-    /// `read` answers what a client has asked with [`Client::read`](crate::Client::read), from the state as it is;
-    /// every value below the request's entry has been handled. Without it such values are logged, and handled like all
-    /// others; they still are now and then, so that the handler must answer them, too.
+    /// Sets the handler for values from [`Client::read`](crate::Client::read). Every value below the
+    /// request's entry has been applied. Without it, reads are logged and passed to the main handler. Some
+    /// reads are logged even with it, so the main handler must handle them too.
     #[must_use]
     pub fn reads(self, mut read: impl FnMut(&S, &str, &AppRequest) -> Result<String, AppError> + 'static) -> Self {
         self.reads_with_time(move |state, value, request| read(state, value, &request.untimed()))
     }
 
-    /// The same for an application that was made by [`App::with_later`]: the request's time is now.
+    /// Like [`reads`](Self::reads), for an application from [`App::with_later`]. The request carries the
+    /// current time.
     #[must_use]
     pub fn reads_with_time(
         self,
@@ -94,8 +95,8 @@ impl<S> App<S> {
         Self { read: Some(Box::new(read)), ..self }
     }
 
-    /// `save` writes the state to the file that is named, and `load` reads it from there, before anything else. Without
-    /// them the application is given the whole log whenever it starts, and the log never ends.
+    /// `save` writes the state to the given snapshot file, and `load` restores it before any value is
+    /// handled. Without them, the log is never compacted and is replayed in full at every start.
     #[must_use]
     pub fn saves(
         self,
@@ -105,19 +106,20 @@ impl<S> App<S> {
         Self { keep: Some((Box::new(save), Box::new(load))), ..self }
     }
 
-    /// The first entry that is wanted, by an application with a state of its own that the ones before have led to.
+    /// Sets the first entry to receive, for an application that persists its own state.
     #[must_use]
     pub fn first(self, entry: u64) -> Self {
         Self { first: entry, ..self }
     }
 
-    /// A client file with the role `app`, for an application that connects to the client port of a node with a key.
+    /// Sets the client file. One with the role `app` is needed to connect to the client port of a node with a
+    /// cluster key.
     #[must_use]
     pub fn credentials(self, credentials: Credentials) -> Self {
         Self { credentials, ..self }
     }
 
-    /// Carries out what a line says. The error says at which entry the handler has failed.
+    /// Applies a message. The error identifies the entry at which the handler failed.
     fn take(&mut self, message: &Received, answers: &mut impl Write) -> Result<(), FatalError> {
         if message.kind == kind::ERROR {
             eprintln!("the node says: {}", message.error);
@@ -145,7 +147,7 @@ impl<S> App<S> {
             }
             answer.text("save", &message.save).text("load", &message.load).text("value", &why)
         };
-        // Where nobody takes it, the connection has ended: that is noticed by whoever reads.
+        // A write error means that the connection is closed, which the next read detects.
         let _ = answers.write_all(answer.end().as_bytes());
         Ok(())
     }
@@ -167,7 +169,7 @@ impl<S> App<S> {
         answer.map_err(|_| FatalError(format!("the handler failed at entry {}", message.entry)))
     }
 
-    /// Writes the state to a file, or reads it from there. Where that panics nothing is lost either: the node tries again.
+    /// Saves or loads a snapshot. A panic becomes an error, and the node retries later.
     fn keep(&mut self, message: &Received) -> io::Result<()> {
         let kept = catch_unwind(AssertUnwindSafe(|| match &mut self.keep {
             None => Err(io::Error::other("this application keeps no state")),
@@ -178,11 +180,12 @@ impl<S> App<S> {
     }
 }
 
-/// Finds where the node is: in `-paxos_addr=A -paxos_port=P` (one or two dashes, `=` or a space), else in the
-/// environment's `PAXOS_ADDR` and `PAXOS_PORT`.
+/// Reads the node's address from `-paxos_addr=A -paxos_port=P` (one or two dashes, `=` or a space), or else
+/// from the environment variables `PAXOS_ADDR` and `PAXOS_PORT`.
 ///
 /// # Errors
-/// When it is said nowhere.
+///
+/// If the address is missing.
 pub fn app_address(arguments: impl IntoIterator<Item = String>) -> Result<String, FatalError> {
     let arguments: Vec<String> = arguments.into_iter().collect();
     let find = |name: &str, variable: &str| {
@@ -203,8 +206,9 @@ pub fn app_address(arguments: impl IntoIterator<Item = String>) -> Result<String
     }
 }
 
-/// The whole life of an application's process: reads the flags, serves, and exits; with 0 when the node closes the
-/// connection, with 1 when the node can't be found or the handler fails, with the reason on standard error.
+/// Runs an application process: parses its flags, serves the node and exits. The exit code is 0 when the node
+/// closes the connection, and 1, with the reason on standard error, when the node is unreachable or the
+/// handler fails.
 pub fn run_app<S>(app: App<S>) -> ! {
     let served = app_address(env::args().skip(1)).and_then(|node| serve_app(&node, app));
     if let Err(error) = &served {
@@ -213,10 +217,12 @@ pub fn run_app<S>(app: App<S>) -> ! {
     process::exit(i32::from(served.is_err()))
 }
 
-/// Connects to a node as its application and answers every value of the log, in order, until the connection closes.
+/// Connects to a node as its application and handles every value of the log in order until the connection
+/// closes.
 ///
 /// # Errors
-/// When the node can't be reached, or the handler has failed.
+///
+/// If the node is unreachable or the handler fails.
 pub fn serve_app<S>(node: &str, mut app: App<S>) -> Result<(), FatalError> {
     if app.later.is_some() && app.first > 0 {
         let why = "an application with `later` begins with the first entry, or with its saved state: leave out `first`";
@@ -234,12 +240,12 @@ pub fn serve_app<S>(node: &str, mut app: App<S>) -> Result<(), FatalError> {
     let hello = Line::new(kind::CLIENT_APP).number("entry", app.first);
     let hello = hello.truth("reads", app.read.is_some()).truth("saves", app.keep.is_some());
     let hello = hello.truth("later", app.later.is_some());
-    // Who has shown who he is needs no session, and an application's token gives none.
+    // With a token, no session is opened: none is needed, and the role app permits none.
     let greeting = if token.is_some() { String::new() } else { Line::new(kind::CLIENT_CONNECT_REQUEST).end() };
     let _ = answers.write_all((greeting + &hello.text("token", &token.unwrap_or_default()).end()).as_bytes());
     let mut began = Instant::now();
     loop {
-        // Answers to values that came together leave together.
+        // The responses to values that arrived together are sent in one write.
         let leaves = !lines.buffer().contains(&b'\n') || began.elapsed() > TOGETHER_TIME;
         if leaves && answers.flush().is_err() {
             return Ok(());
@@ -258,14 +264,14 @@ pub fn serve_app<S>(node: &str, mut app: App<S>) -> Result<(), FatalError> {
     }
 }
 
-/// How long an answer may wait for those to values that came with it: a slow handler must not keep it from its client.
+/// Maximum batching delay, so that a slow handler does not hold back earlier responses.
 const TOGETHER_TIME: Duration = Duration::from_millis(10);
 
-/// How long a failing application's last answers may take to leave.
+/// Time limit for flushing the last responses of a failing application.
 const LAST_WORDS_TIME: Duration = Duration::from_secs(1);
 
-/// Waits until the node has taken the answers that were given before a failure. A connection that is closed while
-/// something is unread would take them back.
+/// Waits until the node has read the responses that preceded a failure. Closing a socket with unread data
+/// resets the connection and can discard them.
 fn leave(mut socket: TcpStream) {
     let until = Instant::now() + LAST_WORDS_TIME;
     let _ = socket.shutdown(Shutdown::Write);

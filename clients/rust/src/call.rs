@@ -7,14 +7,14 @@ use crate::{Answer, Asked, Certainty, Error};
 
 type Outcome = Result<Answer, Error>;
 
-/// A request that was submitted: its answer may still be to come. Dropping this changes nothing.
+/// A submitted request whose response may still be pending. Dropping it does not cancel the request.
 pub struct Call {
     pub(crate) slot: Arc<Slot>,
     pub(crate) events: Sender<Event>,
 }
 
 impl Call {
-    /// Waits until there is an answer, or an error.
+    /// Blocks until the request has completed.
     pub fn wait(self) -> Outcome {
         let mut outcome = self.slot.outcome();
         loop {
@@ -25,18 +25,19 @@ impl Call {
         }
     }
 
-    /// Whether [`wait`](Self::wait) would return at once.
+    /// Whether [`wait`](Self::wait) would return immediately.
     pub fn is_done(&self) -> bool {
         self.slot.outcome().is_some()
     }
 
-    /// Gives it up, from any thread: whoever waits gets the error `cancelled`. It may have happened if it was sent.
+    /// Cancels the request from any thread, with the code `cancelled`. If it was sent, it may have been
+    /// executed.
     pub fn cancel(&self) {
         let _ = self.events.send(Event::GiveUp(self.slot.clone()));
     }
 }
 
-/// Where an outcome is put, once, for whoever waits for it.
+/// A write-once cell for the result of a call.
 #[derive(Default)]
 pub(crate) struct Slot {
     outcome: Mutex<Option<Outcome>>,
@@ -49,12 +50,12 @@ impl Slot {
     }
 }
 
-/// The other end of a [`Call`]: who holds it owes an outcome.
+/// The producer side of a [`Call`]. Its holder must deliver a result.
 pub(crate) struct Ticket {
     slot: Arc<Slot>,
-    /// When the time is up; `None`: never.
+    /// The deadline, if any.
     pub until: Option<Instant>,
-    /// How long that was when its request began, in milliseconds.
+    /// The timeout at the start of the request, in milliseconds.
     pub limit_ms: u128,
 }
 
@@ -80,14 +81,14 @@ impl Ticket {
         Arc::ptr_eq(&self.slot, slot)
     }
 
-    /// How much time is left.
+    /// The time until the deadline.
     pub fn left(&self) -> Duration {
         self.until.map_or(Duration::MAX, |until| until.saturating_duration_since(Instant::now()))
     }
 }
 
 impl Drop for Ticket {
-    /// Nobody waits for ever, whatever becomes of the client's thread.
+    /// Fails an unsettled call, so that no caller blocks forever if the client's thread exits.
     fn drop(&mut self) {
         if !self.is_settled() {
             let (certainty, text) = (Certainty::Unknown, "the client has ended".to_owned());

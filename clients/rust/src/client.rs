@@ -11,45 +11,47 @@ use crate::watch::{Inbox, Watching};
 use crate::world::Limits;
 use crate::{Asked, Certainty, Credentials, Error, FatalError, Watch};
 
-/// A session: the id that a node gave, and the number that the next new request will bear.
+/// A session: the id assigned by a node and the number of the next request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Session {
-    /// The id.
+    /// The session id.
     pub id: u64,
-    /// The next number.
+    /// The number of the next request.
     pub no: u64,
 }
 
-/// The answer to a request.
+/// The response to a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
-    /// What the application returned; without an application, the value itself. For a query, the chosen value. Half of
-    /// a surrogate pair, which other languages can log, is U+FFFD here.
+    /// The application's response, or the value itself if there is no application. For a query, the chosen
+    /// value. A lone surrogate, which clients in other languages can log, becomes U+FFFD.
     pub value: String,
-    /// The entry of the log that holds the request; of a read, one below which everything had been executed.
+    /// The log entry of the request. For a read, all entries below this one had been applied.
     pub entry: u64,
-    /// The session in which it was asked.
+    /// The session id.
     pub id: u64,
-    /// The number in that session.
+    /// The request number.
     pub no: u64,
 }
 
-/// What a [`Client`] can be told. `Duration::MAX` never ends.
+/// Options of a [`Client`]. `Duration::MAX` disables a timeout.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// One of an earlier client, to go on with.
+    /// Resumes the session of an earlier client.
     pub session: Option<Session>,
-    /// How long a request may take, with all reconnecting: 10 s.
+    /// The request timeout, including all reconnections. Default: 10 s.
     pub timeout: Duration,
-    /// How long a server is waited for alone before the next is asked beside it: 200 ms.
+    /// The hedge delay: if a server does not respond within it, the next is tried concurrently. Default: 200
+    /// ms.
     pub beside: Duration,
-    /// How long a server may take to answer the hello, or say that it lives: 2 s.
+    /// The time for a server to respond to the handshake or a ping. Default: 2 s.
     pub greeting: Duration,
-    /// How long a node may answer nothing while requests wait before it is left, alive or not: 3 s.
+    /// The client leaves a node that responds to no pending request for this long, even if it responds to
+    /// pings. Default: 3 s.
     pub silence: Duration,
-    /// How many requests are on their way at once: 64.
+    /// The maximum number of requests in flight. Default: 64.
     pub max_in_flight: usize,
-    /// The client file, for a cluster with a key. Nodes are then spoken to over TLS only.
+    /// The client file, for a cluster with a key. The client then uses only TLS.
     pub credentials: Credentials,
 }
 
@@ -67,17 +69,18 @@ impl Default for Options {
     }
 }
 
-/// A client of a cluster. It finds the leader, keeps one session over reconnections, and asks again with the same
-/// number until the request's time is up, so that each request is executed at most once.
+/// A client of a cluster. It finds the leader, keeps one session across reconnections, and retries with the
+/// same request number until the timeout, so that each request is executed at most once.
 ///
-/// A clone is another handle of the same client, for another thread. The client closes when the last one is gone.
+/// A clone is another handle to the same client, for use on another thread. The client closes when the last
+/// handle is dropped.
 #[derive(Clone)]
 pub struct Client {
     thread: Arc<Thread>,
     timeout: Duration,
 }
 
-/// The client's thread, which ends with this.
+/// Stops the client's thread when dropped.
 struct Thread(Sender<Event>);
 
 impl Drop for Thread {
@@ -87,19 +90,21 @@ impl Drop for Thread {
 }
 
 impl Client {
-    /// Makes a client of the cluster whose nodes these are: `HOST:PORT` or `PORT`, separated by commas, the more the
-    /// better. It connects with the first request.
+    /// Creates a client for the given servers: comma-separated `HOST:PORT` or `PORT` items, preferably all
+    /// nodes. The first request opens the connection.
     ///
     /// # Errors
-    /// When a server's name or the client file can't be read.
+    ///
+    /// If a server address or the client file is invalid.
     pub fn new(servers: &str) -> Result<Self, FatalError> {
         Self::with(servers, Options::default())
     }
 
-    /// As [`new`](Self::new), with options.
+    /// Like [`new`](Self::new), with options.
     ///
     /// # Errors
-    /// When a server's name or the client file can't be read.
+    ///
+    /// If a server address or the client file is invalid.
     pub fn with(servers: &str, options: Options) -> Result<Self, FatalError> {
         let Options { beside, greeting, silence, session, max_in_flight, .. } = options;
         let setup = Setup {
@@ -115,54 +120,57 @@ impl Client {
         Ok(Self { thread: Arc::new(Thread(events)), timeout: options.timeout })
     }
 
-    /// The same client, whose requests may take so long.
+    /// Returns a handle to the same client with another request timeout.
     #[must_use]
     pub fn within(&self, timeout: Duration) -> Self {
         Self { timeout, ..self.clone() }
     }
 
-    /// Logs a value and returns the application's answer.
+    /// Appends a value to the log and returns the application's response.
     ///
     /// # Errors
-    /// They say whether it happened: see [`Certainty`].
+    ///
+    /// The [`Certainty`] of the error indicates whether the request was executed.
     pub fn request(&self, value: impl Into<String>) -> Result<Answer, Error> {
         self.submit(value).wait()
     }
 
-    /// As [`request`](Self::request), but returns at once: any number of requests may be on their way. They are
-    /// numbered, and executed, in the order of the calls as long as nothing fails.
+    /// Like [`request`](Self::request), but returns immediately. Concurrent requests are numbered and, unless
+    /// a failure occurs, executed in call order.
     pub fn submit(&self, value: impl Into<String>) -> Call {
         self.ask_loggable(value.into(), Wish::Log)
     }
 
-    /// As [`request`](Self::request), for a value that changes nothing. Where the application answers reads it isn't
-    /// logged, and waits for no disk, but is linearizable all the same: the answer knows of everything that anybody was
-    /// answered before.
+    /// Like [`request`](Self::request), for a value that changes no state. If the application handles reads,
+    /// the value is not logged and waits for no disk write. The read is still linearizable: it reflects every
+    /// request that completed before it.
     ///
     /// # Errors
-    /// It is asked again until its time is up, and never has an unknown outcome.
+    ///
+    /// A read is retried until its timeout and never has an unknown outcome.
     pub fn read(&self, value: impl Into<String>) -> Result<Answer, Error> {
         self.ask_loggable(value.into(), Wish::Read).wait()
     }
 
-    /// As [`read`](Self::read), but any node may answer, the first of the client's servers whose application answers
-    /// reads there, or else the leader. The answer may leave out what is younger than `age`; with zero it is as new as
-    /// the leader's, with `Duration::MAX` whatever a node has.
+    /// Performs a follower read: the first server whose application handles reads responds, or else the
+    /// leader. The response is stale by at most `age`. With zero the read is linearizable, and
+    /// `Duration::MAX` accepts any state.
     ///
     /// # Errors
-    /// As [`read`](Self::read).
+    ///
+    /// As for [`read`](Self::read).
     pub fn read_anywhere(&self, value: impl Into<String>, age: Duration) -> Result<Answer, Error> {
         self.ask_loggable(value.into(), |value| Wish::ReadAnywhere(value, age)).wait()
     }
 
-    /// Asks what changes nothing, and gives each new answer as soon as there is one, until the loop over them is left. Any
-    /// node answers. The first answer has to come in the time that a request may take.
+    /// Watches a read and yields each new response until the iterator is dropped. Any node can serve a watch.
+    /// The first response must arrive within the request timeout.
     pub fn watch(&self, value: impl Into<String>) -> Watch {
         self.watch_since(value, 0)
     }
 
-    /// As [`watch`](Self::watch), for those who have seen an answer already, with this `entry`: none comes that rests on less of
-    /// the log.
+    /// Like [`watch`](Self::watch), given the `entry` of an earlier response. No response reflects an older
+    /// state.
     pub fn watch_since(&self, value: impl Into<String>, entry: u64) -> Watch {
         let (value, inbox) = (value.into(), Arc::<Inbox>::default());
         match why_too_large(&value) {
@@ -176,43 +184,48 @@ impl Client {
         let _ = self.thread.0.send(event);
     }
 
-    /// The value chosen at an entry of the log. Changes nothing.
+    /// Returns the value chosen at a log entry, without changing anything.
     ///
     /// # Errors
-    /// `not-known-chosen` says that the entry may be filled later.
+    ///
+    /// After `not-known-chosen`, the entry may still be filled later.
     pub fn query(&self, entry: u64) -> Result<Answer, Error> {
         self.ask_again(&Asked { entry: Some(entry), ..Asked::default() })
     }
 
-    /// Did it happen? Asks again with the id and number of a request whose outcome is [unknown](Certainty::Unknown). If
-    /// it had happened, its first answer comes; if not, it happens now; in either case once.
+    /// Resolves an [unknown](Certainty::Unknown) outcome by retrying the request with its original id and
+    /// number. If it was executed, the original response is returned. Otherwise it is executed now.
     ///
     /// # Errors
-    /// As [`request`](Self::request). An error that isn't unknown comes back as it is.
+    ///
+    /// As for [`request`](Self::request). An error with another certainty is returned unchanged.
     pub fn outcome(&self, error: &Error) -> Result<Answer, Error> {
         if error.is_unknown() { self.ask_again(&error.asked) } else { Err(error.clone()) }
     }
 
-    /// [`outcome`](Self::outcome) for an id and number that were noted elsewhere, with the same value as then.
+    /// Like [`outcome`](Self::outcome), for an id and number that the caller has stored. The value must be
+    /// the original one.
     ///
     /// # Errors
-    /// As [`request`](Self::request).
+    ///
+    /// As for [`request`](Self::request).
     pub fn ask_again(&self, asked: &Asked) -> Result<Answer, Error> {
         self.ask(Wish::Again(asked.clone())).wait()
     }
 
-    /// The session as it stands, to go on with in another client; none before the first connection.
+    /// The current session, which another client can resume. None before the first connection.
     pub fn session(&self) -> Option<Session> {
         self.show()?.session
     }
 
-    /// Why no node serves this client at the moment, as its errors will say if that lasts; none while one does, and
-    /// before anybody was asked.
+    /// The reason why the client has no connection, as a timeout error would report it. None while it is
+    /// connected and before the first attempt has failed.
     pub fn trouble(&self) -> Option<String> {
         self.show()?.trouble.map(|trouble| trouble.to_string())
     }
 
-    /// Ends the connection, for all handles. What is unanswered fails: unknown if it was sent, definite if not.
+    /// Closes the client for all handles. Pending requests fail with an unknown outcome if they were sent,
+    /// and definitely otherwise.
     pub fn close(&self) {
         let _ = self.thread.0.send(Event::Close);
     }
@@ -225,12 +238,12 @@ impl Client {
 
     fn ask(&self, wish: Wish) -> Call {
         let (ticket, slot) = Ticket::new(self.timeout);
-        // If the thread has ended, the ticket that comes back with the error says so.
+        // If the thread has exited, dropping the returned ticket fails the call.
         let _ = self.thread.0.send(Event::Ask(wish, ticket));
         Call { slot, events: self.thread.0.clone() }
     }
 
-    /// A larger value is refused here: a node may cut its line off unread.
+    /// Rejects an oversized value locally, because a node may discard its line unread.
     fn ask_loggable(&self, value: String, wish: impl FnOnce(String) -> Wish) -> Call {
         let Some(error) = why_too_large(&value) else { return self.ask(wish(value)) };
         let (ticket, slot) = Ticket::new(self.timeout);

@@ -1,4 +1,4 @@
-//! A client's whole state, and what its thread does with it (clients/README.md, "Client").
+//! The client state machine and its thread (clients/README.md, "Client").
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,52 +20,53 @@ use crate::watch::{Inbox, Watches, Watching};
 use crate::world::{Alarm, Limits, World};
 use crate::{Asked, Certainty, Error, Session};
 
-/// A new number is at most so far above the oldest unanswered one: nodes remember a session's last 256.
+/// Maximum distance of a new request number from the oldest unanswered one. Nodes retain the last 256 of a
+/// session.
 const NUMBER_WINDOW: u64 = 128;
-/// An alarm that comes so late tells that this process was stopped, or had no processor.
+/// An alarm that fires this late indicates that the process was suspended or starved of CPU.
 const LATENESS: Duration = Duration::from_millis(5);
-/// How long such a process reads what had arrived before it says that nothing came.
+/// The time for such a process to read pending input before it reports a timeout.
 const GRACE: Duration = Duration::from_millis(20);
-/// How long a thread sleeps for which nothing is due.
+/// The sleep time of the thread when no alarm is set.
 const IDLE_TURN: Duration = Duration::from_secs(3600);
-/// No more is done at once before it is looked at the time.
+/// Maximum events handled before the alarms are checked.
 const MAX_EVENTS_AT_ONCE: usize = 1000;
 
-/// What a caller wants.
+/// A caller's command.
 pub(crate) enum Wish {
     Log(String),
     Read(String),
-    /// Any node may answer, with what is at most so old.
+    /// A follower read with the allowed staleness.
     ReadAnywhere(String, Duration),
-    /// A query, or a request whose outcome is unknown.
+    /// A query, or the retry of a request with an unknown outcome.
     Again(Asked),
 }
 
-/// What happens to a client.
+/// Input to the client's thread.
 pub(crate) enum Event {
     Ask(Wish, Ticket),
     GiveUp(Arc<Slot>),
     Watch(Watching),
     Unwatch(Arc<Inbox>),
-    /// A connection has said a line; or it has ended, and why.
+    /// A line received on a connection.
     Line(u64, String),
     Closed(u64, String),
-    /// It may connect.
+    /// A handshake permit has become available.
     Turn(Turn),
-    /// Somebody wants to know how it stands.
+    /// A request for the current state.
     Show(Sender<View>),
     Close,
-    /// Nobody can ask any more.
+    /// The last handle was dropped.
     End,
 }
 
-/// How a client stands.
+/// The observable state of a client.
 pub(crate) struct View {
     pub session: Option<Session>,
     pub trouble: Option<Trouble>,
 }
 
-/// All that a client is told when it is made.
+/// The configuration of a client.
 #[derive(Clone)]
 pub(crate) struct Setup {
     pub servers: Vec<Server>,
@@ -73,7 +74,7 @@ pub(crate) struct Setup {
     pub limits: Limits,
     pub max_in_flight: usize,
     pub own: Option<Arc<ClientFile>>,
-    /// The cluster that it stays with; empty: whichever it meets first.
+    /// The cluster name. If empty, the client adopts that of the first node.
     pub cluster: String,
 }
 
@@ -82,21 +83,21 @@ pub(crate) struct Core {
     setup: Setup,
     pub(crate) session: Option<Session>,
     is_closed: bool,
-    /// The session is over: nothing new is sent in it, and what is on its way may still be answered.
+    /// The session has ended. No new request is sent in it, but requests in flight may still complete.
     pub(crate) is_retiring: bool,
     pub(crate) connection: Option<(u64, Server)>,
-    /// Watches over the connection's requests.
+    /// Detects a server that stops responding on the current connection.
     pub(crate) vigil: Option<Vigil>,
     pub(crate) finder: Finder,
     near: Near,
     watches: Watches,
     /// Requests that have no number yet.
     pub(crate) waiting: VecDeque<Pending>,
-    /// Those that have, in the order in which they got it.
+    /// Numbered requests in the order of numbering.
     pub(crate) numbered: Vec<Pending>,
-    /// Clients like this one that ask for an outcome in a session of its own.
+    /// Helper clients, each of which resolves an unknown outcome in an earlier session.
     others: Vec<Sender<Event>>,
-    /// It ends when nothing is asked any more.
+    /// A helper client exits when no request is pending.
     is_other: bool,
 }
 
@@ -132,7 +133,7 @@ impl Core {
         self.close();
     }
 
-    /// Does what has come, and then what is due. Returns whether the thread goes on.
+    /// Handles pending events and then expired alarms. Returns whether the thread continues.
     fn turn(&mut self, events: &Receiver<Event>) -> bool {
         let due = self.world.next_due();
         let wait = due.map_or(IDLE_TURN, |due| due.saturating_duration_since(Instant::now()));
@@ -156,7 +157,7 @@ impl Core {
         !self.is_other || self.is_waiting()
     }
 
-    /// Returns whether the thread goes on.
+    /// Returns whether the thread continues.
     fn handle(&mut self, event: Event) -> bool {
         match event {
             Event::Ask(wish, ticket) => self.ask(wish, ticket),
@@ -167,7 +168,7 @@ impl Core {
             Event::Line(link, line) if self.world.has_link(link) => match Received::read_all(&line) {
                 Ok(messages) => {
                     for message in messages {
-                        // What came before may have ended the connection.
+                        // An earlier message may have closed the connection.
                         if self.world.has_link(link) {
                             self.world.redirected(&message);
                             self.world.moved(&message);
@@ -279,7 +280,7 @@ impl Core {
         self.unanswered(left);
     }
 
-    /// Reads that no node nearby has answered: the leader does, in the rest of their time.
+    /// Sends follower reads that have failed to the leader, with their remaining timeout.
     fn unanswered(&mut self, left: Vec<Wanted>) {
         let left: Vec<Wanted> = left.into_iter().filter(|wanted| !wanted.ticket.is_settled()).collect();
         if self.setup.own.as_ref().is_some_and(|own| own.reads_only()) {
@@ -293,7 +294,7 @@ impl Core {
     fn ask_again(&mut self, asked: Asked, ticket: Ticket) {
         if self.session.is_none_or(|session| session.id != asked.id) {
             let session = Some(Session { id: asked.id, no: asked.no + 1 });
-            // Without a thread the ticket says that it is unknown.
+            // If no thread starts, dropping the ticket reports an unknown outcome.
             let (cluster, servers) = (self.world.cluster.clone(), self.world.among(&self.setup.servers));
             if let Ok(other) = Self::start(Setup { session, cluster, servers, ..self.setup.clone() }, true) {
                 let _ = other.send(Event::Ask(Wish::Again(asked), ticket));
@@ -311,7 +312,7 @@ impl Core {
         self.pump();
     }
 
-    /// The caller has cancelled it.
+    /// Handles the cancellation of a request by its caller.
     fn give_up(&mut self, slot: &Arc<Slot>) {
         let why = Trouble::new("cancelled", "the caller gave it up");
         for pending in self.numbered.iter_mut().chain(&mut self.waiting) {
@@ -348,12 +349,12 @@ impl Core {
         !self.numbered.is_empty() || !self.waiting.is_empty()
     }
 
-    /// Why nobody serves at the moment.
+    /// The reason why the client has no connection.
     pub(crate) fn trouble(&self) -> Option<Trouble> {
         if self.connection.is_some() { None } else { self.finder.reason() }
     }
 
-    /// Sends what may be sent, and connects if that is needed.
+    /// Sends all requests that are ready, connecting first if necessary.
     pub(crate) fn pump(&mut self) {
         if self.is_closed {
             return;
@@ -376,12 +377,12 @@ impl Core {
         self.watch();
     }
 
-    /// The number that a request gets now; none if it has to wait.
+    /// Returns the number for the next request, or `None` if it must wait.
     fn number_for(&self, next: &Pending) -> Option<u64> {
         let session = self.session?;
         let oldest = self.numbered.iter().find(|pending| !pending.is_old);
         let is_far = oldest.is_some_and(|oldest| session.no >= oldest.asked.no + NUMBER_WINDOW);
-        // A node's sign of life would have to wait behind a second large value.
+        // Only one large request may be in flight, because a ping would be queued behind a second one.
         let is_second = next.is_long && self.numbered.iter().any(|pending| pending.is_long);
         let may = !self.is_retiring && self.numbered.len() < self.setup.max_in_flight && !is_far && !is_second;
         may.then_some(session.no)
@@ -396,7 +397,7 @@ impl Core {
         self.numbered.push(pending);
     }
 
-    /// A node that is silent while requests wait is watched: it may be stopped, or cut off.
+    /// Runs the failure detector while requests are in flight. The node may be suspended or partitioned.
     pub(crate) fn watch(&mut self) {
         let is_asking = self.numbered.iter().any(|pending| pending.in_flight);
         let act = match &mut self.vigil {
@@ -447,7 +448,7 @@ impl Core {
     }
 
     fn adopt(&mut self, link: u64, server: Server, given: Session, asked: u64) {
-        // Whoever was connected until now has been silent for too long.
+        // Any previous connection has been unresponsive for too long.
         self.disconnect();
         if asked > 0 && given.id != asked {
             let text = format!("a node gave session {} instead of {asked}", given.id);
@@ -460,7 +461,7 @@ impl Core {
         self.pump();
     }
 
-    /// The connection is of no more use; its requests are asked again elsewhere.
+    /// Drops the connection. Its requests are retried on another node.
     pub(crate) fn lost(&mut self, why: Trouble) {
         if let Some((_, server)) = &self.connection {
             self.finder.note(server, why);

@@ -1,4 +1,4 @@
-//! Client files: what a client shows to the nodes of a cluster with a key, and by what it knows them.
+//! Client files: the token that a client presents and the CA certificates that authenticate the nodes.
 
 use std::collections::HashMap;
 use std::fs::{self, Metadata};
@@ -12,46 +12,46 @@ use crate::error::{NOT_ALLOWED, Trouble};
 use crate::server::{Server, without_secrets};
 use crate::transport::Trust;
 
-/// The environment names a client file where the program doesn't.
+/// The environment variable that holds the default path of the client file.
 const VARIABLE: &str = "PAXOSD_CLIENT";
-/// Certificates of a company take some hundred kilobytes; a file that was named by mistake isn't read to its end.
+/// Large enough for a corporate CA bundle of a few hundred kilobytes. Bounds the read if the path is wrong.
 const MAX_FILE_BYTES: u64 = 1 << 20;
-/// The rights of those who are neither a file's owner nor of its group.
+/// Permission bits for users other than the owner and the group.
 #[cfg(unix)]
 const OTHERS: u32 = 0o007;
 
-/// Which client file a client or an application shows, for a cluster with a key.
+/// Selects the client file of a client or an application, for a cluster with a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Credentials {
-    /// What `PAXOSD_CLIENT` names; if it names nothing, none.
+    /// The file in `PAXOSD_CLIENT`, if that is set.
     #[default]
     Environment,
-    /// This one, as `paxosd key client` has made it.
+    /// The given file, created by `paxosd key client`.
     File(PathBuf),
-    /// None, whatever the environment says.
+    /// No credentials, regardless of the environment.
     None,
 }
 
-/// A client's token, and the nodes that it trusts. It has no `Debug`, which would show the token.
+/// A client's token and trusted certificates. It does not implement `Debug`, which would reveal the token.
 pub(crate) struct Pass {
     pub token: String,
     pub trust: Trust,
 }
 
-/// A client file. It is looked at for each connection, so that another one in its place counts without a restart.
+/// A client file. It is checked for changes at each connection, so it can be replaced without a restart.
 pub(crate) struct ClientFile {
     path: PathBuf,
-    /// What was read last, and by what the file is known to be the same.
+    /// The last valid contents and the metadata of their file.
     last: Mutex<Option<(Arc<Pass>, Stamp)>>,
-    /// Who leads, and when a client has found out.
+    /// The leader that a client of this process found most recently, and when.
     leader: Mutex<Option<(Server, Instant)>>,
 }
 
-/// Files that were read, by their paths: a thousand clients share what one has prepared.
+/// Client files by path, so that all clients of a process share one TLS context.
 static FILES: LazyLock<Mutex<HashMap<PathBuf, Arc<ClientFile>>>> = LazyLock::new(Mutex::default);
 
 impl ClientFile {
-    /// The file that is meant, read; the error says what to do.
+    /// Reads the selected file. The error includes the remedy.
     pub fn find(wanted: &Credentials) -> Result<Option<Arc<Self>>, FatalError> {
         let path = match wanted {
             Credentials::Environment => std::env::var_os(VARIABLE).map(PathBuf::from).unwrap_or_default(),
@@ -93,7 +93,7 @@ impl ClientFile {
         Ok(pass)
     }
 
-    /// A file that has become unreadable counts as it was.
+    /// Returns the current contents, or the last valid contents if the file has become unreadable.
     pub fn newest(&self) -> Arc<Pass> {
         self.read().unwrap_or_else(|_| {
             let last = self.last.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
@@ -101,18 +101,18 @@ impl ClientFile {
         })
     }
 
-    /// Whether nodes open no session for this client.
+    /// Whether the role of the token forbids sessions.
     pub fn reads_only(&self) -> bool {
         let token = &self.newest().token;
         token.starts_with("pxt1.read.") || token.starts_with("pxt1.app.")
     }
 
-    /// Tells the clients that share this file who leads.
+    /// Records the leader for the clients that share this file.
     pub fn tell(&self, leader: &Server) {
         *self.leader.lock().unwrap_or_else(|poisoned| poisoned.into_inner()) = Some((leader.clone(), Instant::now()));
     }
 
-    /// Who leads, if a client has found out since then.
+    /// Returns the leader, if a client has found it after `since`.
     pub fn leader(&self, since: Instant) -> Option<Server> {
         let leader = self.leader.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
         leader.as_ref().filter(|(_, found)| *found >= since).map(|(server, _)| server.clone())
@@ -178,7 +178,7 @@ fn is_name(text: &&str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c))
 }
 
-/// Adds what a refusal leaves open to those who have shown nothing.
+/// Adds the remedy to an authentication error if the client has no credentials.
 pub(crate) fn advise(mut why: Trouble, own: Option<&ClientFile>) -> Trouble {
     let mut words = why.text.split(|c: char| !c.is_ascii_alphanumeric());
     if why.code == NOT_ALLOWED && own.is_none() && words.any(|word| word == "token" || word == "TLS") {

@@ -1,13 +1,13 @@
 use std::fmt;
 
-/// What an error says about its request.
+/// The outcome of a failed request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Certainty {
-    /// It did not happen and will not.
+    /// It was not executed and never will be.
     Definite,
-    /// It may have happened, or may still. [`Client::outcome`](crate::Client::outcome) finds out.
+    /// It may have been executed, or may still be. [`Client::outcome`](crate::Client::outcome) resolves this.
     Unknown,
-    /// It happened, and its answer can't be given.
+    /// It was executed, but its response is unavailable.
     Executed,
 }
 
@@ -21,39 +21,39 @@ impl fmt::Display for Certainty {
     }
 }
 
-/// What a request was: enough to ask again.
+/// The identity and value of a request, sufficient to retry it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Asked {
-    /// The session; 0 if the request was never numbered.
+    /// The session id, or 0 if the request was never numbered.
     pub id: u64,
-    /// The number in that session.
+    /// The request number.
     pub no: u64,
-    /// The value that was to be logged.
+    /// The value of the request.
     pub value: String,
-    /// Set for a query: it asked for the value at this entry, and changed nothing.
+    /// For a query, the entry that was requested.
     pub entry: Option<u64>,
 }
 
-/// The error of a request that got no answer.
+/// A failed request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
-    /// Whether it happened.
+    /// Whether the request was executed.
     pub certainty: Certainty,
     /// A node's code, such as `no-leader`, or `unreachable`, `closed`, `cancelled`, `session-lost` or `timeout`.
     pub code: String,
-    /// For people.
+    /// A human-readable description.
     pub text: String,
-    /// What it takes to ask again.
+    /// The information needed to retry the request.
     pub asked: Asked,
 }
 
 impl Error {
-    /// Whether the request did not happen and will not.
+    /// Whether the request was not executed and never will be.
     pub fn is_definite(&self) -> bool {
         self.certainty == Certainty::Definite
     }
 
-    /// Whether it may have happened: ask for the [outcome](crate::Client::outcome).
+    /// Whether the request may have been executed. See [`outcome`](crate::Client::outcome).
     pub fn is_unknown(&self) -> bool {
         self.certainty == Certainty::Unknown
     }
@@ -68,8 +68,8 @@ impl fmt::Display for Error {
 
 impl std::error::Error for Error {}
 
-/// Why there can be no client, or no application: a server's name or a client file is of no use, the node can't be
-/// reached, or the handler has failed. It says what to do.
+/// An error that prevents a client or an application from running: an invalid server address or client file,
+/// an unreachable node, or a failed handler. The message includes the remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FatalError(pub(crate) String);
 
@@ -81,16 +81,16 @@ impl fmt::Display for FatalError {
 
 impl std::error::Error for FatalError {}
 
-/// Why something went wrong: a code, and a text for people.
+/// An error code with a human-readable text.
 #[derive(Clone, Debug)]
 pub(crate) struct Trouble {
     pub code: String,
     pub text: String,
 }
 
-/// The code of a node that could not be talked to.
+/// The local error code for a node that could not be reached.
 pub(crate) const UNREACHABLE: &str = "unreachable";
-/// The code for those who show no token, or one that doesn't count.
+/// The error code for a missing or invalid token.
 pub(crate) const NOT_ALLOWED: &str = "not-allowed";
 
 impl Trouble {
@@ -102,28 +102,29 @@ impl Trouble {
         Self::new(UNREACHABLE, text)
     }
 
-    /// Splits `code: text`, as it travels in the `error` field of an Error.
+    /// Splits the `error` field of an Error message, which has the form `code: text`.
     pub fn read(error: &str) -> Self {
         let (code, text) = error.split_once(':').unwrap_or((error, ""));
         Self::new(code.trim(), text.trim())
     }
 
-    /// Whether the session is over by it.
+    /// Whether the error ends the session.
     pub fn ends_session(&self) -> bool {
         matches!(&*self.code, "no-such-session" | "session-expired" | "session-taken-over")
     }
 
-    /// Whether the same request is asked again on the same connection, a little later.
+    /// Whether the request is retried on the same connection after a delay.
     pub fn passes(&self) -> bool {
         matches!(&*self.code, "overloaded" | "too-many-requests" | "timeout" | "app-left")
     }
 
-    /// Whether it tells of the node, not the request: another node is asked.
+    /// Whether the error concerns the node rather than the request, which is then retried on another node.
     pub fn is_the_nodes(&self) -> bool {
         matches!(&*self.code, "no-leader" | "leadership-lost" | "stopping" | "not-connected")
     }
 
-    /// What may be concluded from a node's code: nothing, if it isn't in the table (spec.md, "Errors").
+    /// Returns the certainty of a node's error code (spec.md, "Errors"). An unlisted code is treated as
+    /// unknown.
     pub fn certainty(&self) -> Certainty {
         match &*self.code {
             "malformed"
@@ -146,9 +147,9 @@ impl Trouble {
         }
     }
 
-    /// What a refusal says of a request that may have been sent before: a definite one is about the last sending only.
-    /// But where another value has used the number up, or the entry is passed over, none of them can have happened, nor
-    /// can any.
+    /// Returns the certainty of an error for a request that may have been sent before. A definite error
+    /// applies only to the last attempt, unless another value has used the number or the entry was skipped,
+    /// which rules out all attempts.
     pub fn certainty_after(&self, doubt: bool) -> Certainty {
         match self.certainty() {
             Certainty::Definite if doubt && self.code != "number-reused" && self.code != "skipped" => {
@@ -169,7 +170,7 @@ impl fmt::Display for Trouble {
 mod tests {
     use super::*;
 
-    /// The page is what all languages go by, and is itself compared with the nodes' codes.
+    /// spec.md is the reference for all languages. Another test compares it with the codes of the server.
     #[test]
     fn codes_are_those_of_the_contract() {
         let Ok(contract) = std::fs::read_to_string("../../spec.md") else { return };

@@ -7,35 +7,37 @@ use crate::server::Server;
 use crate::turns::Turn;
 use crate::world::{Alarm, AlarmId, World, backoff};
 
-/// Redirects followed in a row; past it two nodes name each other, and the next server is asked.
+/// Maximum consecutive redirects. Beyond it, the nodes are assumed to redirect in a loop and the next server
+/// is tried.
 const MAX_REDIRECTS: u32 = 8;
-/// How soon others are asked again whether the silent leader that they named still leads.
+/// Delay before the next attempt when a redirect points to an unresponsive leader.
 const ELECTION_PAUSE: Duration = Duration::from_millis(100);
 
-/// For whom a leader is looked for.
+/// Callbacks into the client that needs the leader.
 #[derive(Clone, Copy)]
 pub(crate) struct Seeker {
-    /// The session to go on with; 0 for a new one.
+    /// The session to resume, or 0 for a new one.
     pub session: u64,
-    /// Whether anybody still waits for a leader.
+    /// Whether any request still needs a leader.
     pub is_waiting: bool,
 }
 
-/// What a search has come to.
+/// The result of a step of the search.
 pub(crate) enum Found {
-    /// It goes on; `proceed` has to be called, with at least such a pause.
+    /// The search continues. The caller must call `proceed` with at least this delay.
     Nothing(Duration),
-    /// A node has taken the session that it was asked for, or given a new one.
+    /// A node has resumed the requested session or opened a new one.
     Leader { link: u64, server: Server, id: u64, no: u64, asked: u64 },
-    /// Every server that is known refuses this client, whoever leads.
+    /// Every known server has denied access.
     Barred(Trouble),
-    /// The session can't be gone on with; then `proceed` has to be called.
+    /// The session cannot be resumed. The caller must then call `proceed`.
     SessionOver(Trouble),
-    /// There is nothing to do.
+    /// No action is needed.
     Waiting,
 }
 
-/// A node that was greeted. One that lives is waited for: it answers as soon as it knows a leader, or gives up itself.
+/// A handshake in progress. It has no timeout while the node responds to pings, because the node completes it
+/// once it knows a leader, or times out itself.
 struct Hello {
     link: u64,
     server: Server,
@@ -45,31 +47,32 @@ struct Hello {
     deadline: Option<AlarmId>,
 }
 
-/// Looks for the leader (clients/README.md, "Client"): asks servers in turn, the next as soon as one has refused, or
-/// hasn't answered for a moment; then it is asked beside it, and whoever greets first is taken.
+/// Finds the leader (clients/README.md, "Client"). It tries the servers in turn and moves on when one
+/// refuses. If a server does not respond within the hedge delay, the next is tried concurrently, and the
+/// first completed handshake wins.
 pub(crate) struct Finder {
-    /// Those that the caller named.
+    /// The configured servers.
     servers: Vec<Server>,
-    /// Attempts since the last answer; they grow the back-off.
+    /// Attempts since the last response. Determines the backoff.
     attempts: usize,
     place: usize,
     redirects: u32,
-    /// Who is asked before the others: the leader that a node named, or whoever has refused the session.
+    /// The server to try first: the target of a redirect, or the node that refused the session.
     next: Option<Server>,
     asking: Vec<Hello>,
-    /// The last failure of each server since the last connection.
+    /// The last failure of each server since the last successful connection.
     failures: Vec<(Server, Trouble)>,
     is_running: bool,
-    /// When this search began.
+    /// The start time of this search.
     began: Instant,
-    /// Held until a node has taken this client, or refused it: then others may look.
+    /// Held until a node has accepted or refused this client.
     turn: Option<Turn>,
-    /// It waits for its turn.
+    /// Waiting for the handshake limiter.
     is_in_line: bool,
-    /// A node that is connected and silent: not asked, and not believed to lead because others say so.
+    /// The connected but unresponsive node. It is not tried again, even if other nodes redirect to it.
     doubted: Option<Server>,
     alarm: Option<AlarmId>,
-    /// Until when an earlier greeting of this client may still take its session over from its connection.
+    /// Until this time, an abandoned handshake of this client may still take over its session.
     rivals_until: Option<Instant>,
 }
 
@@ -93,7 +96,7 @@ impl Finder {
         }
     }
 
-    /// Begins to look, or goes on; `doubted`: beside a connection that may be dead.
+    /// Starts or continues the search. `suspect` is the server of an existing connection that may be dead.
     pub fn start(&mut self, doubted: Option<&Server>, seeker: Seeker, world: &mut World) {
         if self.is_running && self.doubted.as_ref() == doubted {
             return;
@@ -107,7 +110,7 @@ impl Finder {
         self.proceed(Duration::ZERO, seeker, world);
     }
 
-    /// Ends the search, and what was begun for it.
+    /// Stops the search and aborts its handshakes.
     pub fn stop(&mut self, world: &mut World) {
         self.is_running = false;
         self.turn = None;
@@ -120,12 +123,12 @@ impl Finder {
         }
     }
 
-    /// A request was answered: the next search begins without delay.
+    /// Resets the backoff after a successful request.
     pub fn succeeded(&mut self) {
         self.attempts = 0;
     }
 
-    /// A node has named the leader.
+    /// Tries the given leader first.
     pub fn prefer(&mut self, leader: Server) {
         self.next = Some(leader);
     }
@@ -137,7 +140,7 @@ impl Finder {
         }
     }
 
-    /// Whether it may be this client itself that has taken its session over, by asking one node under two names.
+    /// Whether this client may have taken over its own session by contacting one node under two addresses.
     pub fn has_rivals(&self) -> bool {
         self.asks_for_session() || self.rivals_until.is_some_and(|until| Instant::now() < until)
     }
@@ -146,7 +149,7 @@ impl Finder {
         self.asking.iter().any(|hello| hello.session > 0)
     }
 
-    /// Why nobody was found: what a node said comes first, then who could not be reached.
+    /// The reason why no leader was found. Errors from nodes come before connection failures.
     pub fn reason(&self) -> Option<Trouble> {
         let (silent, told): (Vec<_>, Vec<_>) = self.failures.iter().partition(|(_, why)| why.code == UNREACHABLE);
         let all: Vec<_> = told.into_iter().chain(silent).collect();
@@ -154,7 +157,7 @@ impl Finder {
         Some(Trouble::new(&all.first()?.1.code, texts.join("; ")))
     }
 
-    /// Asks the next server, after a pause if many were asked in vain, or for at least so long.
+    /// Tries the next server after the backoff, but no sooner than `at_least`.
     pub fn proceed(&mut self, at_least: Duration, seeker: Seeker, world: &mut World) {
         world.cancel(&mut self.alarm);
         self.is_running &= seeker.is_waiting;
@@ -171,7 +174,7 @@ impl Finder {
         }
     }
 
-    /// Asks the next server as soon as it may. No node's time runs while this client waits for others of its process.
+    /// Waits for a handshake permit first, so that the wait does not count against the node's timeout.
     pub fn ask(&mut self, seeker: Seeker, world: &mut World) {
         if self.is_in_line {
             return;
@@ -182,7 +185,7 @@ impl Finder {
         }
     }
 
-    /// Asks the next server now.
+    /// Starts a handshake with the next server.
     pub fn ask_in_turn(&mut self, turn: Turn, seeker: Seeker, world: &mut World) {
         self.is_in_line = false;
         self.is_running &= seeker.is_waiting;
@@ -203,7 +206,7 @@ impl Finder {
         self.asking.push(Hello { link, server, session, is_alive: false, question, deadline });
     }
 
-    /// Whoever was named, else the next in turn that isn't being asked already.
+    /// Returns the preferred server, or else the next one that has no handshake in progress.
     fn choose(&mut self, world: &World) -> Option<Server> {
         if let Some(named) = self.next.take().filter(|named| self.is_free(named)) {
             return Some(named);
@@ -222,8 +225,8 @@ impl Finder {
         None
     }
 
-    /// Whom another client of this process has found to lead since this one looks: a handshake elsewhere would be for
-    /// nothing.
+    /// Returns the leader that another client of this process has found during this search, which saves TLS
+    /// handshakes.
     fn told(&self, world: &World) -> Option<Server> {
         let leader = world.own.as_ref()?.leader(self.began)?;
         let has_failed = self.failures.iter().any(|(server, _)| *server == leader);
@@ -234,14 +237,14 @@ impl Finder {
         self.doubted.as_ref() != Some(server) && !self.asking.iter().any(|hello| hello.server == *server)
     }
 
-    /// A node that was greeted is asked whether it lives.
+    /// Pings a node whose handshake is pending.
     pub fn question(&mut self, link: u64, world: &mut World) {
         if self.asking.iter().any(|hello| hello.link == link) {
             world.send(link, life_question());
         }
     }
 
-    /// A node should have answered the hello by now.
+    /// Handles the handshake timeout.
     pub fn check(&mut self, link: u64, world: &mut World) -> Found {
         let greeting = world.limits.greeting;
         match self.asking.iter_mut().find(|hello| hello.link == link) {
@@ -255,14 +258,14 @@ impl Finder {
         }
     }
 
-    /// A node that was greeted can't be talked to.
+    /// Handles a connection failure during a handshake.
     pub fn closed(&mut self, link: u64, reason: &str, world: &mut World) -> Found {
         let Some(at) = self.asking.iter().position(|hello| hello.link == link) else { return Found::Waiting };
         let hello = self.asking.remove(at);
         self.refused(hello, Trouble::unreachable(reason), world)
     }
 
-    /// A node that was greeted has said something.
+    /// Handles a message during a handshake.
     pub fn take(&mut self, link: u64, message: &Received, world: &mut World) -> Found {
         let Some(at) = self.asking.iter().position(|hello| hello.link == link) else { return Found::Waiting };
         if message.is_sign_of_life() {
@@ -312,13 +315,14 @@ impl Finder {
         if why.code == NOT_ALLOWED && self.is_barred(world) {
             let why = self.reason().unwrap_or(why);
             self.stop(world);
-            // Who asks again later may have been let in meanwhile, or goes on in the cluster that is there in place of the
-            // old one.
+            // Fails the waiting requests and forgets the cluster name. A later request may be authorized, or
+            // reach a replacement cluster.
             self.failures.clear();
             world.cluster.clear();
             return Found::Barred(why);
         }
-        // Beside a connection that may live, nobody else's word ends the session: a deposed leader doesn't know it.
+        // While the old connection may be alive, another node cannot end the session: a deposed leader may
+        // not know it.
         if session > 0 && why.ends_session() && self.doubted.is_none() {
             self.stop(world);
             self.is_running = true;
@@ -355,7 +359,7 @@ fn leave(mut hello: Hello, world: &mut World) {
     world.drop_link(hello.link);
 }
 
-/// The leader that a node has named.
+/// Returns the target of a redirect.
 pub(crate) fn redirect_of(message: &Received) -> Result<Server, Trouble> {
     Server::new(&message.leaderaddress, &message.leaderport)
         .ok_or_else(|| Trouble::new("no-leader", "the node named no leader"))

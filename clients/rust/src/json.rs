@@ -1,12 +1,12 @@
-//! Strings as JSON writes them, for those who need a value exactly.
+//! Lossless encoding and decoding of JSON strings.
 //!
-//! JSON can write half of a surrogate pair, as `\ud83d`, and the protocol lets values hold it; a `String` can't. Here
-//! texts are units of UTF-16, as in the languages that can.
+//! JSON can encode a lone surrogate, such as `\ud83d`, and the protocol allows one in a value, but a `String`
+//! cannot hold it. This module represents text as UTF-16 units.
 
-/// The deepest nesting that is followed in what isn't understood.
+/// Maximum nesting depth of an unknown field.
 const MAX_DEPTH: usize = 100;
 
-/// Reads a JSON string from the beginning of a text: what it says, and what stands behind it.
+/// Parses a JSON string at the start of `text`. Returns the decoded string and the remaining input.
 pub fn scan(text: &[u16]) -> Option<(Vec<u16>, &[u16])> {
     let mut said = Vec::new();
     let mut rest = text.strip_prefix(&[u16::from(b'"')])?;
@@ -46,14 +46,14 @@ fn hexadecimal(digits: &[u16]) -> Option<u16> {
     })
 }
 
-/// What a JSON string says, quotes included, as `AppRequest::json` has it.
+/// Decodes a JSON string literal with its quotes, such as `AppRequest::json`.
 pub fn units(literal: &str) -> Option<Vec<u16>> {
     let text: Vec<u16> = literal.encode_utf16().collect();
     scan(&text).filter(|(_, rest)| rest.is_empty()).map(|(said, _)| said)
 }
 
-/// Writes a text as `JSON.stringify` does, to the byte: only quotes, backslashes, control characters and halves of
-/// pairs are escaped.
+/// Encodes a string exactly like `JSON.stringify`, escaping only quotes, backslashes, control characters and
+/// lone surrogates.
 pub fn quote(text: &str) -> String {
     let mut quoted = String::with_capacity(text.len() + 2);
     quoted.push('"');
@@ -62,7 +62,7 @@ pub fn quote(text: &str) -> String {
     quoted
 }
 
-/// As [`quote`], for a text that may hold halves of pairs.
+/// Like [`quote`], for text that may contain lone surrogates.
 pub fn quote_units(text: &[u16]) -> String {
     let mut quoted = String::with_capacity(text.len() + 2);
     quoted.push('"');
@@ -90,20 +90,20 @@ fn escape(character: char, quoted: &mut String) {
     }
 }
 
-/// Reads JSON piece by piece; strings stay as they are written.
+/// A JSON tokenizer. It does not decode strings.
 pub(crate) struct Reader<'a> {
     rest: &'a str,
 }
 
-/// A piece of JSON that a message may hold.
+/// A JSON token.
 pub(crate) enum Piece<'a> {
-    /// With its quotes.
+    /// A string literal, including its quotes.
     Text(&'a str),
-    /// As it is written.
+    /// An unparsed number.
     Number(&'a str),
     Truth(bool),
     Null,
-    /// The reader stands behind the bracket.
+    /// The opening bracket has been consumed.
     Object,
     Array,
 }
@@ -113,13 +113,13 @@ impl<'a> Reader<'a> {
         Self { rest: text }
     }
 
-    /// Whether nothing but white space is left.
+    /// Whether only whitespace remains.
     pub fn is_at_end(&mut self) -> bool {
         self.rest = self.rest.trim_start_matches([' ', '\t', '\r', '\n']);
         self.rest.is_empty()
     }
 
-    /// Takes a sign, if it comes next.
+    /// Consumes the character if it is next.
     fn take(&mut self, sign: char) -> bool {
         let found = !self.is_at_end() && self.rest.starts_with(sign);
         if found {
@@ -160,7 +160,7 @@ impl<'a> Reader<'a> {
         Some(literal)
     }
 
-    /// The next member's name, after an `Object`; `Some(None)`: there is no other.
+    /// Returns the next member name of an object, or `Some(None)` at its end.
     pub fn member(&mut self, is_first: bool) -> Option<Option<String>> {
         if self.take('}') {
             return Some(None);
@@ -172,7 +172,7 @@ impl<'a> Reader<'a> {
         self.take(':').then_some(Some(name))
     }
 
-    /// Passes over the rest of a piece.
+    /// Skips the rest of a value.
     pub fn skip(&mut self, piece: &Piece, depth: usize) -> Option<()> {
         let mut is_first = true;
         match piece {
@@ -200,7 +200,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// What a literal says, with U+FFFD in the place of half a pair.
+/// Decodes a string literal, replacing lone surrogates with U+FFFD.
 pub(crate) fn unquote(literal: &str) -> Option<String> {
     let inner = literal.strip_prefix('"')?.strip_suffix('"')?;
     if !inner.bytes().any(|byte| byte == b'\\' || byte < b' ') {

@@ -4,14 +4,14 @@ use std::fmt::Write;
 
 use crate::json::{Piece, Reader, quote, unquote};
 
-/// The longest line taken from a node; more means that it doesn't speak this protocol.
+/// Maximum length of a line from a node. A longer line is a protocol error.
 pub(crate) const MAX_LINE_BYTES: usize = 16 << 20;
-/// The largest value that a cluster takes, as [`value_cost`] counts it.
+/// The largest value that a cluster accepts, as measured by [`value_cost`].
 pub const MAX_VALUE_COST: usize = 1 << 20;
-/// What is longer, in units of UTF-16, is large for a node, which reads no second one from a connection before it has
-/// answered the first.
+/// Values with more UTF-16 units are large. A node reads no second large value from a connection until it has
+/// responded to the first.
 const LARGE_LENGTH: usize = 65_034;
-/// The greatest number that the protocol has.
+/// The largest integer in the protocol.
 pub(crate) const MAX_NUMBER: u64 = (1 << 53) - 1;
 /// An entry that no log ever reaches.
 const BEYOND_ALL_ENTRIES: u64 = MAX_NUMBER;
@@ -29,7 +29,7 @@ pub(crate) mod kind {
     pub const ERROR: u64 = 16;
 }
 
-/// A received message, flat and complete: what was absent holds its zero value.
+/// A decoded message, flattened. Absent fields have their zero value.
 #[derive(Debug, Default)]
 pub(crate) struct Received<'a> {
     pub kind: u64,
@@ -38,27 +38,27 @@ pub(crate) struct Received<'a> {
     pub noset: bool,
     pub entry: u64,
     pub value: String,
-    /// The value as it was written, with its quotes; empty if there was none.
+    /// The value as a JSON literal with its quotes. Empty if absent.
     pub json: &'a str,
-    /// Off the log: a LogResponse that only asks, or an answer that no entry holds.
+    /// Marks a read-only request or its response. Neither has a log entry.
     pub read: bool,
-    /// The answer to a read comes again whenever it changes.
+    /// The response is sent again whenever it changes.
     pub watch: bool,
-    /// The file to write the state to, or to read it from.
+    /// The path of the snapshot to save or load.
     pub save: String,
     pub load: String,
     pub error: String,
     pub leaderaddress: String,
     pub leaderport: String,
-    /// The number of the leader's machine, if `leaderaddress` is a name.
+    /// The leader's IP address, if `leaderaddress` is a host name.
     pub leaderhost: String,
-    /// Where the members are, if they have changed.
+    /// The member addresses, if they have changed.
     pub members: String,
-    /// Of a ClientConn: the name of the node's cluster.
+    /// In a ClientConn: the cluster name.
     pub cluster: String,
-    /// Of a LogResponse: when the value was logged, in milliseconds since 1970.
+    /// In a LogResponse: the time at which the value was logged, in milliseconds since the Unix epoch.
     pub time_ms: u64,
-    /// The application has said this value to itself; if a call has ended, its name, what came of it, and what it printed.
+    /// Marks an alarm or a call result. A call result also has the call's name, outcome and output.
     pub later: bool,
     pub called: String,
     pub outcome: String,
@@ -66,7 +66,7 @@ pub(crate) struct Received<'a> {
 }
 
 impl<'a> Received<'a> {
-    /// Reads a line: usually one message, but several objects on a line are taken too.
+    /// Decodes a line, which may contain several messages.
     pub fn read_all(line: &'a str) -> Result<Vec<Self>, String> {
         let mut reader = Reader::new(line);
         let mut messages = Vec::new();
@@ -112,7 +112,7 @@ impl<'a> Received<'a> {
         Some(message)
     }
 
-    /// Takes over what `request` holds, and returns its entry.
+    /// Decodes the `request` field and returns its entry.
     fn read_request(&mut self, reader: &mut Reader<'a>, piece: &Piece) -> Option<u64> {
         let Piece::Object = piece else { return None };
         let (mut entry, mut is_first) = (0, true);
@@ -130,7 +130,7 @@ impl<'a> Received<'a> {
         Some(entry)
     }
 
-    /// Whether it answers a [`life_question`].
+    /// Whether this is the response to a [`ping`].
     pub fn is_sign_of_life(&self) -> bool {
         self.no == 0 && self.noset && self.entry == BEYOND_ALL_ENTRIES
     }
@@ -153,7 +153,7 @@ fn truth(piece: &Piece) -> Option<bool> {
     if let Piece::Truth(truth) = piece { Some(*truth) } else { None }
 }
 
-/// A message that is being written. Zero values are left out.
+/// A message builder. Zero values are omitted.
 pub(crate) struct Line(String);
 
 impl Line {
@@ -161,7 +161,7 @@ impl Line {
         Self(format!("{{\"type\":{kind}"))
     }
 
-    /// An object that is to stand in a message.
+    /// Starts a nested object.
     pub fn inner() -> Self {
         Self("{".to_owned())
     }
@@ -193,7 +193,7 @@ impl Line {
         self
     }
 
-    /// What `fill` adds stands in `request`.
+    /// Adds the `request` object, whose fields `fill` provides.
     pub fn request(mut self, fill: impl FnOnce(Self) -> Self) -> Self {
         self.name("request").push('{');
         self = fill(self);
@@ -201,7 +201,7 @@ impl Line {
         self
     }
 
-    /// Objects that are written already.
+    /// Adds a list of encoded objects.
     pub fn list(mut self, name: &str, objects: &[String]) -> Self {
         if !objects.is_empty() {
             let _ = write!(self.name(name), "[{}]", objects.join(","));
@@ -219,15 +219,15 @@ impl Line {
     }
 }
 
-/// Asks a node for a sign of life: any node says at once that it doesn't know this entry, whatever else it waits for
-/// (spec.md, "Responses").
+/// A ping: a query for an entry that cannot exist. Any node rejects it immediately, even while other requests
+/// wait (spec.md, "Responses").
 pub(crate) fn life_question() -> Line {
     Line::new(kind::CLIENT_REQUEST).request(|line| line.truth("noset", true).number("entry", BEYOND_ALL_ENTRIES))
 }
 
-/// The length of a value's JSON text under the worst escaping in use (spec.md, "Maximum value size"): two for quotes,
-/// backslashes and slashes; six for control characters, `<`, `>`, `&` and each unit of UTF-16 beyond ASCII; one for the
-/// rest.
+/// Returns the worst-case length of a value as JSON text (spec.md, "Maximum value size"). Each UTF-16 unit
+/// counts two for quotes, backslashes and slashes, six for control characters, `<`, `>`, `&` and non-ASCII
+/// characters, and one otherwise.
 pub fn value_cost(value: &str) -> usize {
     let cost = |character| match character {
         '"' | '\\' | '/' => 2,
@@ -238,7 +238,7 @@ pub fn value_cost(value: &str) -> usize {
     value.chars().map(cost).sum()
 }
 
-/// Whether a value is large for a node.
+/// Whether a value is large.
 pub(crate) fn is_long(value: &str) -> bool {
     value.len() > LARGE_LENGTH && value.encode_utf16().count() > LARGE_LENGTH
 }

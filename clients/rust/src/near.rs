@@ -10,39 +10,40 @@ use crate::server::Server;
 use crate::world::{Alarm, AlarmId, World, backoff};
 use crate::{Answer, Asked, Certainty, Error};
 
-/// Reads on their way at once: half of what nodes take of a connection.
+/// Maximum reads in flight: half of a node's limit per connection.
 const MAX_READS_IN_FLIGHT: usize = 64;
-/// A server that could not answer isn't asked again for so long.
+/// How long a failed server is skipped.
 const FAILED_PAUSE: Duration = Duration::from_secs(5);
 
-/// A read that any node may answer.
+/// A follower read that awaits its response.
 pub(crate) struct Wanted {
     no: u64,
     pub value: String,
     age: Duration,
     pub ticket: Ticket,
     alarm: Option<AlarmId>,
-    /// How often all servers were asked for it in vain.
+    /// The number of rounds in which every server has failed.
     rounds: usize,
 }
 
-/// Asks over a connection without a session the first of the servers that can answer. What none answers soon comes back
-/// as `left`: the leader's, or for those who are given no session, to be asked `again`.
+/// Sends reads to the first working server over a connection without a session. Methods return the reads that
+/// got no response in time. The caller sends these to the leader or, without a session, passes them to
+/// `ask_again`.
 pub(crate) struct Near {
     servers: Vec<Server>,
     connection: Option<(u64, Server)>,
     last_no: u64,
-    /// In the order of the asking.
+    /// In submission order.
     sent: Vec<Wanted>,
     waiting: Vec<Wanted>,
     resting: Vec<Wanted>,
-    /// Until when a server isn't asked.
+    /// The time until which each failed server is skipped.
     paused: HashMap<Server, Instant>,
-    /// Why a server has failed lately: what the last one said, or else that one is silent.
+    /// The most recent error from a server, or else a timeout.
     refusal: Option<Trouble>,
-    /// Who leads, as a server has said to those who can't ask the leader by a session.
+    /// The target of the last redirect, for a client that cannot open a session.
     leader: Option<Server>,
-    /// Whether this client is given no session.
+    /// Whether the client cannot open a session.
     is_alone: bool,
 }
 
@@ -77,7 +78,7 @@ impl Near {
         self.pump(world)
     }
 
-    /// Whether this is its connection.
+    /// Whether `link` is the connection for follower reads.
     pub fn owns(&self, link: u64) -> bool {
         self.connection.as_ref().is_some_and(|(own, _)| *own == link)
     }
@@ -102,7 +103,7 @@ impl Near {
         Vec::new()
     }
 
-    /// The first server that hasn't failed lately.
+    /// Returns the first server that has not failed recently.
     fn choose(&self, world: &World) -> Option<Server> {
         let now = Instant::now();
         let is_free = |server: &Server| self.paused.get(server).is_none_or(|&until| until <= now);
@@ -115,7 +116,7 @@ impl Near {
         if message.kind == kind::CLIENT_REDIRECT && self.is_alone {
             self.leader = redirect_of(&message).ok();
         }
-        // Whatever else it says, it is not the one to ask.
+        // Any other message means that this server cannot serve reads.
         if message.kind != kind::CLIENT_RESPONSE || !message.read {
             let why = Trouble::read(&message.error);
             return self
@@ -128,7 +129,7 @@ impl Near {
         self.pump(world)
     }
 
-    /// It takes too long. What else is on its way may come yet, unless nothing older was answered either.
+    /// Handles a read timeout. The server counts as failed only if this is the oldest read in flight.
     #[must_use]
     pub fn expire(&mut self, no: u64, world: &mut World) -> Vec<Wanted> {
         if self.sent.first().is_some_and(|oldest| oldest.no == no) {
@@ -146,7 +147,7 @@ impl Near {
         late
     }
 
-    /// This server doesn't answer reads now. One that has ended an idle connection may.
+    /// Records a failure. The server is not skipped if it only closed an idle connection.
     #[must_use]
     pub fn fail(&mut self, why: Trouble, world: &mut World) -> Vec<Wanted> {
         if let Some((_, server)) = &self.connection {
@@ -164,7 +165,7 @@ impl Near {
         self.leave(world)
     }
 
-    /// Ends the connection; all that is open is left.
+    /// Drops the connection and returns all pending reads.
     #[must_use]
     pub fn leave(&mut self, world: &mut World) -> Vec<Wanted> {
         if let Some((link, _)) = self.connection.take() {
@@ -175,7 +176,7 @@ impl Near {
         left
     }
 
-    /// For those who are given no session: the servers are asked in turn until one answers, or the time is up.
+    /// Reads without a session: tries the servers in turn until one responds or the timeout expires.
     pub fn ask_again(&mut self, left: Vec<Wanted>, world: &mut World) {
         let mut left = VecDeque::from(left);
         while let Some(mut wanted) = left.pop_front() {
@@ -189,7 +190,7 @@ impl Near {
             } else if self.choose(world).is_some() {
                 left.extend(self.ask(wanted, world));
             } else {
-                // All were asked in vain.
+                // Every server has failed.
                 self.paused.clear();
                 wanted.no = world.next_number();
                 wanted.alarm = world.after(backoff(wanted.rounds), Alarm::ReadAgain(wanted.no));
@@ -199,7 +200,7 @@ impl Near {
         }
     }
 
-    /// The pause of a read is over.
+    /// Retries a read after its backoff.
     pub fn rested(&mut self, no: u64, world: &mut World) {
         if let Some(at) = self.resting.iter().position(|wanted| wanted.no == no) {
             let wanted = self.resting.remove(at);
@@ -207,7 +208,7 @@ impl Near {
         }
     }
 
-    /// The caller has cancelled it; what a node still says to it counts for nothing.
+    /// Cancels a read. A late response is ignored.
     pub fn give_up(&mut self, slot: &Arc<Slot>, why: &Trouble) {
         let mut all = self.sent.iter().chain(&self.waiting).chain(&self.resting);
         if let Some(wanted) = all.find(|wanted| wanted.ticket.is_of(slot)) {
@@ -215,7 +216,7 @@ impl Near {
         }
     }
 
-    /// The client is closed, and with it all that was asked.
+    /// Fails all reads because the client is closed.
     pub fn close(&mut self, why: &Trouble, world: &mut World) {
         let left = self.leave(world);
         left.into_iter().chain(self.resting.drain(..)).for_each(|wanted| reject(wanted, why));
@@ -226,7 +227,7 @@ fn reject(wanted: Wanted, why: &Trouble) {
     wanted.ticket.settle(Err(error(wanted.value, why)));
 }
 
-/// A read changes nothing, so that there is never a doubt.
+/// A read changes nothing, so its failure is always definite.
 fn error(value: String, why: &Trouble) -> Error {
     let Trouble { code, text } = why.clone();
     Error { certainty: Certainty::Definite, code, text, asked: Asked { value, ..Asked::default() } }

@@ -4,28 +4,28 @@ use crate::message::{Line, Received, is_long, kind};
 use crate::world::{Alarm, AlarmId, World, backoff};
 use crate::{Answer, Asked, Certainty, Error};
 
-/// A request on its way from the caller to its answer.
+/// The state of a request from submission to response.
 pub(crate) struct Pending {
-    /// Names it in alarms. Those that were asked for later have greater ones.
+    /// Identifies the request in alarms. Keys increase in submission order.
     pub key: u64,
     pub asked: Asked,
-    /// It changes nothing: there is never a doubt about it, and it may be asked again in any session.
+    /// A read changes nothing, so its outcome is never unknown and it can be retried in any session.
     pub is_read: bool,
-    /// Whether it holds a large value.
+    /// Whether the value is large.
     pub is_long: bool,
-    /// Who waits for its answer: more than one if its outcome was asked for while it was on its way.
+    /// The waiting callers. There are several if the outcome was requested while the request was pending.
     pub tickets: Vec<Ticket>,
-    /// Numbered long before the requests beside it.
+    /// A retry of an earlier request, with a number below those of the current requests.
     pub is_old: bool,
-    /// It was sent on the present connection, and no answer has come.
+    /// Sent on the current connection and awaiting a response.
     pub in_flight: bool,
-    /// Some asking may have had an effect: from then on a refusal of another asking says nothing definite.
+    /// An earlier attempt may have been executed, so the rejection of a later attempt is not definite.
     pub doubt: bool,
-    /// The last refusal, if every asking was refused.
+    /// The last error, reported if every attempt was rejected.
     pub refusal: Option<Trouble>,
-    /// When the tickets' times are up.
+    /// The timeout alarms of the tickets.
     expiries: Vec<AlarmId>,
-    /// Until then it isn't asked again.
+    /// The alarm that ends the retry backoff.
     retry: Option<AlarmId>,
     retries: usize,
 }
@@ -50,16 +50,16 @@ impl Pending {
         pending
     }
 
-    /// Has somebody wait for it, in a time of his own.
+    /// Attaches a caller, with its own timeout, to the request.
     pub fn join(&mut self, mut ticket: Ticket, world: &mut World) {
         let left = ticket.left();
-        // As it was given, though a little of it has passed.
+        // Round up to the timeout as it was given.
         ticket.limit_ms = left.as_micros().div_ceil(1000);
         self.expiries.extend(world.after(left, Alarm::Expire(self.key)));
         self.tickets.push(ticket);
     }
 
-    /// Takes a ticket away whose time is up.
+    /// Removes and returns an expired ticket.
     pub fn take_late(&mut self) -> Option<Ticket> {
         let late = self.tickets.iter().position(|ticket| ticket.left().is_zero())?;
         Some(self.tickets.remove(late))
@@ -73,7 +73,7 @@ impl Pending {
         !self.in_flight && self.retry.is_none()
     }
 
-    /// Writes it for the wire.
+    /// Encodes the request and marks it as in flight.
     pub fn send(&mut self) -> Line {
         self.in_flight = true;
         let Asked { id, no, value, entry } = &self.asked;
@@ -119,14 +119,15 @@ impl Pending {
         self.refusal = Some(why);
     }
 
-    /// What was on its way may have arrived. Another connection needn't wait.
+    /// Records a lost connection. A request in flight may have arrived, and can be retried immediately on the
+    /// next connection.
     pub fn disconnected(&mut self, world: &mut World) {
         self.doubt |= self.in_flight && !self.is_read;
         self.in_flight = false;
         world.cancel(&mut self.retry);
     }
 
-    /// It begins anew, in another session.
+    /// Resets the request for a new session.
     pub fn renumbered(&mut self, world: &mut World) {
         self.disconnected(world);
         (self.asked.id, self.asked.no) = (0, 0);
@@ -139,7 +140,7 @@ impl Pending {
         self.retries += 1;
     }
 
-    /// It may be asked again.
+    /// Ends the retry backoff.
     pub fn rested(&mut self) {
         self.retry = None;
     }

@@ -1,4 +1,4 @@
-//! What the connected node says, and how requests end by it (clients/README.md, "Client").
+//! Handles the messages from the connected node and completes requests (clients/README.md, "Client").
 
 use crate::Certainty;
 use crate::call::Ticket;
@@ -36,12 +36,13 @@ impl Core {
         self.settled();
     }
 
-    /// Whether a message is about another session than this one.
+    /// Whether a message refers to another session.
     fn is_foreign(&self, message: &Received) -> bool {
         message.id > 0 && self.session.is_none_or(|session| session.id != message.id)
     }
 
-    /// The request that a message speaks of. A query's answer may carry the number of the request that it found.
+    /// Finds the request that a message refers to. A query response may carry the number of the request that
+    /// it found.
     fn find(&self, message: &Received) -> Option<usize> {
         let is_meant = |pending: &Pending| {
             pending.asked.no == message.no && pending.in_flight && pending.is_query() == message.noset
@@ -76,8 +77,8 @@ impl Core {
         }
         self.is_retiring |= why.ends_session();
         let mut pending = self.numbered.remove(at);
-        // A session that is forgotten executes nothing, so what was sent in it once, and refused, goes on in the next one, before
-        // all that were asked after it.
+        // An expired session executes nothing, so a request that was sent only once moves to the next
+        // session, ahead of all later requests.
         if why.ends_session() && (pending.is_read || was_sent_once && why.code != "session-taken-over") {
             pending.renumbered(&mut self.world);
             let place = self.waiting.iter().position(|other| other.key > pending.key);
@@ -89,7 +90,7 @@ impl Core {
         self.settled();
     }
 
-    /// An unreadable request is refused without its number; alone on its way, it is known all the same.
+    /// The error for a malformed request has no number, but is unambiguous if only one request is in flight.
     fn only_one_in_flight(&self, why: &Trouble) -> Option<usize> {
         let mut in_flight = (0..self.numbered.len()).filter(|&at| self.numbered[at].in_flight);
         let only = in_flight.next().filter(|_| in_flight.next().is_none());
@@ -97,7 +98,8 @@ impl Core {
     }
 
     fn connection_refused(&mut self, why: Trouble) {
-        // Asked under two names, one node has taken the session over for a later connection of this client.
+        // If one node is known under two addresses, this client's own later handshake may have taken the
+        // session over.
         let is_own = why.code == "session-taken-over" && self.finder.has_rivals();
         if let Some((_, server)) = &self.connection {
             self.finder.note(server, why.clone());
@@ -109,7 +111,8 @@ impl Core {
         self.pump();
     }
 
-    /// What was sent in the session can't be known any more; what was not gets a number of the next one.
+    /// Fails the requests that may have been executed in the lost session. The others move to the next
+    /// session.
     pub(crate) fn lose_session(&mut self, why: &Trouble) {
         self.session = None;
         self.is_retiring = false;
@@ -123,7 +126,7 @@ impl Core {
         }
     }
 
-    /// A request has ended, and others may go on.
+    /// Lets other requests proceed after one has completed.
     pub(crate) fn settled(&mut self) {
         if self.is_retiring && self.numbered.is_empty() {
             self.disconnect();
@@ -133,7 +136,7 @@ impl Core {
         self.pump();
     }
 
-    /// One who has waited for a request gets no answer any more. After the last one its place is free for those that wait.
+    /// Fails one caller of a request. When no caller remains, the request is discarded and frees its slot.
     pub(crate) fn dismiss(&mut self, key: u64, ticket: &Ticket, certainty: Certainty, why: &Trouble) {
         let mut all = self.numbered.iter_mut().chain(&mut self.waiting);
         let Some(pending) = all.find(|pending| pending.key == key) else { return };
@@ -153,7 +156,7 @@ impl Core {
         }
     }
 
-    /// The time of one who waits for a request is up.
+    /// Handles the timeout of one caller.
     pub(crate) fn expire(&mut self, key: u64) {
         let mut all = self.numbered.iter_mut().chain(&mut self.waiting);
         let Some(pending) = all.find(|pending| pending.key == key) else { return };

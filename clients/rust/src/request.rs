@@ -1,71 +1,71 @@
-//! What an application is told about a value, and what it may ask for with its answer.
+//! The request metadata that an application receives, and the alarms and calls that it schedules.
 
 use std::cell::RefCell;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::message::{Line, MAX_NUMBER, Received};
 
-/// What an application is told about a value beside the value.
+/// The metadata of a value that is passed to an application.
 #[derive(Clone, Copy, Debug)]
 pub struct AppRequest<'a> {
-    /// The client's session.
+    /// The client's session id.
     pub id: u64,
-    /// Its number for this request.
+    /// The request number.
     pub no: u64,
-    /// The value's place in the log.
+    /// The log entry of the value.
     pub entry: u64,
-    /// The value as JSON, with its quotes: [`json::units`](crate::json::units) reads it exactly. Half of a surrogate
-    /// pair, which other languages can log, is U+FFFD in the value itself.
+    /// The value as a JSON literal, which [`json::units`](crate::json::units) decodes losslessly. In the
+    /// value itself, a lone surrogate from a client in another language becomes U+FFFD.
     pub json: &'a str,
 }
 
-/// What an application that was made by [`App::with_later`](crate::App::with_later) is told about a value, and what it may
-/// ask for with its answer. If it refuses the value, nothing comes of that either.
+/// The request of an application from [`App::with_later`](crate::App::with_later). It can schedule alarms and
+/// calls, which are discarded if the handler rejects the value.
 #[derive(Debug)]
 pub struct TimedRequest<'a> {
-    /// The client's session.
+    /// The client's session id.
     pub id: u64,
-    /// Its number for this request.
+    /// The request number.
     pub no: u64,
-    /// The value's place in the log.
+    /// The log entry of the value.
     pub entry: u64,
     /// The value as JSON, as in [`AppRequest`].
     pub json: &'a str,
-    /// When the value was logged: the same on every node and in each life, and never before that of an earlier one. While a
-    /// read is answered: now.
+    /// The time at which the value was logged. It is the same on every node and in every replay, and never
+    /// decreases. For a read, it is the current time.
     pub time: SystemTime,
-    /// For the function `later`, if a call has ended.
+    /// The result of a call, in the `later` handler.
     pub called: Option<Called<'a>>,
-    /// None while a read is answered, which changes nothing.
+    /// `None` for a read, which cannot schedule anything.
     wishes: Option<RefCell<Wishes>>,
 }
 
-/// What came of a call.
+/// The result of an outbound call.
 #[derive(Clone, Copy, Debug)]
 pub struct Called<'a> {
-    /// The name that was called.
+    /// The name of the call.
     pub name: &'a str,
-    /// Whether it was done.
+    /// The outcome of the call.
     pub outcome: Outcome,
-    /// What was printed.
+    /// The output of the call.
     pub answer: &'a str,
 }
 
-/// How a call has ended.
+/// The outcome of an outbound call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It was done.
+    /// The call succeeded.
     Done,
-    /// It was refused, and won't be done.
+    /// The call was refused and will not be performed.
     Refused,
-    /// It may have been done, or may still be.
+    /// The call may have been performed, or may still be.
     Unknown,
 }
 
-/// A node takes no answer with more.
+/// A node rejects a response with more alarms and calls.
 const MAX_WISHES: usize = 256;
 
-/// What an application has asked for while it handled one value, as it stands in the answer.
+/// The encoded alarms and calls that an application requested while handling one value.
 #[derive(Debug, Default)]
 struct Wishes {
     later: Vec<String>,
@@ -95,21 +95,23 @@ impl<'a> TimedRequest<'a> {
         AppRequest { id: self.id, no: self.no, entry: self.entry, json: self.json }
     }
 
-    /// Has the function `later` hear this value at a time, or at once if that is over. What waits with the same value already
-    /// is moved there; with `None` it is given up.
+    /// Schedules an alarm that passes `value` to the `later` handler at the given time, or immediately if
+    /// that is in the past. An existing alarm with the same value is rescheduled. `None` cancels it.
     ///
     /// # Panics
-    /// In a read, and when more than 256 things are asked for with one answer.
+    ///
+    /// In a read, or if one response has more than 256 alarms and calls.
     pub fn later(&self, value: &str, at: impl Into<Option<SystemTime>>) {
         let alarm = Line::inner().text("value", value).number("at_ms", milliseconds(at.into()));
         self.wish(|wishes| &mut wishes.later, alarm);
     }
 
-    /// Has the leader's node do what it was told by `--call NAME=…`, with this value. The function `later` hears what came of
-    /// it: after `until` that this is unknown. `None` sets no limit.
+    /// Makes the leader perform the call configured by `--call NAME=…` with `value`. The `later` handler
+    /// receives the result. After `until`, the outcome is unknown. `None` sets no limit.
     ///
     /// # Panics
-    /// In a read, and when more than 256 things are asked for with one answer.
+    ///
+    /// In a read, or if one response has more than 256 alarms and calls.
     pub fn call(&self, name: &str, value: &str, until: impl Into<Option<SystemTime>>) {
         let call = Line::inner().text("name", name).text("value", value);
         self.wish(|wishes| &mut wishes.call, call.number("until_ms", milliseconds(until.into())));
@@ -123,18 +125,19 @@ impl<'a> TimedRequest<'a> {
         list(&mut wishes).push(wish.close());
     }
 
-    /// Adds what was asked for to the answer.
+    /// Adds the alarms and calls to the response.
     pub(crate) fn add_to(self, answer: Line) -> Line {
         let Wishes { later, call } = self.wishes.map(RefCell::into_inner).unwrap_or_default();
         answer.list("later", &later).list("call", &call)
     }
 }
 
-/// Since 1970, rounded up: nothing happens early. What is long ago is so by any number but zero, which stands for no time.
+/// Converts a time for the wire, rounding up so that nothing fires early. Only `None` yields 0, which means
+/// no time.
 fn milliseconds(at: Option<SystemTime>) -> u64 {
     let Some(at) = at else { return 0 };
     let since = at.duration_since(UNIX_EPOCH).unwrap_or_default();
-    // What is further away than a message can say never comes.
+    // Clamp to the largest integer that a message can carry.
     u64::try_from(since.as_nanos().div_ceil(1_000_000)).map_or(MAX_NUMBER, |whole| whole.clamp(1, MAX_NUMBER))
 }
 

@@ -2,10 +2,10 @@ use std::fmt;
 
 use crate::FatalError;
 
-/// Where a bare port is looked for.
+/// The host of a server that is given as a bare port.
 const DEFAULT_HOST: &str = "127.0.0.1";
 
-/// Where a node listens.
+/// The address of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Server {
     pub host: String,
@@ -13,7 +13,7 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Reads `HOST:PORT` or `PORT`; an IPv6 address stands in brackets.
+    /// Parses `HOST:PORT` or `PORT`. An IPv6 address may be in brackets.
     pub fn read(name: &str) -> Option<Self> {
         let (host, port) = name.rsplit_once(':').unwrap_or((DEFAULT_HOST, name));
         let host = host.strip_prefix('[').and_then(|inner| inner.strip_suffix(']')).unwrap_or(host);
@@ -26,7 +26,7 @@ impl Server {
         (!host.is_empty()).then(|| Self { host: host.to_owned(), port })
     }
 
-    /// Reads several, separated by commas.
+    /// Parses a comma-separated list.
     pub fn read_all(names: &str) -> Result<Vec<Self>, FatalError> {
         let named = names.split(',').map(str::trim).filter(|name| !name.is_empty());
         let servers: Vec<Self> = named
@@ -42,7 +42,7 @@ impl Server {
         Ok(servers)
     }
 
-    /// Those that a node names; what makes no sense among them is passed over.
+    /// Parses a member list from a node, skipping invalid items.
     pub fn among(members: &str) -> Vec<Self> {
         members.split(',').filter_map(Self::read).collect()
     }
@@ -57,7 +57,7 @@ impl fmt::Display for Server {
     }
 }
 
-/// Text for an error: of a token or a key in it only the beginning is left.
+/// Redacts tokens and keys in an error message, leaving only their prefix.
 pub fn without_secrets(text: &str) -> String {
     let mut shown = String::new();
     let mut rest = text;

@@ -1,4 +1,4 @@
-//! TLS with the nodes of a cluster that has a key (spec.md, "Authentication and authorization").
+//! TLS for a cluster with a key (spec.md, "Authentication and authorization").
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::TcpStream;
@@ -11,18 +11,18 @@ use rustls::{CertificateError, ClientConfig, ClientConnection, Error, RootCertSt
 
 use crate::transport::reason_of;
 
-/// The name that nodes prove to have, wherever they are reached, if the client file names no other.
+/// The name expected in node certificates, at any address, unless the client file specifies another.
 const NODE_NAME: &str = "paxosd";
 
-/// By what the nodes of a cluster are known.
+/// The TLS configuration that authenticates the nodes of a cluster.
 pub(crate) struct Trust {
     config: Arc<ClientConfig>,
     name: ServerName<'static>,
 }
 
 impl Trust {
-    /// Reads the certificates of a client file, and takes the name that it gives to nodes. The error ends a sentence
-    /// that begins with the certificates.
+    /// Builds the configuration from the certificates and the node name of a client file. The error completes
+    /// the sentence "the certificates in FILE …".
     pub fn read(text: &str, name: Option<&str>) -> Result<Self, String> {
         let name = name.unwrap_or(NODE_NAME).to_owned();
         let name = ServerName::try_from(name).map_err(|_| "are for a name that no node can have".to_owned())?;
@@ -33,11 +33,11 @@ impl Trust {
             roots.add(certificate).map_err(|_| unreadable(()))?;
         }
         if roots.is_empty() {
-            // The file leaves it to this machine, where some certificates may be of a kind that isn't known here.
+            // Use the system trust store, skipping certificates of unsupported types.
             roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         }
-        // It is called deprecated for lack of post-quantum algorithms, which nodes don't speak either. The other
-        // provider takes minutes to build, and a compiler for more than C.
+        // This provider is deprecated because it lacks post-quantum algorithms, which nodes do not use
+        // either. The alternative takes minutes to build and needs more than a C compiler.
         #[allow(deprecated)]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let config = ClientConfig::builder_with_provider(provider)
@@ -48,7 +48,7 @@ impl Trust {
         Ok(Self { config: Arc::new(config), name })
     }
 
-    /// Shakes hands with a node, which has to prove that it belongs to the cluster of the client file.
+    /// Performs the TLS handshake, which authenticates the node.
     pub fn greet(&self, mut socket: TcpStream, path: &Path) -> Result<(Secure, Secure), String> {
         let mut session =
             ClientConnection::new(self.config.clone(), self.name.clone()).map_err(|error| error.to_string())?;
@@ -62,7 +62,7 @@ impl Trust {
         Ok((half(other), half(socket)))
     }
 
-    /// Why a handshake has failed, and what to do.
+    /// Describes a handshake error and its remedy.
     fn explain(&self, error: &io::Error, path: &Path) -> String {
         let own = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
         match (own, error.kind()) {
@@ -84,7 +84,7 @@ impl Trust {
                     format!("its certificate doesn't fit {}: {how}", path.display())
                 }
             },
-            // A node without a key answers in plain text, or not at all.
+            // A node without a cluster key responds in plain text or not at all.
             (Some(_), _) | (None, ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset) => {
                 "it doesn't speak TLS: the node has no key, and wants no client file; or it is no node".into()
             }
@@ -93,12 +93,12 @@ impl Trust {
     }
 }
 
-/// One half of a connection over TLS. The session is held only while something is encrypted or decrypted, never while
-/// the network is waited for.
+/// The read or write half of a TLS connection. The session is locked only to encrypt or decrypt, never during
+/// network I/O.
 pub(crate) struct Secure {
     session: Arc<Mutex<ClientConnection>>,
     socket: TcpStream,
-    /// What came from the network, and the session hasn't taken yet.
+    /// Received bytes that the session has not consumed yet.
     arrived: Vec<u8>,
 }
 
@@ -118,7 +118,8 @@ impl Read for Secure {
                 let length = self.socket.read(&mut chunk)?;
                 self.arrived.extend_from_slice(&chunk[..length]);
             }
-            // A session refuses more while much of its plain text is unread. Nothing to take tells it of the end.
+            // The session rejects input while much plaintext is unread. An empty read signals the end of the
+            // stream to it.
             let mut session = hold(&self.session);
             let taken = session.read_tls(&mut &self.arrived[..])?;
             session.process_new_packets().map_err(io::Error::other)?;

@@ -1,4 +1,4 @@
-//! Connections to nodes: in plain text, or over TLS where a client file is shown.
+//! Connections to nodes, in plain text or, with a client file, over TLS.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
@@ -12,7 +12,7 @@ pub(crate) use crate::tls::{Secure, Trust};
 #[cfg(not(feature = "tls"))]
 pub(crate) use plain::{Secure, Trust};
 
-/// One half of a connection: what is read from it, or what is written. Each may have a thread of its own.
+/// The read or write half of a connection. Each may be used on its own thread.
 pub(crate) enum Wire {
     Plain(TcpStream),
     Secure(Secure),
@@ -40,14 +40,14 @@ impl Write for Wire {
     }
 }
 
-/// Looks a server up. The error says why it can't be, for people.
+/// Resolves a server. The error is human-readable.
 pub(crate) fn addresses_of(server: &Server) -> Result<Vec<SocketAddr>, String> {
     let found = (&*server.host, server.port).to_socket_addrs().map_err(|error| reason_of(&error))?;
     Ok(found.collect())
 }
 
-/// Connects to the first of these addresses that takes it, each within `limit`; `Duration::MAX`: as long as the system
-/// tries. The error says why none does, for people.
+/// Connects to the first address that accepts, allowing `limit` for each. `Duration::MAX` leaves the timeout
+/// to the kernel. The error is human-readable.
 pub(crate) fn dial(addresses: &[SocketAddr], limit: Duration) -> Result<TcpStream, String> {
     let mut reasons = Vec::new();
     for address in addresses {
@@ -67,8 +67,8 @@ pub(crate) fn dial(addresses: &[SocketAddr], limit: Duration) -> Result<TcpStrea
     Err(if reasons.is_empty() { "no address".to_owned() } else { reasons.join(", ") })
 }
 
-/// Makes two halves of a connection, and the token that its first message has to bear. Over TLS both sides prove
-/// themselves first.
+/// Splits a connection into halves, after the TLS handshake if there is a client file. Also returns the token
+/// for the first message.
 pub(crate) fn open(socket: TcpStream, own: Option<&ClientFile>) -> Result<(Wire, Wire, Option<String>), String> {
     let Some(file) = own else {
         let other = socket.try_clone().map_err(|error| reason_of(&error))?;
@@ -79,7 +79,7 @@ pub(crate) fn open(socket: TcpStream, own: Option<&ClientFile>) -> Result<(Wire,
     Ok((Wire::Secure(incoming), Wire::Secure(outgoing), Some(pass.token.clone())))
 }
 
-/// What the system has said, without its number.
+/// Returns the message of an OS error without its number.
 pub(crate) fn reason_of(error: &io::Error) -> String {
     let text = error.to_string();
     text.split(" (os error").next().unwrap_or(&text).to_owned()
@@ -90,7 +90,7 @@ mod plain {
     use super::{Read, TcpStream, Write, io};
     use std::path::Path;
 
-    /// Without the feature `tls` no node is trusted.
+    /// Uninhabited, because client files require the feature `tls`.
     pub(crate) enum Trust {}
     pub(crate) enum Secure {}
 

@@ -1,6 +1,6 @@
-//! Handshakes of a process take turns. Each takes some milliseconds of work on both sides, and when a leader dies all
-//! clients connect again: if they did so at once, each would take so long that nodes seemed silent, and others were
-//! asked beside them, for nothing.
+//! Limits the concurrent TLS handshakes of this process. Each costs milliseconds of CPU on both sides. If all
+//! clients reconnected simultaneously after a leader failure, the delay would trigger needless hedged
+//! attempts.
 
 use std::collections::VecDeque;
 use std::sync::mpsc::Sender;
@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard};
 
 use crate::core::Event;
 
-/// How many shake hands at once.
+/// Maximum concurrent handshakes.
 const MAX_AT_ONCE: usize = 4;
 
 struct Queue {
@@ -22,18 +22,18 @@ fn queue() -> MutexGuard<'static, Queue> {
     QUEUE.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
 }
 
-/// Who holds it may connect. It goes to the next in line when it is dropped.
+/// Permission to start a handshake. Dropping it passes it to the next waiting client.
 pub(crate) struct Turn {
     counts: bool,
 }
 
 impl Turn {
-    /// For a connection without a handshake.
+    /// A permit that does not count against the limit, for a connection without TLS.
     pub fn free() -> Self {
         Self { counts: false }
     }
 
-    /// A turn, if there is room; else it comes as an event.
+    /// Returns a permit if one is free. Otherwise the permit arrives later as an event.
     pub fn take(events: &Sender<Event>) -> Option<Self> {
         let mut queue = queue();
         if queue.busy == MAX_AT_ONCE {
@@ -52,7 +52,7 @@ impl Drop for Turn {
         }
         let next = queue().waiting.pop_front();
         match next {
-            // If its client has ended, the turn comes back with the error, and is dropped in its turn.
+            // If that client has exited, the send fails and drops the permit, which passes it on.
             Some(next) => drop(next.send(Event::Turn(Self { counts: true }))),
             None => queue().busy -= 1,
         }

@@ -2,17 +2,17 @@ use std::time::{Duration, Instant};
 
 use crate::world::{Alarm, AlarmId, Limits, World};
 
-/// What is to be done when a node says nothing while requests wait for it.
+/// The reaction to a node that is unresponsive while requests are pending.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Act {
     Nothing,
-    /// It is asked for a sign of life.
+    /// Ping the node.
     Ask,
-    /// It gave none: others are asked beside it.
+    /// The ping timed out: try other servers concurrently.
     Doubt,
-    /// It has spoken after all.
+    /// The suspected node has responded.
     Trust,
-    /// Alive or not, it has answered nothing for too long.
+    /// No request has received a response for too long, whether or not pings did.
     GiveUp,
 }
 
@@ -30,26 +30,26 @@ pub(crate) enum Heard {
     Answers,
 }
 
-/// Each look that finds answers takes so much back of what false alarms have added to the patience.
+/// Decay factor of the ping timeout, applied at each check that finds responses.
 const RECOVERY: f64 = 0.99;
 
-/// Watches over the requests that are on their way on one connection (clients/README.md, "Client"). A node whose
-/// application takes its time says all the same that it lives; a machine that is off, or cut off, doesn't. Only the
-/// time counts in which somebody waits, be it one long request or many short ones that were given up.
+/// Detects an unresponsive node while requests are in flight on one connection (clients/README.md, "Client").
+/// A node with a slow application still responds to pings, but a crashed or partitioned node does not. Time
+/// counts only while a request is pending, and accumulates across cancelled requests.
 pub(crate) struct Vigil {
     limits: Limits,
-    /// How long a living node may take to say that it lives. Each false alarm doubles it.
+    /// The ping timeout. Each false suspicion doubles it.
     patience: Duration,
-    /// How long nothing may be heard before it is asked. Each sign of life without an answer doubles it.
+    /// The idle time before a ping. It doubles each time a ping succeeds while requests get no response.
     pause: Duration,
-    /// For how long there was no answer.
+    /// Time since the last response.
     silent: Duration,
     stage: Stage,
     heard: Heard,
-    /// The time from the last look to the next, and what has passed of it.
+    /// The current check interval and its elapsed part.
     look: Duration,
     passed: Duration,
-    /// Since when it watches, if it does.
+    /// The start of the current interval, while the detector is running.
     begun: Option<Instant>,
     alarm: Option<AlarmId>,
 }
@@ -72,7 +72,7 @@ impl Vigil {
         vigil
     }
 
-    /// Requests are on their way.
+    /// Called when requests are in flight.
     pub fn begin(&mut self, world: &mut World) -> Act {
         if self.begun.is_some() {
             return Act::Nothing;
@@ -81,7 +81,7 @@ impl Vigil {
         if self.stage == Stage::Doubted { Act::Doubt } else { Act::Nothing }
     }
 
-    /// Nothing is on its way any more: it was answered, or given up.
+    /// Called when no request is in flight.
     pub fn end(&mut self, world: &mut World) {
         if let Some(begun) = self.begun.take() {
             world.cancel(&mut self.alarm);
@@ -89,7 +89,7 @@ impl Vigil {
         }
     }
 
-    /// The node has said that it lives, or something else.
+    /// Records a ping response or any other message from the node.
     pub fn hear(&mut self, what: Heard, world: &mut World) -> Act {
         if self.heard != Heard::Answers {
             self.heard = what;
@@ -111,7 +111,7 @@ impl Vigil {
         if is_false_alarm { Act::Trust } else { Act::Nothing }
     }
 
-    /// The time has come to look at what the node has said.
+    /// Performs the periodic check.
     pub fn look(&mut self, world: &mut World) -> Act {
         self.begun = None;
         self.alarm = None;
@@ -128,7 +128,7 @@ impl Vigil {
         self.alarm = world.after(left, Alarm::Look);
     }
 
-    /// Looks at what came in the time that has passed, and says what is to be done about it.
+    /// Evaluates the input since the last check and returns the action to take.
     fn check(&mut self, passed: Duration) -> Act {
         let (heard, stage) = (self.heard, self.stage);
         self.heard = Heard::Nothing;

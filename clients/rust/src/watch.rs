@@ -1,4 +1,4 @@
-//! Reads that are answered whenever their answer changes (clients/README.md, "Watches").
+//! Watches: reads whose response is sent again whenever it changes (clients/README.md, "Watches").
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
@@ -12,25 +12,25 @@ use crate::server::Server;
 use crate::world::{Alarm, AlarmId, World, backoff};
 use crate::{Asked, Certainty, Client, Error};
 
-/// A node that has said nothing for so long is asked whether it lives.
+/// A node is pinged after this much idle time.
 const QUIET: Duration = Duration::from_secs(15);
-/// How often a node of an older release is asked, which answers once.
+/// Polling interval for a node of an older release, which responds only once.
 const POLL: Duration = Duration::from_secs(1);
 
-/// An answer to a watched read.
+/// One result of a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct News {
-    /// What the application says.
+    /// The application's response.
     pub value: String,
-    /// It says so after all entries of the log below this.
+    /// The result reflects all log entries below this one.
     pub entry: u64,
 }
 
-/// The answers to a watched read, each as soon as there is one: an iterator that ends when the client is closed, or after an error.
-/// Whoever is slow misses answers, and gets the newest. Dropping it ends the watch.
+/// An iterator over the results of a watch. It ends when the client is closed or after an error. A slow
+/// consumer skips to the latest result. Dropping it ends the watch.
 pub struct Watch {
     pub(crate) inbox: Arc<Inbox>,
-    /// Keeps the client's thread.
+    /// Keeps the client's thread alive.
     pub(crate) client: Client,
 }
 
@@ -57,7 +57,7 @@ impl Drop for Watch {
     }
 }
 
-/// Where the newest answer is put.
+/// Holds the latest result for the consumer.
 #[derive(Default)]
 pub(crate) struct Inbox {
     place: Mutex<Place>,
@@ -88,24 +88,23 @@ impl Inbox {
     }
 }
 
-/// What is done when a node's time is up.
+/// The action to take when the timer fires.
 #[derive(Clone, Copy)]
 enum Next {
     Connect,
-    /// It is asked whether it lives.
+    /// Ping the node.
     Question,
-    /// It is asked again.
+    /// Poll the node again.
     Ask,
-    /// It has failed.
+    /// Fail over to another server.
     Leave,
 }
 
-/// One watched read, over a connection of its own. It goes on at another server when one fails, and never goes back to an
-/// older state.
+/// A running watch with its own connection. It fails over to another server and never returns an older state.
 struct Watched {
     id: u64,
     value: String,
-    /// On how much of the log the last answer rested.
+    /// The log position of the last result.
     entry: u64,
     last: Option<String>,
     inbox: Arc<Inbox>,
@@ -116,22 +115,22 @@ struct Watched {
     connection: Option<(u64, Server)>,
     turn: usize,
     attempts: usize,
-    /// The leader, as the last server has said.
+    /// The target of the last redirect.
     named: Option<Server>,
-    /// Why servers have failed since the last answer.
+    /// The failure of each server since the last result.
     failures: Vec<(Server, Trouble)>,
 }
 
-/// What is to be watched, and who waits for it.
+/// The parameters of a new watch.
 pub(crate) struct Watching {
     pub value: String,
     pub entry: u64,
-    /// How long the first answer may take.
+    /// The timeout for the first response.
     pub limit: Duration,
     pub inbox: Arc<Inbox>,
 }
 
-/// All that a client watches.
+/// The open watches of a client.
 pub(crate) struct Watches {
     servers: Vec<Server>,
     all: Vec<Watched>,
@@ -165,7 +164,7 @@ impl Watches {
         self.all.push(watched);
     }
 
-    /// Nobody wants to know any more.
+    /// Ends a watch whose consumer was dropped.
     pub fn remove(&mut self, inbox: &Arc<Inbox>, world: &mut World) {
         if let Some(at) = self.all.iter().position(|one| Arc::ptr_eq(&one.inbox, inbox)) {
             self.all.swap_remove(at).end(world);
@@ -176,7 +175,7 @@ impl Watches {
         self.all.drain(..).for_each(|mut watched| watched.end(world));
     }
 
-    /// Whether this is the connection of one.
+    /// Whether `link` is the connection of a watch.
     pub fn owns(&self, link: u64) -> bool {
         self.all.iter().any(|one| one.is_at(link))
     }
@@ -194,14 +193,14 @@ impl Watches {
         }
     }
 
-    /// The time of one's node is up.
+    /// Handles the timer of a watch.
     pub fn ring(&mut self, id: u64, world: &mut World) {
         if let Some(watched) = self.all.iter_mut().find(|one| one.id == id) {
             watched.ring(&self.servers, world);
         }
     }
 
-    /// No first answer has come.
+    /// Handles the timeout for the first result.
     pub fn expire(&mut self, id: u64, world: &mut World) {
         if let Some(at) = self.all.iter().position(|one| one.id == id) {
             let Trouble { code, text } = self.all[at].reason();
@@ -210,7 +209,7 @@ impl Watches {
         }
     }
 
-    /// One that has failed is over.
+    /// Ends the watch if it has failed.
     fn judge(&mut self, at: usize, failure: Option<Trouble>, world: &mut World) {
         let Some(Trouble { code, text }) = failure else { return };
         let mut watched = self.all.swap_remove(at);
@@ -272,7 +271,7 @@ impl Watched {
         self.question(world);
     }
 
-    /// `cluster`: for the first message of a connection.
+    /// `cluster` is set only for the first message of a connection.
     fn ask(&mut self, cluster: &str, world: &mut World) {
         let fill = |line: Line| line.number("no", 1).text("value", &self.value).number("entry", self.entry);
         let line = Line::new(kind::CLIENT_REQUEST).request(fill).truth("read", true).truth("watch", true);
@@ -281,7 +280,7 @@ impl Watched {
         }
     }
 
-    /// The node has so long to say anything.
+    /// Starts the timeout for the node's next message.
     fn question(&mut self, world: &mut World) {
         if let Some((link, _)) = self.connection {
             world.send(link, life_question());
@@ -289,12 +288,12 @@ impl Watched {
         self.wait(world.limits.greeting, Next::Leave, world);
     }
 
-    /// Returns why there can be no answer.
+    /// Returns the error if the watch has failed.
     fn take(&mut self, message: &Received, servers: &[Server], world: &mut World) -> Option<Trouble> {
         if message.is_sign_of_life() && matches!(self.next, Next::Ask) {
             return None;
         }
-        // Whoever has spoken lives, and is asked again when nothing came for a while.
+        // Schedules a ping for when the connection has been idle.
         self.wait(QUIET, Next::Question, world);
         if message.is_sign_of_life() {
             return None;
@@ -333,9 +332,10 @@ impl Watched {
     }
 
     fn refused(&mut self, why: Trouble, servers: &[Server], world: &mut World) -> Option<Trouble> {
-        // Where an application has answered reads before, it is being started again.
+        // If an application handled reads before, it is restarting.
         let has_no_reads = why.code == "not-connected" && self.last.is_none();
-        // An answer was seen that isn't of this cluster, or lies behind the backup that it was restored from.
+        // The client has seen an entry that this log lacks: the cluster was replaced or restored from an
+        // older backup.
         let is_other_log = why.code == "not-known-chosen";
         let is_refused = matches!(&*why.code, "malformed" | "line-too-long" | "value-too-large" | "answer-too-large");
         if has_no_reads || is_other_log || is_refused {
@@ -353,7 +353,7 @@ impl Watched {
         Trouble::new(code.unwrap_or(UNREACHABLE), text)
     }
 
-    /// Goes on at the next server: at once, if not all were asked in vain.
+    /// Fails over to the next server, with a backoff once all servers have failed.
     fn leave(&mut self, why: Trouble, servers: &[Server], world: &mut World) {
         if let Some((_, server)) = &self.connection {
             self.failures.retain(|(known, _)| known != server);

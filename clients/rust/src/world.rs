@@ -1,4 +1,4 @@
-//! What a client's thread needs of the world: connections, and a time at which something is due.
+//! The event loop of a client's thread: connections and alarms.
 
 use std::collections::{BTreeMap, HashMap, hash_map::RandomState};
 use std::hash::{BuildHasher, Hasher};
@@ -16,7 +16,7 @@ use crate::server::Server;
 use crate::transport::{self, Wire};
 use crate::turns::Turn;
 
-/// How long nodes may be silent.
+/// Timeouts for unresponsive nodes.
 #[derive(Clone, Copy)]
 pub(crate) struct Limits {
     pub beside: Duration,
@@ -24,49 +24,49 @@ pub(crate) struct Limits {
     pub silence: Duration,
 }
 
-/// What may be due. The numbers say of what it is: a connection, a request, a read.
+/// A scheduled event. The number identifies the connection, request, read or watch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Alarm {
-    /// A request's time is up.
+    /// A request has timed out.
     Expire(u64),
-    /// It may be asked again.
+    /// The retry backoff of a request has ended.
     Retry(u64),
-    /// A node that was greeted is asked whether it lives.
+    /// Ping a node whose handshake is pending.
     Question(u64),
-    /// It should have answered the hello.
+    /// A handshake has timed out.
     Greeted(u64),
-    /// The next server is asked, after a pause.
+    /// Try the next server after a backoff.
     Seek,
-    /// The server that was asked last has been silent for a moment.
+    /// The hedge delay has elapsed.
     Beside,
-    /// It is looked at what the connected node has said.
+    /// Run the failure detector's check.
     Look,
-    /// A read that any node may answer takes too long.
+    /// A follower read has timed out.
     ReadLate(u64),
-    /// It is asked again.
+    /// Retry a follower read.
     ReadAgain(u64),
-    /// The next step of a watched read is due.
+    /// The timer of a watch has fired.
     Watch(u64),
-    /// It has had no answer.
+    /// A watch has timed out before its first result.
     WatchLate(u64),
 }
 
-/// An alarm, to switch it off.
+/// A handle for cancelling an alarm.
 pub(crate) type AlarmId = (Instant, u64);
 
 pub(crate) struct World {
     pub limits: Limits,
     pub own: Option<Arc<ClientFile>>,
-    /// The cluster that this client has met, by the name that its nodes gave; empty: none yet, or none that said one. It is
-    /// said in the first message of each connection, so that nodes of other clusters refuse it.
+    /// The cluster name, or empty until a node has sent one. It is sent in the first message of each
+    /// connection, so that nodes of other clusters refuse it.
     pub cluster: String,
-    /// Where the members are, if they have changed: those that this client was given may all be gone one day.
+    /// The latest member addresses. The configured servers may all be replaced eventually.
     members: Vec<Server>,
     others: Others,
     events: Sender<Event>,
     alarms: BTreeMap<AlarmId, Alarm>,
     links: HashMap<u64, Link>,
-    /// Counts connections, alarms and whatever else needs a number of its own.
+    /// The last id assigned to a connection, alarm or request.
     last: u64,
 }
 
@@ -82,7 +82,7 @@ impl World {
         self.last
     }
 
-    /// Sets an alarm; none for `Duration::MAX`, which never passes.
+    /// Sets an alarm. Returns `None` for `Duration::MAX`, which never expires.
     pub fn after(&mut self, wait: Duration, alarm: Alarm) -> Option<AlarmId> {
         let id = (Instant::now().checked_add(wait)?, self.next_number());
         self.alarms.insert(id, alarm);
@@ -99,18 +99,18 @@ impl World {
         self.alarms.keys().next().map(|&(due, _)| due)
     }
 
-    /// Takes an alarm that was due by then.
+    /// Removes and returns an alarm that was due by the given time.
     pub fn take_due(&mut self, by: Instant) -> Option<Alarm> {
         let first = self.alarms.first_entry().filter(|first| first.key().0 <= by)?;
         Some(first.remove())
     }
 
-    /// The turn to greet a node; none: it comes as an event.
+    /// Returns a handshake permit, or `None` if it will arrive as an event.
     pub fn take_turn(&self) -> Option<Turn> {
         if self.own.is_some() { Turn::take(&self.events) } else { Some(Turn::free()) }
     }
 
-    /// A node has named the leader, and may know by which number it is found where nobody looks names up.
+    /// Records the leader's IP address from a redirect, for clients that cannot resolve its host name.
     pub fn redirected(&self, message: &Received) {
         let leader = Server::new(&message.leaderaddress, &message.leaderport);
         if let (Some(leader), Some(found)) = (leader, Server::new(&message.leaderhost, &message.leaderport)) {
@@ -120,20 +120,20 @@ impl World {
         }
     }
 
-    /// A node has said where the members are: when it was greeted, because they have changed, or with an answer.
+    /// Records the member addresses from a handshake, a membership notification or a response.
     pub fn moved(&mut self, message: &Received) {
         if !message.members.is_empty() && (message.kind == kind::CLIENT_CONN || message.read) {
             self.members = Server::among(&message.members);
         }
     }
 
-    /// These servers, and the members.
+    /// Returns the given servers and the discovered members.
     pub fn among(&self, servers: &[Server]) -> Vec<Server> {
         let others = self.members.iter().filter(|member| !servers.contains(member));
         servers.iter().chain(others).cloned().collect()
     }
 
-    /// The same, and the further addresses of their names.
+    /// Returns the given servers, the discovered members and their alternate addresses.
     pub fn beside(&self, servers: &[Server]) -> Vec<Server> {
         let mut all = self.among(servers);
         for (_, other) in self.others.lock().unwrap_or_else(|poisoned| poisoned.into_inner()).iter() {
@@ -144,7 +144,8 @@ impl World {
         all
     }
 
-    /// Begins to connect. Lines come as events, and once, unless it is dropped, that it is closed.
+    /// Starts connecting. Each line arrives as an event, followed by one `Closed` event unless the link is
+    /// dropped.
     pub fn connect(&mut self, server: &Server) -> u64 {
         let id = self.next_number();
         let (lines, unsent) = channel();
@@ -153,7 +154,7 @@ impl World {
         let work = Work { id, server: server.clone(), own, others, limit: self.limits.greeting };
         let (events, place) = (self.events.clone(), socket.clone());
         let (hand_over, outgoing) = channel();
-        // Both at once: on a busy machine a new thread has to wait before it runs.
+        // Spawn both threads now, because a new thread may wait long for a CPU on a busy machine.
         let threads = spawn("paxosd-writer", move || write_lines(&outgoing, &unsent)).and_then(|()| {
             spawn("paxosd-reader", move || {
                 let reason = work.run(&place, &hand_over, &events);
@@ -169,33 +170,33 @@ impl World {
 
     pub fn send(&mut self, link: u64, line: Line) {
         if let Some(link) = self.links.get(&link) {
-            // Where nobody writes any more it is known that the connection is closed, or soon will be.
+            // If the writer has exited, a `Closed` event has been or will be sent.
             let _ = link.lines.send(line);
         }
     }
 
-    /// Ends a connection without another word.
+    /// Closes a connection and suppresses its remaining events.
     pub fn drop_link(&mut self, link: u64) {
         self.links.remove(&link);
     }
 
-    /// Whether it is there: what a connection says that was dropped counts for nothing.
+    /// Whether the link exists. Events of dropped links are ignored.
     pub fn has_link(&self, link: u64) -> bool {
         self.links.contains_key(&link)
     }
 }
 
-/// Further addresses of servers that were given by a name. They are asked as other servers are: the first one may take
-/// connections and say nothing, or lie behind a dead route.
+/// Alternate addresses of host names. They are tried like other servers, because the first address may be
+/// unroutable or accept connections without responding.
 type Others = Arc<Mutex<Vec<(Server, Server)>>>;
 
-/// A connection, as the client's thread sees it.
+/// The client thread's handle to a connection.
 struct Link {
     lines: Sender<Line>,
     socket: Arc<Mutex<Socket>>,
 }
 
-/// What wakes the threads that wait for the network.
+/// The socket, shared so that shutting it down wakes the I/O threads.
 enum Socket {
     Awaited,
     Open(TcpStream),
@@ -212,8 +213,8 @@ impl Drop for Link {
     }
 }
 
-/// A connection, as its own threads see it: one reads, the other writes, so that a node that doesn't read keeps nobody
-/// waiting.
+/// The I/O side of a connection. Reading and writing use separate threads, so that a node that does not read
+/// blocks no caller.
 struct Work {
     id: u64,
     server: Server,
@@ -223,7 +224,7 @@ struct Work {
 }
 
 impl Work {
-    /// Has the other addresses of this server asked as well.
+    /// Records the alternate addresses of this server.
     fn note(&self, addresses: &[SocketAddr]) {
         let mut others = self.others.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
         others.retain(|(of, _)| *of != self.server);
@@ -232,7 +233,7 @@ impl Work {
         }
     }
 
-    /// Connects, reads, and returns why nothing more comes.
+    /// Connects and reads until the connection fails. Returns the reason.
     fn run(&self, place: &Mutex<Socket>, hand_over: &Sender<Outgoing>, events: &Sender<Event>) -> String {
         let open = || {
             let addresses = transport::addresses_of(&self.server)?;
@@ -269,10 +270,10 @@ impl Work {
     }
 }
 
-/// The next line with its end; none when the connection has ended.
+/// Reads one line including its newline. Returns `None` at the end of the stream.
 pub(crate) fn next_line(reader: &mut impl BufRead) -> Result<Option<String>, String> {
     let mut line = Vec::new();
-    // Whatever breaks a connection ends it.
+    // Any read error counts as the end of the stream.
     let read = reader.take(MAX_LINE_BYTES as u64).read_until(b'\n', &mut line);
     if line.len() == MAX_LINE_BYTES {
         return Err(format!("a line longer than {MAX_LINE_BYTES} bytes"));
@@ -285,7 +286,7 @@ pub(crate) fn next_line(reader: &mut impl BufRead) -> Result<Option<String>, Str
     }
 }
 
-/// Where to write, and who this is, for the first line.
+/// The write half and the token for the first line.
 struct Outgoing {
     wire: Wire,
     token: Option<String>,
@@ -309,11 +310,11 @@ fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> std::io::Result<()>
 }
 
 const FIRST_BACKOFF: Duration = Duration::from_millis(10);
-/// Short beside an election, long beside a round trip.
+/// Short compared to an election, long compared to a round trip.
 const LONGEST_BACKOFF: Duration = Duration::from_millis(200);
 
-/// How long to wait before the next attempt, after `attempts` in vain; nothing before the first. It doubles up to a
-/// bound, and half of it is drawn, so that clients which lost the same node don't come back as one.
+/// Returns the delay after `attempts` failed attempts. The backoff is exponential and capped. Half of it is
+/// jitter, so that clients that lost the same node do not reconnect simultaneously.
 pub(crate) fn backoff(attempts: usize) -> Duration {
     let longest = LONGEST_BACKOFF.min(FIRST_BACKOFF * (1 << attempts.min(10)));
     let drawn = RandomState::new().build_hasher().finish() % 1024;

@@ -1,4 +1,4 @@
-//! What only callers in Rust see; the rest is in the transcript of all languages.
+//! Tests of the Rust-specific API. The shared transcript covers the rest.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use paxosd::{Answer, Certainty, Client, Credentials, Error, Options};
 
-/// A node that leads. It answers the first request of a connection, and nothing else.
+/// Starts a mock leader that responds only to the first request of each connection.
 fn start_node() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();

@@ -1,21 +1,23 @@
 # shellcheck shell=bash disable=SC2034
-# The kit for applications (clients/README.md, "Application").
+# The application SDK (clients/README.md, "Application").
 
-# The functions that were given. Whatever they see here has a name that they don't use: bash shows them the variables of their
-# callers, and would take the ones that they set for those.
+# The application's functions. Library variables have a prefix, because bash scopes dynamically and a handler
+# could otherwise overwrite them.
 _paxosd_handle='' _paxosd_look='' _paxosd_save='' _paxosd_load='' _paxosd_later='' _paxosd_is_handling=0
 
-# What was asked for with the answer, as JSON, and how often; empty while nothing can be.
+# The alarms and calls of the current response as JSON, and their count. The count is empty if nothing can be
+# scheduled.
 _paxosd_alarms='' _paxosd_calls='' _paxosd_wishes=''
 readonly _PAXOSD_MAX_WISHES=256
 
-# Refuses the value that a function is just handling: this is its answer, the same on every node.
+# Rejects the current value with the error $1, which becomes the response on every node.
 paxosd_refuse() {
   paxosd_answer="error: $1" _paxosd_is_refused=1
 }
 
-# Has the function behind --later hear a value, $1, at $2, in milliseconds since 1970, or at once if that is over. What waits with the
-# same value already is moved there; without a time, it is given up.
+# Schedules an alarm that passes the value $1 to the --later function at $2, in milliseconds since the Unix
+# epoch, or immediately if that is in the past. An existing alarm with the same value is rescheduled, or
+# cancelled if $2 is omitted.
 paxosd_later() {
   _paxosd_wish "${2:-}"
   paxosd_quote "$1"
@@ -23,8 +25,8 @@ paxosd_later() {
   _paxosd_alarms+=,$REPLY
 }
 
-# Has the leader's node do what it was told by `--call NAME=…`, with a value: $1, $2. The function behind --later hears what came of
-# it: after $3, in milliseconds since 1970, that this is unknown.
+# Makes the leader perform the call named $1 (`--call NAME=…`) with the value $2. The --later function
+# receives the result. After $3, in milliseconds since the Unix epoch, the outcome is unknown.
 paxosd_call() {
   local name
   _paxosd_wish "${3:-}"
@@ -34,7 +36,7 @@ paxosd_call() {
   _paxosd_calls+=,$REPLY
 }
 
-# Counts what is asked for, and reads its time.
+# Counts an alarm or call and validates its time.
 _paxosd_wish() {
   local why=''
   _paxosd_at_ms=$1
@@ -57,21 +59,21 @@ _paxosd_wish() {
   }
 }
 
-# The whole life of an application:
+# Runs an application process:
 #
 #   paxosd_run_app FUNCTION [--read FUNCTION] [--save FUNCTION --load FUNCTION] [--later FUNCTION] -- "$@"
 #
-# The first function is called with each value of the log, in order, and leaves the answer in $paxosd_answer; $paxosd_id,
-# $paxosd_no and $paxosd_entry say who asked, and where the value stands. It must be deterministic: no clock but
-# $paxosd_time_ms, no $RANDOM, no files that others change. The second answers what changes nothing; the others write the state to a file, $1, and read it
-# from there.
+# The first function receives each value of the log in order and stores the response in $paxosd_answer.
+# $paxosd_id, $paxosd_no and $paxosd_entry hold the session id, request number and log entry. The function
+# must be deterministic: no clock except $paxosd_time_ms, no $RANDOM, and no files that other processes
+# change. --read handles reads. --save and --load write and read the snapshot file $1.
 #
-# The function behind --later hears what the program has said to itself by paxosd_later, when its time has come, and what came of
-# paxosd_call: $paxosd_called is the name, $paxosd_outcome done, refused or unknown, and $paxosd_printed what was printed. With it,
-# $paxosd_time_ms says when the value was logged, in milliseconds since 1970, UTC: the same on every node and in each life, and never
-# less than before.
+# --later handles an expired alarm (paxosd_later) or the result of a call (paxosd_call): $paxosd_called is the
+# name, $paxosd_outcome is done, refused or unknown, and $paxosd_printed is the output. With --later,
+# $paxosd_time_ms is the time at which the value was logged, in milliseconds since the Unix epoch. It is the
+# same on every node and in every replay, and never decreases.
 #
-# Behind -- stand the program's own words, among which a node says where it is.
+# The script's own arguments follow --. They include the node's address.
 paxosd_run_app() {
   local _paxosd_host=${PAXOS_ADDR:-} _paxosd_port=${PAXOS_PORT:-}
   _paxosd_handle=$1
@@ -109,22 +111,22 @@ paxosd_run_app() {
   exit
 }
 
-# Has the end of the program tell of the value that it was handling. First comes what the program itself does at its end: $1,
-# as `trap -p` prints it.
+# Adds an EXIT trap that reports the entry being handled. It runs after the script's own trap, given in $1 as
+# `trap -p` prints it.
 _paxosd_add_to_exit() {
   eval "set -- $1"
   trap "${3:-}"$'\n_paxosd_tell_end' EXIT
 }
 
-# A function that ends the program does so on every node.
+# Reports an exit from within a handler, which happens on every node.
 _paxosd_tell_end() {
   ((_paxosd_is_handling == 0)) || echo "the application has ended at entry $paxosd_entry" >&2
 }
 
-# Answers the values that come, until the node ends the connection.
+# Handles values until the node closes the connection.
 _paxosd_serve() {
   _paxosd_connect "$1"
-  # Who has shown who he is needs no session.
+  # With a token, no session is needed.
   [[ -n $_paxosd_file ]] || _paxosd_say type 11
   _paxosd_say type 13 reads "${_paxosd_look:+true}" saves "${_paxosd_save:+true}" later "${_paxosd_later:+true}"
   while :; do
@@ -145,7 +147,7 @@ _paxosd_serve() {
   done
 }
 
-# Has a function handle one value, and sends what it has answered.
+# Calls the handler for one value and sends its response.
 _paxosd_apply() {
   _paxosd_noset=${_paxosd_message[request.noset]:-} _paxosd_read=${_paxosd_message[read]:-}
   paxosd_id=${_paxosd_message[request.id]:-0} paxosd_no=${_paxosd_message[request.no]:-0}
@@ -159,7 +161,7 @@ _paxosd_apply() {
   _paxosd_is_handling=0 _paxosd_wishes=''
   [[ -z $_paxosd_noset ]] || return 0
   ((_paxosd_is_refused == 0)) || _paxosd_alarms='' _paxosd_calls=''
-  # What is said to oneself has nobody who waits for an answer.
+  # No client waits for the response to an alarm or a call result.
   [[ $_paxosd_now_handling != "$_paxosd_later" ]] || paxosd_answer=''
   paxosd_quote "$paxosd_answer" && paxosd_answer=$REPLY
   _paxosd_object id "$paxosd_id" no "$paxosd_no"
@@ -167,7 +169,8 @@ _paxosd_apply() {
     later "${_paxosd_alarms:+[${_paxosd_alarms#,}]}" call "${_paxosd_calls:+[${_paxosd_calls#,}]}"
 }
 
-# Notes what a program with --later is told beside, and whether it may ask for something.
+# Sets the time and the call result for an application with --later, and allows alarms and calls unless this
+# is a read.
 _paxosd_tell_time() {
   paxosd_time_ms=${_paxosd_message[time_ms]:-0} _paxosd_alarms='' _paxosd_calls='' _paxosd_wishes=''
   if ((paxosd_time_ms == 0)); then
@@ -181,7 +184,7 @@ _paxosd_tell_time() {
   [[ -z ${_paxosd_message[later]:-} ]] || _paxosd_now_handling=$_paxosd_later
 }
 
-# Has a function write the state, or read it, and says that this is done, or that it failed.
+# Saves or loads a snapshot and reports success or failure to the node.
 _paxosd_keep_state() {
   _paxosd_what=save _paxosd_keeper=$_paxosd_save
   [[ -n ${_paxosd_message[save]:-} ]] || _paxosd_what=load _paxosd_keeper=$_paxosd_load

@@ -1,18 +1,20 @@
 # shellcheck shell=bash disable=SC2034
-# Finds the leader, and asks until there is an answer (clients/README.md, "Client").
+# Leader discovery and request retries (clients/README.md, "Client").
 
 _paxosd_servers=() _paxosd_turn=0 _paxosd_next='' _paxosd_attempts=0 _paxosd_redirects=0
-# Further addresses of servers that were given by a name. They are asked as other servers are.
+# Alternate addresses of host names. They are tried like other servers.
 _paxosd_others=()
-# Why each server that was asked doesn't serve.
+# The last failure of each server.
 declare -gA _paxosd_failures=()
-# The session and its next number; 0: none yet. And why the last one was lost, until somebody has drawn the conclusions.
+# The session id (0 if none) and its next request number, and the reason for a session loss that is not
+# handled yet.
 _paxosd_session=0 _paxosd_next_no=1 _paxosd_lost=''
-# The cluster that was met, as a JSON string: said in each hello, so that nodes of other clusters refuse it.
+# The cluster name as a JSON string. It is sent in each handshake, so that nodes of other clusters refuse it.
 _paxosd_cluster=''
 
-# Begins with a cluster: HOST:PORT or PORT of any nodes, separated by commas, and perhaps the id of an earlier session and
-# its next number. It connects with the first request. Fails, with $paxosd_text, if that can't be read.
+# Configures the client. $1 is a comma-separated list of HOST:PORT or PORT items. $2 and $3 optionally resume
+# a session, given its id and next number. The first request opens the connection. Fails with the reason in
+# $paxosd_text if an address or the client file is invalid.
 paxosd_open() {
   local server IFS=$', \t\n'
   paxosd_close
@@ -35,27 +37,28 @@ paxosd_close() {
   _paxosd_disconnect
 }
 
-# Behind `|| return`, here and below, nothing that fails on the way ends a script with `set -e`; the outcome may.
+# `|| return`, here and below, suspends `set -e` inside the library. Only the final status can terminate a
+# script.
 
-# Logs a value: $paxosd_answer is what the application says to it.
+# Appends a value to the log and stores the application's response in $paxosd_answer.
 paxosd_request() {
   paxosd_quote "$1"
   _paxosd_ask 0 value "$REPLY" || return
 }
 
-# The same for a value that changes nothing: it isn't logged, where the application answers reads.
+# Like paxosd_request, for a value that changes no state. It is not logged if the application handles reads.
 paxosd_read() {
   paxosd_quote "$1"
   _paxosd_ask 0 value "$REPLY" read || return
 }
 
-# The value of an entry of the log.
+# Returns the value chosen at a log entry.
 paxosd_query() {
   _paxosd_ask 0 entry "$1" query || return
 }
 
-# Did it happen? Asks again for an id, a number and the same value as then. If it had happened, its first answer comes; if
-# not, it happens now; in either case once.
+# Resolves an unknown outcome by retrying a request with its original id, number and value. If it was
+# executed, the original response is returned. Otherwise it is executed now.
 paxosd_ask_again() {
   local session=$_paxosd_session next=$_paxosd_next_no status=0
   paxosd_quote "$3"
@@ -63,7 +66,7 @@ paxosd_ask_again() {
     _paxosd_ask "$2" value "$REPLY" || return
     return 0
   fi
-  # In the session that it belongs to; then back to this one.
+  # Switch to the request's session, and back afterwards.
   _paxosd_disconnect
   _paxosd_session=$1 _paxosd_next_no=$(($2 + 1))
   _paxosd_ask "$2" value "$REPLY" || status=$?
@@ -72,7 +75,7 @@ paxosd_ask_again() {
   return "$status"
 }
 
-# What an error code says of its request: $REPLY is definite (it did not happen), unknown (it may have) or executed.
+# Sets $REPLY to the certainty of an error code: definite (not executed), unknown or executed.
 _paxosd_certainty() {
   case $1 in
     malformed | line-too-long | not-allowed | not-connected | foreign-id | value-too-large | too-many-requests | \
@@ -84,7 +87,7 @@ _paxosd_certainty() {
   esac
 }
 
-# Ends a request without an answer: its certainty, the code and what was said.
+# Fails a request with the certainty $1, the code $2 and the text $3.
 _paxosd_end() {
   paxosd_code=$2 paxosd_text=$3
   case $1:$2 in
@@ -95,11 +98,11 @@ _paxosd_end() {
   esac
 }
 
-# Asks until there is an answer, or the time is up. $1 is the number, or 0 for a new one; $2 and $3 are the field that says
-# what is wanted. What changes nothing is a `read` or a `query`: $4.
+# Retries a request until it gets a response or times out. $1 is the number, or 0 for a new one. $2 and $3 are
+# the name and value of the payload field. $4 is `read` or `query` for a request that changes nothing.
 _paxosd_ask() {
   local no=$1 field=$2 value=$3 kind=${4:-} until status retries=0
-  # Whether some sending may have had an effect. What changes nothing never has.
+  # Whether an earlier attempt may have been executed. Never set for a read or a query.
   local doubt=$(($1 > 0)) is_harmless=$((${#kind} > 0))
   paxosd_id=0 paxosd_no=0 paxosd_answer='' paxosd_code='' paxosd_text='' _paxosd_lost='' _paxosd_failures=()
   ((${#value} <= 1048576 + 2)) || {
@@ -111,7 +114,7 @@ _paxosd_ask() {
   until=$((REPLY + paxosd_timeout_ms))
   while _paxosd_now && ((REPLY < until)); do
     if [[ -n $_paxosd_lost ]]; then
-      # What was sent in a session that is gone can't be known any more; all else goes on in the next one.
+      # A request that was sent in a lost session has an unknown outcome. Any other moves to the next session.
       status=$_paxosd_lost _paxosd_lost='' no=0
       ((doubt == 0)) || {
         _paxosd_end unknown "${status%%:*}" "${status#*: }"
@@ -120,7 +123,7 @@ _paxosd_ask() {
     fi
     if ((_paxosd_is_open == 0)); then
       _paxosd_greet "$until"
-      # Whoever asks again later may have been let in meanwhile, or goes on in the cluster that is there in place of the old one.
+      # Forget the cluster name. A later request may be authorized, or reach a replacement cluster.
       _paxosd_is_barred && _paxosd_cluster='' && break
       continue
     fi
@@ -143,7 +146,8 @@ _paxosd_ask() {
   fi
 }
 
-# Hears what has come since the last request: late answers, or that the node has ended the connection. Fails then.
+# Drains the input received since the last request, such as late responses. Fails if the node has closed the
+# connection.
 _paxosd_catch_up() {
   local code text
   while read -r -t 0 -u "$_paxosd_from" || [[ -n $paxosd_rest ]]; do
@@ -164,8 +168,8 @@ _paxosd_catch_up() {
   done
 }
 
-# Waits for what the node says to the request that _paxosd_ask has just sent, whose variables it uses. Fails with 1 if it
-# has to be sent again, and with another number if that is the end of it.
+# Waits for the response to the request that _paxosd_ask has sent, using that function's variables. Returns 1
+# if the request must be sent again, and any other nonzero status if it has failed.
 _paxosd_take() {
   local left_ms about entry
   while :; do
@@ -177,12 +181,12 @@ _paxosd_take() {
       elif ((left_ms > paxosd_silence_ms)); then
         paxosd_text="silent for $paxosd_silence_ms ms"
       elif [[ $_paxosd_is_there == 0 && -n ${_paxosd_failures[$_paxosd_server]:-} ]]; then
-        # Nobody has been heard on this connection: what was said of the last one is the better reason.
+        # Nothing has arrived on this connection, so keep the previous failure as the reason.
         doubt=$((!is_harmless))
         _paxosd_disconnect
         return 1
       else
-        # The connection is as good as before.
+        # The connection remains usable.
         _paxosd_end "$([[ -n $kind ]] && echo definite || echo unknown)" timeout "no answer within $paxosd_timeout_ms ms"
         return
       fi
@@ -194,7 +198,8 @@ _paxosd_take() {
     case ${_paxosd_message[type]:-0} in
       8)
         entry=${_paxosd_message[entry]:-${_paxosd_message[request.entry]:-0}}
-        # The answer to a query may carry the request that was found. Late answers to earlier ones come, too.
+        # A query response may carry the request that it found. Late responses to earlier requests are
+        # skipped.
         if [[ $kind == query ]]; then
           [[ -n ${_paxosd_message[request.noset]:-} && $entry == "$value" ]] || continue
         else
@@ -221,7 +226,7 @@ _paxosd_take() {
   done
 }
 
-# An Error about the request of _paxosd_ask, or about its connection.
+# Handles an Error about the current request or its connection.
 _paxosd_refused() {
   local code text certainty was_in_doubt=$doubt
   _paxosd_read_error
@@ -249,18 +254,20 @@ _paxosd_refused() {
     no-such-session | session-expired | session-taken-over)
       _paxosd_lose
       _paxosd_leave "$code"
-      # A session that is forgotten executes nothing, so what was sent in it once, and refused, goes on in the next one.
+      # An expired session executes nothing, so a request that was sent only once can move to the next
+      # session.
       [[ $code == session-taken-over ]] || doubt=$was_in_doubt
       ((doubt == 0)) && return 1
       _paxosd_lost=''
       ;;
   esac
-  # A refusal is about the last sending only, unless another value has used the number up, or the entry is passed over.
+  # An error applies only to the last attempt, unless another value has used the number or the entry was
+  # skipped.
   [[ $certainty != definite || $code == number-reused || $code == skipped ]] || ((doubt == 0)) || certainty=unknown
   _paxosd_end "$certainty" "$code" "$text"
 }
 
-# What an Error says: $code and $text, also in $paxosd_text.
+# Parses an Error into $code and $text, which is also stored in $paxosd_text.
 _paxosd_read_error() {
   paxosd_unquote "${_paxosd_message[error]:-}"
   code=${REPLY%%:*} text=${REPLY#*:}
@@ -271,18 +278,18 @@ _paxosd_read_error() {
   paxosd_text=$text
 }
 
-# Where a ClientRedirect points is asked next.
+# Makes the target of a ClientRedirect the next server to try.
 _paxosd_redirect() {
   local host port
   paxosd_unquote "${_paxosd_message[leaderaddress]:-}" && host=$REPLY
   paxosd_unquote "${_paxosd_message[leaderport]:-}" && port=$REPLY
   [[ -z $host || -z $port ]] || _paxosd_next=$host:$port
-  # By which number the node has found the leader, for where nobody looks names up.
+  # The leader's IP address, for clients that cannot resolve its host name.
   paxosd_unquote "${_paxosd_message[leaderhost]:-}"
   [[ -z $REPLY ]] || _paxosd_note_others "$port" "$REPLY"
 }
 
-# Notes that the session is over, if $code says so.
+# Records the loss of the session if $code ends it.
 _paxosd_lose() {
   case $code in
     no-such-session | session-expired | session-taken-over)
@@ -291,7 +298,7 @@ _paxosd_lose() {
   esac
 }
 
-# Leaves a node, whose failure has the code $1 and the reason $paxosd_text.
+# Disconnects from a node that has failed with the code $1 and the reason $paxosd_text.
 _paxosd_leave() {
   _paxosd_failures[$_paxosd_server]="$1: $paxosd_text"
   paxosd_text=''
@@ -300,7 +307,7 @@ _paxosd_leave() {
   "$paxosd_on_trouble" "$REPLY"
 }
 
-# Why nobody serves: $REPLY is a code and what each server said; a node's word comes before who could not be reached.
+# Sets $REPLY to a code and the failure of each server. Errors from nodes come before connection failures.
 _paxosd_reason() {
   local server told='' silent='' code=''
   for server in "${!_paxosd_failures[@]}"; do
@@ -315,7 +322,7 @@ _paxosd_reason() {
   REPLY=${told:+${code:-unreachable}: ${told#; }}
 }
 
-# Whether every server refuses this client, whoever leads.
+# Whether every server has denied access.
 _paxosd_is_barred() {
   local server
   for server in "${_paxosd_servers[@]}"; do
@@ -323,7 +330,7 @@ _paxosd_is_barred() {
   done
 }
 
-# Waits before the next attempt: longer each time, up to 200 ms, of which a random half is left out.
+# Sleeps for an exponential backoff of at most 200 ms, half of which is jitter.
 _paxosd_pause() {
   local ms=$((10 << ($1 < 5 ? $1 : 5)))
   ms=$((ms < 200 ? ms : 200))
@@ -331,7 +338,7 @@ _paxosd_pause() {
   sleep "$ms"
 }
 
-# A server at port $1 has a name, and is found at these addresses.
+# Records alternate addresses for the port $1.
 _paxosd_note_others() {
   local address port=$1
   shift
@@ -342,18 +349,19 @@ _paxosd_note_others() {
   done
 }
 
-# Asks the next server, or the one that another has named, whether it leads. If it does, the connection stays.
+# Performs the handshake with the next server or the target of a redirect. The connection stays open if that
+# node is the leader.
 _paxosd_greet() {
   local until code text server=$_paxosd_next all=("${_paxosd_servers[@]}" "${_paxosd_others[@]}")
   _paxosd_next=''
   ((_paxosd_attempts < ${#all[@]})) || _paxosd_pause $((_paxosd_attempts - ${#all[@]}))
   _paxosd_attempts=$((_paxosd_attempts + 1))
-  # The eighth redirect in a row isn't followed: two nodes may name each other for ever.
+  # Every eighth consecutive redirect is ignored, because nodes may redirect in a loop.
   if [[ -z $server ]] || ((++_paxosd_redirects % 8 == 0)); then
     server=${all[_paxosd_turn++ % ${#all[@]}]}
   fi
   _paxosd_connect "$server"
-  # A token for reading opens no session.
+  # A read-only token cannot open a session.
   [[ ! $_paxosd_own_token =~ ^pxt1\.(read|app)\. ]] || return 0
   if ((_paxosd_session)); then
     _paxosd_say type 11 request "{\"id\":$_paxosd_session}" watch true cluster "$_paxosd_cluster"
@@ -366,7 +374,7 @@ _paxosd_greet() {
     _paxosd_now
     _paxosd_hear $((until - REPLY)) || {
       (($? == 2)) || paxosd_text="no answer within $paxosd_greeting_ms ms"
-      # If only the request's time is up, what was said before is the better reason.
+      # If only the request has timed out, keep the previous failure as the reason.
       _paxosd_now
       if ((REPLY < $1)) || [[ -z ${_paxosd_failures[$server]:-} ]]; then _paxosd_leave unreachable; fi
       _paxosd_disconnect
@@ -385,7 +393,7 @@ _paxosd_greet() {
       16)
         _paxosd_read_error
         _paxosd_lose
-        # It was asked for a session; it may give another.
+        # The node refused the old session but may open a new one.
         [[ -z $_paxosd_lost ]] || _paxosd_next=$server
         _paxosd_leave "$code"
         return
@@ -394,7 +402,7 @@ _paxosd_greet() {
   done
 }
 
-# Goes on with the session that a node has given.
+# Adopts the session that a node has assigned.
 _paxosd_adopt() {
   if ((_paxosd_session && $1 != _paxosd_session)); then
     _paxosd_lost="session-lost: a node gave session $1 instead of $_paxosd_session"
@@ -405,8 +413,8 @@ _paxosd_adopt() {
   _paxosd_learn
 }
 
-# A node has said where the members are: when it was greeted, because they have changed, or with an answer. Those that were named at first may all
-# be gone one day.
+# Records the member addresses from a handshake, a membership notification or a response. The configured
+# servers may all be replaced eventually.
 _paxosd_learn() {
   local member IFS=,
   paxosd_unquote "${_paxosd_message[members]:-}"

@@ -1,24 +1,23 @@
 # shellcheck shell=bash disable=SC2034
-# One connection to a node.
+# A connection to a node.
 #
-# A program of its own stands between this one and the node, since bash can't give up connecting: one that hands bytes on,
-# or openssl.
+# Bash cannot time out a connection attempt, so a coprocess relays the bytes, using cat or openssl.
 
 _paxosd_from='' _paxosd_to='' _paxosd_is_open=0 _paxosd_is_there=0 _paxosd_server='' _paxosd_addresses='' _paxosd_line='' paxosd_rest=''
 
 _paxosd_now() {
-  # Bash 4 has no clock that is fine enough.
+  # Bash 4 has no clock with millisecond resolution.
   [[ -n ${EPOCHREALTIME:-} ]] && REPLY=$((10#${EPOCHREALTIME//[!0-9]/} / 1000)) || REPLY=$(date +%s%3N)
 }
 
-# Connects to HOST:PORT. Whether anybody is there shows when something is heard: $_paxosd_is_there.
+# Starts connecting to HOST:PORT. $_paxosd_is_there is set when the first input arrives.
 _paxosd_connect() {
   _paxosd_disconnect
   local host=${1%:*} port=${1##*:}
   host=${host#[} host=${host%]}
   _paxosd_server=$1 _paxosd_addresses='' _paxosd_is_there=0 _paxosd_line='' paxosd_rest='' paxosd_text=''
   if [[ -n $_paxosd_file ]]; then
-    # Another file in the place of the old one counts from now on.
+    # Reload the client file, which may have been replaced.
     paxosd_use_credentials "$_paxosd_file" || paxosd_text=''
     _paxosd_token=$_paxosd_own_token
     [[ $host != *:* ]] || host="[$host]"
@@ -26,17 +25,18 @@ _paxosd_connect() {
   else
     coproc PAXOSD_NODE { read -r && _paxosd_relay "$host" "$port"; }
   fi 2>/dev/null # where bash complains if the last one is still ending
-  # It is no job of the script, whose own `wait` would wait for it.
+  # Otherwise a `wait` in the script would wait for the relay.
   disown "$PAXOSD_NODE_PID"
-  # It begins with the first line: by then its ends are in good hands, and stay open whatever becomes of it.
+  # The relay waits for a first line, so that its descriptors can be duplicated before it might exit and bash
+  # closes them.
   exec {_paxosd_from}<&"${PAXOSD_NODE[0]}" {_paxosd_to}>&"${PAXOSD_NODE[1]}"
   _paxosd_is_open=1
   eval "exec ${PAXOSD_NODE[0]}<&- ${PAXOSD_NODE[1]}>&-"
   echo >&"$_paxosd_to"
 }
 
-# Says which addresses the name $1 has, if it is one that has several: the first may lie behind a dead route, or take connections and be
-# silent.
+# Prints the addresses of the host name $1 if it has several. The first may be unroutable, or accept
+# connections without responding.
 _paxosd_look_up() {
   local address kind all=()
   [[ ! $1 =~ ^[0-9.]+$|: ]] || return 0
@@ -48,10 +48,10 @@ _paxosd_look_up() {
 
 _paxosd_relay() {
   _paxosd_look_up "$1"
-  # Why it can't connect is said to whoever waits.
+  # A connection error is passed to the reader.
   exec 2>&1 3<>"/dev/tcp/$1/$2" || return
   exec 2>/dev/null
-  # An empty line, over which everybody passes: somebody is there.
+  # An empty line, which the parser skips, signals that the connection is open.
   echo
   trap _paxosd_is_over=1 TERM
   cat <&3 &
@@ -59,7 +59,7 @@ _paxosd_relay() {
   kill $(jobs -p) || :
 }
 
-# The same over TLS. openssl doesn't mind the end of its input, and would go on for as long as the node does.
+# The relay for TLS. openssl ignores the end of its input and must be killed.
 _paxosd_relay_secretly() {
   local openssl
   _paxosd_look_up "${1%:*}"
@@ -71,31 +71,32 @@ _paxosd_relay_secretly() {
   )
   openssl=$!
   _paxosd_hand_on
-  # If the script has ended, what it said last has yet to leave. Nothing that was open there is held open meanwhile.
+  # If the script has exited, allow a second for its last message to be sent, without holding its descriptors
+  # open.
   ((_paxosd_is_over)) || exec sh -c 'sleep 1; kill "$1"' - "$openssl"
   kill "$openssl" $(jobs -p) || :
 }
 
 _paxosd_is_over=0
 
-# Hands on to 3 what the script says, until it leaves the node or ends.
+# Copies the script's output to descriptor 3 until the script disconnects or exits.
 _paxosd_hand_on() {
   exec >&3 2>/dev/null 3>&-
   cat <&0 &
-  # Only while it waits does bash heed a signal at once.
+  # Bash handles a signal immediately only during `wait`.
   ((_paxosd_is_over)) || wait $! || :
 }
 
 _paxosd_disconnect() {
   ((_paxosd_is_open)) || return 0
   _paxosd_is_open=0
-  # The end of its input isn't enough: whatever the script has started in the background holds that open. Bash forgets the number
-  # of one that has ended.
+  # Closing the input is not enough, because background jobs of the script may hold it open. Bash unsets the
+  # pid after the relay has exited.
   [[ -z ${PAXOSD_NODE_PID:-} ]] || kill "$PAXOSD_NODE_PID" 2>/dev/null || :
   exec {_paxosd_from}<&- {_paxosd_to}>&-
 }
 
-# Makes a JSON object of names and values: $REPLY. What is zero, false or empty is left out, as everywhere.
+# Sets $REPLY to a JSON object of the given names and values. Zero, false and empty values are omitted.
 _paxosd_object() {
   local fields=''
   while (($#)); do
@@ -108,21 +109,21 @@ _paxosd_object() {
   REPLY="{${fields#,}}"
 }
 
-# What the script itself does on a broken pipe, as a command that has it do so.
+# The command that restores the script's own SIGPIPE trap.
 _paxosd_on_pipe=''
 
-# Sends a message, given as names and values. The first one on a connection says who this is.
+# Sends a message, given as names and values. The first message of a connection carries the token.
 _paxosd_say() {
   _paxosd_object "$@" token "${_paxosd_token:+\"$_paxosd_token\"}"
   _paxosd_token=''
-  # A node that is gone must not end this program; that it is gone will be heard.
+  # A closed connection must not kill this process. The next read detects it.
   trap '' PIPE
   printf '%s\n' "$REPLY" 2>/dev/null >&"$_paxosd_to" || :
   eval "${_paxosd_on_pipe:-trap - PIPE}"
 }
 
-# Waits for the next message, at most $1 ms: `_paxosd_message` is there. Fails with 1 if none has come, and with 2 if none will:
-# $paxosd_text says why.
+# Waits at most $1 ms for the next message and stores it in `_paxosd_message`. Returns 1 on timeout, and 2
+# with the reason in $paxosd_text if the connection has failed.
 _paxosd_hear() {
   local until part seconds status
   _paxosd_now
@@ -147,7 +148,7 @@ _paxosd_hear() {
   return 2
 }
 
-# Makes a reason of what the program in between has to say, and takes it away.
+# Consumes a diagnostic line of the relay and converts it to a reason.
 _paxosd_explain() {
   case $paxosd_rest in
     'addresses: '*)
@@ -165,7 +166,7 @@ _paxosd_explain() {
       fi ;;
     *'wrong version number'* | *'packet length'* | *'unexpected eof'*)
       paxosd_text="it doesn't speak TLS: the node has no key, and wants no client file; or it is no node" ;;
-    # Bash itself says it twice, and more clearly at first.
+    # Bash prints two errors, of which the first is clearer.
     *'/connection.sh: '*)
       paxosd_text=${paxosd_text:-${paxosd_rest##*: }${_paxosd_addresses:+ (${_paxosd_addresses// /, })}}
       _paxosd_is_there=0 ;;

@@ -1,12 +1,13 @@
 # shellcheck shell=bash disable=SC2034
-# Texts and JSON.
+# JSON encoding and decoding.
 #
-# No shell variable can hold NUL. Here it is the two bytes C0 80, which occur in no UTF-8 text; they become \u0000 again.
+# A shell variable cannot hold NUL, so it is represented by the bytes C0 80, which do not occur in UTF-8, and
+# encoded as \u0000.
 
 readonly PAXOSD_NUL=$'\xc0\x80'
 
-# Bash takes the longer for each replacement, the longer a text is: minutes for a megabyte of quotes. So texts are cut into pieces of
-# about so many bytes, $_paxosd_pieces, of which none ends within a character or an escape.
+# Pattern substitution in bash is quadratic and takes minutes for a megabyte of quotes. Strings are therefore
+# split into $_paxosd_pieces of about this many bytes, never within a character or an escape.
 readonly _PAXOSD_PIECE_BYTES=16384
 declare -ga _paxosd_pieces=()
 _paxosd_cut() {
@@ -23,7 +24,7 @@ _paxosd_cut() {
   _paxosd_pieces+=("${text:at}")
 }
 
-# Makes a JSON string of a text, as JSON.stringify does: $REPLY.
+# Sets $REPLY to the JSON literal of a string, like JSON.stringify.
 paxosd_quote() {
   local IFS='' i
   _paxosd_cut "$1"
@@ -50,7 +51,7 @@ _paxosd_escape() {
     esac
     text=${text//"${BASH_REMATCH[0]}"/"$unit"}
   done
-  # A half of a surrogate pair can't stand in UTF-8.
+  # UTF-8 cannot encode a lone surrogate.
   while [[ $text =~ $'\xed'([$'\xa0'-$'\xbf'])([$'\x80'-$'\xbf']) ]]; do
     _paxosd_byte "${BASH_REMATCH[1]}" && unit=$REPLY
     _paxosd_byte "${BASH_REMATCH[2]}"
@@ -60,7 +61,7 @@ _paxosd_escape() {
   REPLY=$text
 }
 
-# The text that a JSON string stands for: $REPLY.
+# Sets $REPLY to the decoded value of a JSON string literal.
 paxosd_unquote() {
   local IFS='' text=${1#\"} i
   text=${text%\"}
@@ -78,7 +79,8 @@ paxosd_unquote() {
 _paxosd_unescape() {
   local LC_ALL=C text=$1 code
   if [[ $text == *\\* ]]; then
-    # First what is an escaped backslash, so that every other one begins an escape. FF occurs in no UTF-8 text.
+    # Mask escaped backslashes first, so that every other backslash starts an escape. FF does not occur in
+    # UTF-8.
     text=${text//\\\\/$'\xff'}
     text=${text//\\\"/\"}
     text=${text//\\\//\/}
@@ -90,7 +92,7 @@ _paxosd_unescape() {
     while [[ $text =~ \\u([0-9a-fA-F]{4}) ]]; do
       code=${BASH_REMATCH[1]}
       _paxosd_utf8 $((16#$code))
-      # Nor does a backslash begin one that was itself escaped by its number.
+      # A backslash written as \u005c does not start an escape either.
       [[ $REPLY != \\ ]] || REPLY=$'\xff'
       text=${text//\\u"$code"/"$REPLY"}
     done
@@ -99,7 +101,7 @@ _paxosd_unescape() {
   REPLY=$text
 }
 
-# Makes one character of each surrogate pair: $REPLY.
+# Combines surrogate pairs into characters, in $REPLY.
 _paxosd_join() {
   local LC_ALL=C text=$1 pair byte bits=0
   while [[ $text =~ $'\xed'([$'\xa0'-$'\xaf'])(.)$'\xed'([$'\xb0'-$'\xbf'])(.) ]]; do
@@ -108,20 +110,20 @@ _paxosd_join() {
       _paxosd_byte "$byte"
       bits=$((bits << 6 | REPLY & 0x3f))
     done
-    # Of each half, ten bits count.
+    # Each surrogate contributes ten bits.
     _paxosd_utf8 $((0x10000 + ((bits >> 12 & 0x3ff) << 10 | bits & 0x3ff)))
     text=${text//"$pair"/"$REPLY"}
   done
   REPLY=$text
 }
 
-# The number of one byte: $REPLY.
+# Sets $REPLY to the numeric value of a byte.
 _paxosd_byte() {
   printf -v REPLY %d "'$1"
   REPLY=$((REPLY & 0xff))
 }
 
-# The bytes of a character, by its number: $REPLY.
+# Sets $REPLY to the UTF-8 encoding of a code point.
 _paxosd_utf8() {
   local code=$1 bytes
   if ((code == 0)); then
@@ -140,13 +142,14 @@ _paxosd_utf8() {
   printf -v REPLY %b "$bytes"
 }
 
-# Takes the first object of a JSON text apart: `_paxosd_message` holds its fields, and those of an object inside under names such
-# as request.id or list.0; strings are still JSON. The text behind it is left in $paxosd_rest. Fails if that is no JSON object.
+# Parses the first object of a JSON text into `_paxosd_message`. Nested fields have names such as request.id
+# or list.0, and strings remain JSON literals. The remaining text is left in $paxosd_rest. Fails if the text
+# is not a JSON object.
 declare -gA _paxosd_message=()
 paxosd_parse() {
   local LC_ALL=C text=$1 masked=$1 parts i at=0 end names=('') depth=0 string='' literal='' char
   _paxosd_message=()
-  # Without its escapes, a string ends at the next quote: every second part is one.
+  # With escapes masked, every quote delimits a string, so every second part is a string.
   [[ $masked != *\\* ]] || _paxosd_mask "$text"
   IFS=\" read -r -d '' -a parts <<<"$masked" || : # it never finds that end
   for ((i = 0; i < ${#parts[@]}; i++)); do
@@ -164,7 +167,7 @@ paxosd_parse() {
         , | '}' | ']')
           [[ -z $string$literal ]] || _paxosd_field "$string$literal"
           string='' literal=''
-          # The next item of a list goes by the next number.
+          # Advance the index of an array.
           [[ $char != , || ${names[depth]} != [0-9]* ]] || ((names[depth] += 1))
           [[ $char == , ]] || ((--depth)) || {
             paxosd_rest=${text:at}
@@ -182,14 +185,14 @@ paxosd_parse() {
   return 1
 }
 
-# Leaves a text without its escapes in `masked`: as long, and nothing in it is escaped.
+# Sets `masked` to the text with each escape replaced by filler of the same length.
 _paxosd_mask() {
   local IFS=''
   _paxosd_cut "$1"
   masked="${_paxosd_pieces[*]//\\?/__}"
 }
 
-# Notes a field under the names of all the objects that it is in.
+# Stores a field under its full path.
 _paxosd_field() {
   local IFS=. path
   path=${names[*]:1:depth}

@@ -1,12 +1,13 @@
 # shellcheck shell=bash disable=SC2034
-# What a client needs at a cluster with a key.
+# Client files, for a cluster with a key.
 
-# The path of the client file, and what it held when it was last of use: the token, and the certificates by which the nodes
-# are known, if they aren't those that this machine trusts. The name that nodes prove to have, wherever they are reached.
-# And the token that the next message has to bear.
+# The path of the client file and its last valid contents: the token, the CA certificates (empty for the
+# system trust store) and the name expected in node certificates. The last variable is the token that the next
+# message must carry.
 _paxosd_file='' _paxosd_own_token='' _paxosd_certificates='' _paxosd_name='' _paxosd_token=''
 
-# Takes the client file $1, or none if that is empty. Fails, with $paxosd_text, if it is of no use; then all is as before.
+# Loads the client file $1, or clears the credentials if $1 is empty. If the file is invalid, fails with the
+# reason in $paxosd_text and keeps the previous credentials.
 paxosd_use_credentials() {
   local LC_ALL=C file=$1 rights text name=paxosd token=''
   if [[ -z $file ]]; then
@@ -41,7 +42,7 @@ paxosd_use_credentials() {
   return 1
 }
 
-# Text for an error: of a token or a key in it only the beginning is left.
+# Redacts tokens and keys in an error message, leaving only their prefix.
 paxosd_without_secrets() {
   REPLY=$1
   while [[ $REPLY =~ px[kt]1\.[A-Za-z0-9_.-]+ ]]; do

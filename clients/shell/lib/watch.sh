@@ -1,13 +1,13 @@
 # shellcheck shell=bash disable=SC2034
-# Reads that are answered whenever their answer changes (clients/README.md, "Watches").
+# Watches: reads whose response is sent again whenever it changes (clients/README.md, "Watches").
 
-# A node that has said nothing for so long is asked whether it lives; one of an older release, which answers once, is asked again
-# after so long.
+# The idle time before a node is pinged, and the polling interval for a node of an older release, which
+# responds only once.
 readonly _PAXOSD_QUIET_MS=15000 _PAXOSD_POLL_MS=1000
 
-# Asks $1, which changes nothing, and calls the function $2 at once and whenever the answer has changed: $paxosd_answer, $paxosd_entry. Any
-# node answers. It goes on until the function fails. $3 is the $paxosd_entry of an answer that was seen earlier: none comes that
-# rests on less of the log.
+# Watches the read $1. Calls the function $2 with the first response and after each change, with
+# $paxosd_answer and $paxosd_entry set, until the function fails. Any node can serve a watch. $3 is the
+# $paxosd_entry of an earlier response; no response reflects an older state.
 paxosd_watch() {
   local value tell=$2 seen=${3:-0} last='' has_told=0 until text code
   paxosd_quote "$1"
@@ -43,7 +43,7 @@ paxosd_watch() {
   _paxosd_end definite "${REPLY%%:*}" "${REPLY#*: }"
 }
 
-# Connects to the server that was named, or to the next in turn.
+# Connects to the target of a redirect, or else to the next server.
 _paxosd_watch_next() {
   local server=$_paxosd_next all=("${_paxosd_servers[@]}" "${_paxosd_others[@]}")
   _paxosd_next=''
@@ -52,8 +52,8 @@ _paxosd_watch_next() {
   _paxosd_connect "${server:-${all[_paxosd_turn++ % ${#all[@]}]}}"
 }
 
-# Asks the connected node, with the variables of paxosd_watch, and tells what it answers. Ends with 0 if nobody wants to know any more,
-# with 1 if another node has to be asked, and with 2 if none can answer.
+# Runs the watch on the connected node, using the variables of paxosd_watch. Returns 0 if the callback has
+# ended the watch, 1 to fail over to another node, and 2 after a permanent error.
 _paxosd_watch_here() {
   local wait_ms=$paxosd_greeting_ms next=leave
   _paxosd_watch_ask "$_paxosd_cluster"
@@ -96,9 +96,10 @@ _paxosd_watch_here() {
       16:*)
         _paxosd_read_error
         case $code:$has_told${_paxosd_message[request.noset]:-} in
-          # A sign of life. A node that is to be asked again is asked all the same.
+          # A ping response. It does not cancel a scheduled poll.
           not-known-chosen:*true) [[ $next == ask ]] || wait_ms=$_PAXOSD_QUIET_MS next=question ;;
-          # The second one: an answer was seen that isn't of this cluster, or lies behind the backup that it was restored from.
+          # not-known-chosen means that the client has seen an entry that this log lacks: the cluster was
+          # replaced or restored from an older backup.
           malformed:* | not-known-chosen:* | line-too-long:* | value-too-large:* | answer-too-large:* | not-connected:0) return 2 ;;
           *)
             _paxosd_leave "$code"
@@ -119,7 +120,7 @@ _paxosd_watch_question() {
   _paxosd_say type 7 request '{"noset":true,"entry":9007199254740991}'
 }
 
-# Fails if the function does.
+# Delivers a result. Fails if the callback fails.
 _paxosd_watch_tell() {
   local entry=${_paxosd_message[entry]:-${_paxosd_message[request.entry]:-0}}
   paxosd_unquote "${_paxosd_message[value]:-}"

@@ -1,5 +1,5 @@
-// Driver is what the transcript needs of a language: its client on standard input and output, and an application
-// (clients/README.md, "Driver").
+// Driver is the test driver for the transcript. It exposes the client on standard input and output, or runs
+// an application (clients/README.md, "Driver").
 package main
 
 import (
@@ -28,7 +28,7 @@ type call struct {
 
 func milliseconds(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 
-// context has as much time as the call says.
+// context returns a context with the timeout of the call.
 func (c call) context() (context.Context, context.CancelFunc) {
 	if c.TimeoutMs > 0 {
 		return context.WithTimeout(context.Background(), milliseconds(c.TimeoutMs))
@@ -39,7 +39,7 @@ func (c call) context() (context.Context, context.CancelFunc) {
 type driver struct {
 	clients map[string]*paxosd.Client
 	mu      sync.Mutex
-	// Outcomes that are unknown, by the call that they are of.
+	// Errors with an unknown outcome, by call name.
 	unknown map[string]error
 }
 
@@ -57,7 +57,7 @@ func (d *driver) take(c call) error {
 		delete(d.clients, c.Client)
 		d.print(`{"call":%s,"closed":true}`, text.Quote(c.Call))
 	case "request":
-		// Submitted here, so that the numbers follow the order of the calls.
+		// Submit on this thread, so that requests are numbered in call order.
 		go d.report(c.Call, cancel, client.Submit(ctx, c.Value).Answer)
 	case "read":
 		go d.report(c.Call, cancel, func() (paxosd.Answer, error) {

@@ -12,7 +12,7 @@ import (
 	"paxosd/internal/kv"
 )
 
-// order is what the command line says.
+// args is the parsed command line.
 type order struct {
 	servers     string
 	words       []string
@@ -20,21 +20,22 @@ type order struct {
 	timeout     time.Duration
 	credentials string
 	ask         *paxosd.Asked
-	// Nil: the leader answers.
+	// The allowed staleness of a follower read. Nil reads from the leader.
 	age *time.Duration
 }
 
-// What options may be followed by, to be known for options behind the servers.
+// The options that are recognized after the servers, with the pattern of their operand.
 var operands = map[string]*regexp.Regexp{
 	"--timeout-ms": regexp.MustCompile(`^[1-9][0-9]{0,8}$`),
 	"--ask":        regexp.MustCompile(`^[1-9][0-9]*:[1-9][0-9]*$`),
 }
 
-// Operation, key, and then the value, which may look like anything.
+// The operation and the key precede the value, which may look like an option.
 const wordsBeforeValue = 2
 
-// splitWords separates `put k v --timeout-ms 100` into words and options. An option and its operand are two words, so
-// that a single one, such as a script's "$text", is never taken for them; behind -- nothing is.
+// splitWords separates "put k v --timeout-ms 100" into positional arguments and options. An option and its
+// operand must be two arguments, so that a script's "$text" is never mistaken for one. Nothing after -- is an
+// option.
 func splitWords(given []string) (words, options []string) {
 	for i := 0; i < len(given); i++ {
 		word, hasNext := given[i], i+1 < len(given)
@@ -51,7 +52,7 @@ func splitWords(given []string) (words, options []string) {
 	return words, options
 }
 
-// parse reads the command line; its error is for whoever has typed that.
+// parse parses the command line. Its errors are usage messages.
 func parse(given []string) (*order, error) {
 	for _, word := range given {
 		if !utf8.ValidString(word) {
@@ -84,7 +85,7 @@ func parse(given []string) (*order, error) {
 	return o, err
 }
 
-// latin shows bytes as they were probably meant.
+// latin decodes bytes as Latin-1, the most likely encoding of invalid UTF-8.
 func latin(word string) string {
 	letters := make([]rune, len(word))
 	for i := range letters {
@@ -93,7 +94,7 @@ func latin(word string) string {
 	return string(letters)
 }
 
-// takeOptions reads the options that stand in front, and returns the words behind them.
+// takeOptions parses the leading options and returns the remaining arguments.
 func (o *order) takeOptions(given []string) ([]string, error) {
 	for len(given) > 0 && strings.HasPrefix(given[0], "-") && given[0] != "--" {
 		name, operand, hasOperand := strings.Cut(given[0], "=")
@@ -140,7 +141,7 @@ func (o *order) set(name, operand string) error {
 	return nil
 }
 
-// safeNumber is 0 for what the protocol has no number for.
+// safeNumber parses a number. It returns 0 if the text is invalid or exceeds the protocol's range.
 func safeNumber(text string) uint64 {
 	number, err := strconv.ParseUint(text, 10, 53)
 	if err != nil {
@@ -149,7 +150,7 @@ func safeNumber(text string) uint64 {
 	return number
 }
 
-// request is the value that asks for what the words say.
+// request encodes the request given by the arguments.
 func request(words []string) (string, error) {
 	operation := ""
 	if len(words) > 0 {

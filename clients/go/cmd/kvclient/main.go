@@ -56,7 +56,7 @@ const (
 	executed
 )
 
-// How long somebody at a terminal waits before he is told why.
+// Delay before the command reports on a terminal why it is still waiting.
 const patience = 1500 * time.Millisecond
 
 func main() {
@@ -114,7 +114,7 @@ func ask(client *paxosd.Client, wanted *order) (paxosd.Answer, error) {
 	return client.Request(ctx, wanted.value)
 }
 
-// report prints an answer and returns the exit code.
+// report prints a response and returns the exit code.
 func report(answer string) int {
 	value, refusal, ok := kv.ReadAnswer(answer)
 	if !ok {
@@ -128,7 +128,7 @@ func report(answer string) int {
 		}
 		return definite
 	}
-	// Who has left, as in `kvclient … | head -c 10`, has read enough.
+	// A closed pipe, as in "kvclient … | head -c 10", is not an error.
 	if _, err := fmt.Println(value); err != nil && !command.HasLeft(err) {
 		say("it happened, but the answer can't be printed: " + err.Error())
 		return executed
@@ -154,7 +154,7 @@ func explain(err error, wanted *order) int {
 	return definite
 }
 
-// commandFor is the command that finds out.
+// commandFor returns the command that resolves an unknown outcome.
 func commandFor(asked paxosd.Asked, wanted *order) string {
 	all := []string{"kvclient"}
 	if wanted.credentials != "" {
@@ -173,7 +173,7 @@ func commandFor(asked paxosd.Asked, wanted *order) string {
 
 var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 
-// quote writes a word as a shell takes it.
+// quote quotes an argument for a POSIX shell.
 func quote(word string) string {
 	if plainWord.MatchString(word) {
 		return word

@@ -1,4 +1,4 @@
-// Printapp is an application that only prints every update, and answers with the value.
+// Printapp is an application that prints every value and returns it as the response.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// Package command has what the programs share: how they explain themselves, and how they end.
+// Package command provides help output and signal handling for the programs.
 package command
 
 import (
@@ -11,15 +11,15 @@ import (
 	"paxosd"
 )
 
-// SurviveOutput has a program live on when whoever reads its output has left: its exit code says what happened.
+// SurviveOutput ignores SIGPIPE, so that the exit code reports the outcome even if the output pipe is closed.
 func SurviveOutput() { signal.Ignore(syscall.SIGPIPE) }
 
-// HasLeft says whether a text wasn't written because nobody reads it any more, or its place was closed from the start.
+// IsOutputClosed reports whether a write failed because the pipe or the descriptor is closed.
 func HasLeft(err error) bool {
 	return errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.EBADF)
 }
 
-// TellAbout answers --help and --version of a program that takes nothing else, and ends it.
+// HandleHelp handles --help and --version for a program without other options, and exits if one is given.
 func TellAbout(help string) {
 	if len(os.Args) < 2 {
 		return

@@ -1,4 +1,5 @@
-// Package kv is the language of the key-value application (clients/README.md, "Key-value application").
+// Package kv implements the key-value application (clients/README.md, "Key-value application"). Its response
+// texts are replicated state and must not change.
 package kv
 
 import (
@@ -12,21 +13,21 @@ import (
 	"paxosd/internal/text"
 )
 
-// NotFound is the answer's error when a key was never put.
+// NotFound is the error in the response for a missing key.
 const NotFound = "not found"
 
-// PutRequest is the value that puts a key.
+// PutRequest encodes a put request.
 func PutRequest(key, value string) string {
 	return fmt.Sprintf(`{"op":"put","key":%s,"value":%s}`, text.Quote(key), text.Quote(value))
 }
 
-// GetRequest is the value that gets a key.
+// GetRequest encodes a get request.
 func GetRequest(key string) string {
 	return fmt.Sprintf(`{"op":"get","key":%s}`, text.Quote(key))
 }
 
-// ReadAnswer reads an answer: the value that was put or found, or why there is none. It may be that of another
-// application.
+// ReadAnswer decodes a response into a value or an error text. ok is false if it does not come from a
+// key-value application.
 func ReadAnswer(answer string) (value, refusal string, ok bool) {
 	var read struct {
 		OK           *bool
@@ -44,16 +45,16 @@ func ReadAnswer(answer string) (value, refusal string, ok bool) {
 	return "", "", false
 }
 
-// Store has the keys, and knows what one value of the log does to them.
+// Store is the state machine of the key-value application.
 type Store struct{ values map[string]string }
 
-// NewStore is a store without keys.
+// NewStore returns an empty store.
 func NewStore() *Store { return &Store{map[string]string{}} }
 
-// Apply carries out one value of the log and returns the answer. Any text is a value.
+// Apply applies one value of the log and returns the response. It accepts any input.
 func (s *Store) Apply(value string) string { return s.answer(value, true) }
 
-// Look answers a get, and changes nothing: as a read, a put is no operation.
+// Look handles a read. A put is rejected as an unknown operation.
 func (s *Store) Look(value string) string { return s.answer(value, false) }
 
 func (s *Store) answer(value string, mayPut bool) string {
@@ -87,8 +88,8 @@ func grant(value string) string { return `{"ok":true,"value":` + string(text.Quo
 
 func refuse(reason string) string { return `{"ok":false,"error":"` + reason + `"}` }
 
-// parse reads a JSON object whose members are all strings. JSON parsers differ in what they take for numbers, in how
-// deep they follow, and in what they do to characters; over these texts they agree, and answers must.
+// parse parses a JSON object whose members are all strings. JSON parsers differ on numbers, nesting depth and
+// character handling, but agree on this subset, so responses are the same in every language.
 func parse(s string) (map[string]string, bool) {
 	members := map[string]string{}
 	s, ok := after(s, '{')
@@ -119,7 +120,7 @@ func parse(s string) (map[string]string, bool) {
 
 func skip(s string) string { return strings.TrimLeft(s, " \t\n\r") }
 
-// after is what stands behind a sign, if s begins with that.
+// after skips whitespace and the given character, and reports whether the character was present.
 func after(s string, sign byte) (string, bool) {
 	if s = skip(s); s != "" && s[0] == sign {
 		return s[1:], true
@@ -127,7 +128,7 @@ func after(s string, sign byte) (string, bool) {
 	return s, false
 }
 
-// Save writes all keys to a file, one on each line.
+// Save writes a snapshot with one key per line.
 func (s *Store) Save(path string) error {
 	file, err := os.Create(path)
 	if err != nil {
@@ -144,7 +145,7 @@ func (s *Store) Save(path string) error {
 	return file.Close()
 }
 
-// Load reads what Save has written, in the place of what is here.
+// Load replaces the state with a snapshot written by Save.
 func (s *Store) Load(path string) error {
 	file, err := os.Open(path)
 	if err != nil {

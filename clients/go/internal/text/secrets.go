@@ -4,7 +4,7 @@ import "regexp"
 
 var secret = regexp.MustCompile(`(px[kt]1)\.[\w.-]*`)
 
-// WithoutSecrets is text for an error: of a token or a key in it only the beginning is left.
+// WithoutSecrets redacts tokens and keys in an error message, leaving only their prefix.
 func WithoutSecrets(s string) string {
 	return secret.ReplaceAllString(s, "$1.…")
 }

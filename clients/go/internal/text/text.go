@@ -1,7 +1,8 @@
-// Package text reads and writes the strings of JSON without losing a thing.
+// Package text encodes and decodes JSON strings losslessly.
 //
-// JSON can write half of a surrogate pair, as \ud83d, and the protocol lets values hold it (spec.md, "Encoding").
-// The standard library puts U+FFFD in its place; here it is kept in the three bytes that UTF-8 would have for it.
+// JSON can encode a lone surrogate, such as \ud83d, and the protocol allows one in a value (spec.md,
+// "Encoding"). The standard library replaces it with U+FFFD. This package keeps it as three bytes, as in
+// WTF-8.
 package text
 
 import (
@@ -13,13 +14,13 @@ const (
 	firstSurrogate = 0xd800
 	firstLow       = 0xdc00
 	lastSurrogate  = 0xdfff
-	// The first byte of each surrogate, and of a few good characters.
+	// The first byte of every surrogate, and of some valid characters.
 	leadByte = "\xed"
 )
 
 const hex = "0123456789abcdef"
 
-// Scan reads a JSON string from the beginning of s. It returns what the string says, and what stands behind it.
+// Scan parses a JSON string at the start of s. It returns the decoded string and the remaining input.
 func Scan(s string) (value, rest string, ok bool) {
 	if len(s) == 0 || s[0] != '"' {
 		return "", s, false
@@ -52,8 +53,7 @@ func Scan(s string) (value, rest string, ok bool) {
 	return "", s, false
 }
 
-// unescape writes what the letters behind a backslash stand for, and returns how many they are; 0: none that JSON
-// knows.
+// unescape decodes the escape sequence after a backslash and returns its length, or 0 if it is invalid.
 func unescape(s string, b *strings.Builder) int {
 	if s == "" {
 		return 0
@@ -81,7 +81,7 @@ func unescape(s string, b *strings.Builder) int {
 	return 5
 }
 
-// surrogateAt is the surrogate that s begins with; 0 if it begins with something else.
+// surrogateAt returns the surrogate at the start of s, or 0.
 func surrogateAt(s string) rune {
 	if len(s) < 3 || s[0] != 0xed || s[1]&0xe0 != 0xa0 || s[2]&0xc0 != 0x80 {
 		return 0
@@ -89,7 +89,7 @@ func surrogateAt(s string) rune {
 	return 0xd000 | rune(s[1]&0x3f)<<6 | rune(s[2]&0x3f)
 }
 
-// join makes one character of two halves that have come to stand side by side, so that equal texts are equal strings.
+// join combines adjacent surrogates into one character, so that equal texts compare equal.
 func join(s string) string {
 	if !strings.Contains(s, leadByte) {
 		return s
@@ -112,7 +112,7 @@ func join(s string) string {
 	return b.String() + s[start:]
 }
 
-// Valid says whether s is made of characters, halves of pairs included.
+// Valid reports whether s is valid UTF-8, allowing lone surrogates.
 func Valid(s string) bool {
 	for len(s) > 0 && !utf8.ValidString(s) {
 		r, size := utf8.DecodeRuneInString(s)
@@ -127,8 +127,8 @@ func Valid(s string) bool {
 	return true
 }
 
-// Quote writes s as JSON does in JavaScript, to the byte: only quotes, backslashes, control characters and halves of
-// pairs are escaped. What is no character becomes U+FFFD.
+// Quote encodes s exactly like JavaScript's JSON.stringify, escaping only quotes, backslashes, control
+// characters and lone surrogates. Invalid bytes become U+FFFD.
 func Quote(s string) []byte {
 	b := append(make([]byte, 0, len(s)+2), '"')
 	for i := 0; i < len(s); {
@@ -162,7 +162,7 @@ func appendEscaped(b []byte, c byte) []byte {
 	return append(b, '\\', 'u', '0', '0', hex[c>>4], hex[c&15])
 }
 
-// Printable replaces by U+FFFD what can't be shown: halves of pairs, and bytes that are no characters.
+// Printable replaces lone surrogates and invalid bytes with U+FFFD.
 func Printable(s string) string {
 	if utf8.ValidString(s) {
 		return s

@@ -1,4 +1,4 @@
-//! What the transcript needs of a language: its client on standard input and output, and an application
+//! Test driver for the transcript: exposes the client on standard input and output, or runs an application
 //! (clients/README.md, "Driver").
 
 use std::collections::HashMap;
@@ -12,10 +12,10 @@ use paxosd::{Answer, App, AppError, AppRequest, Client, Error, News, Options, Se
 
 type Outcome = Result<Answer, Error>;
 
-/// Outcomes that are unknown, by the call that they are of.
+/// Errors with an unknown outcome, by call name.
 type Unknown = Arc<Mutex<HashMap<String, Error>>>;
 
-/// The fields of a call, those of its session among them.
+/// The fields of a call, with those of its session flattened in.
 type Call = HashMap<String, String>;
 
 fn parse(line: &str) -> Call {
@@ -64,7 +64,7 @@ fn print(line: &str) {
     io::stdout().write_all(format!("{line}\n").as_bytes()).expect("somebody reads");
 }
 
-/// Waits on a thread of its own, and prints what comes.
+/// Waits for the result on a new thread and prints it.
 fn report(name: &str, unknown: &Unknown, ask: impl FnOnce() -> Outcome + Send + 'static) {
     let (name, unknown) = (name.to_owned(), unknown.clone());
     thread::spawn(move || {
@@ -75,7 +75,7 @@ fn report(name: &str, unknown: &Unknown, ask: impl FnOnce() -> Outcome + Send + 
                 print(&format!("{{\"call\":{call},\"answer\":{value},\"entry\":{entry},\"id\":{id},\"no\":{no}}}"));
             }
             Err(error) => {
-                // Held while it is printed: whoever has read the error may ask for its outcome at once.
+                // Lock before printing, because the reader may request the outcome immediately.
                 let mut unknown = unknown.lock().expect("no thread has failed");
                 print_error(&call, &error);
                 if error.is_unknown() {
@@ -128,7 +128,7 @@ fn drive() {
         let client = milliseconds(&call, "timeout_ms").map_or(client.clone(), |limit| client.within(limit));
         let value = call.get("value").cloned().unwrap_or_default();
         match &*call["do"] {
-            // Submitted here, so that the numbers follow the order of the calls.
+            // Submit on this thread, so that requests are numbered in call order.
             "request" => {
                 let submitted = client.submit(value);
                 report(name, &unknown, move || submitted.wait());

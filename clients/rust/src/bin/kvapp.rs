@@ -1,4 +1,5 @@
-//! The key-value application of paxosd, and the language that it speaks (clients/README.md, "Key-value application").
+//! The key-value application of paxosd (clients/README.md, "Key-value application"). Its response texts are
+//! replicated state and must not change.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -21,10 +22,10 @@ options:
   -h, --help     print this
 ";
 
-/// Units of UTF-16: values may hold halves of surrogate pairs.
+/// UTF-16 units, because values may contain lone surrogates.
 type Text = Vec<u16>;
 
-/// The keys with their values, as they are written in answers.
+/// The value of each key, encoded as in a response.
 type Store = HashMap<Text, String>;
 
 fn main() {
@@ -35,7 +36,7 @@ fn main() {
     }
 }
 
-/// Carries out one value of the log. Any text is a value.
+/// Applies one value of the log. It accepts any input.
 fn apply(store: &mut Store, _value: &str, request: &AppRequest) -> Result<String, AppError> {
     let asked = parse(request.json);
     if let Some((key, value)) = asked.as_ref().and_then(put) {
@@ -44,19 +45,19 @@ fn apply(store: &mut Store, _value: &str, request: &AppRequest) -> Result<String
     Ok(answer(store, asked.as_ref(), true))
 }
 
-/// Answers a get, and changes nothing: as a read, a put is no operation.
+/// Handles a read. A put is rejected as an unknown operation.
 fn look(store: &Store, _value: &str, request: &AppRequest) -> Result<String, AppError> {
     Ok(answer(store, parse(request.json).as_ref(), false))
 }
 
-/// The members of a request, by their names.
+/// The members of a request by name.
 type Members = HashMap<Text, Text>;
 
 fn member<'a>(asked: &'a Members, name: &str) -> Option<&'a Text> {
     asked.get(&name.encode_utf16().collect::<Text>())
 }
 
-/// The key and value of a whole put.
+/// Returns the key and value of a valid put.
 fn put(asked: &Members) -> Option<(&Text, &Text)> {
     member(asked, "op").filter(|op| String::from_utf16_lossy(op) == "put")?;
     member(asked, "key").zip(member(asked, "value"))
@@ -75,12 +76,12 @@ fn answer(store: &Store, asked: Option<&Members>, may_put: bool) -> String {
     if !is_get && member(asked, "value").is_none() {
         return refuse("value missing");
     }
-    // What was put is there by now.
+    // A put has already been stored at this point.
     store.get(key).map_or_else(|| refuse("not found"), |value| format!("{{\"ok\":true,\"value\":{value}}}"))
 }
 
-/// Reads a JSON object whose members are all strings. JSON parsers differ in what they take for numbers, in how deep
-/// they follow, and in what they do to characters; over these texts they agree, and answers must.
+/// Parses a JSON object whose members are all strings. JSON parsers differ on numbers, nesting depth and
+/// character handling, but agree on this subset, so responses are the same in every language.
 fn parse(json: &str) -> Option<Members> {
     let text = units(json)?;
     let mut members = Members::new();
@@ -104,12 +105,12 @@ fn skip(text: &[u16]) -> &[u16] {
     &text[text.iter().take_while(|unit| is_space(unit)).count()..]
 }
 
-/// What stands behind a sign, if the text begins with that.
+/// Skips whitespace and the given character. Returns `None` if the character is absent.
 fn after(text: &[u16], sign: u8) -> Option<&[u16]> {
     skip(text).strip_prefix(&[u16::from(sign)])
 }
 
-/// Writes all keys to a file, one on each line.
+/// Writes a snapshot with one key per line.
 fn save(store: &Store, path: &Path) -> io::Result<()> {
     let mut file = BufWriter::new(File::create(path)?);
     for (key, value) in store {
@@ -118,7 +119,7 @@ fn save(store: &Store, path: &Path) -> io::Result<()> {
     file.flush()
 }
 
-/// Reads what `save` has written, in the place of what is here.
+/// Replaces the state with a snapshot written by `save`.
 fn load(store: &mut Store, path: &Path) -> io::Result<()> {
     store.clear();
     for line in BufReader::new(File::open(path)?).lines() {

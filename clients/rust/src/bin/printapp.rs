@@ -1,4 +1,4 @@
-//! An application that only prints every update, and answers with the value.
+//! An application that prints every value and returns it as the response.
 
 use std::io::{self, Write};
 

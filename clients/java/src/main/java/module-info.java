@@ -1,4 +1,4 @@
-/** A client of a paxosd cluster, and a kit for applications that a cluster runs. */
+/** The paxosd client library and application SDK. */
 module paxosd {
   exports paxosd;
 }

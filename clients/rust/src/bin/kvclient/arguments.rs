@@ -4,7 +4,7 @@ use std::time::Duration;
 use paxosd::json::quote;
 use paxosd::{Asked, Credentials};
 
-/// What the command line says.
+/// The parsed command line.
 pub struct Order {
     pub servers: String,
     pub words: Vec<String>,
@@ -12,14 +12,14 @@ pub struct Order {
     pub timeout: Duration,
     pub credentials: Credentials,
     pub ask: Option<Asked>,
-    /// None: the leader answers.
+    /// The allowed staleness of a follower read. `None` reads from the leader.
     pub age: Option<Duration>,
 }
 
-/// The greatest number that the protocol has.
+/// The largest integer in the protocol.
 const MAX_NUMBER: u64 = (1 << 53) - 1;
 
-/// Operation, key, and then the value, which may look like anything.
+/// The operation and the key precede the value, which may look like an option.
 const WORDS_BEFORE_VALUE: usize = 2;
 
 fn milliseconds(text: &str) -> Option<Duration> {
@@ -33,8 +33,8 @@ fn id_and_no(text: &str) -> Option<Asked> {
     Some(Asked { id: number(id)?, no: number(no)?, ..Asked::default() })
 }
 
-/// Separates `put k v --timeout-ms 100` into words and options. An option and its operand are two words, so that a
-/// single one, such as a script's `"$text"`, is never taken for them; behind `--` nothing is.
+/// Separates `put k v --timeout-ms 100` into positional arguments and options. An option and its operand must
+/// be two arguments, so that a script's `"$text"` is never mistaken for one. Nothing after `--` is an option.
 pub fn split_words(given: &[String]) -> (Vec<String>, Vec<String>) {
     let (mut words, mut options) = (Vec::new(), Vec::new());
     let mut rest = given;
@@ -55,7 +55,7 @@ pub fn split_words(given: &[String]) -> (Vec<String>, Vec<String>) {
     (words, options)
 }
 
-/// Reads the command line; the error is for whoever has typed that.
+/// Parses the command line. The error is a usage message.
 pub fn parse(given: impl Iterator<Item = OsString>) -> Result<Order, String> {
     let given = given.map(|word| word.into_string().map_err(|word| foreign(&word))).collect::<Result<Vec<_>, _>>()?;
     let mut order = Order {
@@ -81,14 +81,14 @@ pub fn parse(given: impl Iterator<Item = OsString>) -> Result<Order, String> {
     Ok(Order { servers: servers.clone(), words, ..order })
 }
 
-/// Shows bytes as they were probably meant.
+/// Describes an argument that is not UTF-8, decoding it as Latin-1.
 fn foreign(word: &OsString) -> String {
     let shown: String = word.as_encoded_bytes().iter().copied().map(char::from).collect();
     format!("\"{shown}\" isn't UTF-8: set the terminal to UTF-8, or convert it with iconv")
 }
 
 impl Order {
-    /// Reads the options that stand in front, and returns the words behind them.
+    /// Parses the leading options and returns the remaining arguments.
     fn take_options<'a>(&mut self, given: &'a [String]) -> Result<&'a [String], String> {
         let mut rest = given;
         while let [option, behind @ ..] = rest
@@ -120,7 +120,7 @@ impl Order {
     }
 }
 
-/// The value that asks for what the words say.
+/// Encodes the request given by the arguments.
 fn request(words: &[String]) -> Result<String, String> {
     let words: Vec<&str> = words.iter().map(|word| &**word).collect();
     match &*words {

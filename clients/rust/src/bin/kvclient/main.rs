@@ -41,7 +41,7 @@ Exit codes:
   3  refused; nothing happened
 ";
 
-/// How it ended, as its exit code (clients/README.md, "Key-value command").
+/// The exit codes (clients/README.md, "Key-value command").
 enum End {
     Done,
     KeyNotFound,
@@ -52,7 +52,7 @@ enum End {
     Executed,
 }
 
-/// How long somebody at a terminal waits before he is told why.
+/// Delay before the command reports on a terminal why it is still waiting.
 const PATIENCE: Duration = Duration::from_millis(1500);
 
 fn main() {
@@ -71,11 +71,11 @@ fn main() {
 }
 
 fn say(sentence: &str) {
-    // Nobody may read it, and its disk may be full: the exit code says what happened.
+    // Ignore a closed pipe or a full disk. The exit code reports the outcome.
     let _ = io::stderr().write_all(format!("kvclient: {}\n", without_secrets(sentence)).as_bytes());
 }
 
-/// Prints what was asked for. Who has left, as in `kvclient … | head -c 10`, has read enough.
+/// Prints the result. A closed pipe, as in `kvclient … | head -c 10`, is not an error.
 fn print(text: &str) -> End {
     let mut output = io::stdout();
     match output.write_all(text.as_bytes()).and_then(|()| output.flush()) {
@@ -124,7 +124,7 @@ fn ask(client: &Client, order: &Order) -> Result<Answer, Error> {
     }
 }
 
-/// Prints the value in an answer, or says why there is none.
+/// Prints the value or the error in a response.
 fn report(answer: &str) -> End {
     let text_behind = |start: &str| {
         let text: Vec<u16> = answer.strip_prefix(start)?.strip_suffix('}')?.encode_utf16().collect();
@@ -160,7 +160,7 @@ fn explain(error: &Error, order: &Order) -> End {
     }
 }
 
-/// The command that finds out.
+/// Returns the command that resolves an unknown outcome.
 fn command(id: u64, no: u64, order: &Order) -> String {
     let mut words = vec!["kvclient".to_owned()];
     if let Credentials::File(path) = &order.credentials {
@@ -175,7 +175,7 @@ fn command(id: u64, no: u64, order: &Order) -> String {
     words.iter().map(|word| quote(word)).collect::<Vec<_>>().join(" ")
 }
 
-/// Writes a word as a shell takes it.
+/// Quotes an argument for a POSIX shell.
 fn quote(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "_@%+=:,./-".contains(c);
     if !word.is_empty() && word.chars().all(is_plain) {

@@ -1,11 +1,11 @@
 package paxosd;
 
 /**
- * The answer to a request.
+ * The response to a request.
  *
- * @param value what the application returned
- * @param entry where the request stands in the log
- * @param id the session in which it was asked; 0 if it needed none
- * @param no its number there
+ * @param value the application's response
+ * @param entry the log entry of the request
+ * @param id the session id, or 0 if the request needed no session
+ * @param no the request number
  */
 public record Answer(String value, long entry, long id, long no) {}

@@ -6,21 +6,21 @@ import java.util.concurrent.RejectedExecutionException;
 import paxosd.wire.Loop;
 
 /**
- * The future of an answer. The client's own thread never runs what its users have written: it would wait for
- * itself.
+ * The future of a response. User callbacks never run on the client's I/O thread, where a request would
+ * deadlock.
  */
 final class AnswerFuture extends CompletableFuture<Answer> {
   private final Executor executor;
   private volatile boolean isSettled;
 
-  /** Ends the waiting; null while nobody has begun to look for an answer. */
+  /** The timeout. Null until the request has started. */
   Loop.Timer timer;
 
   AnswerFuture(Executor executor) {
     this.executor = executor;
   }
 
-  /** Whether the client has ended it, and not its user. */
+  /** Whether the client, rather than the caller, has completed the future. */
   boolean isSettled() {
     return isSettled;
   }
@@ -39,7 +39,7 @@ final class AnswerFuture extends CompletableFuture<Answer> {
     try {
       executor.execute(completion);
     } catch (RejectedExecutionException refusal) {
-      // It was shut down, or is full. Whoever waits is told all the same.
+      // The executor is shut down or saturated, but the caller must still be notified.
       runAsync(completion);
     }
   }

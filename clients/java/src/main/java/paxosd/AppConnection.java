@@ -10,21 +10,18 @@ import paxosd.wire.Message;
 import paxosd.wire.Received;
 import paxosd.wire.Server;
 
-/**
- * An application's connection to its node. One thread does all: a value is answered before the next one is
- * read.
- */
+/** An application's connection to its node. A single thread handles each value before it reads the next. */
 final class AppConnection implements AutoCloseable {
-  /** How long an answer may wait for others: a slow handler must not keep it from its client. */
+  /** Maximum batching delay, so that a slow handler does not hold back earlier responses. */
   private static final long TOGETHER_NS = 10_000_000;
 
   private final Socket socket;
   private final LineReader lines;
 
-  /** Answers to values that came together leave together. */
+  /** The responses to values that arrived together are sent in one write. */
   private final ByteArrayOutputStream answers = new ByteArrayOutputStream();
 
-  /** When the oldest of the values came whose answers are here, at the latest. */
+  /** Upper bound on the arrival time of the oldest value in the batch. */
   private long began = System.nanoTime();
 
   private AppConnection(Socket socket) throws IOException {
@@ -32,7 +29,7 @@ final class AppConnection implements AutoCloseable {
     lines = new LineReader(socket.getInputStream());
   }
 
-  /** Connects, and asks for the log. */
+  /** Connects and subscribes to the log. */
   static AppConnection open(Server node, Credentials credentials, Message hello) throws IOException {
     Socket socket = new Socket(node.host(), node.port());
     socket.setTcpNoDelay(true);
@@ -42,7 +39,7 @@ final class AppConnection implements AutoCloseable {
       connection.answers.write(Message.of(Message.CLIENT_CONNECT_REQUEST).toLine());
       connection.answers.write(hello.toLine());
     } else {
-      // Who has shown who he is needs no session, and an application's token gives none.
+      // With a token, no session is opened: none is needed, and the role app permits none.
       connection = new AppConnection(credentials.secure(socket));
       connection.answers.write(hello.with("token", credentials.token()).toLine());
     }
@@ -72,7 +69,7 @@ final class AppConnection implements AutoCloseable {
       try {
         for (Received message : messages) serve(message, application);
       } catch (Exception error) {
-        // The answers before a failure leave, too.
+        // Send the responses that preceded the failure.
         flush();
         throw error;
       }
@@ -90,7 +87,7 @@ final class AppConnection implements AutoCloseable {
     else if (message.type() == Message.ERROR) System.err.println("the node says: " + message.error());
   }
 
-  /** Writes the state, or reads it, and says that this is done, or why not. */
+  /** Saves or loads a snapshot and returns the line that reports success or the error. */
   private void keepState(Received message, Application application) throws IOException {
     Message done = Message.of(Message.APP_RESPONSE)
         .with("entry", message.entry())

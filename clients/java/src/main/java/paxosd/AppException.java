@@ -1,6 +1,6 @@
 package paxosd;
 
-/** A handler throws this to refuse a value: the answer is {@code error: MESSAGE}, the same on every node. */
+/** Thrown by a handler to reject a value. The response is {@code error: MESSAGE} on every node. */
 public final class AppException extends RuntimeException {
   private static final long serialVersionUID = 1;
 

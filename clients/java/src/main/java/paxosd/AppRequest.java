@@ -1,10 +1,10 @@
 package paxosd;
 
 /**
- * What an application is told about a value beside the value.
+ * The metadata of a value that is passed to an application.
  *
- * @param id the session in which it was asked
- * @param no its number there
- * @param entry its place in the log; for a read, every value below it has been handled
+ * @param id the client's session id
+ * @param no the request number
+ * @param entry the log entry; for a read, every value below it has been applied
  */
 public record AppRequest(long id, long no, long entry) {}

@@ -9,8 +9,8 @@ import paxosd.wire.Message;
 import paxosd.wire.Server;
 
 /**
- * An application that a cluster runs: a function that is given every value of the log, in order, and returns
- * the answers.
+ * A replicated application: a function that receives every value of the log in order and returns the
+ * responses.
  *
  * <pre>{@code
  * public static void main(String[] args) {
@@ -18,30 +18,30 @@ import paxosd.wire.Server;
  * }
  * }</pre>
  *
- * <p>It must be deterministic: no clock but {@link TimedRequest#time}, no random numbers, nothing that others
- * change, no order of a {@code HashMap}. What it throws beside {@link AppException} ends it, here and on every
- * other node.
+ * <p>It must be deterministic. Do not depend on any clock except {@link TimedRequest#time}, randomness,
+ * {@code HashMap} iteration order, or resources that other processes change. Any exception other than {@link
+ * AppException} terminates the application on every node.
  */
 public final class Application {
-  /** Answers one value. */
+  /** Handles one value and returns the response. */
   @FunctionalInterface
   public interface Handler {
     String handle(String value, AppRequest request) throws Exception;
   }
 
-  /** Answers one value of an application that is told the time. */
+  /** Handles one value of an application that uses time. */
   @FunctionalInterface
   public interface TimedHandler {
     String handle(String value, TimedRequest request) throws Exception;
   }
 
-  /** Hears what the application has said to itself. */
+  /** Handles an expired alarm or the result of a call. */
   @FunctionalInterface
   public interface Later {
     void hear(String value, TimedRequest request) throws Exception;
   }
 
-  /** Writes the state to a file, or reads it from there. */
+  /** Saves or loads a snapshot file. */
   @FunctionalInterface
   public interface StateFile {
     void accept(Path file) throws Exception;
@@ -49,7 +49,7 @@ public final class Application {
 
   final TimedHandler handler;
 
-  /** Null in an application that is told no time. */
+  /** Null if the application does not use time. */
   final Later later;
 
   TimedHandler reader;
@@ -63,15 +63,15 @@ public final class Application {
     this.later = later;
   }
 
-  /** An application that answers each value by this function. */
+  /** Creates an application with the given handler. */
   public static Application of(Handler handler) {
     return new Application(timed(handler), null);
   }
 
   /**
-   * An application that is told the time, and says things to itself: {@code later} hears what a function has
-   * said with {@link TimedRequest#later(String, java.time.Instant)}, when its time has come, and what came of
-   * {@link TimedRequest#call(String, String)}.
+   * Creates an application that uses time, alarms and outbound calls. {@code later} handles an expired alarm
+   * ({@link TimedRequest#later(String, java.time.Instant)}) or the result of a call ({@link
+   * TimedRequest#call(String, String)}).
    */
   public static Application withLater(TimedHandler handler, Later later) {
     return new Application(handler, Objects.requireNonNull(later, "later"));
@@ -82,16 +82,18 @@ public final class Application {
   }
 
   /**
-   * Answers a value that a client has asked with {@link Client#read(String)}, from the state as it is, and
-   * changes nothing. Without it such values are logged, and handled like all others; they still are now and
-   * then, so that the handler must answer them, too.
+   * Sets the handler for values from {@link Client#read(String)}, which must not change the state. Without
+   * it, reads are logged and passed to the main handler. Some reads are logged even with it, so the main
+   * handler must handle them too.
    */
   public Application reads(Handler reader) {
     this.reader = timed(reader);
     return this;
   }
 
-  /** The same for an application that was made by {@link #withLater}: the request's time is now. */
+  /**
+   * Like {@link #reads}, for an application from {@link #withLater}. The request carries the current time.
+   */
   public Application readsWithTime(TimedHandler reader) {
     if (later == null) throw new IllegalStateException("readsWithTime needs an application that withLater has made");
     this.reader = reader;
@@ -99,9 +101,8 @@ public final class Application {
   }
 
   /**
-   * Writes the state, all that the values so far have led to, to the file that is named, and reads it from
-   * there, before anything else. Without them the application is given the whole log whenever it starts, and
-   * the log never ends.
+   * {@code save} writes the complete state to the given snapshot file, and {@code load} restores it before
+   * any value is handled. Without them, the log is never compacted and is replayed in full at every start.
    */
   public Application keepsState(StateFile save, StateFile load) {
     saver = save;
@@ -109,18 +110,16 @@ public final class Application {
     return this;
   }
 
-  /**
-   * The first entry that is wanted, by an application with a state of its own that the ones before have led
-   * to.
-   */
+  /** Sets the first entry to receive, for an application that persists its own state. */
   public Application from(long entry) {
     first = entry;
     return this;
   }
 
   /**
-   * The path of a client file with the role {@code app}, for an application that connects to the client port
-   * of a node with a key. If not set, what {@code PAXOSD_CLIENT} names in the environment; {@code ""}: none.
+   * Sets the path of a client file with the role {@code app}, needed to connect to the client port of a node
+   * with a cluster key. Default: the environment variable {@code PAXOSD_CLIENT}. {@code ""} means no
+   * credentials.
    */
   public Application credentials(String path) {
     credentials = path;
@@ -128,8 +127,9 @@ public final class Application {
   }
 
   /**
-   * The whole life of an application process: reads its flags, serves, and exits: 0 when the node closes the
-   * connection, 1 when the node can't be found or the handler fails, with the reason on standard error.
+   * Runs the application process: parses its flags, serves the node and exits. The exit code is 0 when the
+   * node closes the connection, and 1, with the reason on standard error, when the node is unreachable or the
+   * handler fails.
    */
   public void run(String... args) {
     System.exit(runToEnd(args));
@@ -156,12 +156,12 @@ public final class Application {
   }
 
   /**
-   * Connects to a node as its application and answers every value of the log, in order, until the connection
+   * Connects to a node as its application and handles every value of the log in order until the connection
    * closes.
    *
    * @param node {@code HOST:PORT}
-   * @throws IOException if the node can't be reached
-   * @throws Exception if the handler has thrown something
+   * @throws IOException if the node is unreachable
+   * @throws Exception if the handler fails
    */
   public void serve(String node) throws Exception {
     serve(Server.parse(node));
@@ -183,8 +183,8 @@ public final class Application {
   }
 
   /**
-   * Where the node is: {@code -paxos_addr=A -paxos_port=P}, with one or two dashes, {@code =} or a space;
-   * else the environment.
+   * Reads the node's address from {@code -paxos_addr=A -paxos_port=P} (one or two dashes, {@code =} or a
+   * space), or else from the environment.
    */
   static Server findNode(String[] args, Map<String, String> environment) {
     String host = findFlag(args, "paxos_addr", environment.get("PAXOS_ADDR"));

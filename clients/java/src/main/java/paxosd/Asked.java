@@ -1,15 +1,15 @@
 package paxosd;
 
 /**
- * What a request was: enough to ask again.
+ * The identity and value of a request, sufficient to retry it.
  *
- * @param id its session; 0 if it was never numbered
- * @param no its number there
- * @param value what was to be logged
- * @param entry for a query, which changes nothing, the entry that was asked for; else null
+ * @param id the session id, or 0 if the request was never numbered
+ * @param no the request number
+ * @param value the value of the request
+ * @param entry for a query, the entry that was requested; otherwise null
  */
 public record Asked(long id, long no, String value, Long entry) {
-  /** A request that was noted elsewhere. */
+  /** Identifies a request whose id and number the caller has stored. */
   public Asked(long id, long no, String value) {
     this(id, no, value, null);
   }

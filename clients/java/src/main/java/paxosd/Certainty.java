@@ -2,16 +2,16 @@ package paxosd;
 
 import java.util.Map;
 
-/** What an error says about its request. */
+/** The outcome of a failed request. */
 public enum Certainty {
-  /** It did not happen, and will not. */
+  /** It was not executed and never will be. */
   DEFINITE,
-  /** It may have happened, or may still. {@link Client#outcome} finds out. */
+  /** It may have been executed, or may still be. {@link Client#outcome} resolves this. */
   UNKNOWN,
-  /** It happened, and its answer can't be given. */
+  /** It was executed, but its response is unavailable. */
   EXECUTED;
 
-  /** The codes of nodes. */
+  /** The certainty of each error code that a node sends. */
   private static final Map<String, Certainty> BY_CODE = Map.ofEntries(
       Map.entry("malformed", DEFINITE),
       Map.entry("line-too-long", DEFINITE),
@@ -39,15 +39,15 @@ public enum Certainty {
       Map.entry("answer-too-large", EXECUTED),
       Map.entry("answer-forgotten", EXECUTED));
 
-  /** What a client may conclude from a code that a node sent; of one that isn't known, nothing. */
+  /** Returns the certainty of an error code from a node. An unlisted code is treated as unknown. */
   public static Certainty of(String code) {
     return BY_CODE.getOrDefault(code, UNKNOWN);
   }
 
   /**
-   * What a refusal says of a request that may have been sent before: a definite one is about the last sending
-   * only. But where another value has used the number up, or the entry is passed over, none of them can have happened,
-   * nor can any.
+   * Returns the certainty of an error for a request that may have been sent before. A definite error applies
+   * only to the last attempt, unless another value has used the number or the entry was skipped, which rules
+   * out all attempts.
    */
   static Certainty after(boolean doubt, String code) {
     Certainty certainty = of(code);

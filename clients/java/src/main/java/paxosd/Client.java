@@ -17,9 +17,9 @@ import paxosd.wire.Met;
 import paxosd.wire.Server;
 
 /**
- * A client of a cluster. It finds the leader, keeps one session over reconnections, and asks again with the
- * same number until the request's time is up, so that each request is executed at most once. Any thread may
- * use it, and one client serves many.
+ * A client of a cluster. It finds the leader, keeps one session across reconnections, and retries with the
+ * same request number until the timeout, so that each request is executed at most once. It is thread-safe,
+ * and one client can serve many threads.
  *
  * <pre>{@code
  * try (Client client = Client.of("7001,7002,7003")) {
@@ -27,30 +27,29 @@ import paxosd.wire.Server;
  * }
  * }</pre>
  *
- * <p>What gets no answer ends with one of three exceptions: {@link DefiniteException} (it did not happen),
- * {@link UnknownOutcomeException} (it may have; see {@link #outcome}) or {@link ExecutedException} (it did;
- * there is no answer). Methods that end with {@code Async} return at once with a future of the answer: any
- * number may be on their way. Whoever cancels such a future, or ends it in another way, gives its request up:
- * it may have happened if it was sent. A thread that is interrupted while it waits gets an exception with the
- * code {@code cancelled}, and stays interrupted.
+ * <p>A failed request throws {@link DefiniteException} (not executed), {@link UnknownOutcomeException}
+ * (possibly executed; see {@link #outcome}) or {@link ExecutedException} (executed, but without a response).
+ * Methods that end in {@code Async} return a future immediately, and any number may be pending. Cancelling or
+ * completing such a future abandons its request; if it was sent, it may have been executed. A thread that is
+ * interrupted while it waits gets an exception with the code {@code cancelled} and keeps its interrupt
+ * status.
  */
 public final class Client implements AutoCloseable {
-  /** The largest value that any cluster takes, as counted by {@link #costOf}. */
+  /** The largest value that a cluster accepts, as measured by {@link #costOf}. */
   private static final int MAX_VALUE_COST = 1_048_576;
 
   private final Loop loop;
   private final Core core;
   private final Context context;
 
-  /** Only its own thread looks at them. */
+  /** Accessed only on the client's thread. */
   private final Set<Watched> watches = new HashSet<>();
   private final Limits limits;
   private final Executor executor;
   private boolean isClosed;
 
   /**
-   * Where what follows an answer runs. Whoever waits there for another answer has his place taken by another
-   * thread.
+   * The default executor for callbacks. The pool adds a thread when a callback blocks on another response.
    */
   private static final class FollowUps {
     static final ForkJoinPool POOL = new ForkJoinPool(
@@ -75,57 +74,57 @@ public final class Client implements AutoCloseable {
   }
 
   /**
-   * A client with the usual options.
+   * Creates a client with the default options.
    *
-   * @param servers {@code HOST:PORT} or {@code PORT} of any nodes, separated by commas; the more the better
-   * @throws IllegalArgumentException if a server's name can't be read, or the client file that {@code
-   *     PAXOSD_CLIENT} names
+   * @param servers comma-separated {@code HOST:PORT} or {@code PORT} items, preferably all nodes
+   * @throws IllegalArgumentException if a server address or the client file in {@code PAXOSD_CLIENT} is
+   * invalid
    */
   public static Client of(String servers) {
     return builder(servers).build();
   }
 
-  /** A client with options of its own. */
+  /** Returns a builder for a client with custom options. */
   public static ClientBuilder builder(String servers) {
     return new ClientBuilder(servers);
   }
 
-  /** Logs a value and returns the application's answer. */
+  /** Appends a value to the log and returns the application's response. */
   public Answer request(String value) {
     return waitFor(ask(Runnable::run, value, future -> core.request(future, value, limits.timeoutMs())));
   }
 
-  /** As {@link #request(String)}, within another time. */
+  /** Like {@link #request(String)}, with its own timeout. */
   public Answer request(String value, Duration timeout) {
     return waitFor(ask(Runnable::run, value, future -> core.request(future, value, ClientBuilder.ms(timeout))));
   }
 
-  /** As {@link #request(String)}, without waiting. */
+  /** Asynchronous form of {@link #request(String)}. */
   public CompletableFuture<Answer> requestAsync(String value) {
     return ask(executor, value, future -> core.request(future, value, limits.timeoutMs()));
   }
 
-  /** As {@link #request(String, Duration)}, without waiting. */
+  /** Asynchronous form of {@link #request(String, Duration)}. */
   public CompletableFuture<Answer> requestAsync(String value, Duration timeout) {
     return ask(executor, value, future -> core.request(future, value, ClientBuilder.ms(timeout)));
   }
 
   /**
-   * As {@link #request(String)}, for a value that changes nothing. Where the application answers reads it
-   * isn't logged, and waits for no disk, but is linearizable all the same: the answer knows of everything
-   * that anybody was answered before. Reads overtake requests that are still on their way. It is asked again
-   * until its time is up, and never has an unknown outcome.
+   * Like {@link #request(String)}, for a value that changes no state. If the application handles reads, the
+   * value is not logged and waits for no disk write. The read is still linearizable: it reflects every
+   * request that completed before it. Reads can overtake requests in flight. A read is retried until its
+   * timeout and never has an unknown outcome.
    */
   public Answer read(String value) {
     return read(value, ReadOptions.LEADER);
   }
 
-  /** As {@link #read(String)}, but other nodes than the leader may answer, or within another time. */
+  /** Like {@link #read(String)}, with options for follower reads and the timeout. */
   public Answer read(String value, ReadOptions options) {
     return waitFor(ask(Runnable::run, value, future -> read(future, value, options)));
   }
 
-  /** As {@link #read(String, ReadOptions)}, without waiting. */
+  /** Asynchronous form of {@link #read(String, ReadOptions)}. */
   public CompletableFuture<Answer> readAsync(String value, ReadOptions options) {
     return ask(executor, value, future -> read(future, value, options));
   }
@@ -137,16 +136,16 @@ public final class Client implements AutoCloseable {
   }
 
   /**
-   * Asks what changes nothing, and gives each new answer as soon as there is one. Any node answers. The first
-   * answer has to come in the time that a request may take.
+   * Watches a read and yields each new response. Any node can serve a watch. The first response must arrive
+   * within the request timeout.
    */
   public Watch watch(String value) {
     return watch(value, 0);
   }
 
   /**
-   * As {@link #watch(String)}, for those who have seen an answer already, with this {@code entry}: none comes
-   * that rests on less of the log.
+   * Like {@link #watch(String)}, given the {@code entry} of an earlier response. No response reflects an
+   * older state.
    */
   public Watch watch(String value, long entry) {
     AtomicReference<Watched> watched = new AtomicReference<>();
@@ -165,35 +164,38 @@ public final class Client implements AutoCloseable {
     return watch;
   }
 
-  /** The value chosen at an entry of the log. Changes nothing. */
+  /** Returns the value chosen at a log entry, without changing anything. */
   public Answer query(long entry) {
     return waitFor(ask(Runnable::run, "", future -> core.query(future, entry, limits.timeoutMs())));
   }
 
-  /** As {@link #query}, without waiting. */
+  /** Asynchronous form of {@link #query}. */
   public CompletableFuture<Answer> queryAsync(long entry) {
     return ask(executor, "", future -> core.query(future, entry, limits.timeoutMs()));
   }
 
   /**
-   * Did it happen? Asks again with the same id and number. If it had happened, its first answer comes; if
-   * not, it happens now; in either case once.
+   * Resolves an unknown outcome by retrying the request with its original id and number. If it was executed,
+   * the original response is returned. Otherwise it is executed now.
    */
   public Answer outcome(UnknownOutcomeException error) {
     return askAgain(error.asked());
   }
 
-  /** As {@link #outcome}, without waiting. */
+  /** Asynchronous form of {@link #outcome}. */
   public CompletableFuture<Answer> outcomeAsync(UnknownOutcomeException error) {
     return askAgainAsync(error.asked());
   }
 
-  /** {@link #outcome} for an id and number that were noted elsewhere, with the same value as then. */
+  /**
+   * Like {@link #outcome}, for an id and number that the caller has stored. The value must be the original
+   * one.
+   */
   public Answer askAgain(Asked asked) {
     return waitFor(askAgain(Runnable::run, asked));
   }
 
-  /** As {@link #askAgain}, without waiting. */
+  /** Asynchronous form of {@link #askAgain}. */
   public CompletableFuture<Answer> askAgainAsync(Asked asked) {
     return askAgain(executor, asked);
   }
@@ -202,14 +204,14 @@ public final class Client implements AutoCloseable {
     return start(executor, asked, future -> core.askAgain(future, asked, limits.timeoutMs()));
   }
 
-  /** The session as it stands, to go on with in another client; null before the first connection. */
+  /** Returns the current session, which another client can resume. Null before the first connection. */
   public Session session() {
     return core.session();
   }
 
   /**
-   * Why no node serves this client at the moment, as its exceptions will say if that lasts; null while one
-   * does, and before anybody was asked.
+   * Returns the reason why the client has no connection, as a timeout exception would report it. Null while
+   * it is connected and before the first attempt has failed.
    */
   public String trouble() {
     CompletableFuture<String> trouble = new CompletableFuture<>();
@@ -220,7 +222,10 @@ public final class Client implements AutoCloseable {
     return trouble.join();
   }
 
-  /** Ends the connection. What is unanswered fails: unknown if it was sent, definite if not. */
+  /**
+   * Closes the client. Pending requests fail with an unknown outcome if they were sent, and definitely
+   * otherwise.
+   */
   @Override
   public void close() {
     synchronized (this) {
@@ -273,14 +278,14 @@ public final class Client implements AutoCloseable {
         try {
           return future.get();
         } catch (InterruptedException interruption) {
-          // The client's thread says at once what has become of it.
+          // The client's thread completes the future immediately with the right certainty.
           wasInterrupted = true;
           loop.execute(() -> core.giveUp(future));
         }
       }
     } catch (ExecutionException failure) {
       RequestException error = (RequestException) failure.getCause();
-      // Whoever reads it looks for the place where it was asked.
+      // Show the caller's stack instead of that of the client's thread.
       error.fillInStackTrace();
       throw error;
     } finally {
@@ -289,9 +294,9 @@ public final class Client implements AutoCloseable {
   }
 
   /**
-   * What a value takes of the 1,048,576 that can be logged: the length of its JSON text under the worst
-   * escaping in use, for each UTF-16 unit: two for quotes, backslashes and slashes; six for control
-   * characters, {@code <}, {@code >}, {@code &} and whatever is beyond ASCII; one for the rest.
+   * Returns the size of a value, of which at most 1,048,576 can be logged: its worst-case length as JSON
+   * text. Each UTF-16 unit counts two for quotes, backslashes and slashes, six for control characters, {@code
+   * <}, {@code >}, {@code &} and non-ASCII characters, and one otherwise.
    */
   public static int costOf(String value) {
     long cost = 0;

@@ -19,72 +19,69 @@ public final class ClientBuilder {
     this.servers = servers;
   }
 
-  /** How long a request may take, with all reconnecting, unless it says otherwise; 10 s if not set. */
+  /** Sets the default request timeout, including all reconnections. Default: 10 s. */
   public ClientBuilder timeout(Duration timeout) {
     timeoutMs = ms(timeout);
     return this;
   }
 
   /**
-   * A server that hasn't answered for so long isn't waited for alone: the next is asked beside it; 200 ms if
-   * not set.
+   * Sets the hedge delay: if a server does not respond within it, the next is tried concurrently. Default:
+   * 200 ms.
    */
   public ClientBuilder beside(Duration beside) {
     besideMs = ms(beside);
     return this;
   }
 
-  /**
-   * How long a server may take to answer the hello, or say that it lives, before it has failed; 2 s if not
-   * set.
-   */
+  /** Sets the time for a server to respond to the handshake or a ping. Default: 2 s. */
   public ClientBuilder greeting(Duration greeting) {
     greetingMs = ms(greeting);
     return this;
   }
 
   /**
-   * A node that answers no request for so long while some wait is left for another, alive or not; 3 s if not
-   * set.
+   * Sets the time after which the client leaves a node that responds to no pending request, even if it
+   * responds to pings. Default: 3 s.
    */
   public ClientBuilder silence(Duration silence) {
     silenceMs = ms(silence);
     return this;
   }
 
-  /** Requests on their way at once; 64 if not set. */
+  /** Sets the maximum number of requests in flight. Default: 64. */
   public ClientBuilder maxInFlight(int maxInFlight) {
     if (maxInFlight < 1) throw new IllegalArgumentException("maxInFlight must be at least 1, not " + maxInFlight);
     this.maxInFlight = maxInFlight;
     return this;
   }
 
-  /** Goes on with a session of an earlier client. */
+  /** Resumes the session of an earlier client. */
   public ClientBuilder session(Session session) {
     this.session = session;
     return this;
   }
 
   /**
-   * The path of a client file, as {@code paxosd key client} makes it, for a cluster with a key; nodes are
-   * then spoken to over TLS only, and shown its token. If not set, what {@code PAXOSD_CLIENT} names in the
-   * environment; {@code ""}: none.
+   * Sets the path of a client file from {@code paxosd key client}, for a cluster with a key. The client then
+   * uses only TLS and presents the file's token. Default: the environment variable {@code PAXOSD_CLIENT}.
+   * {@code ""} means no credentials.
    */
   public ClientBuilder credentials(String path) {
     credentials = path;
     return this;
   }
 
-  /** Where what follows the answers to asynchronous calls runs; daemon threads of this package if not set. */
+  /** Sets the executor for the callbacks of asynchronous calls. Default: a pool of daemon threads. */
   public ClientBuilder executor(Executor executor) {
     this.executor = executor;
     return this;
   }
 
   /**
-   * The client; it connects with its first request.
+   * Creates the client. The first request opens the connection.
    *
-   * @throws IllegalArgumentException if a server's name or the client file can't be read
+   * @throws IllegalArgumentException if a server address or the client file is invalid
    */
   public Client build() {
     return new Client(this);
@@ -94,7 +91,7 @@ public final class ClientBuilder {
     return new Limits(timeoutMs, besideMs, greetingMs, silenceMs, maxInFlight);
   }
 
-  /** Any duration, even the longest, as a time to wait. */
+  /** Converts any duration to milliseconds without overflow. */
   static double ms(Duration duration) {
     return duration.getSeconds() * 1e3 + duration.getNano() / 1e6;
   }

@@ -7,10 +7,11 @@ import paxosd.wire.Met;
 import paxosd.wire.Server;
 
 /**
- * What all parts of one client share.
+ * State shared by all components of one client.
  *
- * @param servers those that the caller has named
- * @param credentials what this client shows to nodes; null if it has nothing to show
- * @param met it stays with one cluster, whatever stands at the addresses that it was given
+ * @param servers the configured servers
+ * @param credentials the client file, or null
+ * @param clusterInfo pins the client to one cluster, even if another later listens at the configured
+ * addresses
  */
 record Context(Loop loop, List<Server> servers, Limits limits, Credentials credentials, Met met) {}

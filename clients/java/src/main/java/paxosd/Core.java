@@ -14,25 +14,25 @@ import paxosd.wire.Loop;
 import paxosd.wire.Message;
 import paxosd.wire.Received;
 
-/**
- * The client's whole state, and what it does with it. All of it lives on one loop, so nothing here needs a
- * lock.
- */
+/** The client state machine. It is confined to one event loop and needs no locks. */
 final class Core implements Finder.Seeker {
   static final Reason CLOSED = new Reason("closed", "the client was closed");
   private static final Reason CANCELLED = new Reason("cancelled", "given up by the caller");
 
-  /** A new number is at most so far above the oldest unanswered one: nodes remember a session's last 256. */
+  /**
+   * Maximum distance of a new request number from the oldest unanswered one. Nodes retain the last 256 of a
+   * session.
+   */
   private static final int NUMBER_WINDOW = 128;
 
-  /** Errors after which the same request is asked again on the same connection, a little later. */
+  /** Errors after which the request is retried on the same connection after a delay. */
   private static final Set<String> ASK_AGAIN = Set.of("overloaded", "too-many-requests", "timeout", "app-left");
 
-  /** Errors that tell of the node, not the request: another node is asked. */
+  /** Errors that concern the node rather than the request. The request is retried on another node. */
   private static final Set<String> GO_ELSEWHERE =
       Set.of("no-leader", "leadership-lost", "stopping", "not-connected");
 
-  /** An unreadable request is refused without its number. */
+  /** Errors for a malformed request, which carry no request number. */
   private static final Set<String> UNREADABLE = Set.of("malformed", "line-too-long", "value-too-large");
 
   private final Context context;
@@ -41,26 +41,26 @@ final class Core implements Finder.Seeker {
   private final NearReads near;
   private final LinkedList<Pending> waiting = new LinkedList<>();
 
-  /** How many requests were asked for. */
+  /** The number of requests submitted so far. */
   private long enqueued;
 
   private final Map<Long, Pending> numbered = new LinkedHashMap<>();
 
-  /** Each asks for an outcome in a session of its own. */
+  /** Helper clients, each of which resolves an unknown outcome in an earlier session. */
   private final Set<Core> others = new HashSet<>();
 
-  /** What is done when nothing is asked any more. */
+  /** Called when no request is pending. */
   private Runnable onIdle = () -> {};
 
   /** Null before the first connection, and after a session was lost. */
   private volatile Session session;
 
-  /** The session is over: nothing new is sent in it, and what is on its way may still be answered. */
+  /** The session has ended. No new request is sent in it, but requests in flight may still complete. */
   private boolean isRetiring;
 
   private Connection connection;
 
-  /** Watches over the connection's requests; null without one. */
+  /** Null while there is no connection. */
   private Vigil vigil;
   private boolean isClosed;
 
@@ -86,7 +86,7 @@ final class Core implements Finder.Seeker {
     else enqueue(new Pending(value, null, true), future, timeoutMs);
   }
 
-  /** A read that any node may answer. What none answers soon is the leader's, in the rest of its time. */
+  /** Performs a follower read. If no server responds in time, the leader gets the remaining timeout. */
   void readNear(AnswerFuture future, String value, double ageMs, double timeoutMs) {
     if (readsOnly()) {
       near.readAlone(future, value, ageMs, timeoutMs);
@@ -130,15 +130,15 @@ final class Core implements Finder.Seeker {
     other.askAgain(future, asked, timeoutMs);
   }
 
-  /** Its caller doesn't want the answer any more. */
+  /** Handles the cancellation of a request by its caller. */
   void giveUp(AnswerFuture future) {
     if (!hasGivenUp(future)) {
-      // A read on its way to any node: nothing has happened by it.
+      // It is a follower read, which has no effect.
       future.settle(new DefiniteException(CANCELLED.code(), CANCELLED.text(), new Asked(0, 0, "")));
     }
   }
 
-  /** Returns whether the request was here. */
+  /** Returns whether the request was pending here. */
   private boolean hasGivenUp(AnswerFuture future) {
     for (Pending pending : all()) {
       if (!pending.isAskedBy(future)) continue;
@@ -150,10 +150,7 @@ final class Core implements Finder.Seeker {
     return false;
   }
 
-  /**
-   * One who waits for a request gets no answer any more. After the last one its place is free for those that
-   * wait.
-   */
+  /** Fails one caller of a request. When no caller remains, the request is discarded and frees its slot. */
   private void dismiss(Pending pending, AnswerFuture future, Certainty certainty, Reason reason) {
     pending.forsake(future);
     future.settle(pending.toException(certainty, reason.code(), reason.text()));
@@ -184,7 +181,7 @@ final class Core implements Finder.Seeker {
     }
   }
 
-  /** Why nobody serves; null while somebody does, and before anybody was asked. */
+  /** Returns the reason why the client has no connection, or null. */
   String trouble() {
     Reason reason = connection == null ? finder.reason() : null;
     return reason == null ? null : reason.code() + ": " + reason.text();
@@ -201,13 +198,13 @@ final class Core implements Finder.Seeker {
     pump();
   }
 
-  /** Has somebody wait for a request, in a time of his own. */
+  /** Attaches a caller, with its own timeout, to a request. */
   private void join(Pending pending, AnswerFuture future, double timeoutMs) {
     pending.share(future);
     future.timer = loop.after(timeoutMs, () -> expire(pending, future, timeoutMs));
   }
 
-  /** Sends what may be sent, and connects if that is needed. */
+  /** Sends all requests that are ready, connecting first if necessary. */
   private void pump() {
     if (isClosed) return;
     if (connection == null) {
@@ -226,7 +223,7 @@ final class Core implements Finder.Seeker {
   private boolean mayNumber() {
     if (isRetiring || numbered.size() >= context.limits().maxInFlight()) return false;
     long oldest = session.no();
-    // A node's sign of life would have to wait behind a second large value.
+    // Only one large request may be in flight, because a ping would be queued behind a second one.
     boolean hasLarge = false;
     for (Pending pending : numbered.values()) {
       if (!pending.isOld) oldest = Math.min(oldest, pending.no);
@@ -248,7 +245,7 @@ final class Core implements Finder.Seeker {
     connection.send(pending.toMessage());
   }
 
-  /** A node that is silent while requests wait is watched: it may be stopped, or cut off. */
+  /** Runs the failure detector while requests are in flight. The node may be suspended or partitioned. */
   private void watch() {
     if (vigil == null) return;
     if (numbered.values().stream().anyMatch(pending -> pending.isInFlight)) vigil.begin();
@@ -273,7 +270,7 @@ final class Core implements Finder.Seeker {
 
   @Override
   public void onFound(Connected greeting, long asked) {
-    // Whoever was connected until now has been silent for too long.
+    // Any previous connection has been unresponsive for too long.
     disconnect();
     if (asked > 0 && greeting.id() != asked) {
       onSessionOver("session-lost", "a node gave session " + greeting.id() + " instead of " + asked);
@@ -285,7 +282,7 @@ final class Core implements Finder.Seeker {
     pump();
   }
 
-  /** What is done when the leader falls silent. */
+  /** Reactions to an unresponsive leader. */
   private final class Watch implements Vigil.Acts {
     private final Connection watched;
 
@@ -337,7 +334,10 @@ final class Core implements Finder.Seeker {
     settled();
   }
 
-  /** The request that a message speaks of. A query's answer may carry the request that it found. */
+  /**
+   * Finds the request that a message refers to. A query response may carry the number of the request that it
+   * found.
+   */
   private Pending find(Received message) {
     if (isForeign(message)) return findQuery(message);
     Pending pending = numbered.get(message.no());
@@ -374,14 +374,14 @@ final class Core implements Finder.Seeker {
       return;
     }
     isRetiring |= Finder.SESSION_OVER.contains(code);
-    // A session that is forgotten executes nothing, so what was sent in it once, and refused, goes on in the next one.
+    // An expired session executes nothing, so a request that was sent only once can move to the next session.
     boolean goesOn = pending.isRead || (wasSentOnce && !code.equals("session-taken-over"));
     if (Finder.SESSION_OVER.contains(code) && goesOn) takeBack(pending);
     else reject(pending, Certainty.after(pending.isInDoubt, code), pending.refusal);
     settled();
   }
 
-  /** It goes on in the next session, before all that were asked after it. */
+  /** Requeues a request for the next session, ahead of all requests that were submitted after it. */
   private void takeBack(Pending pending) {
     numbered.remove(pending.no);
     pending.renumbered();
@@ -390,7 +390,7 @@ final class Core implements Finder.Seeker {
     waiting.add(place, pending);
   }
 
-  /** Alone on its way, an unreadable request is known without its number. */
+  /** The error for a malformed request is unambiguous if only one request is in flight. */
   private Pending onlyOneInFlight(String code) {
     if (!UNREADABLE.contains(code)) return null;
     List<Pending> inFlight = numbered.values().stream().filter(pending -> pending.isInFlight).toList();
@@ -398,7 +398,8 @@ final class Core implements Finder.Seeker {
   }
 
   private void connectionRefused(String code, String text) {
-    // Asked under two names, one node has taken the session over for a later connection of this client.
+    // If one node is known under two addresses, this client's own later handshake may have taken the session
+    // over.
     boolean isOwnDoing = code.equals("session-taken-over") && finder.hasRivals();
     if (connection != null) finder.note(connection.server(), code, text);
     disconnect();
@@ -406,7 +407,7 @@ final class Core implements Finder.Seeker {
     pump();
   }
 
-  /** The connection is of no more use; its requests are asked again elsewhere. */
+  /** Drops the connection. Its requests are retried on another node. */
   private void lost(String code, String text) {
     if (connection != null) finder.note(connection.server(), code, text);
     disconnect();
@@ -421,7 +422,9 @@ final class Core implements Finder.Seeker {
     for (Pending pending : numbered.values()) pending.disconnected();
   }
 
-  /** What was sent in the session can't be known any more; what was not gets a number of the next one. */
+  /**
+   * Fails the requests that may have been executed in the lost session. The others move to the next session.
+   */
   @Override
   public void onSessionOver(String code, String text) {
     session = null;

@@ -1,6 +1,6 @@
 package paxosd;
 
-/** The request did not happen, and will not. */
+/** The request was not executed and never will be. */
 public final class DefiniteException extends RequestException {
   private static final long serialVersionUID = 1;
 

@@ -1,6 +1,6 @@
 package paxosd;
 
-/** The request happened, and its answer can't be given. */
+/** The request was executed, but its response is unavailable. */
 public final class ExecutedException extends RequestException {
   private static final long serialVersionUID = 1;
 

@@ -17,70 +17,73 @@ import paxosd.wire.Server;
 import paxosd.wire.Turn;
 
 /**
- * Looks for the leader: asks servers in turn, the next as soon as one has refused, or hasn't answered for a
- * moment; then it is asked beside it, and whoever greets first is taken.
+ * Finds the leader. It tries the servers in turn and moves on when one refuses. If a server does not respond
+ * within the hedge delay, the next is tried concurrently, and the first completed handshake wins.
  */
 final class Finder {
-  /** Redirects followed in a row; past it two nodes name each other, and the next server is asked. */
+  /**
+   * Maximum consecutive redirects. Beyond it, the nodes are assumed to redirect in a loop and the next server
+   * is tried.
+   */
   private static final int MAX_REDIRECTS = 8;
 
-  /** How soon others are asked again whether the silent leader that they named still leads. */
+  /** Delay before the next attempt when a redirect points to an unresponsive leader. */
   private static final double ELECTION_PAUSE_MS = 100;
 
-  /** The error of those who show no token, or one that doesn't count. */
+  /** The error code for a missing or invalid token. */
   static final String NOT_ALLOWED = "not-allowed";
 
-  /** Errors by which the session is over. */
+  /** Error codes that end a session. */
   static final Set<String> SESSION_OVER = Set.of("no-such-session", "session-expired", "session-taken-over");
 
-  /** For whom a leader is looked for. */
+  /** Callbacks into the client that needs the leader. */
   interface Seeker {
-    /** The session to go on with; 0 for a new one. */
+    /** The session to resume, or 0 for a new one. */
     long sessionId();
 
-    /** Whether anybody still waits for a leader. */
+    /** Whether any request still needs a leader. */
     boolean isWaiting();
 
-    /** A node has taken the session that it was asked for, or given a new one. */
+    /** A node has resumed the requested session or opened a new one. */
     void onFound(Connected greeting, long asked);
 
-    /** Every server that is known refuses this client, whoever leads. */
+    /** Every known server has denied access. */
     void onBarred(Reason reason);
 
-    /** The session can't be gone on with. */
+    /** The session cannot be resumed. */
     void onSessionOver(String code, String text);
   }
 
   private final Context context;
   private final Seeker seeker;
 
-  /** Attempts since the last answer; they grow the pauses. */
+  /** Attempts since the last response. Determines the backoff. */
   private int attempts;
   private int turn;
   private int redirects;
 
-  /** Who is asked before the others: the leader that a node named, or whoever has refused the session. */
+  /** The server to try first: the target of a redirect, or the node that refused the session. */
   private Server next;
 
   private final Map<Server, Hello> asking = new LinkedHashMap<>();
 
-  /** The last failure of each server since the last connection. */
+  /** The last failure of each server since the last successful connection. */
   private final Map<Server, Reason> failures = new LinkedHashMap<>();
 
   private boolean isRunning;
 
-  /** When this search began. */
+  /** The start time of this search. */
   private double beganMs;
 
-  /** A node that is connected and silent: not asked, and not believed to lead because others say so. */
+  /** The connected but unresponsive node. It is not tried again, even if other nodes redirect to it. */
   private Server doubted;
 
   private Loop.Timer timer;
 
-  /** It waits for its turn to greet a node over TLS. */
+  /** Waiting for the handshake limiter. */
   private boolean isInQueue;
 
-  /** Until when an earlier greeting of this client may still take its session over from its connection. */
+  /** Until this time, an abandoned handshake of this client may still take over its session. */
   private double rivalsUntilMs = Double.NEGATIVE_INFINITY;
 
   Finder(Context context, Seeker seeker) {
@@ -88,7 +91,10 @@ final class Finder {
     this.seeker = seeker;
   }
 
-  /** Begins to look, or goes on; {@code beside}: a connection that may be dead, or null. */
+  /**
+   * Starts or continues the search. {@code beside} is the server of an existing connection that may be dead,
+   * or null.
+   */
   void start(Server beside) {
     if (isRunning && Objects.equals(doubted, beside)) return;
     if (!isRunning) {
@@ -100,7 +106,7 @@ final class Finder {
     proceed(0);
   }
 
-  /** Ends the search, and what was begun for it. */
+  /** Stops the search and aborts its handshakes. */
   void stop() {
     isRunning = false;
     stopTimer();
@@ -109,12 +115,12 @@ final class Finder {
     asking.clear();
   }
 
-  /** A request was answered: the next search begins without delay. */
+  /** Resets the backoff after a successful request. */
   void succeeded() {
     attempts = 0;
   }
 
-  /** A node has named the leader. */
+  /** Tries the given leader first. */
   void prefer(Server leader) {
     next = leader;
   }
@@ -123,9 +129,7 @@ final class Finder {
     failures.put(server, new Reason(code, text));
   }
 
-  /**
-   * Whether it may be this client itself that has taken its session over, by asking one node under two names.
-   */
+  /** Whether this client may have taken over its own session by contacting one node under two addresses. */
   boolean hasRivals() {
     return asksForSession() || context.loop().nowMs() < rivalsUntilMs;
   }
@@ -135,8 +139,8 @@ final class Finder {
   }
 
   /**
-   * Why nobody was found: what a node said comes first, then who could not be reached. Null if nobody was
-   * asked.
+   * Returns why no leader was found, or null if no attempt has failed. Errors from nodes come before
+   * connection failures.
    */
   Reason reason() {
     List<Map.Entry<Server, Reason>> all = new ArrayList<>(failures.entrySet());
@@ -155,7 +159,7 @@ final class Finder {
     timer = null;
   }
 
-  /** Asks the next server, after a pause if many were asked in vain, or for at least so long. */
+  /** Tries the next server after the backoff, but no sooner than {@code leastMs}. */
   private void proceed(double leastMs) {
     stopTimer();
     if (!isRunning) return;
@@ -179,7 +183,7 @@ final class Finder {
     }
   }
 
-  /** {@code onSecure} is called once it is clear who that is, or that nobody is there. */
+  /** Calls {@code onSecure} when the TLS handshake has succeeded or failed. */
   private void greet(Runnable onSecure) {
     Server server = isRunning ? choose() : null;
     if (server == null) {
@@ -195,7 +199,7 @@ final class Finder {
     hello.whenSecure(onSecure);
   }
 
-  /** Whoever was named, else the next in turn that isn't being asked already. */
+  /** Returns the preferred server, or else the next one that has no handshake in progress. */
   private Server choose() {
     Server named = next;
     next = null;
@@ -233,8 +237,8 @@ final class Finder {
   private void refused(Server server, long session, Refused refusal) {
     note(server, refusal.code(), refusal.text());
     if (refusal.code().equals(NOT_ALLOWED) && isBarred()) {
-      // Who asks again later may have been let in meanwhile, or goes on in the cluster that is there in place of
-      // the old one.
+      // Fails the waiting requests and forgets the cluster name. A later request may be authorized, or reach
+      // a replacement cluster.
       context.met().cluster = "";
       Reason reason = reason();
       stop();
@@ -242,7 +246,8 @@ final class Finder {
       seeker.onBarred(reason);
       return;
     }
-    // Beside a connection that may live, nobody else's word ends the session: a deposed leader doesn't know it.
+    // While the old connection may be alive, another node cannot end the session: a deposed leader may not
+    // know it.
     if (session > 0 && SESSION_OVER.contains(refusal.code()) && doubted == null) {
       stop();
       isRunning = true;
@@ -252,7 +257,7 @@ final class Finder {
     proceed(0);
   }
 
-  /** Those that the caller named, and members that have come since. */
+  /** The configured servers and the members discovered since. */
   private List<Server> servers() {
     return context.met().among(context.servers());
   }

@@ -9,27 +9,27 @@ import paxosd.wire.Received;
 import paxosd.wire.Server;
 
 /**
- * Connects and says hello. The greeting comes once, unless it is given up: a node that can't be reached, or
- * gives no sign of life, has refused with the code {@code unreachable}. One that lives is waited for: it
- * answers as soon as it knows a leader, or gives up itself.
+ * Connects and opens a session. The result is delivered once, unless the handshake is cancelled. An
+ * unreachable or unresponsive node yields the code {@code unreachable}. There is no timeout while the node
+ * responds to pings, because it completes the handshake once it knows a leader, or times out itself.
  */
 final class Hello {
-  /** The code that this side gives to a node which could not be talked to. */
+  /** The local error code for a node that could not be reached. */
   static final String UNREACHABLE = "unreachable";
 
-  /** How a node has answered. */
+  /** The result of a handshake. */
   sealed interface Greeting {}
 
-  /** It serves this client; {@code cluster}: the name of its cluster, or empty. */
+  /** The session is open. {@code cluster} is the cluster name, or empty. */
   record Connected(Connection connection, long id, long no, String cluster) implements Greeting {}
 
-  /** Another one leads. */
+  /** Another node is the leader. */
   record Redirected(Server leader) implements Greeting {}
 
-  /** It doesn't serve this client. */
+  /** The node refused the client or was unreachable. */
   record Refused(String code, String text) implements Greeting {}
 
-  /** The session to go on with; 0 for a new one. */
+  /** The session to resume, or 0 for a new one. */
   final long session;
 
   private final Loop loop;
@@ -56,7 +56,7 @@ final class Hello {
     connection.send(session == 0 ? hello : hello.with("request", Message.request(session, 0)));
   }
 
-  /** Calls back once the node has proved who it is, or has failed to. */
+  /** Calls back when the TLS handshake has succeeded or failed. */
   void whenSecure(Runnable action) {
     connection.whenSecure(action);
   }
@@ -74,7 +74,7 @@ final class Hello {
   private void settle(Greeting greeting) {
     if (greeting instanceof Connected) stopTimers();
     else giveUp();
-    // At once, so that what follows in the same chunk finds its owner.
+    // Synchronous, so that later messages in the same chunk reach the new owner.
     onDone.accept(greeting);
   }
 

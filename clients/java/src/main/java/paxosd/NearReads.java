@@ -13,15 +13,12 @@ import paxosd.wire.Message;
 import paxosd.wire.Received;
 import paxosd.wire.Server;
 
-/**
- * Reads that any node answers: they go over a connection without a session, to the first of the servers that
- * can answer.
- */
+/** Follower reads. They go to the first working server over a connection without a session. */
 final class NearReads {
-  /** Reads on their way at once: half of what nodes take of a connection. */
+  /** Maximum reads in flight: half of a node's limit per connection. */
   private static final int MAX_IN_FLIGHT = 64;
 
-  /** A server that could not answer isn't asked again for so long. */
+  /** How long a failed server is skipped. */
   private static final double PAUSE_MS = 5000;
 
   private static final Reason NOBODY = new Reason(Hello.UNREACHABLE, "no server has answered");
@@ -29,25 +26,25 @@ final class NearReads {
   private final Context context;
   private final Loop loop;
 
-  /** By their numbers, in this order. */
+  /** By request number, in ascending order. */
   private final Map<Long, Wanted> sent = new LinkedHashMap<>();
   private final Map<Long, Wanted> waiting = new LinkedHashMap<>();
 
-  /** Until when a server isn't asked. */
+  /** The time until which each failed server is skipped. */
   private final Map<Server, Double> paused = new HashMap<>();
 
   private Connection connection;
   private long lastNo;
 
-  /** Why a server has failed lately: what the last one said, or else that one is silent. */
+  /** The most recent error from a server, or else a timeout. */
   private Reason refusal = NOBODY;
 
-  /** Who leads, as a server has said to those who can't ask the leader by a session. */
+  /** The target of the last redirect, for a client that cannot open a session. */
   private Server leader;
   private boolean isAlone;
   private boolean isClosed;
 
-  /** {@code done} is called once: with null if somebody else has to be asked. */
+  /** {@code done} is called once, with null if another server must be tried. */
   private record Wanted(long no, Message message, Consumer<Answer> done, Loop.Timer timer) {
     void finish(Answer answer) {
       timer.cancel();
@@ -60,9 +57,7 @@ final class NearReads {
     loop = context.loop();
   }
 
-  /**
-   * For those who are given no session: the servers are asked in turn until one answers, or the time is up.
-   */
+  /** Reads without a session: tries the servers in turn until one responds or the timeout expires. */
   void readAlone(AnswerFuture future, String value, double ageMs, double timeoutMs) {
     isAlone = true;
     refusal = NOBODY;
@@ -81,14 +76,14 @@ final class NearReads {
       if (answer != null) future.settle(answer);
       else if (next() != null) loop.execute(() -> readAlone(future, value, ageMs, untilMs, rounds));
       else {
-        // All were asked in vain.
+        // Every server has failed.
         paused.clear();
         loop.after(Limits.pauseMs(rounds), () -> readAlone(future, value, ageMs, untilMs, rounds + 1));
       }
     });
   }
 
-  /** Asks for an answer that leaves out at most what is younger than {@code ageMs}. */
+  /** Sends a read that may be stale by at most {@code ageMs}. */
   void read(String value, double ageMs, double waitMs, Consumer<Answer> done) {
     long no = ++lastNo;
     Message message = Message.of(Message.CLIENT_REQUEST)
@@ -121,7 +116,7 @@ final class NearReads {
     }
   }
 
-  /** The first server that hasn't failed lately. */
+  /** Returns the first server that has not failed recently. */
   private Server next() {
     double nowMs = loop.nowMs();
     List<Server> servers = new ArrayList<>(context.servers());
@@ -132,7 +127,7 @@ final class NearReads {
 
   private void take(Received message) {
     if (message.type() == Message.CLIENT_REDIRECT && isAlone) leader = message.leader();
-    // Whatever else it says, it is not the one to ask.
+    // Any other message means that this server cannot serve reads.
     if (message.type() != Message.CLIENT_RESPONSE || !message.read()) {
       String code = message.code();
       fail(code.isEmpty() ? Hello.UNREACHABLE : code, code.isEmpty() ? "it answers no reads" : message.text());
@@ -144,7 +139,7 @@ final class NearReads {
     pump();
   }
 
-  /** It takes too long. What else is on its way may come yet, unless nothing older was answered either. */
+  /** Handles a read timeout. The server counts as failed only if this is the oldest read in flight. */
   private void expire(long no) {
     if (!sent.isEmpty() && sent.keySet().iterator().next() == no) {
       if (refusal == NOBODY) fail(Hello.UNREACHABLE, "it is silent");
@@ -155,7 +150,7 @@ final class NearReads {
     if (late != null) late.finish(null);
   }
 
-  /** This server doesn't answer reads now. One that has ended an idle connection may. */
+  /** Records a failure. The server is not skipped if it only closed an idle connection. */
   private void fail(String code, String text) {
     if (connection != null) refusal = new Reason(code, connection.server() + ": " + text);
     pause();
@@ -166,7 +161,7 @@ final class NearReads {
     leave();
   }
 
-  /** Somebody else answers all that is open. */
+  /** Drops the connection. All pending reads fall back to another server. */
   private void leave() {
     if (connection != null) connection.drop();
     connection = null;

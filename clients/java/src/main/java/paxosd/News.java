@@ -1,9 +1,9 @@
 package paxosd;
 
 /**
- * An answer to a watched read.
+ * One result of a watch.
  *
- * @param value what the application says
- * @param entry it says so after all entries of the log below this
+ * @param value the application's response
+ * @param entry the result reflects all log entries below this one
  */
 public record News(String value, long entry) {}

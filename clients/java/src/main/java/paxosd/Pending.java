@@ -6,49 +6,49 @@ import paxosd.wire.Loop;
 import paxosd.wire.Message;
 import paxosd.wire.Received;
 
-/** A request on its way from the caller to its answer. */
+/** The state of a request from submission to response. */
 final class Pending {
   /**
-   * What is longer is large for a node, which reads no second one from a connection before it has answered
+   * Longer values are large. A node reads no second large value from a connection until it has responded to
    * the first.
    */
   private static final int LARGE_LENGTH = 65_034;
 
   final String value;
 
-  /** For a query, the entry that is asked for; else null. */
+  /** The entry to query, or null. */
   final Long entry;
 
-  /** It changes nothing: there is never a doubt about it, and it may be asked again in any session. */
+  /** A read changes nothing, so its outcome is never unknown and it can be retried in any session. */
   final boolean isRead;
 
-  /** Who waits for its answer: more than one if its outcome was asked for while it was on its way. */
+  /** The waiting callers. There are several if the outcome was requested while the request was pending. */
   private final List<AnswerFuture> futures = new ArrayList<>();
 
-  /** Its place among all that the client was asked for. */
+  /** The position in submission order. */
   long order;
 
   long id;
   long no;
 
-  /** Numbered long before the requests beside it. */
+  /** A retry of an earlier request, with a number below those of the current requests. */
   boolean isOld;
 
-  /** It was sent on the present connection, and no answer has come. */
+  /** Sent on the current connection and awaiting a response. */
   boolean isInFlight;
 
-  /** Some sending may have had an effect: from then on a refusal of another one says nothing definite. */
+  /** An earlier attempt may have been executed, so the rejection of a later attempt is not definite. */
   boolean isInDoubt;
 
-  /** What the last refusal said; null if there was none. */
+  /** The last error, or null. */
   Reason refusal;
 
-  /** Runs while it waits to be sent again on the same connection. */
+  /** The retry backoff, while it runs. */
   private Loop.Timer pause;
 
   private int retries;
 
-  /** Why something didn't work. */
+  /** An error code with a human-readable text. */
   record Reason(String code, String text) {}
 
   Pending(String value, Long entry, boolean isRead) {
@@ -79,7 +79,7 @@ final class Pending {
     return futures.contains(future);
   }
 
-  /** Takes one of those away who wait for it. */
+  /** Removes one waiting caller. */
   void forsake(AnswerFuture future) {
     futures.remove(future);
   }
@@ -108,21 +108,24 @@ final class Pending {
     refusal = new Reason(code, text);
   }
 
-  /** What was on its way may have arrived. Another connection needn't wait. */
+  /**
+   * Records a lost connection. A request in flight may have arrived, and can be retried immediately on the
+   * next connection.
+   */
   void disconnected() {
     isInDoubt |= isInFlight && !isRead;
     isInFlight = false;
     stopPause();
   }
 
-  /** It begins anew, in another session. */
+  /** Resets the request for a new session. */
   void renumbered() {
     disconnected();
     id = no = 0;
     isOld = isInDoubt = false;
   }
 
-  /** It is sent again after a pause, which grows. */
+  /** Schedules a retry after the backoff. */
   void retryLater(Loop loop, Runnable retry) {
     stopPause();
     pause = loop.after(Limits.pauseMs(retries++), () -> {

@@ -3,27 +3,24 @@ package paxosd;
 import java.time.Duration;
 
 /**
- * Who may answer a read, and how old the answer may be.
+ * Options of a single read.
  *
- * @param age what is younger than that may be left out; null: only the leader answers
- * @param timeout how long it may take; null: as long as the client's requests
+ * @param age the allowed staleness of a follower read; null reads from the leader
+ * @param timeout the timeout; null uses that of the client
  */
 public record ReadOptions(Duration age, Duration timeout) {
-  /** The leader answers. */
+  /** Reads from the leader. */
   public static final ReadOptions LEADER = new ReadOptions(null, null);
 
-  /**
-   * Any node may answer, as up to date as the leader: the first of the client's servers whose application
-   * answers reads.
-   */
+  /** A linearizable follower read, served by the first server whose application handles reads. */
   public static final ReadOptions ANYWHERE = new ReadOptions(Duration.ZERO, null);
 
-  /** Any node may answer, without what is younger than {@code age}. */
+  /** A follower read that is stale by at most {@code age}. */
   public static ReadOptions olderBy(Duration age) {
     return new ReadOptions(age, null);
   }
 
-  /** The same, within another time. */
+  /** Returns these options with another timeout. */
   public ReadOptions within(Duration timeout) {
     return new ReadOptions(age, timeout);
   }

@@ -1,6 +1,6 @@
 package paxosd;
 
-/** A request that got no answer. Which of the three it is says what has become of the request. */
+/** A failed request. The subclass indicates whether it was executed. */
 public abstract sealed class RequestException extends RuntimeException
     permits DefiniteException, UnknownOutcomeException, ExecutedException {
   private static final long serialVersionUID = 1;
@@ -15,18 +15,18 @@ public abstract sealed class RequestException extends RuntimeException
   }
 
   /**
-   * What went wrong: a node's code, or one of {@code unreachable}, {@code closed}, {@code cancelled}, {@code
-   * session-lost} and {@code timeout}.
+   * Returns the error code. It comes from a node, or is {@code unreachable}, {@code closed}, {@code
+   * cancelled}, {@code session-lost} or {@code timeout}.
    */
   public String code() {
     return code;
   }
 
-  /** The request, to ask again. */
+  /** Returns the information needed to retry the request. */
   public Asked asked() {
     return asked;
   }
 
-  /** What has become of the request, as far as that is known. */
+  /** Returns whether the request was executed, as far as that is known. */
   public abstract Certainty certainty();
 }

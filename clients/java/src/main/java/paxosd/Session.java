@@ -1,9 +1,9 @@
 package paxosd;
 
 /**
- * A session, with which another client can go on.
+ * A session, which another client can resume.
  *
- * @param id what a node gave
- * @param no the number that the next new request will bear
+ * @param id the id assigned by a node
+ * @param no the number of the next request
  */
 public record Session(long id, long no) {}

@@ -4,13 +4,13 @@ import java.time.Instant;
 import paxosd.wire.Received;
 
 /**
- * What an application that was made by {@link Application#withLater} is told about a value, and what it may ask
- * for with its answer. If it throws {@link AppException}, nothing comes of that either.
+ * The request of an application from {@link Application#withLater}. It can schedule alarms and calls, which
+ * are discarded if the handler throws {@link AppException}.
  */
 public final class TimedRequest {
   private final Received message;
 
-  /** Null while nothing can be asked for. */
+  /** Null if nothing can be scheduled. */
   private Wishes wishes;
 
   TimedRequest(Received message, Wishes wishes) {
@@ -18,71 +18,71 @@ public final class TimedRequest {
     this.wishes = wishes;
   }
 
-  /** The same for a function that is told no time. */
+  /** Returns the request for a handler that does not use time. */
   AppRequest untimed() {
     return new AppRequest(id(), no(), entry());
   }
 
-  /** The session in which it was asked. */
+  /** The session id. */
   public long id() {
     return message.id();
   }
 
-  /** Its number there. */
+  /** The request number. */
   public long no() {
     return message.no();
   }
 
-  /** Its place in the log; for a read, every value below it has been handled. */
+  /** The log entry. For a read, every value below it has been applied. */
   public long entry() {
     return message.entry();
   }
 
   /**
-   * When the value was logged: the same on every node and in each life, and never before that of an earlier
-   * one. While a read is answered: now.
+   * The time at which the value was logged. It is the same on every node and in every replay, and never
+   * decreases. For a read, it is the current time.
    */
   public Instant time() {
     return Instant.ofEpochMilli(message.time());
   }
 
-  /** For the function {@code later}: the name of the call that has ended, else {@code ""}. */
+  /** In the {@code later} handler: the name of the completed call, or {@code ""} for an alarm. */
   public String called() {
     return message.called();
   }
 
-  /** What came of that call: {@code "done"}, {@code "refused"} or {@code "unknown"}. */
+  /** The outcome of that call: {@code "done"}, {@code "refused"} or {@code "unknown"}. */
   public String outcome() {
     return message.outcome();
   }
 
-  /** What that call has printed. */
+  /** The output of that call. */
   public String answer() {
     return message.answer();
   }
 
   /**
-   * Has the function {@code later} hear this value at a time, or at once if that is over. What waits with the
-   * same value already is moved there.
+   * Schedules an alarm that passes {@code value} to the {@code later} handler at the given time, or
+   * immediately if that is in the past. An existing alarm with the same value is rescheduled.
    */
   public void later(String value, Instant at) {
     open().later(value, at);
   }
 
-  /** Gives up what was to be heard with this value. */
+  /** Cancels the alarm with this value. */
   public void later(String value) {
     open().later(value, null);
   }
 
   /**
-   * Has the leader's node do what it was told by {@code --call NAME=…}, with this value. The function {@code
-   * later} hears what came of it: after {@code until} that this is unknown.
+   * Makes the leader perform the call configured by {@code --call NAME=…} with {@code value}. The {@code
+   * later} handler receives the result. After {@code until}, the outcome is unknown.
    */
   public void call(String name, String value, Instant until) {
     open().call(name, value, until);
   }
 
-  /** The same without a limit: until it is done, or refused. */
+  /** Makes a call without a deadline. It is retried until it succeeds or is refused. */
   public void call(String name, String value) {
     open().call(name, value, null);
   }
@@ -93,7 +93,7 @@ public final class TimedRequest {
         + "while they handle a value: neither in a read nor afterwards");
   }
 
-  /** The answer leaves: whatever was asked for from now on would be lost. */
+  /** Called when the response is sent. Later alarms and calls would be lost, so they throw. */
   void close() {
     wishes = null;
   }

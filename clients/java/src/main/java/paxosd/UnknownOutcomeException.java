@@ -1,6 +1,6 @@
 package paxosd;
 
-/** The request may have happened, or may still. {@link Client#outcome} finds out. */
+/** The request may have been executed, or may still be. {@link Client#outcome} resolves this. */
 public final class UnknownOutcomeException extends RequestException {
   private static final long serialVersionUID = 1;
 

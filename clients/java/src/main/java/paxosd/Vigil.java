@@ -3,26 +3,26 @@ package paxosd;
 import paxosd.wire.Loop;
 
 /**
- * Watches over the requests on one connection. A node whose application takes its time says all the same that
- * it lives; a machine that is off, or cut off, doesn't. Only the time counts in which somebody waits, be it
- * one long request or many short ones that were given up; what this process slept through doesn't.
+ * Detects an unresponsive node while requests are in flight on one connection. A node with a slow application
+ * still responds to pings, but a crashed or partitioned node does not. Time counts only while a request is
+ * pending, accumulates across cancelled requests, and excludes periods in which this process was suspended.
  */
 final class Vigil {
-  /** Each look that finds answers takes so much back of what false alarms have added to the patience. */
+  /** Decay factor of the ping timeout, applied at each check that finds responses. */
   private static final double RECOVERY = 0.99;
 
-  /** What is done when a node says nothing while requests wait for it. */
+  /** Reactions to a node that is unresponsive while requests are pending. */
   interface Acts {
-    /** It is asked for a sign of life. */
+    /** Ping the node. */
     void ask();
 
-    /** It gave none: others are asked beside it. */
+    /** The ping timed out: try other servers concurrently. */
     void doubt();
 
-    /** It has spoken after all. */
+    /** The suspected node has responded. */
     void trust();
 
-    /** Alive or not, it has answered nothing for too long. */
+    /** No request has received a response for too long, whether or not pings did. */
     void giveUp();
   }
 
@@ -34,24 +34,24 @@ final class Vigil {
   private final Limits limits;
   private final Acts acts;
 
-  /** How long a living node may take to say that it lives. Each false alarm doubles it. */
+  /** The ping timeout. Each false suspicion doubles it. */
   private double patienceMs;
 
-  /** How long nothing may be heard before it is asked. Each sign of life without an answer doubles it. */
+  /** The idle time before a ping. It doubles each time a ping succeeds while requests get no response. */
   private double pauseMs;
 
-  /** For how long there was no answer. */
+  /** Time since the last response. */
   private double silentMs;
 
   private Heard heard = Heard.NOTHING;
   private Stage stage;
 
-  /** The time from the last look to the next, and what has passed of it. */
+  /** The current check interval and its elapsed part. */
   private double lookMs;
   private double passedMs;
   private double begunMs;
 
-  /** Runs while somebody waits; else null. */
+  /** Null while no request is in flight. */
   private Loop.Timer timer;
 
   Vigil(Loop loop, Limits limits, Acts acts) {
@@ -62,14 +62,14 @@ final class Vigil {
     enter(Stage.CALM);
   }
 
-  /** Requests are on their way. */
+  /** Called when requests are in flight. */
   void begin() {
     if (timer != null) return;
     run();
     if (stage == Stage.DOUBTED) acts.doubt();
   }
 
-  /** Nothing is on its way any more: it was answered, or given up. */
+  /** Called when no request is in flight. */
   void end() {
     if (timer == null) return;
     timer.cancel();
@@ -77,7 +77,7 @@ final class Vigil {
     passedMs = Math.min(lookMs, passedMs + loop.nowMs() - begunMs);
   }
 
-  /** The node has said that it lives, or something else. */
+  /** Records a ping response or any other message from the node. */
   void hear(boolean isSignOfLife) {
     if (heard != Heard.ANSWERS) heard = isSignOfLife ? Heard.LIFE : Heard.ANSWERS;
     boolean isFalseAlarm = stage == Stage.DOUBTED;
@@ -103,7 +103,7 @@ final class Vigil {
     act.run();
   }
 
-  /** Looks at what came in the time that has passed, and says what is to be done about it. */
+  /** Evaluates the input since the last check and returns the action to take. */
   private Runnable check(double passed) {
     Heard latest = heard;
     heard = Heard.NOTHING;

@@ -4,12 +4,12 @@ import java.util.Iterator;
 import java.util.NoSuchElementException;
 
 /**
- * The answers to a watched read, each as soon as there is one. They end when this or the client is closed.
- * Whoever is slow misses answers, and gets the newest.
+ * The results of a watch. The iteration ends when the watch or the client is closed. A slow consumer skips to
+ * the latest result.
  *
  * <pre>{@code
  * try (Watch watch = client.watch("17")) {
- *   for (News news : watch) System.out.println(news.value());
+ *   for (News event : watch) System.out.println(event.value());
  * }
  * }</pre>
  */
@@ -25,16 +25,17 @@ public final class Watch implements Iterable<News>, Iterator<News>, AutoCloseabl
     this.onClose = onClose;
   }
 
-  /** This one: each answer is given once. */
+  /** Returns this object. Each result is delivered only once. */
   @Override
   public Iterator<News> iterator() {
     return this;
   }
 
   /**
-   * Waits for the next answer; false: there is none any more.
+   * Waits for the next result. Returns false if the watch has ended.
    *
-   * @throws DefiniteException if there can be no answer, or none has come in the time that a request may take
+   * @throws DefiniteException if the watch has failed, or the first result did not arrive within the request
+   * timeout
    */
   @Override
   public synchronized boolean hasNext() {
@@ -47,7 +48,7 @@ public final class Watch implements Iterable<News>, Iterator<News>, AutoCloseabl
       }
     }
     if (newest == null && error != null) {
-      // Whoever reads it looks for the place where it was asked.
+      // Show the caller's stack instead of that of the client's thread.
       error.fillInStackTrace();
       throw error;
     }
@@ -62,7 +63,7 @@ public final class Watch implements Iterable<News>, Iterator<News>, AutoCloseabl
     return next;
   }
 
-  /** Ends it, for whoever waits as well. */
+  /** Ends the watch and wakes any waiting thread. */
   @Override
   public void close() {
     end();

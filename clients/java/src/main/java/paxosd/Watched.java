@@ -14,24 +14,24 @@ import paxosd.wire.Received;
 import paxosd.wire.Server;
 
 /**
- * A watched read, over a connection of its own. It goes on at another server when one fails, and never goes
- * back to an older state. All of it lives on the client's loop.
+ * A running watch with its own connection. It fails over to another server and never returns an older state.
+ * It is confined to the client's event loop.
  */
 final class Watched {
-  /** A node that has said nothing for so long is asked whether it lives. */
+  /** A node is pinged after this much idle time. */
   private static final double QUIET_MS = 15_000;
 
-  /** How often a node of an older release is asked, which answers once. */
+  /** Polling interval for a node of an older release, which responds only once. */
   private static final double POLL_MS = 1000;
 
   /**
-   * Errors that another node would say, too. The last one: an answer was seen that isn't of this cluster, or
-   * lies behind the backup that it was restored from.
+   * Errors that every node would return. The last means that the client has seen an entry that this log
+   * lacks: the cluster was replaced or restored from an older backup.
    */
   private static final Set<String> FINAL =
       Set.of("malformed", "line-too-long", "value-too-large", "answer-too-large", "not-known-chosen");
 
-  /** No application answers reads; where one did before, it is being started again. */
+  /** No application handles reads. If one did before, it is restarting. */
   private static final String NO_READS = "not-connected";
 
   private final Context context;
@@ -40,21 +40,21 @@ final class Watched {
   private final Watch watch;
   private final Loop.Timer deadline;
 
-  /** Why each server has failed since the last answer. */
+  /** The failure of each server since the last result. */
   private final Map<Server, Reason> failures = new LinkedHashMap<>();
 
-  /** On how much of the log the last answer rested. */
+  /** The log position of the last result. */
   private long entry;
   private String last;
   private Connection connection;
   private Loop.Timer timer;
 
-  /** Whether a node of an older release is about to be asked again. */
+  /** Whether a poll of a node of an older release is scheduled. */
   private boolean isPollDue;
   private int turn;
   private int attempts;
 
-  /** The leader, as the last server has said. */
+  /** The target of the last redirect. */
   private Server named;
   private boolean isOver;
 
@@ -116,7 +116,7 @@ final class Watched {
         .with("watch", true));
   }
 
-  /** The node has so long to say anything. */
+  /** Starts the timeout for the node's next message. */
   private void question() {
     connection.send(Message.LIFE_QUESTION);
     double silenceMs = context.limits().greetingMs();
@@ -131,7 +131,7 @@ final class Watched {
 
   private void take(Received message) {
     if (message.isSignOfLife() && isPollDue) return;
-    // Whoever has spoken lives, and is asked again when nothing came for a while.
+    // Schedules a ping for when the connection has been idle.
     after(QUIET_MS, this::question);
     if (message.isSignOfLife()) return;
     if (message.type() == Message.CLIENT_RESPONSE && message.read()) {
@@ -173,7 +173,7 @@ final class Watched {
     if (isBarred) fail(Finder.NOT_ALLOWED, reason().text());
   }
 
-  /** Goes on at the next server: at once, if not all were asked in vain. */
+  /** Fails over to the next server, with a backoff once all servers have failed. */
   private void leave(String code, String text) {
     if (isOver || connection == null) return;
     failures.put(connection.server(), new Reason(code, text));

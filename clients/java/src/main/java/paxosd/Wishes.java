@@ -6,9 +6,9 @@ import java.util.List;
 import java.util.Objects;
 import paxosd.wire.Message;
 
-/** What an application has asked for while it handled one value. */
+/** The alarms and calls that an application requested while handling one value. */
 final class Wishes {
-  /** A node takes no answer with more. */
+  /** A node rejects a response with more alarms and calls. */
   private static final int MAX_WISHES = 256;
 
   private final List<Message> later = new ArrayList<>(0);
@@ -32,8 +32,8 @@ final class Wishes {
   }
 
   /**
-   * Since 1970, rounded up: nothing happens early. What is long ago is so by any number but zero, which stands
-   * for no time; and what is further away than a message can say never comes.
+   * Converts a time for the wire, rounding up so that nothing fires early. Only null yields 0, which means no
+   * time. The result is at most the largest integer that a message can carry.
    */
   private static long milliseconds(Instant at) {
     if (at == null) return 0;

@@ -18,7 +18,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import paxosd.wire.Json;
 
 /**
- * What the transcript needs of a language: its client on stdin and stdout, and an application
+ * Test driver for the transcript: exposes the client on stdin and stdout, or runs an application
  * (clients/README.md, "Driver").
  */
 public final class Driver {
@@ -26,7 +26,7 @@ public final class Driver {
 
   private final Map<String, Client> clients = new HashMap<>();
 
-  /** Outcomes that are unknown, by the call that they are of. */
+  /** Errors with an unknown outcome, by call name. */
   private final Map<String, UnknownOutcomeException> unknown = new ConcurrentHashMap<>();
 
   private Driver() {}

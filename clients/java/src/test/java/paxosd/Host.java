@@ -11,7 +11,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.stream.IntStream;
 
-/** A program that does other things, too: each line says what has become of one of them. */
+/** Tests the client inside a host program. Each output line reports one check. */
 public final class Host {
   private Host() {}
 
@@ -21,7 +21,7 @@ public final class Host {
       List<CompletableFuture<Answer>> answers =
           IntStream.range(0, 1000).mapToObj(i -> client.requestAsync("" + i)).toList();
       System.out.println("answered " + answers.stream().filter(one -> one.join().value().startsWith("answer")).count());
-      // What follows an answer may ask, and wait for that.
+      // A callback may make a blocking request.
       String both = client.requestAsync("one")
           .thenApply(one -> one.value() + ", " + client.request("two").value())
           .join();
@@ -37,7 +37,7 @@ public final class Host {
     try (Client client = Client.builder(servers).executor(full).build()) {
       System.out.println("refused: " + client.requestAsync("ten").get(5, TimeUnit.SECONDS).value());
     }
-    // Nobody is there: port 1.
+    // No server listens on port 1.
     try (Client client = Client.builder("127.0.0.1:1").timeout(Duration.ofMillis(200)).build()) {
       tell("alone", () -> client.request("five"));
       CompletableFuture<Answer> cancelled = client.requestAsync("six", Duration.ofDays(100_000_000_000L));

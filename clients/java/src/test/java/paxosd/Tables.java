@@ -13,8 +13,8 @@ import paxosd.wire.ProtocolException;
 import paxosd.wire.Server;
 
 /**
- * Says what this client takes texts for: a name on the command line, and texts as JSON strings on the lines
- * of standard input. The other languages' tests compare it with what they do.
+ * Applies the function named on the command line to each JSON string on standard input, so that tests can
+ * compare the results with other languages.
  */
 public final class Tables {
   private Tables() {}
@@ -44,7 +44,7 @@ public final class Tables {
     return found;
   }
 
-  /** What a JSON text says, in a list; an empty one if it isn't JSON. */
+  /** Returns the parsed value in a list, or an empty list if the text is not JSON. */
   private static List<Object> json(String text) {
     try {
       List<Object> found = new ArrayList<>();

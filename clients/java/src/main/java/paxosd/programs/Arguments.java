@@ -7,18 +7,18 @@ import java.util.Map;
 import paxosd.wire.Message;
 
 /**
- * The command line of {@link KvClient}: options, the servers, and the words that say what is wanted.
+ * The parsed command line of {@link KvClient}.
  *
- * @param options by their names
- * @param servers null if only {@code --help} or {@code --version} was asked for
+ * @param options the options by name
+ * @param servers null for {@code --help} and {@code --version}
  */
 record Arguments(Map<String, String> options, String servers, List<String> words) {
-  /** What may follow an option, and how that is called. */
+  /** The pattern of an option's operand and the advice if it does not match. */
   private record Operand(String pattern, String advice) {}
 
   private static final String MILLISECONDS = "[1-9][0-9]{0,8}";
 
-  /** Those that are also known behind the servers, where what follows them is as it should be. */
+  /** Options that are also recognized after the servers, if their operand matches. */
   private static final Map<String, Operand> OPERANDS = Map.of(
       "--timeout-ms", new Operand(MILLISECONDS, "write a number of milliseconds above 0"),
       "--ask", new Operand("[1-9][0-9]{0,15}:[1-9][0-9]{0,15}", "write ID:NO, as an earlier kvclient printed it"));
@@ -27,10 +27,10 @@ record Arguments(Map<String, String> options, String servers, List<String> words
       "--age-ms", new Operand("0|" + MILLISECONDS, "write a number of milliseconds"),
       "--as", new Operand("(?s).*", "name a client file"));
 
-  /** Operation, key, and then the value, which may look like anything. */
+  /** The operation and the key precede the value, which may look like an option. */
   private static final int WORDS_BEFORE_VALUE = 2;
 
-  /** Reads a command line; throws IllegalArgumentException with what is wrong. */
+  /** Parses a command line. Throws IllegalArgumentException with a usage message. */
   static Arguments parse(List<String> given) {
     Map<String, String> options = new HashMap<>();
     int at = 0;
@@ -63,9 +63,9 @@ record Arguments(Map<String, String> options, String servers, List<String> words
   }
 
   /**
-   * Separates {@code put k v --timeout-ms 100} into words and options. An option and its operand are two
-   * words, so that a single one, such as a script's {@code "$text"}, is never taken for them; behind {@code
-   * --} nothing is.
+   * Separates {@code put k v --timeout-ms 100} into positional arguments and options. An option and its
+   * operand must be two arguments, so that a script's {@code "$text"} is never mistaken for one. Nothing
+   * after {@code --} is an option.
    */
   static List<String> splitWords(List<String> given, List<String> options) {
     List<String> words = new ArrayList<>();
@@ -83,7 +83,7 @@ record Arguments(Map<String, String> options, String servers, List<String> words
     return words;
   }
 
-  /** The two numbers of {@code --ask}; null if it wasn't given. */
+  /** Returns the id and number given by {@code --ask}, or null. */
   long[] ask() {
     String option = options.get("--ask");
     if (option == null) return null;
@@ -95,7 +95,7 @@ record Arguments(Map<String, String> options, String servers, List<String> words
     return ask;
   }
 
-  /** A time that was given by an option, or {@code otherwise}. */
+  /** Returns the value of a time option, or {@code otherwise}. */
   int milliseconds(String option, int otherwise) {
     return Integer.parseInt(options.getOrDefault(option, "" + otherwise));
   }

@@ -32,7 +32,7 @@ public final class KvClient {
 
   private static final int TIMEOUT_MS = 10_000;
 
-  /** How long somebody at a terminal waits before he is told why. */
+  /** Delay before the command reports on a terminal why it is still waiting. */
   private static final int PATIENCE_MS = 1500;
 
   private static final String HELP = """
@@ -128,7 +128,7 @@ public final class KvClient {
     Terminal.print(FileDescriptor.err, "kvclient: " + Secrets.without(text) + "\n");
   }
 
-  /** Says what keeps somebody waiting who sits at a terminal. */
+  /** Reports on a terminal why the command is still waiting. */
   private static void complainLater(Client client, Arguments arguments) {
     if (System.console() == null) return;
     CompletableFuture.delayedExecutor(PATIENCE_MS, TimeUnit.MILLISECONDS).execute(() -> {
@@ -138,13 +138,13 @@ public final class KvClient {
     });
   }
 
-  /** Prints an answer and returns the exit code. */
+  /** Prints a response and returns the exit code. */
   private static int report(String text) {
     Map<?, ?> answer = Map.of();
     try {
       if (Json.read(text) instanceof Map<?, ?> fields) answer = fields;
     } catch (ProtocolException error) {
-      // Some other application has answered, with whatever it likes.
+      // The response comes from another application.
     }
     if (Boolean.TRUE.equals(answer.get("ok")) && answer.get("value") instanceof String value) {
       String error = Terminal.print(FileDescriptor.out, value + "\n");
@@ -173,7 +173,7 @@ public final class KvClient {
         + "). To find out, and to have it happen once if it did not:\n  " + line;
   }
 
-  /** As a shell takes it. */
+  /** Quotes an argument for a POSIX shell. */
   private static String quote(String word) {
     return word.matches("[\\w@%+=:,./-]+") ? word : "'" + word.replace("'", "'\\''") + "'";
   }

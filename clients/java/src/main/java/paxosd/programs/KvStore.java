@@ -12,18 +12,21 @@ import java.util.Map;
 import java.util.Set;
 import paxosd.wire.Json;
 
-/** The keys of the key-value application, and what one value of the log does to them. */
+/**
+ * The state machine of the key-value application. Its response texts are replicated state and must not
+ * change.
+ */
 final class KvStore {
   static final String NOT_FOUND = "not found";
 
   private Map<String, String> values = new LinkedHashMap<>();
 
-  /** The value that gets a key. */
+  /** Encodes a get request. */
   static String toGet(String key) {
     return Json.write(fields("op", "get", "key", key));
   }
 
-  /** The value that puts a key. */
+  /** Encodes a put request. */
   static String toPut(String key, String value) {
     return Json.write(fields("op", "put", "key", key, "value", value));
   }
@@ -34,12 +37,12 @@ final class KvStore {
     return fields;
   }
 
-  /** Carries out one value of the log and returns the answer. Never throws: any text is a value. */
+  /** Applies one value of the log and returns the response. Never throws, whatever the input. */
   String apply(String text) {
     return answer(text, Set.of("put", "get"));
   }
 
-  /** Answers a get, and changes nothing: as a read, a put is no operation. */
+  /** Handles a read. A put is rejected as an unknown operation. */
   String look(String text) {
     return answer(text, Set.of("get"));
   }
@@ -66,7 +69,7 @@ final class KvStore {
     return Json.write(fields("ok", false, "error", error));
   }
 
-  /** Writes all keys to a file, one on each line, as this application does in every language. */
+  /** Writes a snapshot with one key per line, in the format that all languages share. */
   void save(Path file) throws IOException {
     try (BufferedWriter lines = Files.newBufferedWriter(file, StandardCharsets.UTF_8)) {
       for (Map.Entry<String, String> pair : values.entrySet()) {
@@ -75,7 +78,7 @@ final class KvStore {
     }
   }
 
-  /** Reads what {@link #save} has written, in the place of what is here. */
+  /** Replaces the state with a snapshot written by {@link #save}. */
   void load(Path file) throws IOException {
     Map<String, String> read = new LinkedHashMap<>();
     try (BufferedReader lines = Files.newBufferedReader(file, StandardCharsets.UTF_8)) {

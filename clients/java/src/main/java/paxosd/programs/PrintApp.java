@@ -5,7 +5,7 @@ import paxosd.AppRequest;
 import paxosd.Application;
 import paxosd.wire.Json;
 
-/** An application that only prints every update, and answers with the value. */
+/** An application that prints every value and returns it as the response. */
 public final class PrintApp {
   private static final String HELP = """
       usage: PrintApp -paxos_addr=ADDRESS -paxos_port=PORT

@@ -12,32 +12,29 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 
-/**
- * What programs are told by their command line, and what they print; all of it is UTF-8, whatever the
- * platform takes for usual.
- */
+/** Command-line input and output in UTF-8, regardless of the default charset. */
 final class Terminal {
   private static final String VERSION = "0.4.0";
 
   private Terminal() {}
 
-  /**
-   * Writes text and waits until it has left. Returns what went wrong; null if nothing did, or if nobody wants
-   * it.
-   */
+  /** Writes text without buffering. Returns the error, or null on success or if the output is closed. */
   static String print(FileDescriptor where, String text) {
     try {
-      // Not closed: others may print there.
+      // The descriptor is shared and must stay open.
       new FileOutputStream(where).write(text.getBytes(StandardCharsets.UTF_8));
       return null;
     } catch (IOException error) {
       String reason = String.valueOf(error.getMessage());
-      // Who has left, as in "… | head -c 10", has read enough; and who has closed it wanted nothing.
+      // A closed pipe, as in "… | head -c 10", or a closed descriptor is not an error.
       return reason.contains("Broken pipe") || reason.contains("Bad file descriptor") ? null : reason;
     }
   }
 
-  /** Answers {@code --help} and {@code --version} of a program that takes nothing else, and ends it. */
+  /**
+   * Handles {@code --help} and {@code --version} for a program without other options, and exits if one is
+   * given.
+   */
   static void tellAbout(String[] args, String help) {
     String first = args.length == 0 ? "" : args[0];
     if (first.equals("--help") || first.equals("-h")) tell(help);
@@ -50,10 +47,9 @@ final class Terminal {
   }
 
   /**
-   * The words of the command line. The platform's own are damaged where it isn't set to UTF-8, so they are
-   * read again from the system.
+   * Returns the arguments, read again from /proc because the JVM corrupts them in a locale other than UTF-8.
    *
-   * @throws IllegalArgumentException if one isn't UTF-8
+   * @throws IllegalArgumentException if an argument is not UTF-8
    */
   static List<String> words(String[] args) {
     List<byte[]> words = new ArrayList<>();

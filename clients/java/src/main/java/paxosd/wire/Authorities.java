@@ -17,15 +17,15 @@ import javax.net.ssl.TrustManager;
 import javax.net.ssl.TrustManagerFactory;
 import javax.net.ssl.X509TrustManager;
 
-/** Those who vouch for nodes. */
+/** Loads the CA certificates that authenticate nodes. */
 final class Authorities {
   private static final Pattern CERTIFICATE = Pattern.compile(
       "^-----BEGIN CERTIFICATE-----$[^-]*^-----END CERTIFICATE-----$", Pattern.MULTILINE);
 
-  /** Where the environment says which authorities to trust, for this and other programs. */
+  /** The standard environment variable that overrides the system trust store. */
   private static final String VARIABLE = "SSL_CERT_FILE";
 
-  /** Where systems keep the certificates that they trust: many a Java has only those that it brings along. */
+  /** Locations of the system CA bundle. Many JDKs trust only their own bundled certificates. */
   private static final List<String> BUNDLES = List.of(
       "/etc/ssl/certs/ca-certificates.crt",
       "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
@@ -35,12 +35,12 @@ final class Authorities {
 
   private Authorities() {}
 
-  /** The certificates in a text, each with its first and last line. */
+  /** Returns the PEM certificates in a text. */
   static List<String> certificatesIn(String text) {
     return CERTIFICATE.matcher(text).results().map(MatchResult::group).toList();
   }
 
-  /** What this machine trusts, and this Java. */
+  /** Returns the certificates that the system and the JDK trust. */
   static KeyStore ofThisMachine() throws GeneralSecurityException, IOException {
     String named = System.getenv(VARIABLE);
     if (named != null) return storeOf(certificatesIn(Files.readString(Path.of(named))));
@@ -73,7 +73,7 @@ final class Authorities {
     return CertificateFactory.getInstance("X.509").generateCertificate(new ByteArrayInputStream(bytes));
   }
 
-  /** Some may be of a kind that this Java doesn't know. */
+  /** The JDK may not support every certificate of the system bundle. */
   private static boolean isReadable(String certificate) {
     try {
       read(certificate);

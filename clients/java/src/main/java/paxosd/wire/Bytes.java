@@ -3,7 +3,7 @@ package paxosd.wire;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
 
-/** Bytes that come at one end and go at the other. */
+/** A growable FIFO byte buffer. */
 final class Bytes {
   private static final int FIRST_LENGTH = 4096;
 
@@ -20,7 +20,7 @@ final class Bytes {
     added(bytes.length);
   }
 
-  /** Room for so many more bytes at least. Who has put some there says so by {@link #added}. */
+  /** Returns a buffer with at least this much free space. Call {@link #added} after writing to it. */
   ByteBuffer space(int atLeast) {
     if (array.length - end < atLeast) {
       int needed = length() + atLeast;
@@ -37,7 +37,7 @@ final class Bytes {
     end += count;
   }
 
-  /** All that is there. Who has taken some of it says so by {@link #drop}. */
+  /** Returns a view of the content. Call {@link #drop} after consuming from it. */
   ByteBuffer view() {
     return ByteBuffer.wrap(array, start, length());
   }
@@ -47,13 +47,13 @@ final class Bytes {
     if (start == end) start = end = 0;
   }
 
-  /** Where the first line ends, looked for from {@code from} on; -1 if no end has come yet. */
+  /** Returns the index of the first newline at or after {@code from}, or -1. */
   int endOfLine(int from) {
     for (int i = start + from; i < end; i++) if (array[i] == '\n') return i - start;
     return -1;
   }
 
-  /** Takes so many bytes away. */
+  /** Removes and returns the first {@code count} bytes. */
   ByteBuffer take(int count) {
     ByteBuffer taken = ByteBuffer.wrap(Arrays.copyOfRange(array, start, start + count));
     drop(count);

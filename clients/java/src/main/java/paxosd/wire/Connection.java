@@ -12,7 +12,7 @@ import java.util.List;
 import java.util.Queue;
 import java.util.function.Consumer;
 
-/** One connection to a node, as messages. {@code onClosed} comes once, and no message after it. */
+/** A message-oriented connection to a node. {@code onClosed} is called once, and no message follows it. */
 public final class Connection {
   private static final int READ_BYTES = 64 * 1024;
 
@@ -23,7 +23,7 @@ public final class Connection {
   private final Bytes received = new Bytes();
   private final Bytes unsent = new Bytes();
 
-  /** What is encrypted, and waits for the network. */
+  /** Encrypted output that has not been written yet. */
   private final Bytes sealed = new Bytes();
 
   private Consumer<Received> onMessage;
@@ -33,10 +33,10 @@ public final class Connection {
   private SelectionKey key;
   private Tls tls;
 
-  /** What this side shows, and by what it knows the node; null where nobody asks. */
+  /** The token and TLS configuration, or null for plain text. */
   private final Credentials.Pass pass;
 
-  /** Who this is, and to which cluster it wants, for the first message; null once that is said. */
+  /** The token and cluster name for the first message. Null once they are sent. */
   private String token;
   private String cluster;
 
@@ -44,14 +44,14 @@ public final class Connection {
 
   private final Met met;
 
-  /** Why each of the addresses didn't take it. */
+  /** The connection error of each address. */
   private final List<String> troubles = new ArrayList<>();
 
   private int searched;
   private boolean isFlushing;
   private boolean isOver;
 
-  /** Connects to the first of the server's addresses that takes it. */
+  /** Connects to the first address of the server that accepts. */
   public Connection(
       Loop loop,
       Server server,
@@ -74,24 +74,24 @@ public final class Connection {
     return server;
   }
 
-  /** Hands the connection to another owner. */
+  /** Installs the callbacks of a new owner. */
   public void listen(Consumer<Received> onMessage, Consumer<String> onClosed) {
     this.onMessage = onMessage;
     this.onClosed = onClosed;
   }
 
-  /** Calls back once the node has proved who it is, or the connection has ended. */
+  /** Calls back when the node is authenticated or the connection has closed. */
   public void whenSecure(Runnable action) {
     onSecure = action;
   }
 
-  /** Sends a message, or keeps it until the connection is there. */
+  /** Sends a message, buffering it until the connection is open. */
   public void send(Message message) {
     if (isOver) return;
     unsent.add((token == null && cluster == null ? message : message.withSender(token, cluster)).toLine());
     token = cluster = null;
     if (isFlushing) return;
-    // What is said in one turn leaves together.
+    // Batch the messages of one loop iteration into one write.
     isFlushing = true;
     loop.execute(() -> {
       isFlushing = false;
@@ -99,7 +99,7 @@ public final class Connection {
     });
   }
 
-  /** Ends the connection without a word to its owner. */
+  /** Closes the connection without notifying its owner. */
   public void drop() {
     isOver = true;
     onSecure.run();
@@ -111,7 +111,7 @@ public final class Connection {
     try {
       channel.close();
     } catch (IOException error) {
-      // It is gone either way.
+      // The channel is unusable either way.
     }
   }
 
@@ -198,7 +198,7 @@ public final class Connection {
       try {
         out.drop(channel.write(out.view()));
       } catch (IOException error) {
-        // What the node said before it left is still to be read.
+        // Read the messages that the node sent before it closed the connection.
         read();
         throw error;
       }
@@ -206,7 +206,7 @@ public final class Connection {
     key.interestOps(out.length() > 0 ? SelectionKey.OP_READ | SelectionKey.OP_WRITE : SelectionKey.OP_READ);
   }
 
-  /** Takes what has arrived, and only then minds that the connection has ended. */
+  /** Delivers all received messages before it reports the end of the connection. */
   private void read() throws IOException {
     IOException end = receive(tls == null ? received : tls.arrived());
     if (tls != null) {
@@ -217,7 +217,7 @@ public final class Connection {
     if (end != null) throw end;
   }
 
-  /** Returns why nothing more comes; null if something may. */
+  /** Returns the error that ended the input, or null. */
   private IOException receive(Bytes into) {
     try {
       int count;

@@ -35,20 +35,18 @@ import javax.net.ssl.SSLSocketFactory;
 import javax.net.ssl.TrustManagerFactory;
 
 /**
- * A client file, as {@code paxosd key client} makes it: what a client shows to the nodes of a cluster with a
- * key, and by what it knows them. The file is looked at for each connection, so that another one in its place
- * counts without a restart.
+ * A client file created by {@code paxosd key client}: a token and the CA certificates that authenticate the
+ * nodes. The file is checked for changes at each connection, so it can be replaced without a restart.
  */
 public final class Credentials {
-  /** The environment names a client file where the program doesn't. */
+  /** The environment variable that holds the default path of the client file. */
   public static final String VARIABLE = "PAXOSD_CLIENT";
 
-  /** The name that nodes prove to have, wherever they are reached, if the file names no other. */
+  /** The name expected in node certificates, at any address, unless the client file specifies another. */
   private static final String NODE_NAME = "paxosd";
 
   /**
-   * Certificates of a company take some hundred kilobytes; a file that was named by mistake isn't read to its
-   * end.
+   * Large enough for a corporate CA bundle of a few hundred kilobytes. Bounds the read if the path is wrong.
    */
   private static final int MAX_FILE_BYTES = 1024 * 1024;
 
@@ -56,23 +54,21 @@ public final class Credentials {
   private static final Pattern TOKEN = Pattern.compile("^token (pxt1\\.[\\w.-]+)\\s*$", Pattern.MULTILINE);
   private static final Pattern NAME = Pattern.compile("^name ([\\w.-]+)\\s*$", Pattern.MULTILINE);
 
-  /** Files that were read, by their paths: a thousand clients share what one has prepared. */
+  /** Client files by path, so that all clients of a process share one TLS context. */
   private static final Map<String, Credentials> FILES = new ConcurrentHashMap<>();
 
   private final String path;
   private Pass pass;
 
-  /** Whom a client with this file has found to lead last. A handshake with anybody else is for nothing. */
+  /** The leader that a client of this process found most recently, which saves TLS handshakes. */
   private volatile Found leader = new Found(null, Double.NEGATIVE_INFINITY);
 
   private record Found(Server server, double atMs) {}
 
-  /** Tells whether the file is the one that was read. */
+  /** File metadata that detects a change since the last read. */
   private List<Object> stamp = List.of();
 
-  /**
-   * A client's token, and how it speaks TLS with nodes of its cluster. No record: those show what is in them.
-   */
+  /** A client's token and TLS configuration. Not a record, whose toString would reveal the token. */
   static final class Pass {
     final String token;
     private final String name;
@@ -84,7 +80,7 @@ public final class Credentials {
       this.context = context;
     }
 
-    /** One connection's side of TLS. */
+    /** Creates the TLS engine for one connection. */
     SSLEngine newEngine(int port) {
       SSLEngine engine = context.createSSLEngine(name, port);
       engine.setSSLParameters(demanding(engine.getSSLParameters()));
@@ -92,7 +88,7 @@ public final class Credentials {
       return engine;
     }
 
-    /** Speaks TLS over a connection of somebody who waits for each answer. */
+    /** Performs the TLS handshake on a blocking socket. */
     private SSLSocket secure(Socket socket) throws IOException {
       SSLSocketFactory factory = context.getSocketFactory();
       SSLSocket secure = (SSLSocket) factory.createSocket(socket, name, socket.getPort(), true);
@@ -101,11 +97,11 @@ public final class Credentials {
       return secure;
     }
 
-    /** The node has to prove that it belongs to the cluster. */
+    /** Requires TLS 1.3 and a certificate for the node name. */
     private SSLParameters demanding(SSLParameters parameters) {
       parameters.setEndpointIdentificationAlgorithm("HTTPS");
       parameters.setProtocols(new String[] {"TLSv1.3"});
-      // By itself the platform asks for no name without a dot.
+      // By default, the JDK sends no SNI name without a dot.
       parameters.setServerNames(List.of(new SNIHostName(name.getBytes(StandardCharsets.US_ASCII))));
       return parameters;
     }
@@ -116,9 +112,10 @@ public final class Credentials {
   }
 
   /**
-   * The client file that a program names, or else the environment; null if neither does, or an empty text.
+   * Returns the client file at {@code path}, or by default the one in PAXOSD_CLIENT. Returns null if the path
+   * is unset or empty.
    *
-   * @throws IllegalArgumentException if it is of no use, with what to do
+   * @throws IllegalArgumentException if the file is invalid
    */
   public static Credentials find(String path) {
     String named = path == null ? Objects.requireNonNullElse(System.getenv(VARIABLE), "") : path;
@@ -133,28 +130,28 @@ public final class Credentials {
     return file;
   }
 
-  /** Whether nodes open no session for this client. */
+  /** Whether the role of the token forbids sessions. */
   public synchronized boolean readsOnly() {
     return pass.token.startsWith("pxt1.read.") || pass.token.startsWith("pxt1.app.");
   }
 
-  /** Tells the other clients of this process who leads. */
+  /** Records the leader for the other clients of this process. */
   public void tell(Server leader, double nowMs) {
     this.leader = new Found(leader, nowMs);
   }
 
-  /** Whom another client has found to lead since then; null if none has. */
+  /** Returns the leader if a client has found it after {@code sinceMs}, or else null. */
   public Server leaderSince(double sinceMs) {
     Found found = leader;
     return found.atMs() < sinceMs ? null : found.server();
   }
 
-  /** What says who this client is. */
+  /** Returns the client's token. */
   public String token() {
     return newest().token;
   }
 
-  /** Speaks TLS over a connection of somebody who waits for each answer. */
+  /** Performs the TLS handshake on a blocking socket. */
   public Socket secure(Socket socket) throws IOException {
     try {
       return newest().secure(socket);
@@ -164,7 +161,7 @@ public final class Credentials {
     }
   }
 
-  /** What the file holds; one that has become unreadable counts as it was. */
+  /** Returns the current contents, or the last valid contents if the file has become unreadable. */
   synchronized Pass newest() {
     try {
       read();
@@ -229,10 +226,7 @@ public final class Credentials {
     }
   }
 
-  /**
-   * Whoever isn't vouched for by one of these isn't spoken to, whatever else this machine trusts. Without any, what
-   * it trusts counts.
-   */
+  /** Creates a context that trusts only these certificates or, if there are none, the system trust store. */
   private static SSLContext trusting(List<String> certificates) throws GeneralSecurityException, IOException {
     KeyStore trusted;
     if (!certificates.isEmpty()) trusted = Authorities.storeOf(certificates);
@@ -241,14 +235,14 @@ public final class Credentials {
     managers.init(trusted);
     SSLContext context = SSLContext.getInstance("TLSv1.3");
     context.init(null, managers.getTrustManagers(), null);
-    // The platform's first hello takes as long as many others: not in the time of somebody's request.
+    // Warm up the JDK's TLS code, whose first handshake is slow, before any request timeout runs.
     SSLEngine first = context.createSSLEngine();
     first.setUseClientMode(true);
     first.wrap(ByteBuffer.allocate(0), ByteBuffer.allocate(first.getSession().getPacketBufferSize()));
     return context;
   }
 
-  /** Why a connection has failed before the node has proved who it is, and what to do. */
+  /** Describes an error during the TLS handshake and its remedy. */
   synchronized String explain(IOException error) {
     for (Throwable cause = error; cause != null; cause = cause.getCause()) {
       if (isAboutTime(cause)) {
@@ -265,7 +259,7 @@ public final class Credentials {
             + ": that file is of another cluster, or of a key that was exchanged";
       }
     }
-    // A node without a key answers in plain text, or not at all.
+    // A node without a cluster key responds in plain text or not at all.
     return "it doesn't speak TLS: the node has no key, and wants no client file; or it is no node";
   }
 
@@ -276,7 +270,7 @@ public final class Credentials {
     return cause instanceof CertificateExpiredException || cause instanceof CertificateNotYetValidException;
   }
 
-  /** What a refusal leaves open to those who have shown nothing. */
+  /** Adds the remedy to an authentication error if the client has no credentials. */
   public static String advise(String code, String text, Credentials own) {
     boolean isAboutWho = Pattern.compile("\\b(token|TLS)\\b").matcher(text).find();
     if (!code.equals("not-allowed") || own != null || !isAboutWho) return text;

@@ -6,11 +6,11 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * Reads and writes JSON texts: objects as {@code Map<String, Object>}, arrays as {@code List<Object>}, whole
- * numbers as {@code Long} and others as {@code Double}.
+ * Parses and writes JSON. Objects are {@code Map<String, Object>}, arrays are {@code List<Object>}, integers
+ * are {@code Long}, and other numbers are {@code Double}.
  */
 public final class Json {
-  /** What is nested more deeply is no message, and must not use up the stack. */
+  /** Bounds the recursion. No message is nested this deeply. */
   private static final int MAX_DEPTH = 200;
 
   private static final String HEX = "0123456789abcdef";
@@ -22,14 +22,14 @@ public final class Json {
     this.text = text;
   }
 
-  /** Reads a text that holds one value. */
+  /** Parses a text with exactly one value. */
   public static Object read(String text) throws ProtocolException {
     List<Object> values = readAll(text);
     if (values.size() != 1) throw new ProtocolException("there is not one value, but " + values.size());
     return values.get(0);
   }
 
-  /** Reads all values of a text that stand one behind the other. */
+  /** Parses a sequence of values. */
   public static List<Object> readAll(String text) throws ProtocolException {
     Json reader = new Json(text);
     List<Object> values = new ArrayList<>(1);
@@ -37,7 +37,7 @@ public final class Json {
     return values;
   }
 
-  /** Reads an object whose members are all strings; null if the text is anything else. */
+  /** Parses an object whose members are all strings. Returns null for any other text. */
   public static Map<String, String> readStrings(String text) {
     Json reader = new Json(text);
     Map<String, String> members = new LinkedHashMap<>();
@@ -81,7 +81,7 @@ public final class Json {
     return members;
   }
 
-  /** A member's name, with what stands around it. */
+  /** Parses a member name and its colon. */
   private String name() throws ProtocolException {
     skipSpace();
     String name = string();
@@ -118,7 +118,7 @@ public final class Json {
   private Object number() throws ProtocolException {
     int start = at;
     take('-');
-    // A zero stands alone in front of the point.
+    // JSON allows no leading zeros.
     if (!take('0')) digits();
     boolean isWhole = true;
     if (take('.')) {
@@ -131,7 +131,7 @@ public final class Json {
       isWhole = false;
     }
     String number = text.substring(start, at);
-    // Whatever is longer is no number of this protocol, and may be rounded.
+    // Longer numbers exceed the protocol's range and may be rounded.
     return isWhole && number.length() <= 18 ? (Object) Long.valueOf(number) : Double.valueOf(number);
   }
 
@@ -208,7 +208,7 @@ public final class Json {
   }
 
   /**
-   * Compact JSON, escaped as {@code JSON.stringify} does: only quotes, backslashes, controls and lone
+   * Encodes compact JSON like JSON.stringify, escaping only quotes, backslashes, control characters and lone
    * surrogates.
    */
   public static String write(Object value) {

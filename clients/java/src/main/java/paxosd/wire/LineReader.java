@@ -5,7 +5,7 @@ import java.io.InputStream;
 import java.nio.ByteBuffer;
 import java.util.List;
 
-/** Reads messages from a stream, for somebody who has nothing else to do meanwhile. */
+/** Reads messages from a blocking stream. */
 public final class LineReader {
   private static final int READ_BYTES = 64 * 1024;
 
@@ -17,12 +17,12 @@ public final class LineReader {
     this.stream = stream;
   }
 
-  /** Whether the next line has arrived whole. */
+  /** Whether a complete line is buffered. */
   public boolean hasLine() {
     return received.endOfLine(searched) >= 0;
   }
 
-  /** The messages of the next line; null at the end. */
+  /** Returns the messages of the next line, or null at the end of the stream. */
   public List<Received> next() throws IOException {
     int end = received.endOfLine(searched);
     while (end < 0) {

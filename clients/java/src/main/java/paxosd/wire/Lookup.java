@@ -11,20 +11,20 @@ import java.util.function.Consumer;
 import java.util.regex.Pattern;
 
 /**
- * Names of servers, looked up so that nobody has to wait for a name server that doesn't answer. Each has a
- * thread of its own, but never two at a time: nobody can break a look-up off.
+ * Resolves host names on daemon threads, so that an unresponsive name server blocks no caller. Concurrent
+ * lookups of a name are merged, because a lookup cannot be cancelled.
  */
 final class Lookup {
   private static final Pattern NUMERIC = Pattern.compile("[0-9.]+|.*:.*");
 
-  /** Who waits for a name that is being looked up. */
+  /** The callbacks that wait for each pending lookup. */
   private static final Map<String, List<Consumer<InetAddress[]>>> UNDER_WAY = new HashMap<>();
 
   private Lookup() {}
 
   /**
-   * Finds a server's addresses, none if there are none; {@code found} may be called by another thread, or at
-   * once.
+   * Resolves a server to a possibly empty list of addresses. {@code found} may be called synchronously or on
+   * another thread.
    */
   static void find(Server server, Consumer<List<InetSocketAddress>> found) {
     Consumer<InetAddress[]> take = addresses -> {

@@ -12,11 +12,10 @@ import java.util.Queue;
 import java.util.concurrent.ConcurrentLinkedQueue;
 
 /**
- * One thread that does all of a client's work: what arrives, what is due, and what other threads ask for. So
- * nothing of that needs a lock.
+ * A single-threaded event loop for a client's I/O, timers and tasks, whose state therefore needs no locks.
  */
 public final class Loop {
-  /** A longer wait is as good as none. */
+  /** Longer delays are treated as infinite. */
   private static final double LONGEST_WAIT_MS = 1e12;
 
   private final Selector selector;
@@ -25,10 +24,10 @@ public final class Loop {
   private final Thread thread;
   private boolean isStopped;
 
-  /** Nobody works here any more. */
+  /** The thread has exited. */
   private volatile boolean isOver;
 
-  /** What is to be done later, unless it is cancelled. */
+  /** A scheduled action that can be cancelled. */
   public final class Timer {
     private final double dueMs;
     private final Runnable action;
@@ -43,7 +42,7 @@ public final class Loop {
     }
   }
 
-  /** Begins to work, and ends with {@link #stop}, or with the program. */
+  /** Starts the thread, which runs until {@link #stop} or the end of the process. */
   public Loop(String name) {
     try {
       selector = Selector.open();
@@ -55,7 +54,7 @@ public final class Loop {
     thread.start();
   }
 
-  /** Has something done soon; any thread may ask. */
+  /** Queues a task. Thread-safe. */
   public void execute(Runnable task) {
     tasks.add(task);
     if (isOver) runLate();
@@ -63,35 +62,36 @@ public final class Loop {
   }
 
   /**
-   * What comes after the end is done by whoever asks for it: others may wait for him to let go of something.
+   * After the loop has stopped, the submitting thread runs its tasks, because other threads may depend on
+   * them.
    */
   private void runLate() {
     for (Runnable task = tasks.poll(); task != null; task = tasks.poll()) guard(task);
   }
 
-  /** Has something done after a time, never after an infinite one. What had arrived by then is read first. */
+  /** Runs an action after a delay, or never if the delay is infinite. Pending input is read first. */
   public Timer after(double delayMs, Runnable action) {
     Timer timer = new Timer(nowMs() + delayMs, action);
     if (delayMs < LONGEST_WAIT_MS) timers.add(timer);
     return timer;
   }
 
-  /** The time by a clock that nobody sets. */
+  /** Returns the time of a monotonic clock. */
   public double nowMs() {
     return System.nanoTime() / 1e6;
   }
 
-  /** Whether this is the thread that does the work. */
+  /** Whether the caller is on the loop's thread. */
   public boolean isCurrent() {
     return Thread.currentThread() == thread;
   }
 
-  /** Ends the thread after what was asked for until now. */
+  /** Stops the thread after the tasks that are already queued. */
   public void stop() {
     execute(() -> isStopped = true);
   }
 
-  /** Calls back whenever something has happened to a channel. */
+  /** Calls back whenever the channel is ready. */
   SelectionKey watch(SelectableChannel channel, int operations, Runnable onReady) throws IOException {
     channel.configureBlocking(false);
     return channel.register(selector, operations, onReady);
@@ -114,7 +114,7 @@ public final class Loop {
   }
 
   private void runTasks() {
-    // Those that they ask for in turn wait until what has arrived is read.
+    // Tasks queued by these tasks run after pending input is read.
     for (int left = tasks.size(); left > 0; left--) guard(tasks.remove());
   }
 
@@ -127,7 +127,7 @@ public final class Loop {
     if (key.isValid()) guard((Runnable) key.attachment());
   }
 
-  /** Whatever goes wrong in one thing, the others are done. */
+  /** Runs an action so that its exception does not stop the loop. */
   private static void guard(Runnable action) {
     try {
       action.run();

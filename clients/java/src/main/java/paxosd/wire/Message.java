@@ -6,7 +6,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 
-/** A message on its way out, field by field. What holds the zero value of its kind is left out. */
+/** A builder for an outgoing message. Zero values are omitted. */
 public final class Message {
   public static final int CLIENT_REQUEST = 7;
   public static final int CLIENT_RESPONSE = 8;
@@ -18,23 +18,23 @@ public final class Message {
   public static final int APP_RESPONSE = 14;
   public static final int ERROR = 16;
 
-  /** The greatest number that every language can hold. */
+  /** The largest integer that every language can represent exactly. */
   public static final long MAX_NUMBER = (1L << 53) - 1;
 
   /**
-   * Asks a node for a sign of life: any says at once that it doesn't know an entry which no log ever reaches.
+   * A query for an entry that cannot exist. Any node rejects it immediately, which shows that it is alive.
    */
   public static final Message LIFE_QUESTION =
       of(CLIENT_REQUEST).with("request", new Message().with("noset", true).with("entry", MAX_NUMBER));
 
   private final Map<String, Object> fields = new LinkedHashMap<>();
 
-  /** A message of a type. */
+  /** Starts a message of the given type. */
   public static Message of(int type) {
     return new Message().with("type", type);
   }
 
-  /** What stands in {@code request}: the session and the number. */
+  /** Starts the {@code request} field with a session id and a request number. */
   public static Message request(long id, long no) {
     return new Message().with("id", id).with("no", no);
   }
@@ -60,14 +60,14 @@ public final class Message {
         : value == null || value.equals("") || value.equals(false);
   }
 
-  /** The same message, with a token that says who the sender is, and to which cluster it wants. */
+  /** Returns a copy with the sender's token and the cluster name. */
   Message withSender(String token, String cluster) {
     Message message = new Message();
     message.fields.putAll(fields);
     return message.with("token", token).with("cluster", cluster);
   }
 
-  /** The message as it travels: a line of JSON with its end. */
+  /** Encodes the message as one line of JSON, including the newline. */
   public byte[] toLine() {
     return (Json.write(fields) + "\n").getBytes(StandardCharsets.UTF_8);
   }

@@ -5,43 +5,43 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 
-/** What a client has found out about its cluster, whoever it is connected to. */
+/** The cluster name and member addresses that a client has discovered, shared by all its connections. */
 public final class Met {
   /**
-   * The name that its nodes gave; empty: none yet, or none that said one. It is said in the first message of each
-   * connection, so that nodes of other clusters refuse it.
+   * The cluster name, or empty until a node has sent one. It is sent in the first message of each connection,
+   * so that nodes of other clusters refuse it.
    */
   public String cluster = "";
 
-  /** Where the members are, if they have changed: those that this client was given may all be gone one day. */
+  /** The latest member addresses. The configured servers may all be replaced eventually. */
   private List<Server> members = List.of();
 
   /**
-   * Further addresses of servers that were given by a name. They are asked as other servers are: the first one may
-   * take connections and say nothing, or lie behind a dead route.
+   * Alternate addresses of host names. They are tried like other servers, because the first address may be
+   * unroutable or accept connections without responding.
    */
   final Map<Server, List<Server>> others = new LinkedHashMap<>();
 
-  /** A node has named the leader, and may know by which number it is found where nobody looks names up. */
+  /** Records the leader's IP address from a redirect, for clients that cannot resolve its host name. */
   void redirected(Received message) {
     Server leader = message.leader();
     if (leader == null || message.leaderHost().isEmpty()) return;
     others.put(leader, List.of(new Server(message.leaderHost(), leader.port())));
   }
 
-  /** A node has said where the members are: when it was greeted, because they have changed, or with an answer. */
+  /** Records the member addresses from a handshake, a membership notification or a response. */
   void moved(Received message) {
     if (!message.members().isEmpty()) members = Server.in(message.members());
   }
 
-  /** These servers, and the members. */
+  /** Returns the given servers and the discovered members. */
   public List<Server> among(List<Server> servers) {
     List<Server> all = new ArrayList<>(servers);
     for (Server member : members) if (!all.contains(member)) all.add(member);
     return all;
   }
 
-  /** The same, and the further addresses of their names. */
+  /** Returns the given servers, the discovered members and their alternate addresses. */
   public List<Server> beside(List<Server> servers) {
     List<Server> all = among(servers);
     for (List<Server> found : others.values()) for (Server one : found) if (!all.contains(one)) all.add(one);

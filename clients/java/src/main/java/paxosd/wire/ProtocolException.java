@@ -2,7 +2,7 @@ package paxosd.wire;
 
 import java.io.IOException;
 
-/** What has arrived is not a message of this protocol. */
+/** The peer violated the protocol. */
 public final class ProtocolException extends IOException {
   private static final long serialVersionUID = 1;
 

@@ -8,18 +8,18 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * A received message, flat and complete: what was absent holds its zero value.
+ * A decoded message, flattened. Absent fields have their zero value.
  *
- * @param read off the log: a LogResponse that only asks, or an answer that no entry holds
- * @param watch the answer to a read comes again whenever it changes
- * @param save of a LogResponse that holds no entry: the file to write the state to
- * @param load likewise, the file to read it from
- * @param leaderHost of a ClientRedirect: the number of the leader's machine, if {@code leaderAddress} is a name
- * @param members of a ClientConn: where the members are, if they have changed
- * @param cluster of a ClientConn: the name of the node's cluster
- * @param time of a LogResponse: when the value was logged, in milliseconds since 1970
- * @param later the application has said this value to itself
- * @param called if a call has ended, its name; with what came of it, and what it has printed
+ * @param read marks a read-only request or its response
+ * @param watch the response is sent again whenever it changes
+ * @param save in a LogResponse without an entry: the path of the snapshot to save
+ * @param load likewise, the path of the snapshot to load
+ * @param leaderHost in a ClientRedirect: the leader's IP address, if {@code leaderAddress} is a host name
+ * @param members in a ClientConn: the member addresses, if they have changed
+ * @param cluster in a ClientConn: the cluster name
+ * @param time in a LogResponse: the time at which the value was logged, in milliseconds since the Unix epoch
+ * @param later marks an alarm or a call result
+ * @param called the name of a completed call, which also has an outcome and an output
  */
 public record Received(
     int type,
@@ -44,10 +44,10 @@ public record Received(
     String outcome,
     String answer) {
 
-  /** The longest line taken from a node; more means that it doesn't speak this protocol. */
+  /** Maximum length of a line from a node. A longer line is a protocol error. */
   public static final int MAX_LINE_BYTES = 16 * 1024 * 1024;
 
-  /** Reads a line: usually one message, but several objects on a line are taken too. */
+  /** Decodes a line, which may contain several messages. */
   public static List<Received> fromLine(ByteBuffer line) throws ProtocolException {
     String text;
     try {
@@ -100,23 +100,23 @@ public record Received(
     throw new ProtocolException(name + " must be a string");
   }
 
-  /** Whether this answers {@link Message#LIFE_QUESTION}. */
+  /** Whether this is the response to {@link Message#PING}. */
   public boolean isSignOfLife() {
     return no == 0 && noset && entry == Message.MAX_NUMBER;
   }
 
-  /** What an Error begins with, {@code no-leader} for example. */
+  /** Returns the code of an Error, such as {@code no-leader}. */
   public String code() {
     int colon = error.indexOf(':');
     return (colon < 0 ? error : error.substring(0, colon)).strip();
   }
 
-  /** What an Error says behind its code. */
+  /** Returns the text of an Error after its code. */
   public String text() {
     return error.substring(error.indexOf(':') + 1).strip();
   }
 
-  /** Whom a ClientRedirect names; null if it names nobody. */
+  /** Returns the target of a ClientRedirect, or null. */
   public Server leader() {
     return leaderAddress.isEmpty() ? null : Server.find(leaderAddress, leaderPort);
   }

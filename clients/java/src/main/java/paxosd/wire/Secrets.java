@@ -2,13 +2,13 @@ package paxosd.wire;
 
 import java.util.regex.Pattern;
 
-/** Keeps secrets out of what people read. */
+/** Redacts secrets in messages. */
 public final class Secrets {
   private static final Pattern SECRET = Pattern.compile("(px[kt]1)\\.[\\w.-]*");
 
   private Secrets() {}
 
-  /** Text for an error: of a token or a key in it only the beginning is left. */
+  /** Redacts tokens and keys in an error message, leaving only their prefix. */
   public static String without(String text) {
     return SECRET.matcher(text).replaceAll("$1.…");
   }

@@ -3,12 +3,12 @@ package paxosd.wire;
 import java.util.ArrayList;
 import java.util.List;
 
-/** Where a node listens. An IPv6 address stands here without brackets. */
+/** The address of a node. An IPv6 host has no brackets. */
 public record Server(String host, int port) {
   private static final String DEFAULT_HOST = "127.0.0.1";
   private static final int MAX_PORT = 65_535;
 
-  /** Reads {@code HOST:PORT} or {@code PORT}, several of them separated by commas. */
+  /** Parses comma-separated {@code HOST:PORT} or {@code PORT} items. */
   public static List<Server> parseAll(String servers) {
     List<Server> all = new ArrayList<>();
     for (String name : servers.split(",")) if (!name.isBlank()) all.add(parse(name.strip()));
@@ -18,7 +18,7 @@ public record Server(String host, int port) {
     return all;
   }
 
-  /** The servers that a node names; what makes no sense among them is passed over. */
+  /** Parses a member list from a node, skipping invalid items. */
   public static List<Server> in(String members) {
     List<Server> all = new ArrayList<>();
     for (String name : members.split(",")) {
@@ -28,7 +28,7 @@ public record Server(String host, int port) {
     return all;
   }
 
-  /** Reads one {@code HOST:PORT} or {@code PORT}. */
+  /** Parses one {@code HOST:PORT} or {@code PORT}. */
   public static Server parse(String name) {
     Server server = read(name);
     if (server != null) return server;
@@ -43,14 +43,14 @@ public record Server(String host, int port) {
     return find(host, name.substring(colon + 1));
   }
 
-  /** A server by its host and port; null if they can't be one's. */
+  /** Returns the server with this host and port, or null if either is invalid. */
   public static Server find(String host, String port) {
     if (host.isEmpty() || !port.matches("[0-9]{1,5}")) return null;
     int number = Integer.parseInt(port);
     return number >= 1 && number <= MAX_PORT ? new Server(host, number) : null;
   }
 
-  /** {@code HOST:PORT}, as people write it. */
+  /** Formats the address as {@code HOST:PORT}. */
   @Override
   public String toString() {
     return (host.contains(":") ? "[" + host + "]" : host) + ":" + port;

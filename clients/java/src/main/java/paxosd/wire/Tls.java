@@ -7,7 +7,7 @@ import javax.net.ssl.SSLEngineResult;
 import javax.net.ssl.SSLEngineResult.HandshakeStatus;
 import javax.net.ssl.SSLEngineResult.Status;
 
-/** TLS on one connection, apart from its socket: bytes go in on one side, and come out on the other. */
+/** The TLS state of one connection. It converts between buffers and performs no I/O. */
 final class Tls {
   private final SSLEngine engine;
   private final Bytes arrived = new Bytes();
@@ -17,19 +17,19 @@ final class Tls {
     this.engine = engine;
   }
 
-  /** Whether the node has proved who it is. */
+  /** Whether the handshake has completed. */
   boolean isReady() {
     return isReady;
   }
 
-  /** What came from the network is added here. */
+  /** The buffer for bytes from the network. */
   Bytes arrived() {
     return arrived;
   }
 
   /**
-   * Makes plain text of what has arrived, as far as it goes; what TLS itself has to say in turn goes to
-   * {@code out}. Returns whether more may come.
+   * Decrypts as much input as possible and appends handshake output to {@code out}. Returns false if the peer
+   * has closed the session.
    */
   boolean open(Bytes plain, Bytes out) throws IOException {
     while (true) {
@@ -45,9 +45,7 @@ final class Tls {
     }
   }
 
-  /**
-   * Encrypts what is to be sent, once the node has proved who it is; before that, goes on with the handshake.
-   */
+  /** Encrypts the output if the handshake has completed, and otherwise continues the handshake. */
   void seal(Bytes plain, Bytes out) throws IOException {
     while (true) {
       HandshakeStatus status = engine.getHandshakeStatus();

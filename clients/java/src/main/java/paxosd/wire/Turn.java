@@ -5,14 +5,14 @@ import java.util.Queue;
 import java.util.function.Consumer;
 
 /**
- * A handshake's turn. One takes some milliseconds of work on both sides. When a leader dies all clients of a
- * process connect again: if they did so at once, each would take so long that nodes seemed silent, and others
- * were asked beside them, for nothing.
+ * Limits the concurrent TLS handshakes of this process. An instance is one permit. Each handshake costs
+ * milliseconds of CPU on both sides. If all clients reconnected simultaneously after a leader failure, the
+ * delay would trigger needless hedged attempts.
  */
 public final class Turn {
   private static final int MAX_UNDER_WAY = 8;
 
-  /** One that takes longer waits for the other side, and holds nobody up. */
+  /** A handshake that takes longer is waiting for the peer and no longer counts against the limit. */
   private static final double COUNTED_MS = 100;
 
   private static final Queue<Runnable> WAITING = new ArrayDeque<>();
@@ -25,7 +25,7 @@ public final class Turn {
     timer = loop.after(COUNTED_MS, this::end);
   }
 
-  /** Has somebody begin as soon as there is room: soon, or after those who came before him. */
+  /** Calls {@code begin} with a permit when one is free, in FIFO order. */
   public static void next(Loop loop, Consumer<Turn> begin) {
     synchronized (WAITING) {
       WAITING.add(() -> loop.execute(() -> begin.accept(new Turn(loop))));
@@ -33,7 +33,7 @@ public final class Turn {
     goOn(0);
   }
 
-  /** The next one may begin. */
+  /** Releases the permit. */
   public void end() {
     if (isOver) return;
     isOver = true;
