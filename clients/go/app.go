@@ -159,10 +159,10 @@ func (app TimedApp) connect(ctx context.Context, node string, entry uint64) erro
 	if err != nil {
 		return err
 	}
-	var shown *pass
+	var shown *identity
 	first := message{Type: typeClientApp, Entry: entry, Reads: app.Read != nil, Saves: app.Save != nil}
 	if app.Later != nil {
-		first.Later = saysTrue
+		first.Later = jsonTrue
 	}
 	hello := append(message{Type: typeClientConnectRequest}.line(), first.line()...)
 	if own != nil {
@@ -187,31 +187,31 @@ func (app TimedApp) connect(ctx context.Context, node string, entry uint64) erro
 	answers := bufio.NewWriterSize(socket, 64<<10)
 	answers.Write(hello)
 	if err := app.serve(bufio.NewReaderSize(socket, 64<<10), answers); err != nil {
-		lastWords(socket, answers)
+		flushAndClose(socket, answers)
 		return err
 	}
 	return ctx.Err()
 }
 
 // Time limit for flushing the last responses of a failing application.
-const lastWordsTime = time.Second
+const finalFlushTimeout = time.Second
 
 // flushAndClose delivers the responses that preceded a failure. It drains the input, because closing a socket
 // with unread data resets the connection and can discard them.
-func lastWords(socket net.Conn, answers *bufio.Writer) {
-	socket.SetDeadline(time.Now().Add(lastWordsTime))
+func flushAndClose(socket net.Conn, answers *bufio.Writer) {
+	socket.SetDeadline(time.Now().Add(finalFlushTimeout))
 	if half, ok := socket.(interface{ CloseWrite() error }); ok && answers.Flush() == nil && half.CloseWrite() == nil {
 		io.Copy(io.Discard, socket)
 	}
 }
 
 // Maximum batching delay, so that a slow handler does not hold back earlier responses.
-const togetherTime = 10 * time.Millisecond
+const maxBatchDelay = 10 * time.Millisecond
 
 func (app TimedApp) serve(node *bufio.Reader, answers *bufio.Writer) error {
 	for began := time.Now(); ; {
 		// The responses to values that arrived together are sent in one write.
-		leave := !hasLine(node) || time.Since(began) > togetherTime
+		leave := !hasLine(node) || time.Since(began) > maxBatchDelay
 		if leave && answers.Flush() != nil {
 			return nil
 		}
@@ -251,7 +251,7 @@ func (app TimedApp) take(m *message, answers io.Writer) error {
 	}
 	answer := message{Type: typeAppResponse, Entry: m.Entry, Save: m.Save, Load: m.Load, Read: m.Read}
 	if m.Save != "" || m.Load != "" {
-		if err := app.keepState(string(m.Save), string(m.Load)); err != nil {
+		if err := app.saveOrLoad(string(m.Save), string(m.Load)); err != nil {
 			fmt.Fprintf(os.Stderr, "the state at entry %d: %s\n", m.Entry, err)
 			answer.Value = literal(err.Error())
 		}
@@ -263,7 +263,7 @@ func (app TimedApp) take(m *message, answers io.Writer) error {
 	}
 	request := requestOf(m)
 	if app.Later != nil && !m.Read {
-		request.wishes = &wishes{}
+		request.actions = &pendingActions{}
 	}
 	value, err := attempt(app.handlerOf(m), string(m.Value), request)
 	var refusal AppError
@@ -272,7 +272,7 @@ func (app TimedApp) take(m *message, answers io.Writer) error {
 	} else if err != nil {
 		return fmt.Errorf("the handler failed at entry %d: %w", m.Entry, err)
 	} else {
-		request.wishes.fields(&answer)
+		request.actions.fields(&answer)
 	}
 	if !m.Request.Noset {
 		answer.Request = &asked{ID: m.Request.ID, No: m.Request.No}
@@ -285,7 +285,7 @@ func (app TimedApp) take(m *message, answers io.Writer) error {
 // handlerOf returns the handler for a message.
 func (app TimedApp) handlerOf(m *message) TimedHandler {
 	switch {
-	case app.Later != nil && bytes.Equal(m.Later, saysTrue):
+	case app.Later != nil && bytes.Equal(m.Later, jsonTrue):
 		return func(value string, request TimedRequest) (string, error) { return "", app.Later(value, request) }
 	case m.Read && app.Read != nil:
 		return app.Read
@@ -294,7 +294,7 @@ func (app TimedApp) handlerOf(m *message) TimedHandler {
 }
 
 // saveOrLoad saves or loads a snapshot. A panic becomes an error, and the node retries later.
-func (app TimedApp) keepState(save, load string) (err error) {
+func (app TimedApp) saveOrLoad(save, load string) (err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
 			os.Stderr.Write(debug.Stack())

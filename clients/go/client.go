@@ -112,7 +112,7 @@ func (c *Client) Session() *Session {
 func (c *Client) Trouble() string {
 	c.core.Lock()
 	defer c.core.Unlock()
-	if why := c.core.trouble(); why != nil {
+	if why := c.core.problem(); why != nil {
 		return why.code + ": " + why.text
 	}
 	return ""
@@ -150,12 +150,12 @@ func (c *Client) Read(ctx context.Context, value string) (Answer, error) {
 // any state.
 func (c *Client) ReadAnywhere(ctx context.Context, value string, age time.Duration) (Answer, error) {
 	return c.wait(ctx, c.submit(ctx, value, func(call *Call) {
-		near := c.core.near
+		reads := c.core.reads
 		if c.credentials.readsOnly() {
-			near.readAlone(call, value, age)
+			reads.readAlone(call, value, age)
 			return
 		}
-		near.read(value, age, c.core.limits.beside, func(answer *Answer) {
+		reads.read(value, age, c.core.limits.beside, func(answer *Answer) {
 			if answer != nil {
 				call.settle(*answer, nil)
 			} else if !call.isDone() {
@@ -202,19 +202,19 @@ func (c *Client) ask(value string, isRead bool) func(*Call) {
 
 // validateValue returns an empty code if nodes accept the value. The client checks first, because a node may
 // discard an oversized line unread.
-func whyUnfit(value string) trouble {
+func validateValue(value string) problem {
 	if !text.Valid(value) {
-		return trouble{codeMalformed, "the value isn't UTF-8; encode bytes as text, such as base64"}
+		return problem{codeMalformed, "the value isn't UTF-8; encode bytes as text, such as base64"}
 	}
 	if 6*len(value) > MaxValueCost && ValueCost(value) > MaxValueCost {
 		const text = "it costs %d, and at most %d can be logged"
-		return trouble{"value-too-large", fmt.Sprintf(text, ValueCost(value), MaxValueCost)}
+		return problem{"value-too-large", fmt.Sprintf(text, ValueCost(value), MaxValueCost)}
 	}
-	return trouble{}
+	return problem{}
 }
 
 func (c *Client) submit(ctx context.Context, value string, ask func(*Call)) *Call {
-	why := whyUnfit(value)
+	why := validateValue(value)
 	if why.code == "" {
 		return c.start(ctx, Asked{Value: value}, ask)
 	}

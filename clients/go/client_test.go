@@ -120,7 +120,7 @@ func TestADeadlineIsOneWithoutAServerToo(t *testing.T) {
 	// A read-only client has no session.
 	ctx, cancel = context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
-	_, err = client.submit(ctx, "a", func(call *Call) { client.core.near.readAlone(call, "a", 0) }).Answer()
+	_, err = client.submit(ctx, "a", func(call *Call) { client.core.reads.readAlone(call, "a", 0) }).Answer()
 	if !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, ErrDefinite) {
 		t.Error("a read that is out of time:", err)
 	}

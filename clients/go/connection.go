@@ -20,9 +20,9 @@ type connection struct {
 	onMessage   func(*message)
 	onClosed    func(reason string)
 
-	loop *loop
-	met  *met
-	over bool
+	loop        *loop
+	clusterInfo *clusterInfo
+	over        bool
 	// The token and cluster name to add to the first message. Nodes of other clusters refuse it.
 	token, cluster string
 	// Nil until connected.
@@ -35,13 +35,13 @@ type connection struct {
 	wake    chan struct{}
 }
 
-func connect(l *loop, to server, own *credentials, met *met, onMessage func(*message), onClosed func(string)) *connection {
+func connect(l *loop, to server, own *credentials, clusterInfo *clusterInfo, onMessage func(*message), onClosed func(string)) *connection {
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &connection{
 		server: to, credentials: own, onMessage: onMessage, onClosed: onClosed,
-		loop: l, cancel: cancel, wake: make(chan struct{}, 1), cluster: met.cluster, met: met,
+		loop: l, cancel: cancel, wake: make(chan struct{}, 1), cluster: clusterInfo.cluster, clusterInfo: clusterInfo,
 	}
-	var shown *pass
+	var shown *identity
 	if own != nil {
 		shown = own.newest()
 		c.token = shown.token
@@ -51,7 +51,7 @@ func connect(l *loop, to server, own *credentials, met *met, onMessage func(*mes
 }
 
 // dial connects to a server, over TLS if credentials are given.
-func dial(ctx context.Context, to server, shown *pass) (socket, raw net.Conn, err error) {
+func dial(ctx context.Context, to server, shown *identity) (socket, raw net.Conn, err error) {
 	raw, err = (&net.Dialer{}).DialContext(ctx, "tcp", to.String())
 	if err != nil || shown == nil {
 		return raw, raw, err
@@ -63,7 +63,7 @@ func dial(ctx context.Context, to server, shown *pass) (socket, raw net.Conn, er
 	return secure, raw, err
 }
 
-func (c *connection) run(ctx context.Context, shown *pass) {
+func (c *connection) run(ctx context.Context, shown *identity) {
 	socket, raw, reason := c.open(ctx, shown)
 	if socket == nil {
 		c.end(reason)
@@ -80,13 +80,13 @@ func (c *connection) run(ctx context.Context, shown *pass) {
 }
 
 // open connects to the first address of the server that accepts, or returns the reason for the failure.
-func (c *connection) open(ctx context.Context, shown *pass) (socket, raw net.Conn, reason string) {
-	places, err := placesOf(ctx, c.server)
+func (c *connection) open(ctx context.Context, shown *identity) (socket, raw net.Conn, reason string) {
+	places, err := addressesOf(ctx, c.server)
 	if err != nil {
 		return nil, nil, c.credentials.explain(err)
 	}
 	c.loop.Lock()
-	c.met.note(c.server, places)
+	c.clusterInfo.note(c.server, places)
 	c.loop.Unlock()
 	var reasons []string
 	for _, place := range places {
@@ -120,9 +120,9 @@ func (c *connection) read(socket io.Reader) string {
 		c.loop.Lock()
 		for _, m := range messages {
 			if m.Type == typeClientRedirect {
-				c.met.redirected(m)
+				c.clusterInfo.redirected(m)
 			} else if m.Type == typeClientConn || m.Read {
-				c.met.moved(m)
+				c.clusterInfo.moved(m)
 			}
 			if !c.over {
 				c.onMessage(m)

@@ -22,18 +22,18 @@ type core struct {
 	isRetiring bool
 	connection *connection
 	// Detects a server that stops responding on the current connection.
-	vigil  *vigil
-	finder *finder
-	near   *nearReads
+	detector *failureDetector
+	finder   *leaderFinder
+	reads    *followerReads
 	// Pins the client to one cluster, even if another cluster later listens at the configured addresses.
-	met met
+	clusterInfo clusterInfo
 	// The number of requests submitted so far.
 	enqueued uint64
 	// Requests without a number, and numbered requests in the order of numbering.
 	waiting, numbered []*pending
 	// Helper clients, each of which resolves an unknown outcome in an earlier session.
 	others  map[*core]bool
-	watched map[*watched]bool
+	streams map[*watchStream]bool
 	// Called when no request is pending.
 	onIdle func()
 }
@@ -41,12 +41,12 @@ type core struct {
 // prepare creates the components that refer to the core.
 func (c *core) prepare() *core {
 	c.others = map[*core]bool{}
-	c.watched = map[*watched]bool{}
-	c.finder = &finder{
-		loop: c.loop, limits: c.limits, seeker: c, credentials: c.credentials, met: &c.met,
-		servers: c.servers, asking: map[server]*hello{},
+	c.streams = map[*watchStream]bool{}
+	c.finder = &leaderFinder{
+		loop: c.loop, limits: c.limits, callbacks: c, credentials: c.credentials, clusterInfo: &c.clusterInfo,
+		servers: c.servers, asking: map[server]*handshake{},
 	}
-	c.near = newNearReads(c.loop, c.servers, c.limits, c.credentials, &c.met)
+	c.reads = newFollowerReads(c.loop, c.servers, c.limits, c.credentials, &c.clusterInfo)
 	return c
 }
 
@@ -54,7 +54,7 @@ func (c *core) prepare() *core {
 func (c *core) inItsSession(asked Asked) *core {
 	other := &core{
 		loop: c.loop, servers: c.servers, limits: c.limits, maxInFlight: c.maxInFlight,
-		credentials: c.credentials, session: &Session{asked.ID, asked.No + 1}, met: c.met,
+		credentials: c.credentials, session: &Session{asked.ID, asked.No + 1}, clusterInfo: c.clusterInfo,
 	}
 	return other.prepare()
 }
@@ -96,7 +96,7 @@ func (c *core) askAgain(asked Asked, call *Call) {
 
 // giveUp cancels a call and reports whether it was pending here.
 func (c *core) giveUp(call *Call) bool {
-	why := trouble{codeCancelled, "the caller gave it up"}
+	why := problem{codeCancelled, "the caller gave it up"}
 	for _, p := range c.all() {
 		if !p.isAskedBy(call) {
 			continue
@@ -117,9 +117,9 @@ func (c *core) giveUp(call *Call) bool {
 }
 
 // dismiss fails one call of a request. When no call remains, the request is discarded and frees its slot.
-func (c *core) dismiss(p *pending, call *Call, certainty Certainty, why trouble) {
+func (c *core) dismiss(p *pending, call *Call, certainty Certainty, why problem) {
 	call.settle(Answer{}, p.errorOf(certainty, why))
-	p.forsake(call)
+	p.detach(call)
 	if len(p.calls) == 0 {
 		c.forget(p)
 		c.settled()
@@ -135,19 +135,19 @@ func (c *core) close() {
 		other.close()
 	}
 	c.finder.stop()
-	c.near.close()
-	for w := range c.watched {
+	c.reads.close()
+	for w := range c.streams {
 		w.close()
 	}
 	c.disconnect()
-	c.rejectAll(trouble{codeClosed, "the client was closed"})
+	c.rejectAll(problem{codeClosed, "the client was closed"})
 }
 
 func (c *core) all() []*pending {
 	return append(append([]*pending(nil), c.numbered...), c.waiting...)
 }
 
-func (c *core) rejectAll(why trouble) {
+func (c *core) rejectAll(why problem) {
 	for _, p := range c.all() {
 		certainty := Definite
 		if p.doubt {
@@ -166,13 +166,13 @@ func (c *core) sessionID() uint64 {
 
 func (c *core) isWaiting() bool { return len(c.numbered)+len(c.waiting) > 0 }
 
-func (c *core) bar(why trouble) {
+func (c *core) bar(why problem) {
 	c.rejectAll(why)
 	c.settled()
 }
 
 // problem returns the reason why the client has no connection, or nil.
-func (c *core) trouble() *trouble {
+func (c *core) problem() *problem {
 	if c.connection != nil {
 		return nil
 	}
@@ -228,7 +228,7 @@ func (c *core) mayNumber(next *pending) bool {
 	if next.isLong {
 		for _, p := range c.numbered {
 			if p.isLong {
-				return false // a node's sign of life would have to wait behind a second one
+				return false // a node's sign of pong would have to wait behind a second one
 			}
 		}
 	}
@@ -255,26 +255,26 @@ func (c *core) send(p *pending) {
 
 // watch runs the failure detector while requests are in flight. The node may be suspended or partitioned.
 func (c *core) watch() {
-	if c.vigil == nil {
+	if c.detector == nil {
 		return
 	}
 	for _, p := range c.numbered {
 		if p.inFlight {
-			c.vigil.begin()
+			c.detector.begin()
 			return
 		}
 	}
-	c.vigil.end()
+	c.detector.end()
 }
 
-func (c *core) adopt(found greeting, asked uint64) {
+func (c *core) adopt(found handshakeResult, asked uint64) {
 	// Any previous connection has been unresponsive for too long.
 	c.disconnect()
 	connection := found.connection
 	session := found.session
 	if asked > 0 && session.ID != asked {
 		text := fmt.Sprintf("a node gave session %d instead of %d", session.ID, asked)
-		c.loseSession(trouble{"session-lost", text})
+		c.loseSession(problem{"session-lost", text})
 	}
 	if session.No == 0 {
 		session.No = 1
@@ -285,19 +285,19 @@ func (c *core) adopt(found greeting, asked uint64) {
 	c.session = &session
 	c.connection = connection
 	silence := fmt.Sprintf("silent for %d ms", c.limits.silence.Milliseconds())
-	c.vigil = newVigil(c.loop, c.limits, acts{
-		ask:    func() { connection.send(lifeQuestion()) },
+	c.detector = newFailureDetector(c.loop, c.limits, acts{
+		ask:    func() { connection.send(ping()) },
 		doubt:  func() { c.finder.start(connection.server) },
 		trust:  c.finder.stop,
-		giveUp: func() { c.lost(trouble{codeUnreachable, silence}) },
+		giveUp: func() { c.lost(problem{codeUnreachable, silence}) },
 	})
 	connection.onMessage = c.take
-	connection.onClosed = func(reason string) { c.lost(trouble{codeUnreachable, reason}) }
+	connection.onClosed = func(reason string) { c.lost(problem{codeUnreachable, reason}) }
 	c.pump()
 }
 
 // lost drops the connection. Its requests are retried on another node.
-func (c *core) lost(why trouble) {
+func (c *core) lost(why problem) {
 	if c.connection != nil {
 		c.finder.note(c.connection.server, why)
 	}
@@ -306,10 +306,10 @@ func (c *core) lost(why trouble) {
 }
 
 func (c *core) disconnect() {
-	if c.vigil != nil {
-		c.vigil.end()
+	if c.detector != nil {
+		c.detector.end()
 	}
-	c.vigil = nil
+	c.detector = nil
 	if c.connection != nil {
 		c.connection.drop()
 	}
@@ -321,7 +321,7 @@ func (c *core) disconnect() {
 
 // loseSession fails the requests that may have been executed in the lost session. The others move to the next
 // session.
-func (c *core) loseSession(why trouble) {
+func (c *core) loseSession(why problem) {
 	c.session = nil
 	c.isRetiring = false
 	var unsent []*pending
@@ -378,7 +378,7 @@ func without(all []*pending, gone *pending) []*pending {
 	return all
 }
 
-func (c *core) reject(p *pending, certainty Certainty, why trouble) {
+func (c *core) reject(p *pending, certainty Certainty, why problem) {
 	c.forget(p)
 	p.reject(certainty, why)
 }
@@ -386,24 +386,24 @@ func (c *core) reject(p *pending, certainty Certainty, why trouble) {
 func (c *core) expire(p *pending, call *Call, limit time.Duration) {
 	if p.doubt || p.inFlight {
 		text := fmt.Sprintf("no answer within %d ms", limit.Milliseconds())
-		if why := c.trouble(); why != nil {
+		if why := c.problem(); why != nil {
 			text += "; " + why.code + ": " + why.text
 		}
-		c.dismiss(p, call, Unknown, trouble{codeTimeout, text})
+		c.dismiss(p, call, Unknown, problem{codeTimeout, text})
 	} else {
 		c.dismiss(p, call, Definite, c.whyUnsent(p).after(limit))
 	}
 }
 
-func (c *core) whyUnsent(p *pending) trouble {
+func (c *core) whyUnsent(p *pending) problem {
 	if p.refusal != nil {
 		return *p.refusal
 	}
 	if c.connection != nil {
-		return trouble{"overloaded", "earlier requests are unanswered"}
+		return problem{"overloaded", "earlier requests are unanswered"}
 	}
 	if reason := c.finder.reason(); reason != nil {
 		return *reason
 	}
-	return trouble{codeUnreachable, "no server has answered"}
+	return problem{codeUnreachable, "no server has answered"}
 }

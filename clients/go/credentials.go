@@ -42,7 +42,7 @@ var (
 )
 
 // identity is a client's token and TLS configuration.
-type pass struct {
+type identity struct {
 	token  string
 	config *tls.Config
 }
@@ -53,7 +53,7 @@ type credentials struct {
 	path string
 	mu   sync.Mutex
 	// The last valid contents and the metadata of their file.
-	last *pass
+	last *identity
 	from fs.FileInfo
 }
 
@@ -78,7 +78,7 @@ func findCredentials(path string, ignoreEnvironment bool) (*credentials, error) 
 }
 
 // read reloads the file if it has changed. Its errors include the remedy.
-func (c *credentials) read() (*pass, error) {
+func (c *credentials) read() (*identity, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// Opening must not block if the path is a FIFO without a writer.
@@ -113,7 +113,7 @@ func (c *credentials) read() (*pass, error) {
 }
 
 // newest is like read, but returns the last valid contents if the file has become unreadable.
-func (c *credentials) newest() *pass {
+func (c *credentials) newest() *identity {
 	if read, err := c.read(); err == nil {
 		return read
 	}
@@ -144,7 +144,7 @@ func (c *credentials) check(found fs.FileInfo) error {
 	return nil
 }
 
-func (c *credentials) parse(contents []byte) (*pass, error) {
+func (c *credentials) parse(contents []byte) (*identity, error) {
 	if keyLine.Match(contents) {
 		const how = `%s holds the key of a cluster, which is for nodes; "paxosd key client" makes a client file of it`
 		return nil, fmt.Errorf(how, c.path)
@@ -167,7 +167,7 @@ func (c *credentials) parse(contents []byte) (*pass, error) {
 		}
 	}
 	config := &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: roots, ServerName: name}
-	return &pass{string(token[1]), config}, nil
+	return &identity{string(token[1]), config}, nil
 }
 
 // explain describes a connection error and its remedy.
@@ -213,7 +213,7 @@ func reasonOf(err error) string {
 }
 
 // advise adds the remedy to an authentication error if the client has no credentials.
-func (c *credentials) advise(why trouble) trouble {
+func (c *credentials) advise(why problem) problem {
 	if why.code == codeNotAllowed && c == nil && aboutTokens.MatchString(why.text) {
 		why.text += `; name a client file: by "credentials", ` + clientVariable + " or --as"
 	}

@@ -87,6 +87,9 @@ type Asked struct {
 	Entry uint64
 }
 
+// RequestInfo is an alias of [Asked].
+type RequestInfo = Asked
+
 // Error is a failed request. With [errors.Is] it matches one of [ErrDefinite], [ErrUnknown] and
 // [ErrExecuted], and also [context.DeadlineExceeded] after a timeout or [context.Canceled] after a
 // cancellation.
@@ -117,7 +120,7 @@ func (e *Error) Is(target error) bool {
 	case ErrExecuted:
 		return e.Certainty == Executed
 	case context.DeadlineExceeded:
-		return e.Code == codeTimeout || strings.Contains(e.Text, givenUp)
+		return e.Code == codeTimeout || strings.Contains(e.Text, timedOut)
 	case context.Canceled:
 		return e.Code == codeCancelled
 	}
@@ -144,18 +147,18 @@ func certaintyAfter(doubt bool, code string) Certainty {
 }
 
 // problem is an error code with a human-readable text.
-type trouble struct{ code, text string }
+type problem struct{ code, text string }
 
 // timedOut appears in the text of every error caused by a timeout, whatever its code. [Error.Is] matches on
 // it, because an additional field would break unkeyed literals of Error.
-const givenUp = " (given up after "
+const timedOut = " (given up after "
 
-func (t trouble) after(limit time.Duration) trouble {
-	return trouble{t.code, fmt.Sprintf("%s%s%d ms)", t.text, givenUp, limit.Milliseconds())}
+func (t problem) after(limit time.Duration) problem {
+	return problem{t.code, fmt.Sprintf("%s%s%d ms)", t.text, timedOut, limit.Milliseconds())}
 }
 
 // readProblem splits the error field of an Error message, which has the form "code: text".
-func readTrouble(text string) trouble {
+func readProblem(text string) problem {
 	code, rest, _ := strings.Cut(text, ":")
-	return trouble{strings.TrimSpace(code), strings.TrimSpace(rest)}
+	return problem{strings.TrimSpace(code), strings.TrimSpace(rest)}
 }

@@ -86,17 +86,17 @@ type message struct {
 	Answer        literal `json:"answer,omitempty"`
 	// A list in a response, otherwise true.
 	Later json.RawMessage `json:"later,omitempty"`
-	Call  []errand        `json:"call,omitempty"`
+	Call  []outboundCall  `json:"call,omitempty"`
 }
 
 // ping returns a query for an entry that cannot exist. Any node rejects it immediately, even while other
 // requests wait (spec.md, "Responses").
-func lifeQuestion() message {
+func ping() message {
 	return message{Type: typeClientRequest, Request: &asked{Noset: true, Entry: beyondAllEntries}}
 }
 
 // isPong reports whether a message is the response to a ping.
-func (m *message) isSignOfLife() bool {
+func (m *message) isPong() bool {
 	return m.Request.No == 0 && m.Request.Noset && m.Entry == beyondAllEntries
 }
 

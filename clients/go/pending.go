@@ -20,7 +20,7 @@ type pending struct {
 	// An earlier attempt may have been executed, so the rejection of a later attempt is not definite.
 	doubt bool
 	// The last error, reported if every attempt was rejected.
-	refusal *trouble
+	refusal *problem
 	retry   *timer
 	retries int
 	// Waiting for the retry backoff.
@@ -35,11 +35,11 @@ func (p *pending) resolve(m *message) {
 	p.settle(Answer{string(m.Value), m.Entry, p.asked.ID, p.asked.No}, nil)
 }
 
-func (p *pending) reject(certainty Certainty, why trouble) {
+func (p *pending) reject(certainty Certainty, why problem) {
 	p.settle(Answer{}, p.errorOf(certainty, why))
 }
 
-func (p *pending) errorOf(certainty Certainty, why trouble) *Error {
+func (p *pending) errorOf(certainty Certainty, why problem) *Error {
 	if p.isRead && certainty == Unknown {
 		certainty = Definite
 	}
@@ -62,7 +62,7 @@ func (p *pending) isAskedBy(call *Call) bool {
 	return false
 }
 
-func (p *pending) forsake(call *Call) {
+func (p *pending) detach(call *Call) {
 	var left []*Call
 	for _, one := range p.calls {
 		if one != call {
@@ -72,7 +72,7 @@ func (p *pending) forsake(call *Call) {
 	p.calls = left
 }
 
-func (p *pending) refused(certainty Certainty, why trouble) {
+func (p *pending) refused(certainty Certainty, why problem) {
 	p.inFlight = false
 	p.doubt = p.doubt || certainty != Definite && !p.isRead
 	p.refusal = &why

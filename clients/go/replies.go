@@ -4,13 +4,13 @@ package paxosd
 
 func (c *core) take(m *message) {
 	what := answers
-	if m.isSignOfLife() {
-		what = life
+	if m.isPong() {
+		what = pong
 	}
-	if c.vigil != nil {
-		c.vigil.hear(what)
+	if c.detector != nil {
+		c.detector.record(what)
 	}
-	if what == life {
+	if what == pong {
 		return
 	}
 	switch m.Type {
@@ -22,7 +22,7 @@ func (c *core) take(m *message) {
 		if to := readRedirect(m); to.leader != nil {
 			c.finder.next = to.leader
 		}
-		c.lost(trouble{codeUnreachable, "it no longer leads"})
+		c.lost(problem{codeUnreachable, "it no longer leads"})
 	}
 }
 
@@ -63,7 +63,7 @@ func (c *core) find(m *message) *pending {
 }
 
 func (c *core) refused(m *message) {
-	why := readTrouble(string(m.Error))
+	why := readProblem(string(m.Error))
 	p := c.findNumber(m.Request.No)
 	if m.Request.No == 0 {
 		p = c.onlyOneInFlight(why.code)
@@ -125,7 +125,7 @@ func (c *core) onlyOneInFlight(code string) *pending {
 	return only
 }
 
-func (c *core) connectionRefused(why trouble) {
+func (c *core) connectionRefused(why problem) {
 	// If one node is known under two addresses, this client's own later handshake may have taken the session
 	// over.
 	isOwn := why.code == "session-taken-over" && c.finder.hasRivals()

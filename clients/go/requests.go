@@ -20,21 +20,21 @@ type TimedRequest struct {
 	// "unknown", and Answer is its output.
 	Called, Outcome, Answer string
 
-	wishes *wishes
+	actions *pendingActions
 }
 
 // Later schedules an alarm that passes value to [TimedApp.Later] at the given time, or immediately if that is
 // in the past. An existing alarm with the same value is rescheduled. The zero time cancels it.
 func (r TimedRequest) Later(value string, at time.Time) {
-	r.wishes.check()
-	r.wishes.later = append(r.wishes.later, alarm{literal(value), milliseconds(at)})
+	r.actions.check()
+	r.actions.later = append(r.actions.later, alarm{literal(value), milliseconds(at)})
 }
 
 // Call makes the leader perform the call configured by --call NAME=… with value. [TimedApp.Later] receives
 // the result. After until, the outcome is "unknown". The zero time sets no limit.
 func (r TimedRequest) Call(name, value string, until time.Time) {
-	r.wishes.check()
-	r.wishes.call = append(r.wishes.call, errand{literal(name), literal(value), milliseconds(until)})
+	r.actions.check()
+	r.actions.call = append(r.actions.call, outboundCall{literal(name), literal(value), milliseconds(until)})
 }
 
 func requestOf(m *message) TimedRequest {
@@ -47,33 +47,33 @@ func requestOf(m *message) TimedRequest {
 }
 
 // A node rejects a response with more alarms and calls.
-const maxWishes = 256
+const maxActions = 256
 
 type alarm struct {
 	Value literal `json:"value,omitempty"`
 	AtMs  int64   `json:"at_ms,omitempty"`
 }
 
-type errand struct {
+type outboundCall struct {
 	Name    literal `json:"name,omitempty"`
 	Value   literal `json:"value,omitempty"`
 	UntilMs int64   `json:"until_ms,omitempty"`
 }
 
 // pendingActions are the alarms and calls that an application requested while handling one value.
-type wishes struct {
+type pendingActions struct {
 	later []alarm
-	call  []errand
+	call  []outboundCall
 	// The response has been sent, so later alarms and calls would be lost.
 	isOver bool
 }
 
-func (w *wishes) check() {
+func (w *pendingActions) check() {
 	if w == nil || w.isOver {
 		panic("Later and Call are for a TimedApp while it handles a value: neither in a read nor afterwards")
 	}
-	if len(w.later)+len(w.call) == maxWishes {
-		panic(fmt.Sprintf("with one answer, Later and Call can be called %d times at most", maxWishes))
+	if len(w.later)+len(w.call) == maxActions {
+		panic(fmt.Sprintf("with one answer, Later and Call can be called %d times at most", maxActions))
 	}
 }
 
@@ -92,7 +92,7 @@ func milliseconds(at time.Time) int64 {
 }
 
 // fields adds the alarms and calls to the response.
-func (w *wishes) fields(answer *message) {
+func (w *pendingActions) fields(answer *message) {
 	if w == nil {
 		return
 	}
@@ -104,4 +104,4 @@ func (w *wishes) fields(answer *message) {
 }
 
 // jsonTrue is the value of the later field when it is a flag.
-var saysTrue = json.RawMessage("true")
+var jsonTrue = json.RawMessage("true")

@@ -32,6 +32,9 @@ type News struct {
 	Err error
 }
 
+// WatchEvent is an alias of [News].
+type WatchEvent = News
+
 // Watch watches a read and sends each new response on the channel, which is closed when the context is done
 // or the client is closed. Any node can serve a watch. A slow consumer skips to the latest response. The
 // first response must arrive within [Options].Timeout.
@@ -39,14 +42,14 @@ type News struct {
 // seen is the Entry of an earlier response, or 0. No response reflects an older state.
 func (c *Client) Watch(ctx context.Context, value string, seen uint64) <-chan News {
 	news := make(chan News)
-	w := &watched{client: c, value: value, entry: seen, wake: make(chan struct{}, 1), failures: map[server]trouble{}}
+	w := &watchStream{client: c, value: value, entry: seen, wake: make(chan struct{}, 1), failures: map[server]problem{}}
 	go w.run(ctx, news)
 	return news
 }
 
 // watchStream is a running watch with its own connection. It fails over to another server and never returns
 // an older state. All methods except run require the loop to be locked.
-type watched struct {
+type watchStream struct {
 	client *Client
 	value  string
 	// The log position of the last result.
@@ -68,15 +71,15 @@ type watched struct {
 	// The target of the last redirect.
 	named *server
 	// The failure of each server since the last result, in order of occurrence.
-	failures map[server]trouble
+	failures map[server]problem
 	failed   []server
 }
 
 // run delivers the latest result whenever the consumer is ready.
-func (w *watched) run(ctx context.Context, news chan<- News) {
+func (w *watchStream) run(ctx context.Context, news chan<- News) {
 	core := w.client.core
 	defer close(news)
-	if why := whyUnfit(w.value); why.code != "" {
+	if why := validateValue(w.value); why.code != "" {
 		w.next = &News{Err: w.errorOf(why)}
 	}
 	core.Lock()
@@ -84,7 +87,7 @@ func (w *watched) run(ctx context.Context, news chan<- News) {
 	core.Unlock()
 	defer func() {
 		core.Lock()
-		delete(core.watched, w)
+		delete(core.streams, w)
 		w.close()
 		core.Unlock()
 	}()
@@ -117,33 +120,33 @@ func (w *watched) run(ctx context.Context, news chan<- News) {
 	}
 }
 
-func (w *watched) begin() {
+func (w *watchStream) begin() {
 	core := w.client.core
 	if core.isClosed || w.next != nil {
 		w.isClosed = true
 		return
 	}
-	core.watched[w] = true
+	core.streams[w] = true
 	limit := w.client.timeout
 	w.deadline = core.after(limit, func() { w.fail(w.reason().after(limit)) })
 	w.connect()
 }
 
-func (w *watched) tellAwake() {
+func (w *watchStream) notify() {
 	select {
 	case w.wake <- struct{}{}:
 	default: // it is awake
 	}
 }
 
-func (w *watched) close() {
+func (w *watchStream) close() {
 	w.isClosed = true
 	w.deadline.stop()
 	w.drop()
-	w.tellAwake()
+	w.notify()
 }
 
-func (w *watched) drop() {
+func (w *watchStream) drop() {
 	w.timer.stop()
 	if w.connection != nil {
 		w.connection.drop()
@@ -151,17 +154,17 @@ func (w *watched) drop() {
 	w.connection = nil
 }
 
-func (w *watched) errorOf(why trouble) *Error {
+func (w *watchStream) errorOf(why problem) *Error {
 	return &Error{Certainty: Definite, Code: why.code, Text: why.text, Asked: Asked{Value: w.value}}
 }
 
-func (w *watched) fail(why trouble) {
+func (w *watchStream) fail(why problem) {
 	w.next = &News{Err: w.errorOf(why)}
 	w.close()
 }
 
-func (w *watched) reason() trouble {
-	why := trouble{codeUnreachable, "no server has answered"}
+func (w *watchStream) reason() problem {
+	why := problem{codeUnreachable, "no server has answered"}
 	var texts []string
 	for _, server := range w.failed {
 		failure := w.failures[server]
@@ -176,9 +179,9 @@ func (w *watched) reason() trouble {
 	return why
 }
 
-func (w *watched) connect() {
+func (w *watchStream) connect() {
 	core := w.client.core
-	servers := core.met.beside(core.servers)
+	servers := core.clusterInfo.withAlternates(core.servers)
 	to := servers[w.turn%len(servers)]
 	if w.named != nil {
 		to = *w.named
@@ -187,69 +190,69 @@ func (w *watched) connect() {
 	}
 	w.named = nil
 	w.attempts++
-	onClosed := func(reason string) { w.leave(trouble{codeUnreachable, reason}) }
-	w.connection = connect(core.loop, to, core.credentials, &core.met, w.take, onClosed)
+	onClosed := func(reason string) { w.leave(problem{codeUnreachable, reason}) }
+	w.connection = connect(core.loop, to, core.credentials, &core.clusterInfo, w.take, onClosed)
 	w.ask()
-	w.question()
+	w.sendPing()
 }
 
-func (w *watched) ask() {
+func (w *watchStream) ask() {
 	request := &asked{No: 1, Value: literal(w.value), Entry: w.entry}
 	w.connection.send(message{Type: typeClientRequest, Request: request, Read: true, Watch: true})
 }
 
 // sendPing pings the node and starts the timeout for its next message.
-func (w *watched) question() {
+func (w *watchStream) sendPing() {
 	core := w.client.core
-	w.connection.send(lifeQuestion())
+	w.connection.send(ping())
 	w.setTimer(core.limits.greeting, func() {
-		w.leave(trouble{codeUnreachable, fmt.Sprintf("silent for %d ms", core.limits.greeting.Milliseconds())})
+		w.leave(problem{codeUnreachable, fmt.Sprintf("silent for %d ms", core.limits.greeting.Milliseconds())})
 	})
 }
 
-func (w *watched) setTimer(delay time.Duration, act func()) {
+func (w *watchStream) setTimer(delay time.Duration, act func()) {
 	w.timer.stop()
 	w.isPollDue = false
 	w.timer = w.client.core.after(delay, act)
 }
 
-func (w *watched) take(m *message) {
-	if m.isSignOfLife() && w.isPollDue {
+func (w *watchStream) take(m *message) {
+	if m.isPong() && w.isPollDue {
 		return
 	}
 	// Schedules a ping for when the connection has been idle.
-	w.setTimer(quietPause, w.question)
+	w.setTimer(quietPause, w.sendPing)
 	switch {
-	case m.isSignOfLife():
+	case m.isPong():
 	case m.Type == typeClientResponse && m.Read:
 		w.attempts = 0
-		w.failures, w.failed = map[server]trouble{}, nil
-		w.tell(News{Value: string(m.Value), Entry: m.Entry})
+		w.failures, w.failed = map[server]problem{}, nil
+		w.deliver(News{Value: string(m.Value), Entry: m.Entry})
 		if !m.Watch {
 			w.setTimer(pollPause, func() {
 				w.ask()
-				w.setTimer(quietPause, w.question)
+				w.setTimer(quietPause, w.sendPing)
 			})
 			w.isPollDue = true
 		}
 	case m.Type == typeClientRedirect:
 		w.named = readRedirect(m).leader
-		w.leave(trouble{"no-leader", "it has no application that answers reads"})
+		w.leave(problem{"no-leader", "it has no application that answers reads"})
 	case m.Type == typeError:
-		w.refused(w.connection.credentials.advise(readTrouble(string(m.Error))))
+		w.refused(w.connection.credentials.advise(readProblem(string(m.Error))))
 	}
 }
 
-func (w *watched) tell(news News) {
+func (w *watchStream) deliver(news News) {
 	if news.Entry < w.entry || w.last != nil && w.last.Value == news.Value {
 		return
 	}
 	w.deadline.stop()
 	w.entry, w.last, w.next = news.Entry, &news, &news
-	w.tellAwake()
+	w.notify()
 }
 
-func (w *watched) refused(why trouble) {
+func (w *watchStream) refused(why problem) {
 	if finalCodes[why.code] || why.code == codeNoReads && w.last == nil {
 		w.fail(why)
 		return
@@ -260,11 +263,11 @@ func (w *watched) refused(why trouble) {
 			return
 		}
 	}
-	w.fail(trouble{codeNotAllowed, w.reason().text})
+	w.fail(problem{codeNotAllowed, w.reason().text})
 }
 
 // leave fails over to the next server, with a backoff once all servers have failed.
-func (w *watched) leave(why trouble) {
+func (w *watchStream) leave(why problem) {
 	if w.connection == nil {
 		return
 	}

@@ -8,7 +8,7 @@ from typing import Dict, Optional, Tuple
 
 from paxosd_client import run_app, to_json, well_formed
 
-from _paxosd.output import tell_about  # behind paxosd_client, which finds it
+from _paxosd.output import handle_help  # behind paxosd_client, which finds it
 
 # The error texts in responses. They are replicated state and must not change.
 MALFORMED = "not a key-value request"
@@ -101,7 +101,7 @@ options:
 """
 
 if __name__ == "__main__":
-    tell_about(sys.argv[1:], HELP)
+    handle_help(sys.argv[1:], HELP)
     store = KvStore()
     run_app(
         lambda value, request: store.apply(value),

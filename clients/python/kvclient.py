@@ -30,7 +30,7 @@ from _paxosd.output import end, write
 OK, KEY_NOT_FOUND, USAGE, DEFINITE, UNKNOWN, UNREACHABLE, EXECUTED = range(7)
 
 # Delay before the command reports on a terminal why it is still waiting.
-PATIENCE_S = 1.5
+PROGRESS_DELAY_S = 1.5
 
 EXAMPLES = """\
 Everything after KEY is the value. Options may stand behind it, as two words each; behind -- all words are text.
@@ -177,7 +177,7 @@ def replace_surrogates(text: str) -> str:
     return well_formed(text).encode("utf-16-le", "surrogatepass").decode("utf-16-le", "replace")
 
 
-def say(text: str) -> None:
+def print_error(text: str) -> None:
     write(sys.stderr, "kvclient: " + without_secrets(replace_surrogates(text)) + "\n")
 
 
@@ -185,17 +185,17 @@ def report(text: str) -> int:
     """Prints a response and returns the exit code."""
     answer = read_answer(text)
     if answer is None:
-        say("it happened, but no key-value application answered. The answer: " + text)
+        print_error("it happened, but no key-value application answered. The answer: " + text)
         return EXECUTED
     ok, word = answer
     if not ok:
-        say(word)
+        print_error(word)
         return KEY_NOT_FOUND if word == NOT_FOUND else DEFINITE
     error = write(sys.stdout, replace_surrogates(word) + "\n")
     # A closed pipe, as in `kvclient.py … | head -c 10`, is not an error.
     if error is None or isinstance(error, BrokenPipeError):
         return OK
-    say("it happened, but the answer can't be printed: %s" % error.strerror)
+    print_error("it happened, but the answer can't be printed: %s" % error.strerror)
     return EXECUTED
 
 
@@ -218,26 +218,26 @@ def explain_unknown(error: UnknownOutcomeError, arguments: Any) -> None:
     options = [*own, "--ask", "%d:%d" % (id, no), *([] if is_plain else ["--"])]
     command = " ".join(shlex.quote(word) for word in ["kvclient.py", *options, arguments.servers, *arguments.words])
     how = "It may have happened (id %d, no %d). To find out, and to have it happen once if it did not:" % (id, no)
-    say("%s\n%s\n  %s" % (error, how, command))
+    print_error("%s\n%s\n  %s" % (error, how, command))
 
 
 def complain(client: Client, timeout_ms: int) -> None:
     """Reports on a terminal why the command is still waiting."""
     trouble = client.trouble
     if trouble is not None and sys.stderr is not None and sys.stderr.isatty():
-        say("%s\nTrying on for %d ms in all." % (trouble, timeout_ms))
+        print_error("%s\nTrying on for %d ms in all." % (trouble, timeout_ms))
 
 
 def ask(arguments: Any) -> int:
     try:
         client = Client(arguments.servers, timeout_ms=arguments.timeout_ms, credentials=arguments.credentials)
     except ValueError as error:
-        say(str(error))
+        print_error(str(error))
         return USAGE
     with client:
-        impatience = threading.Timer(PATIENCE_S, complain, (client, arguments.timeout_ms))
-        impatience.daemon = True
-        impatience.start()
+        progress = threading.Timer(PROGRESS_DELAY_S, complain, (client, arguments.timeout_ms))
+        progress.daemon = True
+        progress.start()
         try:
             if arguments.ask is None:
                 if arguments.words[0] == "get":
@@ -248,13 +248,13 @@ def ask(arguments: Any) -> int:
             explain_unknown(error, arguments)
             return UNKNOWN
         except DefiniteError as error:
-            say("%s\nIt did not happen." % error)
+            print_error("%s\nIt did not happen." % error)
             return UNREACHABLE if error.code == "unreachable" else DEFINITE
         except ExecutedError as error:
-            say("%s\nIt happened." % error)
+            print_error("%s\nIt happened." % error)
             return EXECUTED
         finally:
-            impatience.cancel()
+            progress.cancel()
 
 
 def main() -> int:

@@ -50,13 +50,14 @@ from _paxosd.errors import (  # noqa: E402
     ExecutedError,
     ProtocolError,
     RequestError,
+    RequestInfo,
     Session,
     UnknownOutcomeError,
     certainty_of,
     request_error,
 )
-from _paxosd.finder import MAX_REDIRECTS, SESSION_OVER  # noqa: E402
-from _paxosd.greeting import UNREACHABLE  # noqa: E402
+from _paxosd.leader_finder import MAX_REDIRECTS, SESSION_OVER  # noqa: E402
+from _paxosd.handshake import UNREACHABLE  # noqa: E402
 from _paxosd.messages import (  # noqa: E402
     APP_RESPONSE,
     CLIENT_APP,
@@ -82,7 +83,7 @@ from _paxosd.messages import (  # noqa: E402
     well_formed,
 )
 from _paxosd.pending import FIRST_BACKOFF_MS, LONGEST_BACKOFF_MS, backoff_ms  # noqa: E402
-from _paxosd.watch import News  # noqa: E402
+from _paxosd.watch import News, WatchEvent  # noqa: E402
 
 __all__ = [
     "APP_RESPONSE",
@@ -117,11 +118,13 @@ __all__ = [
     "ProtocolError",
     "Received",
     "RequestError",
+    "RequestInfo",
     "SESSION_OVER",
     "Server",
     "Session",
     "UNREACHABLE",
     "UnknownOutcomeError",
+    "WatchEvent",
     "backoff_ms",
     "certainty_of",
     "decode_line",

@@ -5,7 +5,7 @@ import sys
 
 from paxosd_client import AppRequest, run_app, to_json
 
-from _paxosd.output import end, tell_about, write  # behind paxosd_client, which finds it
+from _paxosd.output import end, handle_help, write  # behind paxosd_client, which finds it
 
 HELP = """\
 usage: printapp.py -paxos_addr=ADDRESS -paxos_port=PORT
@@ -29,5 +29,5 @@ def print_update(value: str, request: AppRequest) -> str:
 
 
 if __name__ == "__main__":
-    tell_about(sys.argv[1:], HELP)
+    handle_help(sys.argv[1:], HELP)
     run_app(print_update)

@@ -23,9 +23,9 @@ Exit codes:
   3  refused; nothing happened'
 
 # Delay before the command reports on a terminal why it is still waiting.
-readonly PATIENCE_MS=1500
+readonly PROGRESS_DELAY_MS=1500
 
-say() {
+print_error() {
   paxosd_without_secrets "$1"
   # Ignore a closed pipe. The exit code reports the outcome.
   trap '' PIPE
@@ -33,7 +33,7 @@ say() {
 }
 
 misuse() {
-  say "$1 (try --help)"
+  print_error "$1 (try --help)"
   exit "$USAGE"
 }
 
@@ -111,15 +111,15 @@ report() {
     { error=$(printf '%s\n' "$REPLY" 2>&1 >&3); } 2>/dev/null 3>&1
     # A closed pipe, as in "… | head -c 10", or a closed descriptor is not an error.
     [[ -z $error || $error == *'Broken pipe' ]] && exit
-    say "it happened, but the answer can't be printed: ${error##*: }"
+    print_error "it happened, but the answer can't be printed: ${error##*: }"
     exit "$PAXOSD_EXECUTED"
   elif [[ ${_paxosd_message[ok]:-} == false && ${_paxosd_message[error]:-} == \"* ]]; then
     paxosd_unquote "${_paxosd_message[error]}"
-    say "$REPLY"
+    print_error "$REPLY"
     [[ $REPLY == 'not found' ]] && exit "$KEY_NOT_FOUND"
     exit "$PAXOSD_DEFINITE"
   fi
-  say "it happened, but no key-value application answered. The answer: $paxosd_answer"
+  print_error "it happened, but no key-value application answered. The answer: $paxosd_answer"
   exit "$PAXOSD_EXECUTED"
 }
 
@@ -141,26 +141,26 @@ explain() {
       split_words "${given[@]}"
       ((${#words[@]} == count)) || dashes=(--)
       [[ -z $file ]] || own=(--as "$file")
-      say "$paxosd_code: $paxosd_text
+      print_error "$paxosd_code: $paxosd_text
 It may have happened (id $id, no $no). To find out, and to have it happen once if it did not:
  $(quote kvclient "${own[@]}" --ask "$id:$no" "${dashes[@]}" "$servers" "${given[@]}")"
       ;;
-    "$PAXOSD_EXECUTED") say "$paxosd_code: $paxosd_text"$'\nIt happened.' ;;
-    *) say "$paxosd_code: $paxosd_text"$'\nIt did not happen.' ;;
+    "$PAXOSD_EXECUTED") print_error "$paxosd_code: $paxosd_text"$'\nIt happened.' ;;
+    *) print_error "$paxosd_code: $paxosd_text"$'\nIt did not happen.' ;;
   esac
   exit "$status"
 }
 
 # Reports once on a terminal why the command is still waiting.
 complain() {
-  [[ -t 2 && $is_told == 0 ]] || return 0
+  [[ -t 2 && $has_reported == 0 ]] || return 0
   _paxosd_now
-  ((REPLY - began_ms >= PATIENCE_MS)) || return 0
-  is_told=1
-  say "$1"$'\n'"Trying on for $paxosd_timeout_ms ms in all."
+  ((REPLY - began_ms >= PROGRESS_DELAY_MS)) || return 0
+  has_reported=1
+  print_error "$1"$'\n'"Trying on for $paxosd_timeout_ms ms in all."
 }
 
-file='' ask='' words=() is_told=0
+file='' ask='' words=() has_reported=0
 check_words "$@"
 while [[ ${1:-} == -* && $1 != -- ]]; do
   case $1 in

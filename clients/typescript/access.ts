@@ -1,7 +1,7 @@
 import { connect, type LookupFunction, type Socket } from 'node:net';
 import { CLIENT_VARIABLE, type ClientFile } from './credentials.js';
 import { lookupOnce } from './lookup.js';
-import type { Met } from './met.js';
+import type { ClusterInfo } from './cluster-info.js';
 import type { ServerAddress } from './messages.js';
 
 /** Settings for connecting to nodes. */
@@ -10,7 +10,7 @@ export interface Access {
    * The cluster name is sent in the first message of each connection, so that nodes of other clusters refuse
    * it.
    */
-  readonly met?: Met;
+  readonly clusterInfo?: ClusterInfo;
   readonly lookup?: LookupFunction | undefined;
   /** The credentials to present over TLS. If undefined, the connection is unauthenticated plain text. */
   readonly credentials?: ClientFile | undefined;
@@ -24,9 +24,9 @@ export interface Opened {
 
 /** Starts connecting to a node. The first message must carry the token, if there is one. */
 export function openSocket(server: ServerAddress, access: Access): Opened {
-  const { credentials, met } = access;
+  const { credentials, clusterInfo } = access;
   const look = access.lookup ?? lookupOnce;
-  const lookup = met?.noting(look, server) ?? look;
+  const lookup = clusterInfo?.noting(look, server) ?? look;
   if (credentials !== undefined) return credentials.connect(server, lookup);
   const socket = connect({ host: server.host, port: server.port, noDelay: true, lookup });
   return { socket, token: undefined };

@@ -14,7 +14,7 @@ import {
   parseServers,
 } from './messages.js';
 import type { Received, ServerAddress } from './messages.js';
-import { Wishes, type AppRequest, type TimedRequest } from './requests.js';
+import { PendingActions, type AppRequest, type TimedRequest } from './requests.js';
 
 /**
  * Handles one value and returns the response. It must be deterministic: the same values in the same order
@@ -96,7 +96,7 @@ function readFlag(argv: readonly string[], name: string): string | undefined {
 }
 
 /** Time limit for flushing the last responses of a failing application. */
-const LAST_WORDS_MS = 1000;
+const FINAL_FLUSH_TIMEOUT_MS = 1000;
 
 /** Overload for an application with a `later` handler. Each request carries its timestamp. */
 export function serveApp(node: ServerAddress, handle: TimedHandler, options: TimedOptions): Promise<void>;
@@ -125,26 +125,26 @@ async function serve(node: ServerAddress, application: Application): Promise<voi
   socket.on('error', (error) => (link.trouble = credentials?.explain(error) ?? error.message));
   socket.write(hello(application, token));
   const waiting = new WaitingLines(socket);
-  const answers = new Answers(socket);
+  const answers = new ResponseBatch(socket);
   try {
     for (;;) {
       let line = waiting.take();
       if (line === undefined) {
-        await answers.leave();
+        await answers.flush();
         line = await waiting.next();
         answers.begin();
       }
       if (line === undefined) break;
       for (const message of readLine(line, socket.destroyed)) {
         const isAboutState = message.save !== '' || message.load !== '';
-        const applied = isAboutState ? keepState(message, application.state) : apply(message, application);
-        if (typeof applied === 'object') answers.leaveSoon(); // they needn't wait for this one
+        const applied = isAboutState ? saveOrLoad(message, application.state) : apply(message, application);
+        if (typeof applied === 'object') answers.flushSoon(); // they needn't wait for this one
         const full = answers.add(typeof applied === 'object' ? await applied : applied);
         if (full !== undefined) await full;
       }
     }
   } catch (error) {
-    void answers.leave();
+    void answers.flush();
     await flush(socket);
     throw error;
   } finally {
@@ -175,15 +175,15 @@ function hello({ first = 0, read, state, later }: Application, token: string | u
 }
 
 /** Approximate maximum length of a batch of responses, in characters. */
-const TOGETHER_LENGTH = 64 * 1024;
+const MAX_BATCH_LENGTH = 64 * 1024;
 
 /** Maximum batching delay, so that a slow handler does not hold back earlier responses. */
-const TOGETHER_MS = 10;
+const MAX_BATCH_DELAY_MS = 10;
 
 /**
  * Batches the responses to one input chunk into one write, as far as they are ready by the end of the tick.
  */
-class Answers {
+class ResponseBatch {
   readonly #socket: Socket;
   #text = '';
   #soon: NodeJS.Immediate | undefined;
@@ -200,8 +200,9 @@ class Answers {
   add(answer: string | undefined): Promise<void> | undefined {
     if (answer === undefined) return undefined;
     this.#text += answer;
-    const mayWait = this.#text.length < TOGETHER_LENGTH && performance.now() - this.#began_ms < TOGETHER_MS;
-    return mayWait ? undefined : this.leave();
+    const mayWait =
+      this.#text.length < MAX_BATCH_LENGTH && performance.now() - this.#began_ms < MAX_BATCH_DELAY_MS;
+    return mayWait ? undefined : this.flush();
   }
 
   /** Records that new values have arrived. */
@@ -210,12 +211,12 @@ class Answers {
   }
 
   /** Flushes at the end of this tick. */
-  leaveSoon(): void {
-    this.#soon ??= setImmediate(() => void this.leave());
+  flushSoon(): void {
+    this.#soon ??= setImmediate(() => void this.flush());
   }
 
   /** Writes the batch. Under backpressure, returns a promise that resolves when the socket has drained. */
-  leave(): Promise<void> | undefined {
+  flush(): Promise<void> | undefined {
     clearImmediate(this.#soon);
     this.#soon = undefined;
     this.begin();
@@ -309,7 +310,7 @@ function readLine(line: string, isOver: boolean): Received[] {
 function flush(socket: Socket): Promise<void> {
   return new Promise((resolve) => {
     socket.once('close', () => resolve());
-    socket.setTimeout(LAST_WORDS_MS, () => socket.destroy());
+    socket.setTimeout(FINAL_FLUSH_TIMEOUT_MS, () => socket.destroy());
     socket.end(() => socket.destroy());
     if (socket.closed) resolve();
   });
@@ -337,21 +338,21 @@ function apply(
     process.stderr.write(`the node says: ${code}: ${text}\n`);
   }
   if (message.type !== MessageType.LogResponse) return undefined;
-  const wishes = application.later && wishesFor(message);
+  const actions = application.later && actionsFor(message);
   try {
-    const answer = answerOf(message, application, wishes);
-    if (!isThenable(answer)) return answerLine(message, answer, wishes);
+    const answer = answerOf(message, application, actions);
+    if (!isThenable(answer)) return answerLine(message, answer, actions);
     return Promise.resolve(answer).then(
-      (later: unknown) => answerLine(message, later, wishes),
-      (error: unknown) => answerLine(message, excuse(error, message.entry)),
+      (later: unknown) => answerLine(message, later, actions),
+      (error: unknown) => answerLine(message, rejection(error, message.entry)),
     );
   } catch (error) {
-    return answerLine(message, excuse(error, message.entry));
+    return answerLine(message, rejection(error, message.entry));
   }
 }
 
-function wishesFor({ time_ms, read }: Received): Wishes {
-  if (time_ms > 0) return new Wishes(!read);
+function actionsFor({ time_ms, read }: Received): PendingActions {
+  if (time_ms > 0) return new PendingActions(!read);
   throw new Error(
     'this program has a `later` handler, and its node, of an older release, has no clock: upgrade the node',
   );
@@ -361,11 +362,11 @@ function wishesFor({ time_ms, read }: Received): Wishes {
 function answerOf(
   message: Received,
   { handle, read, later }: Application,
-  wishes: Wishes | undefined,
+  actions: PendingActions | undefined,
 ): unknown {
   const { value, id, no, entry } = message;
   // Without `later`, the handler's type admits only these fields.
-  const request = wishes?.requestOf(message) ?? ({ id, no, entry } as TimedRequest);
+  const request = actions?.requestOf(message) ?? ({ id, no, entry } as TimedRequest);
   if (!message.later || later === undefined)
     return (message.read ? (read ?? handle) : handle)(value, request);
   const done = later(value, request);
@@ -373,7 +374,7 @@ function answerOf(
 }
 
 /** Saves or loads a snapshot and returns the line that reports success or the error. */
-async function keepState({ entry, save, load }: Received, state: AppState | undefined): Promise<string> {
+async function saveOrLoad({ entry, save, load }: Received, state: AppState | undefined): Promise<string> {
   const done = { type: MessageType.AppResponse, entry, save, load };
   try {
     if (state === undefined) throw new Error('this application keeps no state');
@@ -391,7 +392,7 @@ function isThenable(answer: unknown): answer is PromiseLike<unknown> {
 }
 
 /** Returns the response for an `AppError`. Throws for any other error. */
-function excuse(error: unknown, entry: number): string {
+function rejection(error: unknown, entry: number): string {
   if (error instanceof AppError) return `error: ${error.message}`;
   throw failure(error, entry);
 }
@@ -403,16 +404,16 @@ function failure(error: unknown, entry: number): Error {
 function answerLine(
   { id, no, entry, noset, read }: Received,
   answer: unknown,
-  wishes?: Wishes,
+  actions?: PendingActions,
 ): string | undefined {
-  wishes?.close();
+  actions?.close();
   if (typeof answer !== 'string') {
     throw failure(new TypeError(`the handler returned ${typeof answer}, not a string`), entry);
   }
   if (noset) return undefined;
   const type = MessageType.AppResponse;
-  if (wishes?.isEmpty === false) {
-    const { later, call } = wishes;
+  if (actions?.isEmpty === false) {
+    const { later, call } = actions;
     return encodeLine({ type, request: { id, no }, entry, value: answer, later, call });
   }
   if (id === 0 || no === 0 || entry === 0 || answer === '')

@@ -19,7 +19,7 @@ interface Newer {
  * Returns the CA certificates for a client file that contains none: those bundled with Node.js, those in
  * `NODE_EXTRA_CA_CERTS`, and the system trust store, which `SSL_CERT_FILE` overrides.
  */
-export function trustedHere(): string {
+export function systemAuthorities(): string {
   const { SSL_CERT_FILE: named = '', NODE_EXTRA_CA_CERTS: extra = '' } = process.env;
   const others = [...readFirst([extra]), ...(named === '' ? system() : readFirst([named]))];
   // Node.js parses one concatenated string in half the time of an array.

@@ -6,20 +6,20 @@ import {
   DefiniteError,
   parseErrorText,
   requestError,
-  type Asked,
+  type RequestInfo,
 } from './errors.js';
 import type { Certainty, UnknownOutcomeError } from './errors.js';
-import { Finder, SESSION_OVER } from './finder.js';
-import { readRedirect, UNREACHABLE, type Greeting } from './greeting.js';
-import { isLoggable, isSignOfLife, LIFE_QUESTION, MAX_VALUE_COST, valueCost } from './messages.js';
+import { LeaderFinder, SESSION_OVER } from './leader-finder.js';
+import { readRedirect, UNREACHABLE, type HandshakeResult } from './handshake.js';
+import { isLoggable, isPong, PING, MAX_VALUE_COST, valueCost } from './messages.js';
 import { formatServer, MessageType, parseServers, type Received, type ServerAddress } from './messages.js';
-import { Met } from './met.js';
-import { NearReads } from './near.js';
+import { ClusterInfo } from './cluster-info.js';
+import { FollowerReads } from './follower-reads.js';
 import type { ClientOptions, ReadOptions, RequestOptions, Session, WatchOptions } from './options.js';
 import { Caller, Pending, type Answer } from './pending.js';
 import { Timer } from './timer.js';
-import { Vigil } from './vigil.js';
-import { Watches, type News } from './watch.js';
+import { FailureDetector } from './failure-detector.js';
+import { Watches, type WatchEvent } from './watch.js';
 
 export type { ClientOptions, ReadOptions, RequestOptions, Session, WatchOptions } from './options.js';
 export type { Answer } from './pending.js';
@@ -59,16 +59,16 @@ export class Client {
   readonly #limits: { readonly beside_ms: number; readonly greeting_ms: number; readonly silence_ms: number };
   readonly #credentials: ClientFile | undefined;
   /** Pins the client to one cluster, even if another cluster later listens at the configured addresses. */
-  readonly #met = new Met();
-  readonly #finder: Finder;
-  readonly #near: NearReads;
+  readonly #clusterInfo = new ClusterInfo();
+  readonly #finder: LeaderFinder;
+  readonly #followerReads: FollowerReads;
   readonly #watches: Watches;
   #session: { id: number; no: number } | undefined;
   /** The session has ended. No new request is sent in it, but requests in flight may still complete. */
   #retiring = false;
   #connection: Connection | undefined;
   /** Detects a server that stops responding on the current connection. */
-  #vigil: Vigil | undefined;
+  #detector: FailureDetector | undefined;
   /** The number of requests submitted so far. */
   #enqueued = 0;
   /** Requests that have no number yet. */
@@ -87,7 +87,7 @@ export class Client {
     this.#options = options;
     this.#servers = parseServers(options.servers);
     this.#session = options.session && { ...options.session };
-    this.#met.cluster = options.cluster;
+    this.#clusterInfo.cluster = options.cluster;
     this.#timeout_ms = options.timeout_ms ?? DEFAULT_TIMEOUT_MS;
     this.#max_in_flight = options.max_in_flight ?? DEFAULT_MAX_IN_FLIGHT;
     this.#limits = {
@@ -96,14 +96,14 @@ export class Client {
       silence_ms: options.silence_ms ?? DEFAULT_SILENCE_MS,
     };
     this.#credentials = credentialsFrom(options.credentials);
-    const access = { lookup: options.lookup, credentials: this.#credentials, met: this.#met };
+    const access = { lookup: options.lookup, credentials: this.#credentials, clusterInfo: this.#clusterInfo };
     const way = { ...this.#limits, servers: this.#servers, access };
-    this.#near = new NearReads(way);
+    this.#followerReads = new FollowerReads(way);
     this.#watches = new Watches(way);
-    this.#finder = new Finder(way, {
+    this.#finder = new LeaderFinder(way, {
       session: () => this.#session?.id ?? 0,
       isWaiting: () => this.#numbered.size + this.#waiting.length > 0,
-      onFound: (greeting, asked) => this.#adopt(greeting, asked),
+      onFound: (result, asked) => this.#adopt(result, asked),
       onBarred: (code, text) => {
         this.#rejectAll(code, text);
         this.#settled();
@@ -144,11 +144,11 @@ export class Client {
   read(value: string, options: ReadOptions = {}): Promise<Answer> {
     // Read-only credentials cannot open a session.
     if (this.#credentials?.readsOnly === true && isLoggable(value))
-      return this.#near.readAlone(value, { timeout_ms: this.#timeout_ms, ...options });
+      return this.#followerReads.readAlone(value, { timeout_ms: this.#timeout_ms, ...options });
     const ask = (asked: RequestOptions): Promise<Answer> => this.#requestOf(value, true, asked);
-    const isNear = options.anywhere === true || options.age_ms !== undefined;
-    if (!isNear || this.#closed || !isLoggable(value)) return ask(options);
-    return this.#near.read(value, { timeout_ms: this.#timeout_ms, ...options }, ask);
+    const isFollowerRead = options.anywhere === true || options.age_ms !== undefined;
+    if (!isFollowerRead || this.#closed || !isLoggable(value)) return ask(options);
+    return this.#followerReads.read(value, { timeout_ms: this.#timeout_ms, ...options }, ask);
   }
 
   #requestOf(value: string, read: boolean, options: RequestOptions): Promise<Answer> {
@@ -164,7 +164,7 @@ export class Client {
    * A slow consumer skips to the latest response. Rejects with DefiniteError if the first response does not
    * arrive in time.
    */
-  watch(value: string, options: WatchOptions = {}): AsyncGenerator<News, void> {
+  watch(value: string, options: WatchOptions = {}): AsyncGenerator<WatchEvent, void> {
     return this.#watches.watch(value, { timeout_ms: this.#timeout_ms, ...options });
   }
 
@@ -185,7 +185,7 @@ export class Client {
   }
 
   /** Like `outcome`, for an id and number that the caller has stored. The value must be the original one. */
-  async askAgain(asked: Asked, options: RequestOptions = {}): Promise<Answer> {
+  async askAgain(asked: RequestInfo, options: RequestOptions = {}): Promise<Answer> {
     if (this.#closed) throw requestError('unknown', 'closed', 'the client was closed', asked);
     if (asked.entry !== undefined) return this.query(asked.entry, options);
     if (this.#session?.id !== asked.id) return this.#askInItsSession(asked, options);
@@ -206,7 +206,7 @@ export class Client {
     this.#closed = true;
     for (const other of this.#others) other.close();
     this.#finder.stop();
-    this.#near.close();
+    this.#followerReads.close();
     this.#watches.close();
     this.#disconnect();
     this.#rejectAll('closed', 'the client was closed');
@@ -217,14 +217,14 @@ export class Client {
       this.#reject(pending, pending.doubt ? 'unknown' : 'definite', code, text);
   }
 
-  async #askInItsSession(asked: Asked, options: RequestOptions): Promise<Answer> {
+  async #askInItsSession(asked: RequestInfo, options: RequestOptions): Promise<Answer> {
     const other = new Client({
       ...this.#options,
       servers: this.#servers.map(formatServer),
       session: { id: asked.id, no: asked.no + 1 },
-      cluster: this.#met.cluster,
+      cluster: this.#clusterInfo.cluster,
     });
-    other.#met.members = this.#met.members;
+    other.#clusterInfo.members = this.#clusterInfo.members;
     this.#others.add(other);
     try {
       return await other.askAgain(asked, options);
@@ -255,7 +255,7 @@ export class Client {
     const caller = new Caller();
     pending.callers.add(caller);
     caller.timer = new Timer(timeout_ms, () => this.#expire(pending, caller, timeout_ms));
-    if (options.signal !== undefined) caller.heed(options.signal, () => this.#cancel(pending, caller));
+    if (options.signal !== undefined) caller.listen(options.signal, () => this.#cancel(pending, caller));
     return caller.promise;
   }
 
@@ -305,20 +305,20 @@ export class Client {
 
   /** Runs the failure detector while requests are in flight. The node may be suspended or partitioned. */
   #watch(): void {
-    if (first(this.#numbered, (pending) => pending.inFlight) === undefined) this.#vigil?.end();
-    else this.#vigil?.begin();
+    if (first(this.#numbered, (pending) => pending.inFlight) === undefined) this.#detector?.end();
+    else this.#detector?.begin();
   }
 
-  #adopt(greeting: Extract<Greeting, { kind: 'connected' }>, asked: number): void {
-    const { connection, id, no } = greeting;
+  #adopt(result: Extract<HandshakeResult, { kind: 'connected' }>, asked: number): void {
+    const { connection, id, no } = result;
     // Any previous connection has been unresponsive for too long.
     this.#disconnect();
     if (asked > 0 && id !== asked)
       this.#loseSession('session-lost', `a node gave session ${id} instead of ${asked}`);
     this.#session = { id, no: Math.max(no, this.#session?.no ?? 1) };
     this.#connection = connection;
-    this.#vigil = new Vigil(this.#limits, {
-      ask: () => connection.send(LIFE_QUESTION),
+    this.#detector = new FailureDetector(this.#limits, {
+      ask: () => connection.send(PING),
       doubt: () => this.#finder.start(connection.server),
       trust: () => this.#finder.stop(),
       giveUp: () => this.#lost(UNREACHABLE, `silent for ${this.#limits.silence_ms} ms`),
@@ -331,8 +331,8 @@ export class Client {
   }
 
   #take(message: Received): void {
-    if (isSignOfLife(message)) return this.#vigil?.hear('life');
-    this.#vigil?.hear('answers');
+    if (isPong(message)) return this.#detector?.record('pong');
+    this.#detector?.record('answers');
     switch (message.type) {
       case MessageType.ClientResponse:
         return this.#answered(message);
@@ -427,8 +427,8 @@ export class Client {
   }
 
   #disconnect(): void {
-    this.#vigil?.end();
-    this.#vigil = undefined;
+    this.#detector?.end();
+    this.#detector = undefined;
     this.#connection?.drop();
     this.#connection = undefined;
     for (const pending of this.#numbered.values()) pending.disconnected();

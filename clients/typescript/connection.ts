@@ -2,7 +2,7 @@ import type { Socket } from 'node:net';
 import split2 from 'split2';
 import { openSocket, type Access } from './access.js';
 import { reasonOf } from './lookup.js';
-import type { Met } from './met.js';
+import type { ClusterInfo } from './cluster-info.js';
 import { decodeLine, encodeLine, MAX_LINE_LENGTH, MessageType, ProtocolError } from './messages.js';
 import type { Received, ServerAddress } from './messages.js';
 
@@ -14,7 +14,7 @@ export class Connection {
   #onClosed: (reason: string) => void;
   /** The token and cluster name to add to the first message. */
   #first: { readonly token?: string; readonly cluster?: string } | undefined;
-  readonly #met: Met | undefined;
+  readonly #clusterInfo: ClusterInfo | undefined;
   /** Closed by the peer or by an error. */
   #ended = false;
   /** Closed by the owner. */
@@ -33,8 +33,8 @@ export class Connection {
     this.#onClosed = onClosed;
     const { socket, token } = openSocket(server, access);
     this.#socket = socket;
-    this.#met = access.met;
-    const cluster = access.met?.cluster;
+    this.#clusterInfo = access.clusterInfo;
+    const cluster = access.clusterInfo?.cluster;
     this.#first = { ...(token !== undefined && { token }), ...(cluster !== undefined && { cluster }) };
     socket.on('error', (error) => this.#end(access.credentials?.explain(error) ?? reasonOf(error)));
     this.#socket.on('close', () => this.#end(NODE_CLOSED));
@@ -77,9 +77,9 @@ export class Connection {
     if (this.#ended || this.#dropped) return;
     try {
       for (const message of decodeLine(line)) {
-        if (message.type === MessageType.ClientRedirect) this.#met?.redirected(message);
-        if (message.type === MessageType.ClientConn || message.read) this.#met?.moved(message);
-        this.#tell(() => this.#onMessage(message));
+        if (message.type === MessageType.ClientRedirect) this.#clusterInfo?.redirected(message);
+        if (message.type === MessageType.ClientConn || message.read) this.#clusterInfo?.moved(message);
+        this.#deliver(() => this.#onMessage(message));
       }
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
@@ -91,11 +91,11 @@ export class Connection {
     if (this.#ended || this.#dropped) return;
     this.#ended = true;
     this.#socket.destroy();
-    this.#tell(() => this.#onClosed(reason));
+    this.#deliver(() => this.#onClosed(reason));
   }
 
-  #tell(happen: () => void): void {
-    if (this.#held !== undefined) this.#held.push(() => this.#tell(happen));
+  #deliver(happen: () => void): void {
+    if (this.#held !== undefined) this.#held.push(() => this.#deliver(happen));
     else if (!this.#dropped) happen();
   }
 }

@@ -7,8 +7,8 @@ import {
   type SecureContext,
   type TLSSocket,
 } from 'node:tls';
-import { trustedHere } from './authorities.js';
-import { countHandshake } from './handshakes.js';
+import { systemAuthorities } from './authorities.js';
+import { countHandshake } from './handshake-limiter.js';
 import { reasonOf } from './lookup.js';
 import { formatServer, withoutSecrets, type ServerAddress } from './messages.js';
 
@@ -195,7 +195,7 @@ export class ClientFile {
       // `createSecureContext` silently ignores invalid certificates.
       for (const certificate of certificates ?? []) new X509Certificate(certificate);
       const context = createSecureContext({
-        ca: certificates ?? trustedHere(),
+        ca: certificates ?? systemAuthorities(),
         minVersion: 'TLSv1.3',
         maxVersion: 'TLSv1.3',
       });

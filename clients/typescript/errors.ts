@@ -66,7 +66,7 @@ export function parseErrorText(error: string): { code: string; text: string } {
 }
 
 /** The identity and value of a request, sufficient to retry it. `entry` is set for a query. */
-export interface Asked {
+export interface RequestInfo {
   /** The session id, or 0 if the request was never numbered. */
   readonly id: number;
   readonly no: number;
@@ -74,16 +74,24 @@ export interface Asked {
   readonly entry?: number | undefined;
 }
 
+/** The original name of `RequestInfo`. */
+export type Asked = RequestInfo;
+
 /** A failed request. `code` comes from a node or is one of `LOCAL_CODES`. */
 export abstract class RequestError extends Error {
   abstract readonly certainty: Certainty;
   readonly code: string;
-  readonly asked: Asked;
+  readonly asked: RequestInfo;
 
-  constructor(code: string, text: string, asked: Asked) {
+  constructor(code: string, text: string, asked: RequestInfo) {
     super(text === '' ? code : `${code}: ${text}`);
     this.code = code;
     this.asked = asked;
+  }
+
+  /** An alias of `asked`. */
+  get requestInfo(): RequestInfo {
+    return this.asked;
   }
 }
 
@@ -113,7 +121,7 @@ export function requestError(
   certainty: Certainty,
   code: string,
   text: string,
-  asked: Asked,
+  asked: RequestInfo,
 ): DefiniteError | UnknownOutcomeError | ExecutedError {
   switch (certainty) {
     case 'definite':

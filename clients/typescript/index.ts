@@ -21,9 +21,10 @@ export {
   UnknownOutcomeError,
   type Asked,
   type Certainty,
+  type RequestInfo,
 } from './errors.js';
-export type { News } from './watch.js';
-export { lookupApart } from './lookup.js';
+export type { News, WatchEvent } from './watch.js';
+export { lookupApart, lookupInSubprocess } from './lookup.js';
 export {
   AppError,
   readAppAddress,

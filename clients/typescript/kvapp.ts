@@ -2,7 +2,7 @@
 /** The key-value application: `paxosd start … --app kvapp`. */
 import { runApp } from './app.js';
 import { KvStore } from './kv.js';
-import { tellAbout } from './version.js';
+import { handleHelp } from './version.js';
 
 const HELP = `Usage: kvapp -paxos_addr=ADDRESS -paxos_port=PORT
 
@@ -14,7 +14,7 @@ Options:
   -h, --help     print this
 `;
 
-if (!tellAbout(HELP)) {
+if (!handleHelp(HELP)) {
   const store = new KvStore();
   await runApp((value) => store.apply(value), { read: (value) => store.look(value), state: store });
 }

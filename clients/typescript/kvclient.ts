@@ -2,13 +2,13 @@
 /** The key-value command: `kvclient SERVERS put KEY VALUE…` and `kvclient SERVERS get KEY`. */
 import { Command, CommanderError, InvalidArgumentError } from 'commander';
 import { Client, type ReadOptions } from './client.js';
-import { DefiniteError, ExecutedError, UnknownOutcomeError, type Asked } from './errors.js';
+import { DefiniteError, ExecutedError, UnknownOutcomeError, type RequestInfo } from './errors.js';
 import { decodeKvAnswer, encodeKvRequest, KvError, type KvRequest } from './kv.js';
-import { lookupApart } from './lookup.js';
+import { lookupInSubprocess } from './lookup.js';
 import { parseServers, withoutSecrets } from './messages.js';
 import { exit, print, surviveOutput } from './output.js';
 import { readVersion } from './version.js';
-import { findForeignWord, splitWords } from './words.js';
+import { findForeignWord, splitWords } from './args.js';
 
 /** The command's exit codes (clients/README.md, "Key-value command"). */
 const Exit = { Ok: 0, NotFound: 1, Usage: 2, Definite: 3, Unknown: 4, Unreachable: 5, Executed: 6 } as const;
@@ -16,7 +16,7 @@ const Exit = { Ok: 0, NotFound: 1, Usage: 2, Definite: 3, Unknown: 4, Unreachabl
 const DEFAULT_TIMEOUT_MS = 10_000;
 
 /** Delay before the command reports on a terminal why it is still waiting. */
-const PATIENCE_MS = 1500;
+const PROGRESS_DELAY_MS = 1500;
 
 const EXAMPLES = `
 Everything after KEY is the value. Options may stand behind it, as two words each; behind -- all words are text.
@@ -76,15 +76,15 @@ async function run(servers: string, request: KvRequest, words: string[], options
   const client = new Client({
     servers,
     timeout_ms: options.timeoutMs,
-    lookup: lookupApart,
+    lookup: lookupInSubprocess,
     ...(options.as !== undefined && { credentials: options.as }),
   });
   const value = encodeKvRequest(request);
-  const impatience = setTimeout(() => {
+  const progress = setTimeout(() => {
     const { trouble } = client;
     if (process.stderr.isTTY && trouble !== undefined)
-      say(`${trouble}\nTrying on for ${options.timeoutMs} ms in all.`);
-  }, PATIENCE_MS);
+      printError(`${trouble}\nTrying on for ${options.timeoutMs} ms in all.`);
+  }, PROGRESS_DELAY_MS);
   try {
     const answer =
       options.ask === undefined
@@ -94,7 +94,7 @@ async function run(servers: string, request: KvRequest, words: string[], options
   } catch (error) {
     return explain(error, servers, words, options);
   } finally {
-    clearTimeout(impatience);
+    clearTimeout(progress);
     client.close();
   }
 }
@@ -103,7 +103,7 @@ function ageOf({ ageMs: age_ms }: Options): ReadOptions {
   return age_ms === undefined ? {} : { age_ms };
 }
 
-function say(text: string): void {
+function printError(text: string): void {
   process.stderr.write(`kvclient: ${withoutSecrets(text)}\n`);
 }
 
@@ -113,34 +113,34 @@ async function report(text: string): Promise<number> {
     const error = await print(process.stdout, `${answer.value}\n`);
     // A closed pipe, as in `kvclient … | head -c 10`, is not an error.
     if (error === undefined || error.code === 'EPIPE') return Exit.Ok;
-    say(`it happened, but the answer can't be printed: ${error.message}`);
+    printError(`it happened, but the answer can't be printed: ${error.message}`);
     return Exit.Executed;
   }
   if (answer === undefined) {
-    say(`it happened, but no key-value application answered. The answer: ${text}`);
+    printError(`it happened, but no key-value application answered. The answer: ${text}`);
     return Exit.Executed;
   }
-  say(answer.error);
+  printError(answer.error);
   return answer.error === KvError.NotFound ? Exit.NotFound : Exit.Definite;
 }
 
 function explain(error: unknown, servers: string, words: string[], options: Options): number {
   if (error instanceof UnknownOutcomeError) {
-    say(`${error.message}\n${howToAsk(error.asked, servers, words, options)}`);
+    printError(`${error.message}\n${howToAsk(error.asked, servers, words, options)}`);
     return Exit.Unknown;
   }
   if (error instanceof DefiniteError) {
-    say(`${error.message}\nIt did not happen.`);
+    printError(`${error.message}\nIt did not happen.`);
     return error.code === 'unreachable' ? Exit.Unreachable : Exit.Definite;
   }
   if (error instanceof ExecutedError) {
-    say(`${error.message}\nIt happened.`);
+    printError(`${error.message}\nIt happened.`);
     return Exit.Executed;
   }
   throw error;
 }
 
-function howToAsk(asked: Asked, servers: string, words: string[], { as }: Options): string {
+function howToAsk(asked: RequestInfo, servers: string, words: string[], { as }: Options): string {
   const isPlain = splitWords(words).words.length === words.length;
   const flags = [...(as === undefined ? [] : ['--as', as]), '--ask', `${asked.id}:${asked.no}`];
   const all = ['kvclient', ...flags, ...(isPlain ? [] : ['--']), servers, ...words];
@@ -202,7 +202,7 @@ async function main(given: readonly string[]): Promise<number> {
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? Exit.Ok : Exit.Usage;
     if (!(error instanceof RangeError)) throw error;
-    say(error.message);
+    printError(error.message);
     return Exit.Usage;
   }
 }

@@ -71,7 +71,10 @@ const KEPT_MS = 5000;
  * the main process blocks even `process.exit` until the name server responds or the resolver times out, which
  * takes 10 s or more. Results are cached for 5 s.
  */
-export const lookupApart: LookupFunction = share(lookElsewhere, KEPT_MS);
+export const lookupInSubprocess: LookupFunction = share(lookElsewhere, KEPT_MS);
+
+/** The original name of `lookupInSubprocess`. */
+export const lookupApart: LookupFunction = lookupInSubprocess;
 
 /** Describes a connection failure, with one error for each address of the host name. */
 export function reasonOf(error: Error): string {

@@ -90,13 +90,13 @@ const BEYOND_ALL_ENTRIES = Number.MAX_SAFE_INTEGER;
  * A ping: a query for an entry that cannot exist. Any node rejects it immediately, even while other requests
  * wait (spec.md, "Responses").
  */
-export const LIFE_QUESTION = {
+export const PING = {
   type: MessageType.ClientRequest,
   request: { noset: true, entry: BEYOND_ALL_ENTRIES },
 } as const;
 
 /** Whether a message is the response to `PING`. */
-export function isSignOfLife({ no, noset, entry }: Received): boolean {
+export function isPong({ no, noset, entry }: Received): boolean {
   return no === 0 && noset && entry === BEYOND_ALL_ENTRIES;
 }
 
@@ -211,11 +211,11 @@ function flatten(parsed: unknown): Received {
   const request = own(parsed, 'request', {});
   if (!isObject(request)) throw new ProtocolError('request must be an object');
   return {
-    type: wholeNumber(parsed, 'type'),
-    id: wholeNumber(request, 'id'),
-    no: wholeNumber(request, 'no'),
+    type: integer(parsed, 'type'),
+    id: integer(request, 'id'),
+    no: integer(request, 'no'),
     noset: own(request, 'noset') === true,
-    entry: wholeNumber(own(parsed, 'entry') === undefined ? request : parsed, 'entry'),
+    entry: integer(own(parsed, 'entry') === undefined ? request : parsed, 'entry'),
     value: text(parsed, 'value'),
     read: own(parsed, 'read') === true,
     watch: own(parsed, 'watch') === true,
@@ -227,7 +227,7 @@ function flatten(parsed: unknown): Received {
     leaderhost: text(parsed, 'leaderhost'),
     members: text(parsed, 'members'),
     cluster: text(parsed, 'cluster'),
-    time_ms: wholeNumber(parsed, 'time_ms'),
+    time_ms: integer(parsed, 'time_ms'),
     later: own(parsed, 'later') === true,
     called: text(parsed, 'called'),
     outcome: text(parsed, 'outcome'),
@@ -244,7 +244,7 @@ function own(object: object, field: string, absent?: unknown): unknown {
   return Object.hasOwn(object, field) ? (object as Readonly<Record<string, unknown>>)[field] : absent;
 }
 
-function wholeNumber(object: object, field: string): number {
+function integer(object: object, field: string): number {
   const value = own(object, field, 0);
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value;
   throw new ProtocolError(`${field} must be a whole number from 0 to 2^53 - 1`);

@@ -1,4 +1,4 @@
-import { requestError, type Asked, type Certainty } from './errors.js';
+import { requestError, type RequestInfo, type Certainty } from './errors.js';
 import { LARGE_LENGTH } from './messages.js';
 import type { Timer } from './timer.js';
 
@@ -36,7 +36,7 @@ export class Caller {
   resolve!: (answer: Answer) => void;
   reject!: (error: Error) => void;
   timer: Timer | undefined;
-  #unheed: (() => void) | undefined;
+  #unlisten: (() => void) | undefined;
 
   constructor() {
     this.promise = new Promise((resolve, reject) => {
@@ -46,15 +46,15 @@ export class Caller {
   }
 
   /** Calls `cancel` when the signal is aborted, immediately if it already is. */
-  heed(signal: AbortSignal, cancel: () => void): void {
+  listen(signal: AbortSignal, cancel: () => void): void {
     if (signal.aborted) return cancel();
     signal.addEventListener('abort', cancel, { once: true });
-    this.#unheed = (): void => signal.removeEventListener('abort', cancel);
+    this.#unlisten = (): void => signal.removeEventListener('abort', cancel);
   }
 
   /** Stops the timeout and removes the abort listener. */
   rest(): void {
-    this.#unheed?.();
+    this.#unlisten?.();
     this.timer?.stop();
   }
 }
@@ -142,7 +142,7 @@ export class Pending {
   }
 
   /** The information needed to retry the request. */
-  get asked(): Asked {
+  get asked(): RequestInfo {
     return { id: this.id, no: this.no, value: this.value, entry: this.entry };
   }
 

@@ -2,7 +2,7 @@
 /** An application that prints every value and returns it as the response. */
 import { runApp } from './app.js';
 import { exit, print } from './output.js';
-import { tellAbout } from './version.js';
+import { handleHelp } from './version.js';
 
 const HELP = `Usage: printapp -paxos_addr=ADDRESS -paxos_port=PORT
 
@@ -13,7 +13,7 @@ Options:
   -h, --help     print this
 `;
 
-if (!tellAbout(HELP)) {
+if (!handleHelp(HELP)) {
   await runApp(async (value, { id, no, entry }) => {
     // Respond only after the line is flushed, however slow the reader is.
     const error = await print(

@@ -36,7 +36,7 @@ export interface TimedRequest extends AppRequest {
 }
 
 /** A node rejects a response with more alarms and calls. */
-const MAX_WISHES = 256;
+const MAX_ACTIONS = 256;
 
 interface Alarm {
   readonly value: string;
@@ -50,7 +50,7 @@ interface Call {
 }
 
 /** The alarms and calls that an application requested while handling one value. */
-export class Wishes {
+export class PendingActions {
   readonly later: Alarm[] = [];
   readonly call: Call[] = [];
   #isOpen: boolean;
@@ -77,8 +77,10 @@ export class Wishes {
     // JavaScript callers are not type-checked.
     if (!texts.every((text) => typeof text === 'string'))
       throw new TypeError('`later` and `call` take texts, and a time in milliseconds');
-    if (this.later.length + this.call.length === MAX_WISHES)
-      throw new RangeError(`with one answer, \`later\` and \`call\` can be said ${MAX_WISHES} times at most`);
+    if (this.later.length + this.call.length === MAX_ACTIONS)
+      throw new RangeError(
+        `with one answer, \`later\` and \`call\` can be said ${MAX_ACTIONS} times at most`,
+      );
   }
 
   /** The functions do not use `this`, so a handler can destructure the request. */

@@ -10,7 +10,7 @@ export function readVersion(): string {
 /**
  * Handles `--help` and `--version` for a program without other options. Returns false if neither is given.
  */
-export function tellAbout(help: string): boolean {
+export function handleHelp(help: string): boolean {
   const [word] = process.argv.slice(2);
   if (word === '--help' || word === '-h') process.stdout.write(help);
   else if (word === '--version' || word === '-V') process.stdout.write(`${readVersion()}\n`);

@@ -1,12 +1,12 @@
 import { advise, type Access } from './access.js';
 import { Connection } from './connection.js';
 import { DefiniteError, parseErrorText } from './errors.js';
-import { readRedirect, UNREACHABLE } from './greeting.js';
+import { readRedirect, UNREACHABLE } from './handshake.js';
 import {
   formatServer,
   isLoggable,
-  isSignOfLife,
-  LIFE_QUESTION,
+  isPong,
+  PING,
   MessageType,
   type Received,
   type ServerAddress,
@@ -16,11 +16,14 @@ import { backoff_ms } from './pending.js';
 import { Timer } from './timer.js';
 
 /** One result of a watch. */
-export interface News {
+export interface WatchEvent {
   readonly value: string;
   /** The result reflects all log entries below this one. */
   readonly entry: number;
 }
+
+/** The original name of `WatchEvent`. */
+export type News = WatchEvent;
 
 /** A node is pinged after this much idle time. */
 const QUIET_MS = 15_000;
@@ -42,7 +45,7 @@ const NO_READS = 'not-connected';
 
 const NOT_ALLOWED = 'not-allowed';
 
-export interface WatchedOptions {
+export interface WatchStreamOptions {
   readonly servers: readonly ServerAddress[];
   /** The timeout for a node's first message or ping response. */
   readonly greeting_ms: number;
@@ -53,14 +56,14 @@ export interface WatchedOptions {
  * A running watch with its own connection (clients/README.md, "Watches"). It fails over to another server and
  * never returns an older state. A result that the consumer has not taken is replaced by the next one.
  */
-export class Watched {
-  readonly #options: WatchedOptions;
+export class WatchStream {
+  readonly #options: WatchStreamOptions;
   readonly #value: string;
   /** The most recent result. */
-  #last: News | undefined;
+  #last: WatchEvent | undefined;
   #entry: number;
   /** The result that the consumer has not taken yet. */
-  #next: News | undefined;
+  #next: WatchEvent | undefined;
   #wake: () => void = () => undefined;
   #error: DefiniteError | undefined;
   #closed = false;
@@ -78,7 +81,7 @@ export class Watched {
   /** The failure of each server since the last result, in order of occurrence. */
   readonly #failures = new Map<string, { readonly code: string; readonly text: string }>();
 
-  constructor(value: string, timeout_ms: number, entry: number, options: WatchedOptions) {
+  constructor(value: string, timeout_ms: number, entry: number, options: WatchStreamOptions) {
     this.#value = value;
     this.#entry = entry;
     this.#options = options;
@@ -94,7 +97,7 @@ export class Watched {
    * Resolves with the latest undelivered result, or undefined after `close`. Rejects with DefiniteError if
    * the watch has failed.
    */
-  async next(): Promise<News | undefined> {
+  async next(): Promise<WatchEvent | undefined> {
     while (this.#next === undefined && this.#error === undefined && !this.#closed)
       await new Promise<void>((resolve) => (this.#wake = resolve));
     if (this.#closed) return undefined;
@@ -131,7 +134,7 @@ export class Watched {
 
   #connect(): void {
     const { servers, access, greeting_ms } = this.#options;
-    const all = access.met?.beside(servers) ?? servers;
+    const all = access.clusterInfo?.withAlternates(servers) ?? servers;
     const server = this.#named ?? all[this.#turn++ % all.length];
     if (server === undefined) return;
     this.#named = undefined;
@@ -143,7 +146,7 @@ export class Watched {
       access,
     );
     this.#ask();
-    this.#connection.send(LIFE_QUESTION);
+    this.#connection.send(PING);
     this.#timer = new Timer(greeting_ms, () => this.#leave(UNREACHABLE, `silent for ${greeting_ms} ms`));
   }
 
@@ -153,17 +156,17 @@ export class Watched {
   }
 
   #take(message: Received): void {
-    if (!isSignOfLife(message)) this.#hear(message);
+    if (!isPong(message)) this.#record(message);
     else if (!this.#isPollDue) this.#expectLife();
   }
 
-  #hear(message: Received): void {
+  #record(message: Received): void {
     this.#expectLife();
     const { type, entry, value, read, watch } = message;
     if (type === MessageType.ClientResponse && read) {
       this.#attempts = 0;
       this.#failures.clear();
-      this.#tell({ value, entry });
+      this.#deliver({ value, entry });
       if (!watch) this.#pollLater();
     } else if (type === MessageType.ClientRedirect) {
       const target = readRedirect(message);
@@ -187,7 +190,7 @@ export class Watched {
   #expectLife(): void {
     const { greeting_ms } = this.#options;
     this.#timer = this.#replaceTimer(QUIET_MS, () => {
-      this.#connection?.send(LIFE_QUESTION);
+      this.#connection?.send(PING);
       this.#timer = new Timer(greeting_ms, () => this.#leave(UNREACHABLE, `silent for ${greeting_ms} ms`));
     });
   }
@@ -198,7 +201,7 @@ export class Watched {
     return new Timer(delay_ms, callback);
   }
 
-  #tell(news: News): void {
+  #deliver(news: WatchEvent): void {
     if (news.entry < this.#entry || news.value === this.#last?.value) return;
     this.#deadline.stop();
     this.#entry = news.entry;
@@ -228,34 +231,34 @@ export class Watched {
 
 /** The open watches of a client. */
 export class Watches {
-  readonly #options: WatchedOptions;
-  readonly #open = new Set<Watched>();
+  readonly #options: WatchStreamOptions;
+  readonly #open = new Set<WatchStream>();
   #closed = false;
 
-  constructor(options: WatchedOptions) {
+  constructor(options: WatchStreamOptions) {
     this.#options = options;
   }
 
   async *watch(
     value: string,
     { entry = 0, timeout_ms, signal }: WatchOptions & { readonly timeout_ms: number },
-  ): AsyncGenerator<News, void> {
+  ): AsyncGenerator<WatchEvent, void> {
     if (this.#closed || signal?.aborted === true) return;
-    const watched = new Watched(value, timeout_ms, entry, this.#options);
-    const close = (): void => watched.close();
+    const stream = new WatchStream(value, timeout_ms, entry, this.#options);
+    const close = (): void => stream.close();
     signal?.addEventListener('abort', close, { once: true });
-    this.#open.add(watched);
+    this.#open.add(stream);
     try {
-      for (let news = await watched.next(); news !== undefined; news = await watched.next()) yield news;
+      for (let news = await stream.next(); news !== undefined; news = await stream.next()) yield news;
     } finally {
       signal?.removeEventListener('abort', close);
-      this.#open.delete(watched);
-      watched.close();
+      this.#open.delete(stream);
+      stream.close();
     }
   }
 
   close(): void {
     this.#closed = true;
-    for (const watched of this.#open) watched.close();
+    for (const stream of this.#open) stream.close();
   }
 }

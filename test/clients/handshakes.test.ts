@@ -1,6 +1,10 @@
 import { EventEmitter } from 'node:events';
 import { expect } from 'chai';
-import { countHandshake, inTurn, MAX_HANDSHAKES } from '../../clients/typescript/handshakes.js';
+import {
+  countHandshake,
+  withHandshakeSlot,
+  MAX_HANDSHAKES,
+} from '../../clients/typescript/handshake-limiter.js';
 
 describe('the handshakes of one process', () => {
   it('wait for each other, and go on when one is over, by success, failure or time', async () => {
@@ -10,7 +14,7 @@ describe('the handshakes of one process', () => {
       sockets.push(socket);
       countHandshake(socket);
     };
-    for (let i = 0; i < MAX_HANDSHAKES + 4; i++) inTurn(connect);
+    for (let i = 0; i < MAX_HANDSHAKES + 4; i++) withHandshakeSlot(connect);
     expect(sockets).to.have.length(MAX_HANDSHAKES);
     sockets[0]!.emit('secureConnect');
     // It is counted once only.
@@ -20,8 +24,8 @@ describe('the handshakes of one process', () => {
     expect(sockets).to.have.length(MAX_HANDSHAKES + 2);
     // Whoever had no need to connect any more leaves his place to the next.
     const last = new Promise<void>((resolve) => {
-      inTurn(() => undefined);
-      inTurn(resolve);
+      withHandshakeSlot(() => undefined);
+      withHandshakeSlot(resolve);
     });
     await last;
     expect(sockets).to.have.length(MAX_HANDSHAKES + 4);

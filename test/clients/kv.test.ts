@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { decodeKvAnswer, encodeKvRequest, KvStore } from '../../clients/typescript/index.js';
-import { splitWords } from '../../clients/typescript/words.js';
+import { splitWords } from '../../clients/typescript/args.js';
 import { some } from '../faults/support/mode.js';
 import { FakeNode, type FakeConnection } from './fake-node.js';
 import {

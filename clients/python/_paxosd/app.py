@@ -25,10 +25,10 @@ from .messages import (
     format_server,
     parse_server,
 )
-from .requests import AppRequest, Wishes, request_of
+from .requests import AppRequest, PendingActions, request_of
 
 # Maximum batching delay, so that a slow handler does not hold back earlier responses.
-_TOGETHER_S = 0.01
+_MAX_BATCH_DELAY_S = 0.01
 
 AppHandler = Callable[[str, AppRequest], str]
 LaterHandler = Callable[[str, AppRequest], Any]
@@ -141,7 +141,7 @@ def _serve_lines(connection: socket.socket, handlers: _Handlers) -> None:
             for line in lines:
                 for message in decode_line(line):
                     answers += _serve(message, handlers)
-                if answers and time.monotonic() - left > _TOGETHER_S:
+                if answers and time.monotonic() - left > _MAX_BATCH_DELAY_S:
                     connection.sendall(answers)
                     answers.clear()
                     left = time.monotonic()
@@ -152,13 +152,13 @@ def _serve_lines(connection: socket.socket, handlers: _Handlers) -> None:
 
 def _serve(message: Received, handlers: _Handlers) -> bytes:
     if message.save or message.load:
-        return _keep_state(message, handlers)
+        return _save_or_load(message, handlers)
     if message.type == ERROR:
         print("the node says: %s" % message.error, file=sys.stderr, flush=True)
     return _apply(message, handlers) if message.type == LOG_RESPONSE else b""
 
 
-def _keep_state(message: Received, handlers: _Handlers) -> bytes:
+def _save_or_load(message: Received, handlers: _Handlers) -> bytes:
     """Saves or loads a snapshot and returns the line that reports success or the error."""
     done = {"type": APP_RESPONSE, "entry": message.entry, "save": message.save, "load": message.load}
     try:
@@ -175,22 +175,22 @@ def _keep_state(message: Received, handlers: _Handlers) -> bytes:
 def _apply(message: Received, handlers: _Handlers) -> bytes:
     if handlers.later is not None and not message.time_ms:
         raise ProtocolError("this program has a `later` handler, and its node, of an older release, has no clock: upgrade the node")
-    wishes = Wishes() if handlers.later is not None and not message.read else None
-    request = request_of(message, wishes)
+    actions = PendingActions() if handlers.later is not None and not message.read else None
+    request = request_of(message, actions)
     try:
         value = _answer(message, request, handlers)
     except AppError as error:
-        value, wishes = "error: %s" % error, None
+        value, actions = "error: %s" % error, None
     except Exception as error:
         raise RuntimeError("the handler failed at entry %d" % message.entry) from error
-    request._wishes = None  # what is said from now on would be lost
+    request._actions = None  # what is said from now on would be lost
     if not isinstance(value, str):
         raise TypeError("the handler returned %s at entry %d, not a str" % (type(value).__name__, message.entry))
     if message.noset:
         return b""
     asked = {"id": message.id, "no": message.no}
     answer = {"type": APP_RESPONSE, "request": asked, "entry": message.entry, "value": value, "read": message.read}
-    return encode_line({**answer, **wishes.fields()} if wishes else answer)
+    return encode_line({**answer, **actions.fields()} if actions else answer)
 
 
 def _answer(message: Received, request: AppRequest, handlers: _Handlers) -> str:

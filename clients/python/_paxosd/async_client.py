@@ -9,7 +9,7 @@ from .core import Core, checked
 from .credentials import find_credentials
 from .errors import Answer, Asked, DefiniteError, Session, UnknownOutcomeError
 from .messages import parse_servers
-from .vigil import Limits
+from .failure_detector import Limits
 from .watch import News
 
 
@@ -88,7 +88,7 @@ class AsyncClient:
         ended = [self._cores.pop(old) for old in list(self._cores) if old.is_closed()]
         core = self._new_core(session=ended[0].session if ended else None)
         for old in ended:
-            core.met.cluster = old.met.cluster
+            core.cluster_info.cluster = old.cluster_info.cluster
             old.abandon()
         return core
 
@@ -124,7 +124,7 @@ class AsyncClient:
             if is_leaders:
                 core.request(waiter, value, timeout_ms, read=True)
             else:
-                core.read_near(waiter, value, timeout_ms, age)
+                core.read_from_follower(waiter, value, timeout_ms, age)
 
         return await self._run(ask, Asked(0, 0, value))
 
@@ -136,21 +136,21 @@ class AsyncClient:
         if self._closed:
             return
         core, ready = self._here(), asyncio.Event()
-        watched = core.watch(value, timeout_ms, entry, ready.set)
+        stream = core.watch(value, timeout_ms, entry, ready.set)
         try:
             while True:
-                news = watched.take()
+                news = stream.take()
                 if news is not None:
                     yield news
-                elif watched.error is not None:
-                    raise watched.error
-                elif watched.closed:
+                elif stream.error is not None:
+                    raise stream.error
+                elif stream.closed:
                     return
                 else:
                     await ready.wait()
                     ready.clear()
         finally:
-            core.unwatch(watched)
+            core.unwatch(stream)
 
     async def query(self, entry: int, timeout_ms: Optional[float] = None) -> Answer:
         """Returns the value chosen at a log entry, without changing anything."""

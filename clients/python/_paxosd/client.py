@@ -14,10 +14,10 @@ from .connection import open_sockets
 from .core import Core, checked
 from .credentials import find_credentials
 from .errors import Answer, Asked, DefiniteError, Session, UnknownOutcomeError
-from .futures import AnswerFuture, Home
+from .futures import AnswerFuture, FutureContext
 from .messages import parse_servers
-from .vigil import Limits
-from .watch import News, Watched
+from .failure_detector import Limits
+from .watch import News, WatchStream
 
 
 class Client:
@@ -69,18 +69,18 @@ class Client:
         # Reentrant, because a signal handler may submit a request while its thread holds the lock.
         self._lock = threading.RLock()
         self._core = self._new_core(session=session, max_in_flight=self._max_in_flight)
-        self._home = Home(self._give_up)
+        self._context = FutureContext(self._give_up)
         self._selector: Optional[selectors.BaseSelector] = None
         self._loop: Optional[asyncio.AbstractEventLoop] = None
         self._thread: Optional[threading.Thread] = None
 
-    def _begin_anew(self) -> None:
+    def _reset_after_fork(self) -> None:
         """Resets the client in a forked child. The thread, connection and session stay with the parent."""
-        _left_behind.append((self._loop, self._core))
+        _inherited_loops.append((self._loop, self._core))
         if self._selector is not None:
             self._selector.close()
-        for future in list(self._home.unanswered):
-            future.forsake()
+        for future in list(self._context.unanswered):
+            future.detach()
         self._begin(None)
 
     @property
@@ -106,13 +106,13 @@ class Client:
         if age_ms is None and not anywhere:
             return self._submit(value, lambda future, value: self._core.request(future, value, timeout_ms, True))
         age = age_ms or 0
-        return self._submit(value, lambda future, value: self._core.read_near(future, value, timeout_ms, age))
+        return self._submit(value, lambda future, value: self._core.read_from_follower(future, value, timeout_ms, age))
 
     def _submit(self, value: str, ask: Callable[[AnswerFuture, str], None]) -> AnswerFuture:
         try:
             value = checked(value)
         except DefiniteError as error:
-            refused = AnswerFuture(self._home)
+            refused = AnswerFuture(self._context)
             refused.settle(error)
             return refused
         return self._run(lambda future: ask(future, value), Asked(0, 0, value))
@@ -153,21 +153,21 @@ class Client:
         value = checked(value)
         core: Optional[Core] = None
         ready = threading.Event()
-        opening: "Future[Watched]" = Future()
+        opening: "Future[WatchStream]" = Future()
         while not self._closed:
             if core is not self._core:
                 # On the first iteration, and after a fork, because connections stay with the parent.
                 core, ready = self._core, threading.Event()
                 opening = self._open_watch(value, timeout_ms, entry, ready.set)
             try:
-                watched = opening.result()
-                news = watched.take()
+                stream = opening.result()
+                news = stream.take()
                 if news is not None:
                     entry = news.entry
                     yield news
-                elif watched.error is not None:
-                    raise watched.error
-                elif watched.closed:
+                elif stream.error is not None:
+                    raise stream.error
+                elif stream.closed:
                     return
                 else:
                     ready.wait()
@@ -179,14 +179,14 @@ class Client:
 
     def _open_watch(
         self, value: str, timeout_ms: Optional[float], entry: int, wake: Callable[[], None]
-    ) -> "Future[Watched]":
-        opening: "Future[Watched]" = Future()
+    ) -> "Future[WatchStream]":
+        opening: "Future[WatchStream]" = Future()
         with self._lock:
             loop = self._loop or self._start()
             loop.call_soon_threadsafe(lambda: opening.set_result(self._core.watch(value, timeout_ms, entry, wake)))
         return opening
 
-    def _end_watch(self, core: Optional[Core], opening: "Future[Watched]") -> None:
+    def _end_watch(self, core: Optional[Core], opening: "Future[WatchStream]") -> None:
         with self._lock:
             if not self._closed and core is self._core and self._loop is not None:
                 self._loop.call_soon_threadsafe(lambda: self._core.unwatch(opening.result()))
@@ -228,7 +228,7 @@ class Client:
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join()
         self._loop.close()
-        self._home.callbacks.stop()
+        self._context.callbacks.stop()
 
     async def _close_core(self) -> None:
         self._core.close()
@@ -249,7 +249,7 @@ class Client:
                 error = DefiniteError if asked.no == 0 else UnknownOutcomeError
                 raise error("closed", "the client was closed", asked)
             loop = self._loop or self._start()
-            future = AnswerFuture(self._home)
+            future = AnswerFuture(self._context)
             loop.call_soon_threadsafe(_ask, ask, future)
         return future
 
@@ -287,17 +287,17 @@ def _ask(ask: Callable[[AnswerFuture], None], future: AnswerFuture) -> None:
 
 _clients: "weakref.WeakSet[Client]" = weakref.WeakSet()
 # Event loops inherited from the parent process. Closing one here would also affect the parent.
-_left_behind: List[Any] = []
+_inherited_loops: List[Any] = []
 
 
-def _begin_anew() -> None:
+def _reset_after_fork() -> None:
     """Runs first in a forked child, where only the forking thread exists."""
     for own in open_sockets:
         own.close()
     open_sockets.clear()
     for client in list(_clients):
-        client._begin_anew()
+        client._reset_after_fork()
 
 
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_begin_anew)
+    os.register_at_fork(after_in_child=_reset_after_fork)

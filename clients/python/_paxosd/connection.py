@@ -24,7 +24,7 @@ from .messages import (
 open_sockets: Set[socket.socket] = set()
 
 
-class Met:
+class ClusterInfo:
     """The cluster name and member addresses that a client has discovered, shared by all its connections."""
 
     def __init__(self) -> None:
@@ -47,14 +47,14 @@ class Met:
         if message.members:
             self.members = servers_in(message.members)
 
-    def among(self, servers: List[Server]) -> List[Server]:
+    def with_members(self, servers: List[Server]) -> List[Server]:
         """Returns the given servers and the discovered members."""
         return list(dict.fromkeys([*servers, *self.members]))
 
-    def beside(self, servers: List[Server]) -> List[Server]:
+    def with_alternates(self, servers: List[Server]) -> List[Server]:
         """Returns the given servers, the discovered members and their alternate addresses."""
         others = [other for found in self.others.values() for other in found]
-        return list(dict.fromkeys([*self.among(servers), *others]))
+        return list(dict.fromkeys([*self.with_members(servers), *others]))
 
 
 class Connection(asyncio.Protocol):
@@ -66,22 +66,22 @@ class Connection(asyncio.Protocol):
         on_message: Callable[[Received], None],
         on_closed: Callable[[str], None],
         credentials: Optional[Credentials] = None,
-        met: Optional[Met] = None,
+        cluster_info: Optional[ClusterInfo] = None,
     ) -> None:
         self.server = server
         self._credentials = credentials
-        self._pass = credentials.newest() if credentials is not None else None
+        self._identity = credentials.newest() if credentials is not None else None
         # The token and cluster name to add to the first message. Nodes of other clusters refuse it.
         self._first: Dict[str, str] = {}
-        if self._pass is not None:
-            self._first["token"] = self._pass.token
-        if met is not None and met.cluster:
-            self._first["cluster"] = met.cluster
+        if self._identity is not None:
+            self._first["token"] = self._identity.token
+        if cluster_info is not None and cluster_info.cluster:
+            self._first["cluster"] = cluster_info.cluster
         self.on_message = on_message
         self.on_closed = on_closed
         # Output buffered until the connection is open.
         self._early = b""
-        self._met = met
+        self._cluster_info = cluster_info
         self._socket: Optional[socket.socket] = None
         self._transport: Optional[asyncio.Transport] = None
         self._rest = bytearray()
@@ -93,8 +93,8 @@ class Connection(asyncio.Protocol):
         reasons = []
         try:
             found = await look_up(self.server)
-            if self._met is not None:
-                self._met.others[self.server] = [address[:2] for *_, address in found[1:]]
+            if self._cluster_info is not None:
+                self._cluster_info.others[self.server] = [address[:2] for *_, address in found[1:]]
             for family, kind, protocol, _, address in found:
                 self._socket = socket.socket(family, kind, protocol)
                 open_sockets.add(self._socket)
@@ -120,10 +120,10 @@ class Connection(asyncio.Protocol):
         own.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         loop = asyncio.get_running_loop()
         await loop.sock_connect(own, address)
-        if self._pass is None:
+        if self._identity is None:
             await loop.create_connection(lambda: self, sock=own)
         else:
-            await loop.create_connection(lambda: self, sock=own, ssl=self._pass.context, server_hostname=self._pass.name)
+            await loop.create_connection(lambda: self, sock=own, ssl=self._identity.context, server_hostname=self._identity.name)
 
     def _close_socket(self) -> None:
         if self._socket is not None:
@@ -158,10 +158,10 @@ class Connection(asyncio.Protocol):
         except ProtocolError as error:
             return self._end("unreadable: %s" % error)
         for message in messages:
-            if message.type == CLIENT_REDIRECT and self._met is not None:
-                self._met.redirected(message)
-            if (message.type == CLIENT_CONN or message.read) and self._met is not None:
-                self._met.moved(message)
+            if message.type == CLIENT_REDIRECT and self._cluster_info is not None:
+                self._cluster_info.redirected(message)
+            if (message.type == CLIENT_CONN or message.read) and self._cluster_info is not None:
+                self._cluster_info.moved(message)
             if not self._over:
                 self.on_message(message)
 

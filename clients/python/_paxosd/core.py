@@ -5,30 +5,30 @@ from collections import deque
 from functools import partial
 from typing import Any, Callable, Deque, Dict, List, Optional, Set, Tuple
 
-from .connection import Connection, Met
+from .connection import Connection, ClusterInfo
 from .credentials import Credentials
 from .errors import Answer, Asked, DefiniteError, Session, certainty_after, certainty_of
-from .finder import SESSION_OVER, Finder, Seeker
+from .leader_finder import SESSION_OVER, LeaderFinder, LeaderFinderCallbacks
 from .futures import Waiter
-from .greeting import UNREACHABLE, Greeting, read_redirect
+from .handshake import UNREACHABLE, HandshakeResult, read_redirect
 from .messages import (
     CLIENT_REDIRECT,
     CLIENT_REQUEST,
     CLIENT_RESPONSE,
     ERROR,
-    LIFE_QUESTION,
+    PING,
     MAX_VALUE_COST,
     Received,
     Server,
-    is_sign_of_life,
+    is_pong,
     parse_error_text,
     value_cost,
     well_formed,
 )
-from .near import NearReads
+from .follower_reads import FollowerReads
 from .pending import Pending, backoff_ms
-from .vigil import Acts, Limits, Vigil, call_later
-from .watch import Watched
+from .failure_detector import DetectorActions, Limits, FailureDetector, call_later
+from .watch import WatchStream
 
 # Maximum distance of a new request number from the oldest unanswered one. Nodes retain the last 256 of a
 # session.
@@ -63,8 +63,8 @@ class Core:
         self.retiring = False
         self.connection: Optional[Connection] = None
         # Detects a server that stops responding on the current connection.
-        self.vigil: Optional[Vigil] = None
-        seeker = Seeker(
+        self.detector: Optional[FailureDetector] = None
+        callbacks = LeaderFinderCallbacks(
             session=lambda: 0 if self.session is None else self.session.id,
             is_waiting=lambda: bool(self.numbered or self.waiting),
             on_found=self._adopt,
@@ -72,12 +72,12 @@ class Core:
             on_session_over=self._lose_session,
         )
         # Pins the client to one cluster, even if another cluster later listens at the configured addresses.
-        self.met = Met()
-        self.finder = Finder(servers, limits, seeker, credentials, self.met)
-        self.near = NearReads(servers, limits, credentials, self.met)
+        self.cluster_info = ClusterInfo()
+        self.finder = LeaderFinder(servers, limits, callbacks, credentials, self.cluster_info)
+        self.follower_reads = FollowerReads(servers, limits, credentials, self.cluster_info)
         # Pending reads of a client that cannot open a session.
         self.reading: Set["asyncio.Task[None]"] = set()
-        self.watched: Set[Watched] = set()
+        self.streams: Set[WatchStream] = set()
         # The number of requests submitted so far.
         self.enqueued = 0
         self.waiting: Deque[Pending] = deque()
@@ -89,15 +89,15 @@ class Core:
 
     def request(self, future: Waiter, value: str, timeout_ms: Optional[float], read: bool = False) -> None:
         if read and self._reads_only():
-            return self.read_near(future, value, timeout_ms, 0)
+            return self.read_from_follower(future, value, timeout_ms, 0)
         self._enqueue(Pending(value, None, read), future, timeout_ms)
 
-    def read_near(self, future: Waiter, value: str, timeout_ms: Optional[float], age_ms: float) -> None:
+    def read_from_follower(self, future: Waiter, value: str, timeout_ms: Optional[float], age_ms: float) -> None:
         """Performs a follower read. If no server responds in time, the leader gets the remaining timeout."""
         limit_ms = self.timeout_ms if timeout_ms is None else timeout_ms
         loop = asyncio.get_running_loop()
         if self._reads_only():
-            task = loop.create_task(self.near.read_alone(future, value, age_ms, limit_ms))
+            task = loop.create_task(self.follower_reads.read_alone(future, value, age_ms, limit_ms))
             self.reading.add(task)
             return task.add_done_callback(self.reading.discard)
         began = loop.time()
@@ -112,22 +112,22 @@ class Core:
 
         if self.closed:
             return done(None)
-        self.near.read(value, age_ms, done)
+        self.follower_reads.read(value, age_ms, done)
 
     def _reads_only(self) -> bool:
         return self.credentials is not None and self.credentials.reads_only
 
-    def watch(self, value: str, timeout_ms: Optional[float], entry: int, wake: Callable[[], None]) -> Watched:
+    def watch(self, value: str, timeout_ms: Optional[float], entry: int, wake: Callable[[], None]) -> WatchStream:
         limit_ms = self.timeout_ms if timeout_ms is None else timeout_ms
-        watched = Watched(value, limit_ms, entry, self.servers, self.limits, self.credentials, self.met, wake)
-        self.watched.add(watched)
+        stream = WatchStream(value, limit_ms, entry, self.servers, self.limits, self.credentials, self.cluster_info, wake)
+        self.streams.add(stream)
         if self.closed:
-            watched.close()
-        return watched
+            stream.close()
+        return stream
 
-    def unwatch(self, watched: Watched) -> None:
-        self.watched.discard(watched)
-        watched.close()
+    def unwatch(self, stream: WatchStream) -> None:
+        self.streams.discard(stream)
+        stream.close()
 
     def query(self, future: Waiter, entry: int, timeout_ms: Optional[float]) -> None:
         self._enqueue(Pending("", entry), future, timeout_ms)
@@ -149,7 +149,7 @@ class Core:
     def _ask_in_its_session(self, future: Waiter, asked: Asked, timeout_ms: Optional[float]) -> None:
         session = Session(asked.id, asked.no + 1)
         other = Core(self.servers, session, self.timeout_ms, self.limits, self.max_in_flight, self.credentials)
-        other.met.cluster, other.met.members = self.met.cluster, self.met.members
+        other.cluster_info.cluster, other.cluster_info.members = self.cluster_info.cluster, self.cluster_info.members
         other.on_idle = partial(self._part_with, other)
         self.others.add(other)
         other.ask_again(future, asked, timeout_ms)
@@ -171,7 +171,7 @@ class Core:
         """Detaches one caller of a request. When no caller remains, the request is discarded and frees its
         slot.
         """
-        pending.forsake(future)
+        pending.detach(future)
         if not pending.futures:
             self._forget(pending)
             self._settled()
@@ -183,20 +183,20 @@ class Core:
         for other in self.others:
             other.close()
         self.finder.stop()
-        self.near.close()
-        for watched in self.watched:
-            watched.close()
+        self.follower_reads.close()
+        for stream in self.streams:
+            stream.close()
         self._disconnect()
         self._reject_all("closed", "the client was closed")
 
     def abandon(self) -> None:
         """Releases the connections after the event loop has closed."""
         self.closed = True
-        for connection in (self.connection, self.near.connection):
+        for connection in (self.connection, self.follower_reads.connection):
             if connection is not None:
                 connection.abandon()
-        for watched in self.watched:
-            watched.abandon()
+        for stream in self.streams:
+            stream.abandon()
         for other in self.others:
             other.abandon()
 
@@ -271,14 +271,14 @@ class Core:
         """Runs the failure detector while requests are in flight. The node may be suspended or
         partitioned.
         """
-        if self.vigil is None:
+        if self.detector is None:
             return
         if any(pending.in_flight for pending in self.numbered.values()):
-            self.vigil.begin()
+            self.detector.begin()
         else:
-            self.vigil.end()
+            self.detector.end()
 
-    def _adopt(self, greeting: Greeting, asked: int) -> None:
+    def _adopt(self, greeting: HandshakeResult, asked: int) -> None:
         connection = greeting.connection
         assert connection is not None
         # Any previous connection has been unresponsive for too long.
@@ -287,20 +287,20 @@ class Core:
             self._lose_session("session-lost", "a node gave session %d instead of %d" % (greeting.id, asked))
         self.session = Session(greeting.id, max(greeting.no, 1 if self.session is None else self.session.no))
         self.connection = connection
-        acts = Acts(
-            ask=lambda: connection.send(LIFE_QUESTION),
+        acts = DetectorActions(
+            ask=lambda: connection.send(PING),
             doubt=lambda: self.finder.start(connection.server),
             trust=self.finder.stop,
             give_up=lambda: self._lost(UNREACHABLE, "silent for %d ms" % self.limits.silence_ms),
         )
-        self.vigil = Vigil(self.limits, acts)
+        self.detector = FailureDetector(self.limits, acts)
         connection.on_message, connection.on_closed = self._take, partial(self._lost, UNREACHABLE)
         self._pump()
 
     def _take(self, message: Received) -> None:
-        if self.vigil is not None:
-            self.vigil.hear("life" if is_sign_of_life(message) else "answers")
-        if is_sign_of_life(message):
+        if self.detector is not None:
+            self.detector.record("pong" if is_pong(message) else "answers")
+        if is_pong(message):
             return
         if message.type == CLIENT_RESPONSE:
             self._answered(message)
@@ -399,9 +399,9 @@ class Core:
         self._pump()
 
     def _disconnect(self) -> None:
-        if self.vigil is not None:
-            self.vigil.end()
-        self.vigil = None
+        if self.detector is not None:
+            self.detector.end()
+        self.detector = None
         if self.connection is not None:
             self.connection.drop()
         self.connection = None

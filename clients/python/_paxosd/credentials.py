@@ -21,7 +21,7 @@ OTHERS = 0o007
 TIME_CODES = {9, 10}
 
 
-class Pass:
+class Identity:
     """A client's token and TLS configuration. Not a tuple, whose repr would reveal the token."""
 
     def __init__(self, token: str, name: str, context: ssl.SSLContext) -> None:
@@ -38,11 +38,11 @@ class Credentials:
 
     def __init__(self, path: str) -> None:
         self.path = path
-        self._pass: Optional[Pass] = None
+        self._identity: Optional[Identity] = None
         # File metadata that detects a change since the last read.
         self._stamp: Tuple[Any, ...] = ()
 
-    def read(self) -> Pass:
+    def read(self) -> Identity:
         """Reloads the file if it has changed. Raises ValueError with the cause and the remedy."""
         try:
             # Opening must not block if the path is a FIFO without a writer.
@@ -54,37 +54,37 @@ class Credentials:
         try:
             found = os.fstat(file)
             stamp = (found.st_ino, found.st_mtime_ns, found.st_size, found.st_mode)
-            if self._pass is None or stamp != self._stamp:
+            if self._identity is None or stamp != self._stamp:
                 self._check(found)
                 with open(file, "rb", closefd=False) as opened:
-                    self._pass = self._parse(opened.read().decode("utf-8", "replace"))
+                    self._identity = self._parse(opened.read().decode("utf-8", "replace"))
                 self._stamp = stamp
-            return self._pass
+            return self._identity
         finally:
             os.close(file)
 
-    def newest(self) -> Pass:
+    def newest(self) -> Identity:
         """Like `read`, but returns the last valid contents if the file has become unreadable."""
         try:
             return self.read()
         except ValueError:
-            if self._pass is None:
+            if self._identity is None:
                 raise
-            return self._pass
+            return self._identity
 
     @property
     def reads_only(self) -> bool:
         """Whether the role of the token forbids sessions."""
-        return self._pass is not None and re.match(r"pxt1\.(read|app)\.", self._pass.token) is not None
+        return self._identity is not None and re.match(r"pxt1\.(read|app)\.", self._identity.token) is not None
 
     def explain(self, error: OSError) -> str:
         """Describes a connection error and its remedy."""
         if isinstance(error, ssl.SSLCertVerificationError):
             if error.verify_code in TIME_CODES:
                 return "its certificate doesn't hold at the time of this machine; set the clock"
-            if self._pass is not None and self._pass.name != NODE_NAME:
+            if self._identity is not None and self._identity.name != NODE_NAME:
                 how = "start the node with --tls-cert and --tls-key, or make the client file without --name"
-                what = "it shows no certificate for %s by an authority that %s names" % (self._pass.name, self.path)
+                what = "it shows no certificate for %s by an authority that %s names" % (self._identity.name, self.path)
                 return "%s: %s" % (what, how)
             how = "that file is of another cluster, or of a key that was exchanged"
             return "its certificate doesn't fit %s: %s" % (self.path, how)
@@ -101,7 +101,7 @@ class Credentials:
         if found.st_size > MAX_FILE_BYTES:
             raise ValueError("%s is too large for a client file" % self.path)
 
-    def _parse(self, text: str) -> Pass:
+    def _parse(self, text: str) -> Identity:
         if re.search(r"^\s*pxk1\.", text, re.MULTILINE):
             how = '"paxosd key client" makes a client file of it'
             raise ValueError("%s holds the key of a cluster, which is for nodes; %s" % (self.path, how))
@@ -122,7 +122,7 @@ class Credentials:
                 context.load_default_certs()
         except ssl.SSLError as error:
             raise ValueError("the certificates in %s can't be read; copy the file again" % self.path) from error
-        return Pass(token.group(1), name.group(1) if name else NODE_NAME, context)
+        return Identity(token.group(1), name.group(1) if name else NODE_NAME, context)
 
 
 # Client files by path, so that all clients of a process share one TLS context.

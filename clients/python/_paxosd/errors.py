@@ -59,6 +59,9 @@ class Asked(NamedTuple):
     entry: Optional[int] = None
 
 
+RequestInfo = Asked
+
+
 class RequestError(Exception):
     """A failed request. `code` comes from a node, or is unreachable, closed, session-lost or timeout."""
 
@@ -68,6 +71,11 @@ class RequestError(Exception):
         super().__init__(code + ": " + text if text else code)
         self.code = code
         self.asked = asked
+
+    @property
+    def request_info(self) -> RequestInfo:
+        """An alias of `asked`."""
+        return self.asked
 
 
 class DefiniteError(RequestError):

@@ -31,14 +31,14 @@ class Waiter(Protocol):
 _settling = threading.Lock()
 
 
-def _begin_anew() -> None:
+def _reset_after_fork() -> None:
     global _settling
     _settling = threading.Lock()
 
 
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(
-        before=lambda: _settling.acquire(), after_in_parent=lambda: _settling.release(), after_in_child=_begin_anew
+        before=lambda: _settling.acquire(), after_in_parent=lambda: _settling.release(), after_in_child=_reset_after_fork
     )
 
 
@@ -81,7 +81,7 @@ def _call(callback: Callback, future: "Future[Answer]") -> None:
         logging.getLogger("concurrent.futures").exception("exception calling callback for %r", future)
 
 
-class Home:
+class FutureContext:
     """State shared by the futures of one client."""
 
     def __init__(self, on_cancel: Callable[["AnswerFuture"], None]) -> None:
@@ -93,11 +93,11 @@ class Home:
 class AnswerFuture(Future):  # type: ignore[type-arg]
     """The future of a response. Its done callbacks may make blocking requests."""
 
-    def __init__(self, home: "Home") -> None:
+    def __init__(self, context: "FutureContext") -> None:
         super().__init__()
-        self._callbacks: Optional[Callbacks] = home.callbacks
-        self._on_cancel = home.on_cancel
-        self._unanswered = home.unanswered
+        self._callbacks: Optional[Callbacks] = context.callbacks
+        self._on_cancel = context.on_cancel
+        self._unanswered = context.unanswered
         self._unanswered.add(self)
 
     def add_done_callback(self, fn: Callback) -> None:
@@ -119,7 +119,7 @@ class AnswerFuture(Future):  # type: ignore[type-arg]
             self._on_cancel(self)
         return is_cancelled
 
-    def forsake(self) -> None:
+    def detach(self) -> None:
         """Cancels the future in a forked child, without running its callbacks. The response goes to the
         parent.
         """

@@ -12,14 +12,14 @@ Found = Callable[[Any], None]
 
 _lock = threading.Lock()
 # The callbacks that wait for each pending lookup.
-_under_way: Dict[Server, List[Found]] = {}
+_in_progress: Dict[Server, List[Found]] = {}
 
 
 def _forget_threads() -> None:
     """Resets the state in a forked child, where the lookup threads do not exist."""
     global _lock
     _lock = threading.Lock()
-    _under_way.clear()
+    _in_progress.clear()
 
 
 if hasattr(os, "register_at_fork"):
@@ -50,7 +50,7 @@ async def look_up(server: Server) -> Sequence[Tuple[Any, ...]]:
             pass  # the loop was closed meanwhile
 
     with _lock:
-        waiting = _under_way.setdefault(server, [])
+        waiting = _in_progress.setdefault(server, [])
         waiting.append(found)
         if len(waiting) == 1:
             threading.Thread(target=_look_up, args=(server,), name="paxosd-lookup", daemon=True).start()
@@ -69,6 +69,6 @@ def _look_up(server: Server) -> None:
     except UnicodeError:
         result = OSError("%r is no name of a machine" % server[0])
     with _lock:
-        waiting = _under_way.pop(server)
+        waiting = _in_progress.pop(server)
     for found in waiting:
         found(result)

@@ -102,10 +102,10 @@ class Received(NamedTuple):
 # wait.
 _BEYOND_ALL_ENTRIES = MAX_SAFE_INTEGER
 # Checks that a node is alive.
-LIFE_QUESTION = {"type": CLIENT_REQUEST, "request": {"noset": True, "entry": _BEYOND_ALL_ENTRIES}}
+PING = {"type": CLIENT_REQUEST, "request": {"noset": True, "entry": _BEYOND_ALL_ENTRIES}}
 
 
-def is_sign_of_life(message: Received) -> bool:
+def is_pong(message: Received) -> bool:
     """Whether a message is the response to PING."""
     return message.no == 0 and message.noset and message.entry == _BEYOND_ALL_ENTRIES
 
@@ -131,11 +131,11 @@ def _flatten(parsed: Any) -> Received:
     if not isinstance(request, dict):
         raise ProtocolError("request must be an object")
     return Received(
-        type=_whole_number(parsed, "type"),
-        id=_whole_number(request, "id"),
-        no=_whole_number(request, "no"),
+        type=_integer(parsed, "type"),
+        id=_integer(request, "id"),
+        no=_integer(request, "no"),
         noset=request.get("noset") is True,
-        entry=_whole_number(parsed if "entry" in parsed else request, "entry"),
+        entry=_integer(parsed if "entry" in parsed else request, "entry"),
         value=_text(parsed, "value"),
         read=parsed.get("read") is True,
         save=_text(parsed, "save"),
@@ -147,7 +147,7 @@ def _flatten(parsed: Any) -> Received:
         members=_text(parsed, "members"),
         cluster=_text(parsed, "cluster"),
         watch=parsed.get("watch") is True,
-        time_ms=_whole_number(parsed, "time_ms"),
+        time_ms=_integer(parsed, "time_ms"),
         later=parsed.get("later") is True,
         called=_text(parsed, "called"),
         outcome=_text(parsed, "outcome"),
@@ -155,7 +155,7 @@ def _flatten(parsed: Any) -> Received:
     )
 
 
-def _whole_number(fields: Dict[str, Any], name: str) -> int:
+def _integer(fields: Dict[str, Any], name: str) -> int:
     value = fields.get(name, 0)
     if isinstance(value, int) and not isinstance(value, bool) and 0 <= value <= MAX_SAFE_INTEGER:
         return value

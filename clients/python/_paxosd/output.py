@@ -16,12 +16,12 @@ def write(stream: Any, text: str) -> Optional[OSError]:
         stream.buffer.write(text.encode("utf-8", "replace"))
         stream.buffer.flush()
     except OSError as error:
-        _let_go(stream)
+        _discard_output(stream)
         return error
     return None
 
 
-def _let_go(stream: Any) -> None:
+def _discard_output(stream: Any) -> None:
     """Discards buffered output. Otherwise Python would retry the flush at exit and change the exit code."""
     nowhere = os.open(os.devnull, os.O_WRONLY)
     os.dup2(nowhere, stream.fileno())
@@ -35,7 +35,7 @@ def end(code: int) -> NoReturn:
     sys.exit(code)
 
 
-def tell_about(arguments: Sequence[str], text: str) -> None:
+def handle_help(arguments: Sequence[str], text: str) -> None:
     """Handles `--help` and `--version` for a program without other options, and exits if one is given."""
     if arguments[:1] in (["--help"], ["-h"]):
         write(sys.stdout, text)

@@ -71,10 +71,10 @@ class Pending:
 
     def _settle(self, result: Any) -> None:
         for future in list(self.futures):
-            self.forsake(future)
+            self.detach(future)
             future.settle(result)
 
-    def forsake(self, future: Waiter) -> None:
+    def detach(self, future: Waiter) -> None:
         """Removes one waiting caller."""
         timer = self.futures.pop(future)
         if timer is not None:

@@ -6,27 +6,27 @@ from typing import Any, Dict, List, NamedTuple, Optional
 from .messages import MAX_SAFE_INTEGER, Received
 
 # A node rejects a response with more alarms and calls.
-MAX_WISHES = 256
+MAX_ACTIONS = 256
 
 
-class Wishes:
+class PendingActions:
     """The alarms and calls that an application requested while handling one value."""
 
     def __init__(self) -> None:
         self.later: List[Dict[str, Any]] = []
         self.call: List[Dict[str, Any]] = []
 
-    def add(self, wishes: List[Dict[str, Any]], at_ms: Optional[float], time: str, **texts: str) -> None:
+    def add(self, actions: List[Dict[str, Any]], at_ms: Optional[float], time: str, **texts: str) -> None:
         for name, text in texts.items():
             if not isinstance(text, str):
                 raise TypeError("%s is a str, not %s" % (name, type(text).__name__))
-        if len(self.later) + len(self.call) == MAX_WISHES:
-            raise ValueError("with one answer, `later` and `call` can be said %d times at most" % MAX_WISHES)
-        wishes.append({**texts, time: _whole(at_ms, time)})
+        if len(self.later) + len(self.call) == MAX_ACTIONS:
+            raise ValueError("with one answer, `later` and `call` can be said %d times at most" % MAX_ACTIONS)
+        actions.append({**texts, time: _whole(at_ms, time)})
 
     def fields(self) -> Dict[str, Any]:
         """Returns the fields for the response message."""
-        return {name: wishes for name, wishes in (("later", self.later), ("call", self.call)) if wishes}
+        return {name: actions for name, actions in (("later", self.later), ("call", self.call)) if actions}
 
 
 def _whole(at_ms: Optional[float], name: str) -> int:
@@ -62,36 +62,36 @@ class AppRequest(_Place):
     called: str = ""
     outcome: str = ""
     answer: str = ""
-    _wishes: Optional[Wishes] = None
+    _actions: Optional[PendingActions] = None
 
     def later(self, value: str, at_ms: Optional[float] = None) -> None:
         """Schedules an alarm that passes `value` to the `later` handler at `at_ms`, or immediately if that
         is in the past. An existing alarm with the same value is rescheduled, or cancelled if `at_ms` is
         omitted.
         """
-        wishes = self._open()
-        wishes.add(wishes.later, at_ms, "at_ms", value=value)
+        actions = self._open()
+        actions.add(actions.later, at_ms, "at_ms", value=value)
 
     def call(self, name: str, value: str, until_ms: Optional[float] = None) -> None:
         """Makes the leader perform the call configured by `--call NAME=…` with `value`. The `later`
         handler receives the result. After `until_ms`, the outcome is "unknown".
         """
-        wishes = self._open()
-        wishes.add(wishes.call, until_ms, "until_ms", name=name, value=value)
+        actions = self._open()
+        actions.add(actions.call, until_ms, "until_ms", name=name, value=value)
 
-    def _open(self) -> Wishes:
-        if self._wishes is None:
+    def _open(self) -> PendingActions:
+        if self._actions is None:
             raise RuntimeError(
                 "`later` and `call` are for programs that name a `later` handler, and for the time in which they handle a value; "
                 "a read changes nothing"
             )
-        return self._wishes
+        return self._actions
 
 
-def request_of(message: Received, wishes: Optional[Wishes]) -> AppRequest:
+def request_of(message: Received, actions: Optional[PendingActions]) -> AppRequest:
     request = AppRequest(message.id, message.no, message.entry)
     if message.time_ms:
         request.time_ms = message.time_ms
         request.called, request.outcome, request.answer = message.called, message.outcome, message.answer
-        request._wishes = wishes
+        request._actions = actions
     return request

@@ -3,24 +3,24 @@
 import asyncio
 from typing import Callable, Dict, List, NamedTuple, Optional, Tuple
 
-from .connection import Connection, Met
+from .connection import Connection, ClusterInfo
 from .credentials import Credentials, advise
 from .errors import Asked, DefiniteError
-from .greeting import UNREACHABLE, read_redirect
+from .handshake import UNREACHABLE, read_redirect
 from .messages import (
     CLIENT_REDIRECT,
     CLIENT_REQUEST,
     CLIENT_RESPONSE,
     ERROR,
-    LIFE_QUESTION,
+    PING,
     Received,
     Server,
     format_server,
-    is_sign_of_life,
+    is_pong,
     parse_error_text,
 )
 from .pending import backoff_ms
-from .vigil import Limits, call_later
+from .failure_detector import Limits, call_later
 
 # A node is pinged after this much idle time.
 QUIET_MS = 15_000
@@ -41,7 +41,10 @@ class News(NamedTuple):
     entry: int
 
 
-class Watched:
+WatchEvent = News
+
+
+class WatchStream:
     """A running watch with its own connection. It fails over to another server and never returns an older
     state. A result that the consumer has not taken is replaced by the next one.
     """
@@ -54,7 +57,7 @@ class Watched:
         servers: List[Server],
         limits: Limits,
         credentials: Optional[Credentials],
-        met: Met,
+        cluster_info: ClusterInfo,
         wake: Callable[[], None],
     ) -> None:
         self.value = value
@@ -62,7 +65,7 @@ class Watched:
         self.servers = servers
         self.limits = limits
         self.credentials = credentials
-        self.met = met
+        self.cluster_info = cluster_info
         # Called when a result is available or the watch has ended.
         self.wake = wake
         self.closed = False
@@ -132,26 +135,26 @@ class Watched:
         return codes[0] if codes else UNREACHABLE, "; ".join(texts) or "no server has answered"
 
     def _connect(self) -> None:
-        servers = self.met.beside(self.servers)
+        servers = self.cluster_info.with_alternates(self.servers)
         server = self._named or servers[self._turn % len(servers)]
         if self._named is None:
             self._turn += 1
         self._named = None
         self._attempts += 1
         self._connection = Connection(
-            server, self._take, lambda reason: self._leave(UNREACHABLE, reason), self.credentials, self.met
+            server, self._take, lambda reason: self._leave(UNREACHABLE, reason), self.credentials, self.cluster_info
         )
         self._opening = asyncio.get_running_loop().create_task(self._connection.open())
         self._ask()
-        self._connection.send(LIFE_QUESTION)
-        self._expect_word()
+        self._connection.send(PING)
+        self._expect_message()
 
     def _ask(self) -> None:
         request = {"no": 1, "value": self.value, "entry": self.entry}
         if self._connection is not None:
             self._connection.send({"type": CLIENT_REQUEST, "request": request, "read": True, "watch": True})
 
-    def _expect_word(self) -> None:
+    def _expect_message(self) -> None:
         """Starts the timeout for the node's next message."""
         silence_ms = self.limits.greeting_ms
         self._set_timer(silence_ms, lambda: self._leave(UNREACHABLE, "silent for %d ms" % silence_ms))
@@ -161,8 +164,8 @@ class Watched:
 
         def question() -> None:
             if self._connection is not None:
-                self._connection.send(LIFE_QUESTION)
-            self._expect_word()
+                self._connection.send(PING)
+            self._expect_message()
 
         self._set_timer(QUIET_MS, question)
 
@@ -171,13 +174,13 @@ class Watched:
         self._rest()
 
     def _take(self, message: Received) -> None:
-        if is_sign_of_life(message):
+        if is_pong(message):
             return None if self._poll_due else self._rest()
         self._rest()
         if message.type == CLIENT_RESPONSE and message.read:
             self._attempts = 0
             self._failures.clear()
-            self._tell(News(message.value, message.entry))
+            self._deliver(News(message.value, message.entry))
             if not message.watch:
                 self._set_timer(POLL_MS, self._poll)
                 self._poll_due = True
@@ -189,7 +192,7 @@ class Watched:
             code, text = parse_error_text(message.error)
             self._refused(code, advise(code, text, self.credentials))
 
-    def _tell(self, news: News) -> None:
+    def _deliver(self, news: News) -> None:
         if news.entry < self.entry or news.value == self._last:
             return
         if self._deadline is not None:

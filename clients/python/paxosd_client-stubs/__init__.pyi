@@ -1,4 +1,4 @@
-"""The types of paxosd_client: a module of one file can't say itself that it has some."""
+"""Type stubs for paxosd_client. A single-file module cannot carry a py.typed marker."""
 
 from _paxosd.app import (
     AppHandler as AppHandler,
@@ -27,16 +27,17 @@ from _paxosd.errors import (
     ExecutedError as ExecutedError,
     ProtocolError as ProtocolError,
     RequestError as RequestError,
+    RequestInfo as RequestInfo,
     Session as Session,
     UnknownOutcomeError as UnknownOutcomeError,
     certainty_of as certainty_of,
     request_error as request_error,
 )
-from _paxosd.finder import (
+from _paxosd.leader_finder import (
     MAX_REDIRECTS as MAX_REDIRECTS,
     SESSION_OVER as SESSION_OVER,
 )
-from _paxosd.greeting import (
+from _paxosd.handshake import (
     UNREACHABLE as UNREACHABLE,
 )
 from _paxosd.messages import (
@@ -70,4 +71,5 @@ from _paxosd.pending import (
 )
 from _paxosd.watch import (
     News as News,
+    WatchEvent as WatchEvent,
 )

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use std::{env, fmt, io, process};
 
 use crate::credentials::ClientFile;
+use crate::event_loop::next_line;
 use crate::message::{Line, Received, kind};
 use crate::request::{AppRequest, TimedRequest};
 use crate::server::Server;
 use crate::transport::{self, reason_of};
-use crate::world::next_line;
 use crate::{Credentials, FatalError};
 
 /// Returned by a handler to reject a value. The response is `error: ` followed by this text, on every node.
@@ -246,7 +246,7 @@ pub fn serve_app<S>(node: &str, mut app: App<S>) -> Result<(), FatalError> {
     let mut began = Instant::now();
     loop {
         // The responses to values that arrived together are sent in one write.
-        let leaves = !lines.buffer().contains(&b'\n') || began.elapsed() > TOGETHER_TIME;
+        let leaves = !lines.buffer().contains(&b'\n') || began.elapsed() > MAX_BATCH_DELAY;
         if leaves && answers.flush().is_err() {
             return Ok(());
         }
@@ -265,17 +265,17 @@ pub fn serve_app<S>(node: &str, mut app: App<S>) -> Result<(), FatalError> {
 }
 
 /// Maximum batching delay, so that a slow handler does not hold back earlier responses.
-const TOGETHER_TIME: Duration = Duration::from_millis(10);
+const MAX_BATCH_DELAY: Duration = Duration::from_millis(10);
 
 /// Time limit for flushing the last responses of a failing application.
-const LAST_WORDS_TIME: Duration = Duration::from_secs(1);
+const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Waits until the node has read the responses that preceded a failure. Closing a socket with unread data
 /// resets the connection and can discard them.
 fn leave(mut socket: TcpStream) {
-    let until = Instant::now() + LAST_WORDS_TIME;
+    let until = Instant::now() + FINAL_FLUSH_TIMEOUT;
     let _ = socket.shutdown(Shutdown::Write);
-    let _ = socket.set_read_timeout(Some(LAST_WORDS_TIME));
+    let _ = socket.set_read_timeout(Some(FINAL_FLUSH_TIMEOUT));
     while Instant::now() < until && matches!(socket.read(&mut [0; 4096]), Ok(1..)) {}
 }
 

@@ -3,12 +3,12 @@ use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
 
 use crate::call::{Call, Ticket};
-use crate::core::{Core, Event, Setup, View, Wish};
+use crate::core::{Command, Core, Event, Setup, View};
 use crate::credentials::ClientFile;
+use crate::event_loop::Limits;
 use crate::message::{MAX_VALUE_COST, value_cost};
 use crate::server::Server;
-use crate::watch::{Inbox, Watching};
-use crate::world::Limits;
+use crate::watch::{Inbox, WatchRequest};
 use crate::{Asked, Certainty, Credentials, Error, FatalError, Watch};
 
 /// A session: the id assigned by a node and the number of the next request.
@@ -138,7 +138,7 @@ impl Client {
     /// Like [`request`](Self::request), but returns immediately. Concurrent requests are numbered and, unless
     /// a failure occurs, executed in call order.
     pub fn submit(&self, value: impl Into<String>) -> Call {
-        self.ask_loggable(value.into(), Wish::Log)
+        self.ask_loggable(value.into(), Command::Log)
     }
 
     /// Like [`request`](Self::request), for a value that changes no state. If the application handles reads,
@@ -149,7 +149,7 @@ impl Client {
     ///
     /// A read is retried until its timeout and never has an unknown outcome.
     pub fn read(&self, value: impl Into<String>) -> Result<Answer, Error> {
-        self.ask_loggable(value.into(), Wish::Read).wait()
+        self.ask_loggable(value.into(), Command::Read).wait()
     }
 
     /// Performs a follower read: the first server whose application handles reads responds, or else the
@@ -160,7 +160,7 @@ impl Client {
     ///
     /// As for [`read`](Self::read).
     pub fn read_anywhere(&self, value: impl Into<String>, age: Duration) -> Result<Answer, Error> {
-        self.ask_loggable(value.into(), |value| Wish::ReadAnywhere(value, age)).wait()
+        self.ask_loggable(value.into(), |value| Command::ReadAnywhere(value, age)).wait()
     }
 
     /// Watches a read and yields each new response until the iterator is dropped. Any node can serve a watch.
@@ -175,7 +175,7 @@ impl Client {
         let (value, inbox) = (value.into(), Arc::<Inbox>::default());
         match why_too_large(&value) {
             Some(error) => inbox.put(Err(error)),
-            None => self.send(Event::Watch(Watching { value, entry, limit: self.timeout, inbox: inbox.clone() })),
+            None => self.send(Event::Watch(WatchRequest { value, entry, limit: self.timeout, inbox: inbox.clone() })),
         }
         Watch { inbox, client: self.clone() }
     }
@@ -210,7 +210,7 @@ impl Client {
     ///
     /// As for [`request`](Self::request).
     pub fn ask_again(&self, asked: &Asked) -> Result<Answer, Error> {
-        self.ask(Wish::Again(asked.clone())).wait()
+        self.ask(Command::Again(asked.clone())).wait()
     }
 
     /// The current session, which another client can resume. None before the first connection.
@@ -236,16 +236,16 @@ impl Client {
         view.recv().ok()
     }
 
-    fn ask(&self, wish: Wish) -> Call {
+    fn ask(&self, command: Command) -> Call {
         let (ticket, slot) = Ticket::new(self.timeout);
         // If the thread has exited, dropping the returned ticket fails the call.
-        let _ = self.thread.0.send(Event::Ask(wish, ticket));
+        let _ = self.thread.0.send(Event::Ask(command, ticket));
         Call { slot, events: self.thread.0.clone() }
     }
 
     /// Rejects an oversized value locally, because a node may discard its line unread.
-    fn ask_loggable(&self, value: String, wish: impl FnOnce(String) -> Wish) -> Call {
-        let Some(error) = why_too_large(&value) else { return self.ask(wish(value)) };
+    fn ask_loggable(&self, value: String, command: impl FnOnce(String) -> Command) -> Call {
+        let Some(error) = why_too_large(&value) else { return self.ask(command(value)) };
         let (ticket, slot) = Ticket::new(self.timeout);
         ticket.settle(Err(error));
         Call { slot, events: self.thread.0.clone() }

@@ -8,16 +8,16 @@ use std::time::{Duration, Instant};
 
 use crate::call::{Slot, Ticket};
 use crate::credentials::ClientFile;
-use crate::error::Trouble;
-use crate::finder::{Finder, Found, Seeker};
-use crate::message::{Received, life_question};
-use crate::near::{Near, Wanted};
+use crate::error::Problem;
+use crate::event_loop::{Alarm, EventLoop, Limits};
+use crate::failure_detector::{Act, FailureDetector};
+use crate::follower_reads::{FollowerReads, PendingRead};
+use crate::handshake_limiter::HandshakePermit;
+use crate::leader_finder::{Demand, Found, LeaderFinder};
+use crate::message::{Received, ping};
 use crate::pending::Pending;
 use crate::server::Server;
-use crate::turns::Turn;
-use crate::vigil::{Act, Vigil};
-use crate::watch::{Inbox, Watches, Watching};
-use crate::world::{Alarm, Limits, World};
+use crate::watch::{Inbox, WatchRequest, Watches};
 use crate::{Asked, Certainty, Error, Session};
 
 /// Maximum distance of a new request number from the oldest unanswered one. Nodes retain the last 256 of a
@@ -33,7 +33,7 @@ const IDLE_TURN: Duration = Duration::from_secs(3600);
 const MAX_EVENTS_AT_ONCE: usize = 1000;
 
 /// A caller's command.
-pub(crate) enum Wish {
+pub(crate) enum Command {
     Log(String),
     Read(String),
     /// A follower read with the allowed staleness.
@@ -44,15 +44,15 @@ pub(crate) enum Wish {
 
 /// Input to the client's thread.
 pub(crate) enum Event {
-    Ask(Wish, Ticket),
+    Ask(Command, Ticket),
     GiveUp(Arc<Slot>),
-    Watch(Watching),
+    Watch(WatchRequest),
     Unwatch(Arc<Inbox>),
     /// A line received on a connection.
     Line(u64, String),
     Closed(u64, String),
     /// A handshake permit has become available.
-    Turn(Turn),
+    HandshakePermit(HandshakePermit),
     /// A request for the current state.
     Show(Sender<View>),
     Close,
@@ -63,7 +63,7 @@ pub(crate) enum Event {
 /// The observable state of a client.
 pub(crate) struct View {
     pub session: Option<Session>,
-    pub trouble: Option<Trouble>,
+    pub trouble: Option<Problem>,
 }
 
 /// The configuration of a client.
@@ -79,7 +79,7 @@ pub(crate) struct Setup {
 }
 
 pub(crate) struct Core {
-    pub(crate) world: World,
+    pub(crate) event_loop: EventLoop,
     setup: Setup,
     pub(crate) session: Option<Session>,
     is_closed: bool,
@@ -87,9 +87,9 @@ pub(crate) struct Core {
     pub(crate) is_retiring: bool,
     pub(crate) connection: Option<(u64, Server)>,
     /// Detects a server that stops responding on the current connection.
-    pub(crate) vigil: Option<Vigil>,
-    pub(crate) finder: Finder,
-    near: Near,
+    pub(crate) detector: Option<FailureDetector>,
+    pub(crate) finder: LeaderFinder,
+    follower_reads: FollowerReads,
     watches: Watches,
     /// Requests that have no number yet.
     pub(crate) waiting: VecDeque<Pending>,
@@ -106,17 +106,17 @@ impl Core {
     pub fn start(setup: Setup, is_other: bool) -> std::io::Result<Sender<Event>> {
         let (sender, events) = channel();
         let reads_only = setup.own.as_ref().is_some_and(|own| own.reads_only());
-        let mut world = World::new(setup.limits, setup.own.clone(), sender.clone());
-        world.cluster.clone_from(&setup.cluster);
+        let mut event_loop = EventLoop::new(setup.limits, setup.own.clone(), sender.clone());
+        event_loop.cluster.clone_from(&setup.cluster);
         let mut core = Self {
-            world,
+            event_loop,
             session: setup.session,
             is_closed: false,
             is_retiring: false,
             connection: None,
-            vigil: None,
-            finder: Finder::new(setup.servers.clone()),
-            near: Near::new(setup.servers.clone(), reads_only),
+            detector: None,
+            finder: LeaderFinder::new(setup.servers.clone()),
+            follower_reads: FollowerReads::new(setup.servers.clone(), reads_only),
             watches: Watches::new(setup.servers.clone()),
             waiting: VecDeque::new(),
             numbered: Vec::new(),
@@ -135,7 +135,7 @@ impl Core {
 
     /// Handles pending events and then expired alarms. Returns whether the thread continues.
     fn turn(&mut self, events: &Receiver<Event>) -> bool {
-        let due = self.world.next_due();
+        let due = self.event_loop.next_due();
         let wait = due.map_or(IDLE_TURN, |due| due.saturating_duration_since(Instant::now()));
         let first = events.recv_timeout(wait).ok();
         let now = Instant::now();
@@ -151,8 +151,8 @@ impl Core {
                 return false;
             }
         }
-        while let Some(alarm) = self.world.take_due(now) {
-            self.ring(alarm);
+        while let Some(alarm) = self.event_loop.take_due(now) {
+            self.fire(alarm);
         }
         !self.is_other || self.is_waiting()
     }
@@ -160,27 +160,27 @@ impl Core {
     /// Returns whether the thread continues.
     fn handle(&mut self, event: Event) -> bool {
         match event {
-            Event::Ask(wish, ticket) => self.ask(wish, ticket),
+            Event::Ask(command, ticket) => self.ask(command, ticket),
             Event::GiveUp(slot) => self.give_up(&slot),
             Event::Watch(watching) if self.is_closed => watching.inbox.end(),
-            Event::Watch(watching) => self.watches.add(watching, &mut self.world),
-            Event::Unwatch(inbox) => self.watches.remove(&inbox, &mut self.world),
-            Event::Line(link, line) if self.world.has_link(link) => match Received::read_all(&line) {
+            Event::Watch(watching) => self.watches.add(watching, &mut self.event_loop),
+            Event::Unwatch(inbox) => self.watches.remove(&inbox, &mut self.event_loop),
+            Event::Line(link, line) if self.event_loop.has_link(link) => match Received::read_all(&line) {
                 Ok(messages) => {
                     for message in messages {
                         // An earlier message may have closed the connection.
-                        if self.world.has_link(link) {
-                            self.world.redirected(&message);
-                            self.world.moved(&message);
-                            self.hear(link, message);
+                        if self.event_loop.has_link(link) {
+                            self.event_loop.redirected(&message);
+                            self.event_loop.moved(&message);
+                            self.receive(link, message);
                         }
                     }
                 }
                 Err(reason) => self.closed(link, &format!("unreadable: {reason}")),
             },
-            Event::Closed(link, reason) if self.world.has_link(link) => self.closed(link, &reason),
+            Event::Closed(link, reason) if self.event_loop.has_link(link) => self.closed(link, &reason),
             Event::Line(..) | Event::Closed(..) => (),
-            Event::Turn(turn) => self.finder.ask_in_turn(turn, self.seeker(), &mut self.world),
+            Event::HandshakePermit(turn) => self.finder.ask_in_turn(turn, self.demand(), &mut self.event_loop),
             Event::Show(to) => {
                 let _ = to.send(View { session: self.session, trouble: self.trouble() });
             }
@@ -190,103 +190,103 @@ impl Core {
         true
     }
 
-    fn ring(&mut self, alarm: Alarm) {
+    fn fire(&mut self, alarm: Alarm) {
         match alarm {
             Alarm::Expire(key) => self.expire(key),
             Alarm::Retry(key) => {
                 self.numbered.iter_mut().filter(|pending| pending.key == key).for_each(Pending::rested);
                 self.pump();
             }
-            Alarm::Question(link) => self.finder.question(link, &mut self.world),
-            Alarm::Greeted(link) => {
-                let found = self.finder.check(link, &mut self.world);
+            Alarm::Ping(link) => self.finder.question(link, &mut self.event_loop),
+            Alarm::HandshakeTimeout(link) => {
+                let found = self.finder.check(link, &mut self.event_loop);
                 self.found(found);
             }
-            Alarm::Seek => self.finder.ask(self.seeker(), &mut self.world),
-            Alarm::Beside => self.finder.proceed(Duration::ZERO, self.seeker(), &mut self.world),
-            Alarm::Look => {
-                let act = self.vigil.as_mut().map_or(Act::Nothing, |vigil| vigil.look(&mut self.world));
+            Alarm::Seek => self.finder.ask(self.demand(), &mut self.event_loop),
+            Alarm::Hedge => self.finder.proceed(Duration::ZERO, self.demand(), &mut self.event_loop),
+            Alarm::Check => {
+                let act = self.detector.as_mut().map_or(Act::Nothing, |detector| detector.look(&mut self.event_loop));
                 self.act(act);
             }
             Alarm::ReadLate(no) => {
-                let left = self.near.expire(no, &mut self.world);
+                let left = self.follower_reads.expire(no, &mut self.event_loop);
                 self.unanswered(left);
             }
-            Alarm::ReadAgain(no) => self.near.rested(no, &mut self.world),
-            Alarm::Watch(id) => self.watches.ring(id, &mut self.world),
-            Alarm::WatchLate(id) => self.watches.expire(id, &mut self.world),
+            Alarm::ReadAgain(no) => self.follower_reads.rested(no, &mut self.event_loop),
+            Alarm::Watch(id) => self.watches.fire(id, &mut self.event_loop),
+            Alarm::WatchLate(id) => self.watches.expire(id, &mut self.event_loop),
         }
     }
 
-    fn hear(&mut self, link: u64, message: Received) {
+    fn receive(&mut self, link: u64, message: Received) {
         if self.connection.as_ref().is_some_and(|(own, _)| *own == link) {
             self.take(message);
-        } else if self.near.owns(link) {
-            let left = self.near.take(message, &mut self.world);
+        } else if self.follower_reads.owns(link) {
+            let left = self.follower_reads.take(message, &mut self.event_loop);
             self.unanswered(left);
         } else if self.watches.owns(link) {
-            self.watches.take(link, &message, &mut self.world);
+            self.watches.take(link, &message, &mut self.event_loop);
         } else {
-            let found = self.finder.take(link, &message, &mut self.world);
+            let found = self.finder.take(link, &message, &mut self.event_loop);
             self.found(found);
         }
     }
 
     fn closed(&mut self, link: u64, reason: &str) {
         if self.connection.as_ref().is_some_and(|(own, _)| *own == link) {
-            self.lost(Trouble::unreachable(reason));
-        } else if self.near.owns(link) {
-            let left = self.near.fail(Trouble::unreachable(reason), &mut self.world);
+            self.lost(Problem::unreachable(reason));
+        } else if self.follower_reads.owns(link) {
+            let left = self.follower_reads.fail(Problem::unreachable(reason), &mut self.event_loop);
             self.unanswered(left);
         } else if self.watches.owns(link) {
-            self.watches.closed(link, reason, &mut self.world);
+            self.watches.closed(link, reason, &mut self.event_loop);
         } else {
-            let found = self.finder.closed(link, reason, &mut self.world);
+            let found = self.finder.closed(link, reason, &mut self.event_loop);
             self.found(found);
         }
     }
 
-    fn ask(&mut self, wish: Wish, ticket: Ticket) {
+    fn ask(&mut self, command: Command, ticket: Ticket) {
         if self.is_closed {
-            let (asked, certainty) = match wish {
-                Wish::Again(asked) if asked.no > 0 => (asked, Certainty::Unknown),
-                Wish::Again(asked) => (asked, Certainty::Definite),
-                Wish::Log(value) | Wish::Read(value) | Wish::ReadAnywhere(value, _) => {
+            let (asked, certainty) = match command {
+                Command::Again(asked) if asked.no > 0 => (asked, Certainty::Unknown),
+                Command::Again(asked) => (asked, Certainty::Definite),
+                Command::Log(value) | Command::Read(value) | Command::ReadAnywhere(value, _) => {
                     (Asked { value, ..Asked::default() }, Certainty::Definite)
                 }
             };
-            let Trouble { code, text } = closed();
+            let Problem { code, text } = closed();
             return ticket.settle(Err(Error { certainty, code, text, asked }));
         }
         let reads_only = self.setup.own.as_ref().is_some_and(|own| own.reads_only());
-        match wish {
-            Wish::Log(value) => self.enqueue(Asked { value, ..Asked::default() }, false, ticket),
-            Wish::Read(value) if !reads_only => self.enqueue(Asked { value, ..Asked::default() }, true, ticket),
-            Wish::Read(value) => self.read_near(value, Duration::ZERO, ticket),
-            Wish::ReadAnywhere(value, age) => self.read_near(value, age, ticket),
-            Wish::Again(asked) if asked.entry.is_some() => self.enqueue(asked, false, ticket),
-            Wish::Again(asked) => self.ask_again(asked, ticket),
+        match command {
+            Command::Log(value) => self.enqueue(Asked { value, ..Asked::default() }, false, ticket),
+            Command::Read(value) if !reads_only => self.enqueue(Asked { value, ..Asked::default() }, true, ticket),
+            Command::Read(value) => self.read_from_follower(value, Duration::ZERO, ticket),
+            Command::ReadAnywhere(value, age) => self.read_from_follower(value, age, ticket),
+            Command::Again(asked) if asked.entry.is_some() => self.enqueue(asked, false, ticket),
+            Command::Again(asked) => self.ask_again(asked, ticket),
         }
     }
 
     fn enqueue(&mut self, asked: Asked, is_read: bool, ticket: Ticket) {
-        let pending = Pending::new(asked, is_read, ticket, &mut self.world);
+        let pending = Pending::new(asked, is_read, ticket, &mut self.event_loop);
         self.waiting.push_back(pending);
         self.pump();
     }
 
-    fn read_near(&mut self, value: String, age: Duration, ticket: Ticket) {
-        let left = self.near.read(value, age, ticket, &mut self.world);
+    fn read_from_follower(&mut self, value: String, age: Duration, ticket: Ticket) {
+        let left = self.follower_reads.read(value, age, ticket, &mut self.event_loop);
         self.unanswered(left);
     }
 
     /// Sends follower reads that have failed to the leader, with their remaining timeout.
-    fn unanswered(&mut self, left: Vec<Wanted>) {
-        let left: Vec<Wanted> = left.into_iter().filter(|wanted| !wanted.ticket.is_settled()).collect();
+    fn unanswered(&mut self, left: Vec<PendingRead>) {
+        let left: Vec<PendingRead> = left.into_iter().filter(|wanted| !wanted.ticket.is_settled()).collect();
         if self.setup.own.as_ref().is_some_and(|own| own.reads_only()) {
-            return self.near.ask_again(left, &mut self.world);
+            return self.follower_reads.ask_again(left, &mut self.event_loop);
         }
-        for Wanted { value, ticket, .. } in left {
+        for PendingRead { value, ticket, .. } in left {
             self.enqueue(Asked { value, ..Asked::default() }, true, ticket);
         }
     }
@@ -295,18 +295,19 @@ impl Core {
         if self.session.is_none_or(|session| session.id != asked.id) {
             let session = Some(Session { id: asked.id, no: asked.no + 1 });
             // If no thread starts, dropping the ticket reports an unknown outcome.
-            let (cluster, servers) = (self.world.cluster.clone(), self.world.among(&self.setup.servers));
+            let (cluster, servers) =
+                (self.event_loop.cluster.clone(), self.event_loop.with_members(&self.setup.servers));
             if let Ok(other) = Self::start(Setup { session, cluster, servers, ..self.setup.clone() }, true) {
-                let _ = other.send(Event::Ask(Wish::Again(asked), ticket));
+                let _ = other.send(Event::Ask(Command::Again(asked), ticket));
                 self.others.push(other);
             }
             return;
         }
         if let Some(known) = self.numbered.iter_mut().find(|pending| pending.asked.no == asked.no) {
-            return known.join(ticket, &mut self.world);
+            return known.join(ticket, &mut self.event_loop);
         }
         let no = asked.no;
-        let mut pending = Pending::new(asked, false, ticket, &mut self.world);
+        let mut pending = Pending::new(asked, false, ticket, &mut self.event_loop);
         pending.doubt = true;
         self.number(pending, no);
         self.pump();
@@ -314,7 +315,7 @@ impl Core {
 
     /// Handles the cancellation of a request by its caller.
     fn give_up(&mut self, slot: &Arc<Slot>) {
-        let why = Trouble::new("cancelled", "the caller gave it up");
+        let why = Problem::new("cancelled", "the caller gave it up");
         for pending in self.numbered.iter_mut().chain(&mut self.waiting) {
             let Some(at) = pending.tickets.iter().position(|ticket| ticket.is_of(slot)) else { continue };
             let is_sent = pending.doubt || pending.in_flight;
@@ -322,7 +323,7 @@ impl Core {
             let (key, ticket) = (pending.key, pending.tickets.remove(at));
             return self.dismiss(key, &ticket, certainty, &why);
         }
-        self.near.give_up(slot, &why);
+        self.follower_reads.give_up(slot, &why);
         self.others.retain(|other| other.send(Event::GiveUp(slot.clone())).is_ok());
     }
 
@@ -334,15 +335,15 @@ impl Core {
         for other in self.others.drain(..) {
             let _ = other.send(Event::End);
         }
-        self.finder.stop(&mut self.world);
-        self.near.close(&closed(), &mut self.world);
-        self.watches.close(&mut self.world);
+        self.finder.stop(&mut self.event_loop);
+        self.follower_reads.close(&closed(), &mut self.event_loop);
+        self.watches.close(&mut self.event_loop);
         self.disconnect();
         self.reject_all(&closed());
     }
 
-    fn seeker(&self) -> Seeker {
-        Seeker { session: self.session.map_or(0, |session| session.id), is_waiting: self.is_waiting() }
+    fn demand(&self) -> Demand {
+        Demand { session: self.session.map_or(0, |session| session.id), is_waiting: self.is_waiting() }
     }
 
     fn is_waiting(&self) -> bool {
@@ -350,7 +351,7 @@ impl Core {
     }
 
     /// The reason why the client has no connection.
-    pub(crate) fn trouble(&self) -> Option<Trouble> {
+    pub(crate) fn trouble(&self) -> Option<Problem> {
         if self.connection.is_some() { None } else { self.finder.reason() }
     }
 
@@ -361,17 +362,17 @@ impl Core {
         }
         let Some((link, _)) = self.connection else {
             if self.is_waiting() {
-                self.finder.start(None, self.seeker(), &mut self.world);
+                self.finder.start(None, self.demand(), &mut self.event_loop);
             }
             return;
         };
         for pending in self.numbered.iter_mut().filter(|pending| pending.is_ready()) {
-            self.world.send(link, pending.send());
+            self.event_loop.send(link, pending.send());
         }
         while let Some(no) = self.waiting.front().and_then(|next| self.number_for(next)) {
             let Some(mut pending) = self.waiting.pop_front() else { break };
             (pending.asked.id, pending.asked.no) = (self.session.map_or(0, |session| session.id), no);
-            self.world.send(link, pending.send());
+            self.event_loop.send(link, pending.send());
             self.number(pending, no);
         }
         self.watch();
@@ -400,10 +401,10 @@ impl Core {
     /// Runs the failure detector while requests are in flight. The node may be suspended or partitioned.
     pub(crate) fn watch(&mut self) {
         let is_asking = self.numbered.iter().any(|pending| pending.in_flight);
-        let act = match &mut self.vigil {
-            Some(vigil) if is_asking => vigil.begin(&mut self.world),
-            Some(vigil) => {
-                vigil.end(&mut self.world);
+        let act = match &mut self.detector {
+            Some(detector) if is_asking => detector.begin(&mut self.event_loop),
+            Some(detector) => {
+                detector.end(&mut self.event_loop);
                 Act::Nothing
             }
             None => Act::Nothing,
@@ -415,15 +416,15 @@ impl Core {
         let Some((link, server)) = &self.connection else { return };
         match act {
             Act::Nothing => (),
-            Act::Ask => self.world.send(*link, life_question()),
+            Act::Ask => self.event_loop.send(*link, ping()),
             Act::Doubt => {
-                let seeker = self.seeker();
-                self.finder.start(Some(server), seeker, &mut self.world);
+                let demand = self.demand();
+                self.finder.start(Some(server), demand, &mut self.event_loop);
             }
-            Act::Trust => self.finder.stop(&mut self.world),
+            Act::Trust => self.finder.stop(&mut self.event_loop),
             Act::GiveUp => {
                 let silence_ms = self.setup.limits.silence.as_millis();
-                self.lost(Trouble::unreachable(format!("silent for {silence_ms} ms")));
+                self.lost(Problem::unreachable(format!("silent for {silence_ms} ms")));
             }
         }
     }
@@ -444,7 +445,7 @@ impl Core {
             }
             Found::Waiting => return,
         };
-        self.finder.proceed(pause, self.seeker(), &mut self.world);
+        self.finder.proceed(pause, self.demand(), &mut self.event_loop);
     }
 
     fn adopt(&mut self, link: u64, server: Server, given: Session, asked: u64) {
@@ -452,17 +453,17 @@ impl Core {
         self.disconnect();
         if asked > 0 && given.id != asked {
             let text = format!("a node gave session {} instead of {asked}", given.id);
-            self.lose_session(&Trouble::new("session-lost", text));
+            self.lose_session(&Problem::new("session-lost", text));
         }
         let no = given.no.max(self.session.map_or(1, |session| session.no));
         self.session = Some(Session { id: given.id, no });
         self.connection = Some((link, server));
-        self.vigil = Some(Vigil::new(self.setup.limits));
+        self.detector = Some(FailureDetector::new(self.setup.limits));
         self.pump();
     }
 
     /// Drops the connection. Its requests are retried on another node.
-    pub(crate) fn lost(&mut self, why: Trouble) {
+    pub(crate) fn lost(&mut self, why: Problem) {
         if let Some((_, server)) = &self.connection {
             self.finder.note(server, why);
         }
@@ -471,18 +472,18 @@ impl Core {
     }
 
     pub(crate) fn disconnect(&mut self) {
-        if let Some(mut vigil) = self.vigil.take() {
-            vigil.end(&mut self.world);
+        if let Some(mut detector) = self.detector.take() {
+            detector.end(&mut self.event_loop);
         }
         if let Some((link, _)) = self.connection.take() {
-            self.world.drop_link(link);
+            self.event_loop.drop_link(link);
         }
         for pending in &mut self.numbered {
-            pending.disconnected(&mut self.world);
+            pending.disconnected(&mut self.event_loop);
         }
     }
 }
 
-fn closed() -> Trouble {
-    Trouble::new("closed", "the client was closed")
+fn closed() -> Problem {
+    Problem::new("closed", "the client was closed")
 }

@@ -8,7 +8,7 @@ use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Instant;
 
 use crate::FatalError;
-use crate::error::{NOT_ALLOWED, Trouble};
+use crate::error::{NOT_ALLOWED, Problem};
 use crate::server::{Server, without_secrets};
 use crate::transport::Trust;
 
@@ -33,7 +33,7 @@ pub enum Credentials {
 }
 
 /// A client's token and trusted certificates. It does not implement `Debug`, which would reveal the token.
-pub(crate) struct Pass {
+pub(crate) struct Identity {
     pub token: String,
     pub trust: Trust,
 }
@@ -42,7 +42,7 @@ pub(crate) struct Pass {
 pub(crate) struct ClientFile {
     path: PathBuf,
     /// The last valid contents and the metadata of their file.
-    last: Mutex<Option<(Arc<Pass>, Stamp)>>,
+    last: Mutex<Option<(Arc<Identity>, Stamp)>>,
     /// The leader that a client of this process found most recently, and when.
     leader: Mutex<Option<(Server, Instant)>>,
 }
@@ -74,7 +74,7 @@ impl ClientFile {
         Ok(Some(file.clone()))
     }
 
-    fn read(&self) -> Result<Arc<Pass>, String> {
+    fn read(&self) -> Result<Arc<Identity>, String> {
         let path = self.path.display();
         let unreadable = |error: std::io::Error| match error.kind() {
             ErrorKind::NotFound => format!("the client file {path} can't be read: there is no such file"),
@@ -94,7 +94,7 @@ impl ClientFile {
     }
 
     /// Returns the current contents, or the last valid contents if the file has become unreadable.
-    pub fn newest(&self) -> Arc<Pass> {
+    pub fn newest(&self) -> Arc<Identity> {
         self.read().unwrap_or_else(|_| {
             let last = self.last.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
             last.as_ref().expect("a file is only kept once it was read").0.clone()
@@ -154,7 +154,7 @@ fn check(path: &Path, found: &Metadata) -> Result<(), String> {
     Ok(())
 }
 
-fn parse(path: &Path, text: &str) -> Result<Pass, String> {
+fn parse(path: &Path, text: &str) -> Result<Identity, String> {
     let path = path.display();
     if text.lines().any(|line| line.trim_start().starts_with("pxk1.")) {
         let how = "\"paxosd key client\" makes a client file of it";
@@ -168,7 +168,7 @@ fn parse(path: &Path, text: &str) -> Result<Pass, String> {
         let how = "\"paxosd key client\" writes a line \"token …\" and certificates";
         return Err(format!("{path} is no client file, or was cut off: {how}"));
     };
-    Ok(Pass {
+    Ok(Identity {
         token: token.to_owned(),
         trust: Trust::read(text, name).map_err(|why| format!("the certificates in {path} {why}"))?,
     })
@@ -179,7 +179,7 @@ fn is_name(text: &&str) -> bool {
 }
 
 /// Adds the remedy to an authentication error if the client has no credentials.
-pub(crate) fn advise(mut why: Trouble, own: Option<&ClientFile>) -> Trouble {
+pub(crate) fn advise(mut why: Problem, own: Option<&ClientFile>) -> Problem {
     let mut words = why.text.split(|c: char| !c.is_ascii_alphanumeric());
     if why.code == NOT_ALLOWED && own.is_none() && words.any(|word| word == "token" || word == "TLS") {
         why.text += &format!("; name a client file: by \"credentials\", {VARIABLE} or --as");

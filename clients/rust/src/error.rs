@@ -34,6 +34,9 @@ pub struct Asked {
     pub entry: Option<u64>,
 }
 
+/// An alias of [`Asked`].
+pub type RequestInfo = Asked;
+
 /// A failed request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
@@ -83,7 +86,7 @@ impl std::error::Error for FatalError {}
 
 /// An error code with a human-readable text.
 #[derive(Clone, Debug)]
-pub(crate) struct Trouble {
+pub(crate) struct Problem {
     pub code: String,
     pub text: String,
 }
@@ -93,7 +96,7 @@ pub(crate) const UNREACHABLE: &str = "unreachable";
 /// The error code for a missing or invalid token.
 pub(crate) const NOT_ALLOWED: &str = "not-allowed";
 
-impl Trouble {
+impl Problem {
     pub fn new(code: &str, text: impl Into<String>) -> Self {
         Self { code: code.to_owned(), text: text.into() }
     }
@@ -114,12 +117,12 @@ impl Trouble {
     }
 
     /// Whether the request is retried on the same connection after a delay.
-    pub fn passes(&self) -> bool {
+    pub fn is_transient(&self) -> bool {
         matches!(&*self.code, "overloaded" | "too-many-requests" | "timeout" | "app-left")
     }
 
     /// Whether the error concerns the node rather than the request, which is then retried on another node.
-    pub fn is_the_nodes(&self) -> bool {
+    pub fn concerns_node(&self) -> bool {
         matches!(&*self.code, "no-leader" | "leadership-lost" | "stopping" | "not-connected")
     }
 
@@ -160,7 +163,7 @@ impl Trouble {
     }
 }
 
-impl fmt::Display for Trouble {
+impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
         write!(f, "{}: {}", self.code, self.text)
     }
@@ -179,7 +182,7 @@ mod tests {
             let cells: Vec<&str> = line.split('|').map(str::trim).collect();
             let [_, code, certainty @ ("definite" | "unknown" | "executed"), ..] = cells[..] else { continue };
             let code = code.trim_matches('`');
-            assert_eq!(Trouble::new(code, "").certainty().to_string(), certainty, "{code}");
+            assert_eq!(Problem::new(code, "").certainty().to_string(), certainty, "{code}");
             rows += 1;
         }
         assert!(rows >= 24, "only {rows} codes were found");

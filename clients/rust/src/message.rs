@@ -131,7 +131,7 @@ impl<'a> Received<'a> {
     }
 
     /// Whether this is the response to a [`ping`].
-    pub fn is_sign_of_life(&self) -> bool {
+    pub fn is_pong(&self) -> bool {
         self.no == 0 && self.noset && self.entry == BEYOND_ALL_ENTRIES
     }
 }
@@ -221,7 +221,7 @@ impl Line {
 
 /// A ping: a query for an entry that cannot exist. Any node rejects it immediately, even while other requests
 /// wait (spec.md, "Responses").
-pub(crate) fn life_question() -> Line {
+pub(crate) fn ping() -> Line {
     Line::new(kind::CLIENT_REQUEST).request(|line| line.truth("noset", true).number("entry", BEYOND_ALL_ENTRIES))
 }
 

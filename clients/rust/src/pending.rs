@@ -1,7 +1,7 @@
 use crate::call::Ticket;
-use crate::error::Trouble;
+use crate::error::Problem;
+use crate::event_loop::{Alarm, AlarmId, EventLoop, backoff};
 use crate::message::{Line, Received, is_long, kind};
-use crate::world::{Alarm, AlarmId, World, backoff};
 use crate::{Answer, Asked, Certainty, Error};
 
 /// The state of a request from submission to response.
@@ -22,7 +22,7 @@ pub(crate) struct Pending {
     /// An earlier attempt may have been executed, so the rejection of a later attempt is not definite.
     pub doubt: bool,
     /// The last error, reported if every attempt was rejected.
-    pub refusal: Option<Trouble>,
+    pub refusal: Option<Problem>,
     /// The timeout alarms of the tickets.
     expiries: Vec<AlarmId>,
     /// The alarm that ends the retry backoff.
@@ -31,9 +31,9 @@ pub(crate) struct Pending {
 }
 
 impl Pending {
-    pub fn new(asked: Asked, is_read: bool, ticket: Ticket, world: &mut World) -> Self {
+    pub fn new(asked: Asked, is_read: bool, ticket: Ticket, event_loop: &mut EventLoop) -> Self {
         let mut pending = Self {
-            key: world.next_number(),
+            key: event_loop.next_number(),
             is_long: is_long(&asked.value),
             asked,
             is_read,
@@ -46,16 +46,16 @@ impl Pending {
             retry: None,
             retries: 0,
         };
-        pending.join(ticket, world);
+        pending.join(ticket, event_loop);
         pending
     }
 
     /// Attaches a caller, with its own timeout, to the request.
-    pub fn join(&mut self, mut ticket: Ticket, world: &mut World) {
+    pub fn join(&mut self, mut ticket: Ticket, event_loop: &mut EventLoop) {
         let left = ticket.left();
         // Round up to the timeout as it was given.
         ticket.limit_ms = left.as_micros().div_ceil(1000);
-        self.expiries.extend(world.after(left, Alarm::Expire(self.key)));
+        self.expiries.extend(event_loop.after(left, Alarm::Expire(self.key)));
         self.tickets.push(ticket);
     }
 
@@ -87,23 +87,23 @@ impl Pending {
         Line::new(kind::CLIENT_REQUEST).request(fill).truth("read", self.is_read)
     }
 
-    pub fn resolve(mut self, message: Received, world: &mut World) {
-        self.stop_alarms(world);
+    pub fn resolve(mut self, message: Received, event_loop: &mut EventLoop) {
+        self.stop_alarms(event_loop);
         let answer = Answer { value: message.value, entry: message.entry, id: self.asked.id, no: self.asked.no };
         for ticket in &self.tickets {
             ticket.settle(Ok(answer.clone()));
         }
     }
 
-    pub fn reject(mut self, certainty: Certainty, why: &Trouble, world: &mut World) {
-        self.stop_alarms(world);
+    pub fn reject(mut self, certainty: Certainty, why: &Problem, event_loop: &mut EventLoop) {
+        self.stop_alarms(event_loop);
         let error = self.error(certainty, why);
         for ticket in &self.tickets {
             ticket.settle(Err(error.clone()));
         }
     }
 
-    pub fn error(&self, certainty: Certainty, why: &Trouble) -> Error {
+    pub fn error(&self, certainty: Certainty, why: &Problem) -> Error {
         let is_harmless = self.is_read && certainty == Certainty::Unknown;
         Error {
             certainty: if is_harmless { Certainty::Definite } else { certainty },
@@ -113,7 +113,7 @@ impl Pending {
         }
     }
 
-    pub fn refused(&mut self, why: Trouble) {
+    pub fn refused(&mut self, why: Problem) {
         self.in_flight = false;
         self.doubt |= why.certainty() != Certainty::Definite && !self.is_read;
         self.refusal = Some(why);
@@ -121,22 +121,22 @@ impl Pending {
 
     /// Records a lost connection. A request in flight may have arrived, and can be retried immediately on the
     /// next connection.
-    pub fn disconnected(&mut self, world: &mut World) {
+    pub fn disconnected(&mut self, event_loop: &mut EventLoop) {
         self.doubt |= self.in_flight && !self.is_read;
         self.in_flight = false;
-        world.cancel(&mut self.retry);
+        event_loop.cancel(&mut self.retry);
     }
 
     /// Resets the request for a new session.
-    pub fn renumbered(&mut self, world: &mut World) {
-        self.disconnected(world);
+    pub fn renumbered(&mut self, event_loop: &mut EventLoop) {
+        self.disconnected(event_loop);
         (self.asked.id, self.asked.no) = (0, 0);
         (self.is_old, self.doubt) = (false, false);
     }
 
-    pub fn ask_later(&mut self, world: &mut World) {
-        world.cancel(&mut self.retry);
-        self.retry = world.after(backoff(self.retries), Alarm::Retry(self.key));
+    pub fn ask_later(&mut self, event_loop: &mut EventLoop) {
+        event_loop.cancel(&mut self.retry);
+        self.retry = event_loop.after(backoff(self.retries), Alarm::Retry(self.key));
         self.retries += 1;
     }
 
@@ -145,10 +145,10 @@ impl Pending {
         self.retry = None;
     }
 
-    pub fn stop_alarms(&mut self, world: &mut World) {
+    pub fn stop_alarms(&mut self, event_loop: &mut EventLoop) {
         for expiry in self.expiries.drain(..) {
-            world.cancel(&mut Some(expiry));
+            event_loop.cancel(&mut Some(expiry));
         }
-        world.cancel(&mut self.retry);
+        event_loop.cancel(&mut self.retry);
     }
 }

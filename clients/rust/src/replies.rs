@@ -3,27 +3,27 @@
 use crate::Certainty;
 use crate::call::Ticket;
 use crate::core::Core;
-use crate::error::Trouble;
-use crate::finder::redirect_of;
+use crate::error::Problem;
+use crate::failure_detector::{Act, Input};
+use crate::leader_finder::redirect_of;
 use crate::message::{Received, kind};
 use crate::pending::Pending;
-use crate::vigil::{Act, Heard};
 
 impl Core {
     pub(crate) fn take(&mut self, message: Received) {
-        let is_sign_of_life = message.is_sign_of_life();
-        let heard = if is_sign_of_life { Heard::Life } else { Heard::Answers };
-        let act = self.vigil.as_mut().map_or(Act::Nothing, |vigil| vigil.hear(heard, &mut self.world));
+        let is_pong = message.is_pong();
+        let input = if is_pong { Input::Pong } else { Input::Answers };
+        let act = self.detector.as_mut().map_or(Act::Nothing, |detector| detector.receive(input, &mut self.event_loop));
         self.act(act);
         match message.kind {
-            _ if is_sign_of_life => (),
+            _ if is_pong => (),
             kind::CLIENT_RESPONSE => self.answered(message),
             kind::ERROR => self.refused(&message),
             kind::CLIENT_REDIRECT => {
                 if let Ok(leader) = redirect_of(&message) {
                     self.finder.prefer(leader);
                 }
-                self.lost(Trouble::unreachable("it no longer leads"));
+                self.lost(Problem::unreachable("it no longer leads"));
             }
             _ => (),
         }
@@ -32,7 +32,7 @@ impl Core {
     fn answered(&mut self, message: Received) {
         let Some(at) = self.find(&message) else { return };
         self.finder.succeeded();
-        self.numbered.remove(at).resolve(message, &mut self.world);
+        self.numbered.remove(at).resolve(message, &mut self.event_loop);
         self.settled();
     }
 
@@ -54,7 +54,7 @@ impl Core {
     }
 
     fn refused(&mut self, message: &Received) {
-        let why = Trouble::read(&message.error);
+        let why = Problem::read(&message.error);
         let at = match message.no {
             0 => self.only_one_in_flight(&why),
             no => self.numbered.iter().position(|pending| pending.asked.no == no),
@@ -68,11 +68,11 @@ impl Core {
         let pending = &mut self.numbered[at];
         let was_sent_once = !pending.doubt;
         pending.refused(why.clone());
-        if why.is_the_nodes() {
+        if why.concerns_node() {
             return self.lost(why);
         }
-        if why.passes() {
-            pending.ask_later(&mut self.world);
+        if why.is_transient() {
+            pending.ask_later(&mut self.event_loop);
             return self.watch();
         }
         self.is_retiring |= why.ends_session();
@@ -80,24 +80,24 @@ impl Core {
         // An expired session executes nothing, so a request that was sent only once moves to the next
         // session, ahead of all later requests.
         if why.ends_session() && (pending.is_read || was_sent_once && why.code != "session-taken-over") {
-            pending.renumbered(&mut self.world);
+            pending.renumbered(&mut self.event_loop);
             let place = self.waiting.iter().position(|other| other.key > pending.key);
             self.waiting.insert(place.unwrap_or(self.waiting.len()), pending);
         } else {
             let certainty = why.certainty_after(pending.doubt);
-            pending.reject(certainty, &why, &mut self.world);
+            pending.reject(certainty, &why, &mut self.event_loop);
         }
         self.settled();
     }
 
     /// The error for a malformed request has no number, but is unambiguous if only one request is in flight.
-    fn only_one_in_flight(&self, why: &Trouble) -> Option<usize> {
+    fn only_one_in_flight(&self, why: &Problem) -> Option<usize> {
         let mut in_flight = (0..self.numbered.len()).filter(|&at| self.numbered[at].in_flight);
         let only = in_flight.next().filter(|_| in_flight.next().is_none());
         only.filter(|_| matches!(&*why.code, "malformed" | "line-too-long" | "value-too-large"))
     }
 
-    fn connection_refused(&mut self, why: Trouble) {
+    fn connection_refused(&mut self, why: Problem) {
         // If one node is known under two addresses, this client's own later handshake may have taken the
         // session over.
         let is_own = why.code == "session-taken-over" && self.finder.has_rivals();
@@ -113,14 +113,14 @@ impl Core {
 
     /// Fails the requests that may have been executed in the lost session. The others move to the next
     /// session.
-    pub(crate) fn lose_session(&mut self, why: &Trouble) {
+    pub(crate) fn lose_session(&mut self, why: &Problem) {
         self.session = None;
         self.is_retiring = false;
         for mut pending in std::mem::take(&mut self.numbered).into_iter().rev() {
             if pending.doubt && !pending.is_query() {
-                pending.reject(Certainty::Unknown, why, &mut self.world);
+                pending.reject(Certainty::Unknown, why, &mut self.event_loop);
             } else {
-                pending.renumbered(&mut self.world);
+                pending.renumbered(&mut self.event_loop);
                 self.waiting.push_front(pending);
             }
         }
@@ -137,22 +137,22 @@ impl Core {
     }
 
     /// Fails one caller of a request. When no caller remains, the request is discarded and frees its slot.
-    pub(crate) fn dismiss(&mut self, key: u64, ticket: &Ticket, certainty: Certainty, why: &Trouble) {
+    pub(crate) fn dismiss(&mut self, key: u64, ticket: &Ticket, certainty: Certainty, why: &Problem) {
         let mut all = self.numbered.iter_mut().chain(&mut self.waiting);
         let Some(pending) = all.find(|pending| pending.key == key) else { return };
         ticket.settle(Err(pending.error(certainty, why)));
         if pending.tickets.is_empty() {
-            pending.stop_alarms(&mut self.world);
+            pending.stop_alarms(&mut self.event_loop);
             self.numbered.retain(|pending| pending.key != key);
             self.waiting.retain(|pending| pending.key != key);
             self.settled();
         }
     }
 
-    pub(crate) fn reject_all(&mut self, why: &Trouble) {
+    pub(crate) fn reject_all(&mut self, why: &Problem) {
         for pending in self.numbered.drain(..).chain(self.waiting.drain(..)) {
             let certainty = if pending.doubt { Certainty::Unknown } else { Certainty::Definite };
-            pending.reject(certainty, why, &mut self.world);
+            pending.reject(certainty, why, &mut self.event_loop);
         }
     }
 
@@ -164,7 +164,7 @@ impl Core {
         let limit_ms = ticket.limit_ms;
         if pending.doubt || pending.in_flight {
             let trouble = self.trouble().map_or(String::new(), |trouble| format!("; {trouble}"));
-            let why = Trouble::new("timeout", format!("no answer within {limit_ms} ms{trouble}"));
+            let why = Problem::new("timeout", format!("no answer within {limit_ms} ms{trouble}"));
             self.dismiss(key, &ticket, Certainty::Unknown, &why);
         } else {
             let mut why = pending.refusal.clone().unwrap_or_else(|| self.why_unsent());
@@ -173,10 +173,10 @@ impl Core {
         }
     }
 
-    fn why_unsent(&self) -> Trouble {
+    fn why_unsent(&self) -> Problem {
         if self.connection.is_some() {
-            return Trouble::new("overloaded", "earlier requests are unanswered");
+            return Problem::new("overloaded", "earlier requests are unanswered");
         }
-        self.trouble().unwrap_or_else(|| Trouble::unreachable("no server has answered"))
+        self.trouble().unwrap_or_else(|| Problem::unreachable("no server has answered"))
     }
 }

@@ -37,7 +37,7 @@ pub struct TimedRequest<'a> {
     /// The result of a call, in the `later` handler.
     pub called: Option<Called<'a>>,
     /// `None` for a read, which cannot schedule anything.
-    wishes: Option<RefCell<Wishes>>,
+    actions: Option<RefCell<PendingActions>>,
 }
 
 /// The result of an outbound call.
@@ -63,11 +63,11 @@ pub enum Outcome {
 }
 
 /// A node rejects a response with more alarms and calls.
-const MAX_WISHES: usize = 256;
+const MAX_ACTIONS: usize = 256;
 
 /// The encoded alarms and calls that an application requested while handling one value.
 #[derive(Debug, Default)]
-struct Wishes {
+struct PendingActions {
     later: Vec<String>,
     call: Vec<String>,
 }
@@ -87,7 +87,7 @@ impl<'a> TimedRequest<'a> {
             json: if message.json.is_empty() { "\"\"" } else { message.json },
             time: UNIX_EPOCH + Duration::from_millis(message.time_ms),
             called: (!message.called.is_empty()).then_some(called),
-            wishes: (!message.read).then(RefCell::default),
+            actions: (!message.read).then(RefCell::default),
         }
     }
 
@@ -95,7 +95,7 @@ impl<'a> TimedRequest<'a> {
         AppRequest { id: self.id, no: self.no, entry: self.entry, json: self.json }
     }
 
-    /// Schedules an alarm that passes `value` to the `later` handler at the given time, or immediately if
+    /// Schedules an alarm that is_transient `value` to the `later` handler at the given time, or immediately if
     /// that is in the past. An existing alarm with the same value is rescheduled. `None` cancels it.
     ///
     /// # Panics
@@ -103,7 +103,7 @@ impl<'a> TimedRequest<'a> {
     /// In a read, or if one response has more than 256 alarms and calls.
     pub fn later(&self, value: &str, at: impl Into<Option<SystemTime>>) {
         let alarm = Line::inner().text("value", value).number("at_ms", milliseconds(at.into()));
-        self.wish(|wishes| &mut wishes.later, alarm);
+        self.schedule(|actions| &mut actions.later, alarm);
     }
 
     /// Makes the leader perform the call configured by `--call NAME=…` with `value`. The `later` handler
@@ -114,20 +114,21 @@ impl<'a> TimedRequest<'a> {
     /// In a read, or if one response has more than 256 alarms and calls.
     pub fn call(&self, name: &str, value: &str, until: impl Into<Option<SystemTime>>) {
         let call = Line::inner().text("name", name).text("value", value);
-        self.wish(|wishes| &mut wishes.call, call.number("until_ms", milliseconds(until.into())));
+        self.schedule(|actions| &mut actions.call, call.number("until_ms", milliseconds(until.into())));
     }
 
-    fn wish(&self, list: impl FnOnce(&mut Wishes) -> &mut Vec<String>, wish: Line) {
-        let wishes = self.wishes.as_ref().expect("a read changes nothing: ask for something while a value is handled");
-        let mut wishes = wishes.borrow_mut();
-        let count = wishes.later.len() + wishes.call.len();
-        assert!(count < MAX_WISHES, "with one answer, `later` and `call` can be called {MAX_WISHES} times at most");
-        list(&mut wishes).push(wish.close());
+    fn schedule(&self, list: impl FnOnce(&mut PendingActions) -> &mut Vec<String>, action: Line) {
+        let actions =
+            self.actions.as_ref().expect("a read changes nothing: ask for something while a value is handled");
+        let mut actions = actions.borrow_mut();
+        let count = actions.later.len() + actions.call.len();
+        assert!(count < MAX_ACTIONS, "with one answer, `later` and `call` can be called {MAX_ACTIONS} times at most");
+        list(&mut actions).push(action.close());
     }
 
     /// Adds the alarms and calls to the response.
     pub(crate) fn add_to(self, answer: Line) -> Line {
-        let Wishes { later, call } = self.wishes.map(RefCell::into_inner).unwrap_or_default();
+        let PendingActions { later, call } = self.actions.map(RefCell::into_inner).unwrap_or_default();
         answer.list("later", &later).list("call", &call)
     }
 }

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use crate::core::Event;
 use crate::credentials::advise;
-use crate::error::{NOT_ALLOWED, Trouble, UNREACHABLE};
-use crate::finder::redirect_of;
-use crate::message::{Line, Received, kind, life_question};
+use crate::error::{NOT_ALLOWED, Problem, UNREACHABLE};
+use crate::event_loop::{Alarm, AlarmId, EventLoop, backoff};
+use crate::leader_finder::redirect_of;
+use crate::message::{Line, Received, kind, ping};
 use crate::server::Server;
-use crate::world::{Alarm, AlarmId, World, backoff};
 use crate::{Asked, Certainty, Client, Error};
 
 /// A node is pinged after this much idle time.
@@ -25,6 +25,9 @@ pub struct News {
     /// The result reflects all log entries below this one.
     pub entry: u64,
 }
+
+/// An alias of [`News`].
+pub type WatchEvent = News;
 
 /// An iterator over the results of a watch. It ends when the client is closed or after an error. A slow
 /// consumer skips to the latest result. Dropping it ends the watch.
@@ -93,7 +96,7 @@ impl Inbox {
 enum Next {
     Connect,
     /// Ping the node.
-    Question,
+    Ping,
     /// Poll the node again.
     Ask,
     /// Fail over to another server.
@@ -101,7 +104,7 @@ enum Next {
 }
 
 /// A running watch with its own connection. It fails over to another server and never returns an older state.
-struct Watched {
+struct WatchStream {
     id: u64,
     value: String,
     /// The log position of the last result.
@@ -118,11 +121,11 @@ struct Watched {
     /// The target of the last redirect.
     named: Option<Server>,
     /// The failure of each server since the last result.
-    failures: Vec<(Server, Trouble)>,
+    failures: Vec<(Server, Problem)>,
 }
 
 /// The parameters of a new watch.
-pub(crate) struct Watching {
+pub(crate) struct WatchRequest {
     pub value: String,
     pub entry: u64,
     /// The timeout for the first response.
@@ -133,7 +136,7 @@ pub(crate) struct Watching {
 /// The open watches of a client.
 pub(crate) struct Watches {
     servers: Vec<Server>,
-    all: Vec<Watched>,
+    all: Vec<WatchStream>,
 }
 
 impl Watches {
@@ -141,10 +144,10 @@ impl Watches {
         Self { servers, all: Vec::new() }
     }
 
-    pub fn add(&mut self, Watching { value, entry, limit, inbox }: Watching, world: &mut World) {
-        let id = world.next_number();
-        let deadline = world.after(limit, Alarm::WatchLate(id));
-        let mut watched = Watched {
+    pub fn add(&mut self, WatchRequest { value, entry, limit, inbox }: WatchRequest, event_loop: &mut EventLoop) {
+        let id = event_loop.next_number();
+        let deadline = event_loop.after(limit, Alarm::WatchLate(id));
+        let mut watched = WatchStream {
             id,
             value,
             entry,
@@ -160,19 +163,19 @@ impl Watches {
             named: None,
             failures: Vec::new(),
         };
-        watched.connect(&self.servers, world);
+        watched.connect(&self.servers, event_loop);
         self.all.push(watched);
     }
 
     /// Ends a watch whose consumer was dropped.
-    pub fn remove(&mut self, inbox: &Arc<Inbox>, world: &mut World) {
+    pub fn remove(&mut self, inbox: &Arc<Inbox>, event_loop: &mut EventLoop) {
         if let Some(at) = self.all.iter().position(|one| Arc::ptr_eq(&one.inbox, inbox)) {
-            self.all.swap_remove(at).end(world);
+            self.all.swap_remove(at).end(event_loop);
         }
     }
 
-    pub fn close(&mut self, world: &mut World) {
-        self.all.drain(..).for_each(|mut watched| watched.end(world));
+    pub fn close(&mut self, event_loop: &mut EventLoop) {
+        self.all.drain(..).for_each(|mut watched| watched.end(event_loop));
     }
 
     /// Whether `link` is the connection of a watch.
@@ -180,158 +183,158 @@ impl Watches {
         self.all.iter().any(|one| one.is_at(link))
     }
 
-    pub fn take(&mut self, link: u64, message: &Received, world: &mut World) {
+    pub fn take(&mut self, link: u64, message: &Received, event_loop: &mut EventLoop) {
         if let Some(at) = self.all.iter().position(|one| one.is_at(link)) {
-            let failure = self.all[at].take(message, &self.servers, world);
-            self.judge(at, failure, world);
+            let failure = self.all[at].take(message, &self.servers, event_loop);
+            self.judge(at, failure, event_loop);
         }
     }
 
-    pub fn closed(&mut self, link: u64, reason: &str, world: &mut World) {
+    pub fn closed(&mut self, link: u64, reason: &str, event_loop: &mut EventLoop) {
         if let Some(watched) = self.all.iter_mut().find(|one| one.is_at(link)) {
-            watched.leave(Trouble::unreachable(reason), &self.servers, world);
+            watched.leave(Problem::unreachable(reason), &self.servers, event_loop);
         }
     }
 
     /// Handles the timer of a watch.
-    pub fn ring(&mut self, id: u64, world: &mut World) {
+    pub fn fire(&mut self, id: u64, event_loop: &mut EventLoop) {
         if let Some(watched) = self.all.iter_mut().find(|one| one.id == id) {
-            watched.ring(&self.servers, world);
+            watched.fire(&self.servers, event_loop);
         }
     }
 
     /// Handles the timeout for the first result.
-    pub fn expire(&mut self, id: u64, world: &mut World) {
+    pub fn expire(&mut self, id: u64, event_loop: &mut EventLoop) {
         if let Some(at) = self.all.iter().position(|one| one.id == id) {
-            let Trouble { code, text } = self.all[at].reason();
+            let Problem { code, text } = self.all[at].reason();
             let limit_ms = self.all[at].limit.as_millis();
-            self.judge(at, Some(Trouble::new(&code, format!("{text} (given up after {limit_ms} ms)"))), world);
+            self.judge(at, Some(Problem::new(&code, format!("{text} (given up after {limit_ms} ms)"))), event_loop);
         }
     }
 
     /// Ends the watch if it has failed.
-    fn judge(&mut self, at: usize, failure: Option<Trouble>, world: &mut World) {
-        let Some(Trouble { code, text }) = failure else { return };
+    fn judge(&mut self, at: usize, failure: Option<Problem>, event_loop: &mut EventLoop) {
+        let Some(Problem { code, text }) = failure else { return };
         let mut watched = self.all.swap_remove(at);
         let asked = Asked { value: watched.value.clone(), ..Asked::default() };
         watched.inbox.put(Err(Error { certainty: Certainty::Definite, code, text, asked }));
-        watched.end(world);
+        watched.end(event_loop);
     }
 }
 
-impl Watched {
+impl WatchStream {
     fn is_at(&self, link: u64) -> bool {
         self.connection.as_ref().is_some_and(|(own, _)| *own == link)
     }
 
-    fn end(&mut self, world: &mut World) {
-        world.cancel(&mut self.deadline);
-        self.disconnect(world);
+    fn end(&mut self, event_loop: &mut EventLoop) {
+        event_loop.cancel(&mut self.deadline);
+        self.disconnect(event_loop);
         self.inbox.end();
     }
 
-    fn disconnect(&mut self, world: &mut World) {
-        world.cancel(&mut self.timer);
+    fn disconnect(&mut self, event_loop: &mut EventLoop) {
+        event_loop.cancel(&mut self.timer);
         if let Some((link, _)) = self.connection.take() {
-            world.drop_link(link);
+            event_loop.drop_link(link);
         }
     }
 
-    fn wait(&mut self, time: Duration, next: Next, world: &mut World) {
-        world.cancel(&mut self.timer);
+    fn wait(&mut self, time: Duration, next: Next, event_loop: &mut EventLoop) {
+        event_loop.cancel(&mut self.timer);
         self.next = next;
-        self.timer = world.after(time, Alarm::Watch(self.id));
+        self.timer = event_loop.after(time, Alarm::Watch(self.id));
     }
 
-    fn ring(&mut self, servers: &[Server], world: &mut World) {
+    fn fire(&mut self, servers: &[Server], event_loop: &mut EventLoop) {
         match self.next {
-            Next::Connect => self.connect(servers, world),
-            Next::Question => self.question(world),
+            Next::Connect => self.connect(servers, event_loop),
+            Next::Ping => self.question(event_loop),
             Next::Ask => {
-                self.ask("", world);
-                self.wait(QUIET, Next::Question, world);
+                self.ask("", event_loop);
+                self.wait(QUIET, Next::Ping, event_loop);
             }
             Next::Leave => {
-                let text = format!("silent for {} ms", world.limits.greeting.as_millis());
-                self.leave(Trouble::unreachable(text), servers, world);
+                let text = format!("silent for {} ms", event_loop.limits.greeting.as_millis());
+                self.leave(Problem::unreachable(text), servers, event_loop);
             }
         }
     }
 
-    fn connect(&mut self, servers: &[Server], world: &mut World) {
+    fn connect(&mut self, servers: &[Server], event_loop: &mut EventLoop) {
         let server = self.named.take().unwrap_or_else(|| {
-            let all = world.beside(servers);
+            let all = event_loop.with_alternates(servers);
             self.turn += 1;
             all[(self.turn - 1) % all.len()].clone()
         });
         self.attempts += 1;
-        let cluster = world.cluster.clone();
-        self.connection = Some((world.connect(&server), server));
-        self.ask(&cluster, world);
-        self.question(world);
+        let cluster = event_loop.cluster.clone();
+        self.connection = Some((event_loop.connect(&server), server));
+        self.ask(&cluster, event_loop);
+        self.question(event_loop);
     }
 
     /// `cluster` is set only for the first message of a connection.
-    fn ask(&mut self, cluster: &str, world: &mut World) {
+    fn ask(&mut self, cluster: &str, event_loop: &mut EventLoop) {
         let fill = |line: Line| line.number("no", 1).text("value", &self.value).number("entry", self.entry);
         let line = Line::new(kind::CLIENT_REQUEST).request(fill).truth("read", true).truth("watch", true);
         if let Some((link, _)) = self.connection {
-            world.send(link, line.text("cluster", cluster));
+            event_loop.send(link, line.text("cluster", cluster));
         }
     }
 
     /// Starts the timeout for the node's next message.
-    fn question(&mut self, world: &mut World) {
+    fn question(&mut self, event_loop: &mut EventLoop) {
         if let Some((link, _)) = self.connection {
-            world.send(link, life_question());
+            event_loop.send(link, ping());
         }
-        self.wait(world.limits.greeting, Next::Leave, world);
+        self.wait(event_loop.limits.greeting, Next::Leave, event_loop);
     }
 
     /// Returns the error if the watch has failed.
-    fn take(&mut self, message: &Received, servers: &[Server], world: &mut World) -> Option<Trouble> {
-        if message.is_sign_of_life() && matches!(self.next, Next::Ask) {
+    fn take(&mut self, message: &Received, servers: &[Server], event_loop: &mut EventLoop) -> Option<Problem> {
+        if message.is_pong() && matches!(self.next, Next::Ask) {
             return None;
         }
         // Schedules a ping for when the connection has been idle.
-        self.wait(QUIET, Next::Question, world);
-        if message.is_sign_of_life() {
+        self.wait(QUIET, Next::Ping, event_loop);
+        if message.is_pong() {
             return None;
         }
         match message.kind {
             kind::CLIENT_RESPONSE if message.read => {
                 self.attempts = 0;
                 self.failures.clear();
-                self.tell(message, world);
+                self.tell(message, event_loop);
                 if !message.watch {
-                    self.wait(POLL, Next::Ask, world);
+                    self.wait(POLL, Next::Ask, event_loop);
                 }
             }
             kind::CLIENT_REDIRECT => {
                 self.named = redirect_of(message).ok();
-                let why = Trouble::new("no-leader", "it has no application that answers reads");
-                self.leave(why, servers, world);
+                let why = Problem::new("no-leader", "it has no application that answers reads");
+                self.leave(why, servers, event_loop);
             }
             kind::ERROR => {
-                let why = advise(Trouble::read(&message.error), world.own.as_deref());
-                return self.refused(why, servers, world);
+                let why = advise(Problem::read(&message.error), event_loop.own.as_deref());
+                return self.refused(why, servers, event_loop);
             }
             _ => (),
         }
         None
     }
 
-    fn tell(&mut self, message: &Received, world: &mut World) {
+    fn tell(&mut self, message: &Received, event_loop: &mut EventLoop) {
         if message.entry < self.entry || self.last.as_ref() == Some(&message.value) {
             return;
         }
-        world.cancel(&mut self.deadline);
+        event_loop.cancel(&mut self.deadline);
         self.entry = message.entry;
         self.last = Some(message.value.clone());
         self.inbox.put(Ok(News { value: message.value.clone(), entry: message.entry }));
     }
 
-    fn refused(&mut self, why: Trouble, servers: &[Server], world: &mut World) -> Option<Trouble> {
+    fn refused(&mut self, why: Problem, servers: &[Server], event_loop: &mut EventLoop) -> Option<Problem> {
         // If an application handled reads before, it is restarting.
         let has_no_reads = why.code == "not-connected" && self.last.is_none();
         // The client has seen an entry that this log lacks: the cluster was replaced or restored from an
@@ -341,26 +344,26 @@ impl Watched {
         if has_no_reads || is_other_log || is_refused {
             return Some(why);
         }
-        self.leave(why, servers, world);
+        self.leave(why, servers, event_loop);
         let is_closed = |server| self.failures.iter().any(|(known, why)| known == server && why.code == NOT_ALLOWED);
         servers.iter().all(is_closed).then(|| self.reason())
     }
 
-    fn reason(&self) -> Trouble {
+    fn reason(&self) -> Problem {
         let code = self.failures.iter().map(|(_, why)| &*why.code).find(|&code| code != UNREACHABLE);
         let texts: Vec<String> = self.failures.iter().map(|(server, why)| format!("{server}: {}", why.text)).collect();
         let text = if texts.is_empty() { "no server has answered".to_owned() } else { texts.join("; ") };
-        Trouble::new(code.unwrap_or(UNREACHABLE), text)
+        Problem::new(code.unwrap_or(UNREACHABLE), text)
     }
 
     /// Fails over to the next server, with a backoff once all servers have failed.
-    fn leave(&mut self, why: Trouble, servers: &[Server], world: &mut World) {
+    fn leave(&mut self, why: Problem, servers: &[Server], event_loop: &mut EventLoop) {
         if let Some((_, server)) = &self.connection {
             self.failures.retain(|(known, _)| known != server);
             self.failures.push((server.clone(), why));
         }
-        self.disconnect(world);
+        self.disconnect(event_loop);
         let pause = self.attempts.checked_sub(servers.len() + 1).map_or(Duration::ZERO, backoff);
-        self.wait(pause, Next::Connect, world);
+        self.wait(pause, Next::Connect, event_loop);
     }
 }

@@ -3,12 +3,12 @@
 
 # The application's functions. Library variables have a prefix, because bash scopes dynamically and a handler
 # could otherwise overwrite them.
-_paxosd_handle='' _paxosd_look='' _paxosd_save='' _paxosd_load='' _paxosd_later='' _paxosd_is_handling=0
+_paxosd_handle='' _paxosd_reader='' _paxosd_save='' _paxosd_load='' _paxosd_later='' _paxosd_is_handling=0
 
 # The alarms and calls of the current response as JSON, and their count. The count is empty if nothing can be
 # scheduled.
-_paxosd_alarms='' _paxosd_calls='' _paxosd_wishes=''
-readonly _PAXOSD_MAX_WISHES=256
+_paxosd_alarms='' _paxosd_calls='' _paxosd_actions=''
+readonly _PAXOSD_MAX_ACTIONS=256
 
 # Rejects the current value with the error $1, which becomes the response on every node.
 paxosd_refuse() {
@@ -19,7 +19,7 @@ paxosd_refuse() {
 # epoch, or immediately if that is in the past. An existing alarm with the same value is rescheduled, or
 # cancelled if $2 is omitted.
 paxosd_later() {
-  _paxosd_wish "${2:-}"
+  _paxosd_count_action "${2:-}"
   paxosd_quote "$1"
   _paxosd_object value "$REPLY" at_ms "$_paxosd_at_ms"
   _paxosd_alarms+=,$REPLY
@@ -29,7 +29,7 @@ paxosd_later() {
 # receives the result. After $3, in milliseconds since the Unix epoch, the outcome is unknown.
 paxosd_call() {
   local name
-  _paxosd_wish "${3:-}"
+  _paxosd_count_action "${3:-}"
   paxosd_quote "$1" && name=$REPLY
   paxosd_quote "$2"
   _paxosd_object name "$name" value "$REPLY" until_ms "$_paxosd_at_ms"
@@ -37,13 +37,13 @@ paxosd_call() {
 }
 
 # Counts an alarm or call and validates its time.
-_paxosd_wish() {
+_paxosd_count_action() {
   local why=''
   _paxosd_at_ms=$1
-  if [[ -z $_paxosd_wishes ]]; then
+  if [[ -z $_paxosd_actions ]]; then
     why='are for programs with --later, while they handle a value: not in a read'
-  elif ((_paxosd_wishes++ == _PAXOSD_MAX_WISHES)); then
-    why="can be called $_PAXOSD_MAX_WISHES times at most with one answer"
+  elif ((_paxosd_actions++ == _PAXOSD_MAX_ACTIONS)); then
+    why="can be called $_PAXOSD_MAX_ACTIONS times at most with one answer"
   elif [[ ! $1 =~ ^-?[0-9]*$ ]]; then
     why="take a time in milliseconds since 1970, not $1"
   elif [[ $1 == -* || $1 =~ ^0+$ ]]; then
@@ -80,7 +80,7 @@ paxosd_run_app() {
   shift
   while (($#)) && [[ $1 != -- ]]; do
     case $1 in
-      --read) _paxosd_look=$2 ;;
+      --read) _paxosd_reader=$2 ;;
       --save) _paxosd_save=$2 ;;
       --load) _paxosd_load=$2 ;;
       --later) _paxosd_later=$2 ;;
@@ -119,7 +119,7 @@ _paxosd_add_to_exit() {
 }
 
 # Reports an exit from within a handler, which happens on every node.
-_paxosd_tell_end() {
+_paxosd_report_exit() {
   ((_paxosd_is_handling == 0)) || echo "the application has ended at entry $paxosd_entry" >&2
 }
 
@@ -127,17 +127,17 @@ _paxosd_tell_end() {
 _paxosd_serve() {
   _paxosd_connect "$1"
   # With a token, no session is needed.
-  [[ -n $_paxosd_file ]] || _paxosd_say type 11
-  _paxosd_say type 13 reads "${_paxosd_look:+true}" saves "${_paxosd_save:+true}" later "${_paxosd_later:+true}"
+  [[ -n $_paxosd_file ]] || _paxosd_send type 11
+  _paxosd_send type 13 reads "${_paxosd_reader:+true}" saves "${_paxosd_save:+true}" later "${_paxosd_later:+true}"
   while :; do
-    _paxosd_hear 3600000 || {
+    _paxosd_receive 3600000 || {
       (($? == 2)) || continue
       _paxosd_disconnect
       ((_paxosd_is_there)) || echo "can't reach the node at $1: $paxosd_text" >&2
       return $((!_paxosd_is_there))
     }
     if [[ -n ${_paxosd_message[save]:-}${_paxosd_message[load]:-} ]]; then
-      _paxosd_keep_state
+      _paxosd_save_or_load
     elif [[ ${_paxosd_message[type]:-} == 12 ]]; then
       _paxosd_apply
     elif [[ ${_paxosd_message[type]:-} == 16 ]]; then
@@ -153,26 +153,26 @@ _paxosd_apply() {
   paxosd_id=${_paxosd_message[request.id]:-0} paxosd_no=${_paxosd_message[request.no]:-0}
   paxosd_entry=${_paxosd_message[entry]:-${_paxosd_message[request.entry]:-0}} paxosd_answer=''
   _paxosd_now_handling=$_paxosd_handle
-  [[ -z $_paxosd_read || -z $_paxosd_look ]] || _paxosd_now_handling=$_paxosd_look
-  [[ -z $_paxosd_later ]] || _paxosd_tell_time
+  [[ -z $_paxosd_read || -z $_paxosd_reader ]] || _paxosd_now_handling=$_paxosd_reader
+  [[ -z $_paxosd_later ]] || _paxosd_set_time
   paxosd_unquote "${_paxosd_message[value]:-}"
   _paxosd_is_handling=1 _paxosd_is_refused=0
   "$_paxosd_now_handling" "$REPLY"
-  _paxosd_is_handling=0 _paxosd_wishes=''
+  _paxosd_is_handling=0 _paxosd_actions=''
   [[ -z $_paxosd_noset ]] || return 0
   ((_paxosd_is_refused == 0)) || _paxosd_alarms='' _paxosd_calls=''
   # No client waits for the response to an alarm or a call result.
   [[ $_paxosd_now_handling != "$_paxosd_later" ]] || paxosd_answer=''
   paxosd_quote "$paxosd_answer" && paxosd_answer=$REPLY
   _paxosd_object id "$paxosd_id" no "$paxosd_no"
-  _paxosd_say type 14 request "$REPLY" entry "$paxosd_entry" value "$paxosd_answer" read "$_paxosd_read" \
+  _paxosd_send type 14 request "$REPLY" entry "$paxosd_entry" value "$paxosd_answer" read "$_paxosd_read" \
     later "${_paxosd_alarms:+[${_paxosd_alarms#,}]}" call "${_paxosd_calls:+[${_paxosd_calls#,}]}"
 }
 
 # Sets the time and the call result for an application with --later, and allows alarms and calls unless this
 # is a read.
-_paxosd_tell_time() {
-  paxosd_time_ms=${_paxosd_message[time_ms]:-0} _paxosd_alarms='' _paxosd_calls='' _paxosd_wishes=''
+_paxosd_set_time() {
+  paxosd_time_ms=${_paxosd_message[time_ms]:-0} _paxosd_alarms='' _paxosd_calls='' _paxosd_actions=''
   if ((paxosd_time_ms == 0)); then
     echo 'this program has --later, and its node, of an older release, has no clock: upgrade the node' >&2
     exit 1
@@ -180,17 +180,17 @@ _paxosd_tell_time() {
   paxosd_unquote "${_paxosd_message[called]:-}" && paxosd_called=$REPLY
   paxosd_unquote "${_paxosd_message[outcome]:-}" && paxosd_outcome=$REPLY
   paxosd_unquote "${_paxosd_message[answer]:-}" && paxosd_printed=$REPLY
-  [[ -n $_paxosd_read ]] || _paxosd_wishes=0
+  [[ -n $_paxosd_read ]] || _paxosd_actions=0
   [[ -z ${_paxosd_message[later]:-} ]] || _paxosd_now_handling=$_paxosd_later
 }
 
 # Saves or loads a snapshot and reports success or failure to the node.
-_paxosd_keep_state() {
-  _paxosd_what=save _paxosd_keeper=$_paxosd_save
-  [[ -n ${_paxosd_message[save]:-} ]] || _paxosd_what=load _paxosd_keeper=$_paxosd_load
-  _paxosd_state=${_paxosd_message[$_paxosd_what]} paxosd_entry=${_paxosd_message[entry]:-0} paxosd_answer=''
+_paxosd_save_or_load() {
+  _paxosd_operation=save _paxosd_state_handler=$_paxosd_save
+  [[ -n ${_paxosd_message[save]:-} ]] || _paxosd_operation=load _paxosd_state_handler=$_paxosd_load
+  _paxosd_state=${_paxosd_message[$_paxosd_operation]} paxosd_entry=${_paxosd_message[entry]:-0} paxosd_answer=''
   paxosd_unquote "$_paxosd_state"
-  [[ -n $_paxosd_keeper ]] && "$_paxosd_keeper" "$REPLY" ||
-    paxosd_answer="\"the application could not $_paxosd_what its state\""
-  _paxosd_say type 14 entry "$paxosd_entry" "$_paxosd_what" "$_paxosd_state" value "$paxosd_answer"
+  [[ -n $_paxosd_state_handler ]] && "$_paxosd_state_handler" "$REPLY" ||
+    paxosd_answer="\"the application could not $_paxosd_operation its state\""
+  _paxosd_send type 14 entry "$paxosd_entry" "$_paxosd_operation" "$_paxosd_state" value "$paxosd_answer"
 }

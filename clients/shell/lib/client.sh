@@ -122,7 +122,7 @@ _paxosd_ask() {
       }
     fi
     if ((_paxosd_is_open == 0)); then
-      _paxosd_greet "$until"
+      _paxosd_handshake "$until"
       # Forget the cluster name. A later request may be authorized, or reach a replacement cluster.
       _paxosd_is_barred && _paxosd_cluster='' && break
       continue
@@ -131,7 +131,7 @@ _paxosd_ask() {
     ((no)) || no=$((_paxosd_next_no++))
     paxosd_id=$_paxosd_session paxosd_no=$no
     _paxosd_object id "$paxosd_id" no "$no" "$field" "$value" noset "$([[ $kind != query ]] || echo true)"
-    _paxosd_say type 7 request "$REPLY" read "$([[ $kind != read ]] || echo true)"
+    _paxosd_send type 7 request "$REPLY" read "$([[ $kind != read ]] || echo true)"
     _paxosd_take && return
     status=$?
     ((status == 1)) || return "$status"
@@ -151,7 +151,7 @@ _paxosd_ask() {
 _paxosd_catch_up() {
   local code text
   while read -r -t 0 -u "$_paxosd_from" || [[ -n $paxosd_rest ]]; do
-    _paxosd_hear 100
+    _paxosd_receive 100
     case $?:${_paxosd_message[type]:-0}:${_paxosd_message[request.no]:-0} in
       0:10:*) _paxosd_learn ;;
       0:16:0)
@@ -175,7 +175,7 @@ _paxosd_take() {
   while :; do
     _paxosd_now
     left_ms=$((until - REPLY))
-    _paxosd_hear $((left_ms < paxosd_silence_ms ? left_ms : paxosd_silence_ms)) || {
+    _paxosd_receive $((left_ms < paxosd_silence_ms ? left_ms : paxosd_silence_ms)) || {
       if (($? == 2)); then
         :
       elif ((left_ms > paxosd_silence_ms)); then
@@ -351,7 +351,7 @@ _paxosd_note_others() {
 
 # Performs the handshake with the next server or the target of a redirect. The connection stays open if that
 # node is the leader.
-_paxosd_greet() {
+_paxosd_handshake() {
   local until code text server=$_paxosd_next all=("${_paxosd_servers[@]}" "${_paxosd_others[@]}")
   _paxosd_next=''
   ((_paxosd_attempts < ${#all[@]})) || _paxosd_pause $((_paxosd_attempts - ${#all[@]}))
@@ -364,15 +364,15 @@ _paxosd_greet() {
   # A read-only token cannot open a session.
   [[ ! $_paxosd_own_token =~ ^pxt1\.(read|app)\. ]] || return 0
   if ((_paxosd_session)); then
-    _paxosd_say type 11 request "{\"id\":$_paxosd_session}" watch true cluster "$_paxosd_cluster"
+    _paxosd_send type 11 request "{\"id\":$_paxosd_session}" watch true cluster "$_paxosd_cluster"
   else
-    _paxosd_say type 11 watch true cluster "$_paxosd_cluster"
+    _paxosd_send type 11 watch true cluster "$_paxosd_cluster"
   fi
   _paxosd_now
   until=$((REPLY + paxosd_greeting_ms < $1 ? REPLY + paxosd_greeting_ms : $1))
   while :; do
     _paxosd_now
-    _paxosd_hear $((until - REPLY)) || {
+    _paxosd_receive $((until - REPLY)) || {
       (($? == 2)) || paxosd_text="no answer within $paxosd_greeting_ms ms"
       # If only the request has timed out, keep the previous failure as the reason.
       _paxosd_now

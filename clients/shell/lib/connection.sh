@@ -21,7 +21,7 @@ _paxosd_connect() {
     paxosd_use_credentials "$_paxosd_file" || paxosd_text=''
     _paxosd_token=$_paxosd_own_token
     [[ $host != *:* ]] || host="[$host]"
-    coproc PAXOSD_NODE { read -r && _paxosd_relay_secretly "$host:$port"; }
+    coproc PAXOSD_NODE { read -r && _paxosd_relay_tls "$host:$port"; }
   else
     coproc PAXOSD_NODE { read -r && _paxosd_relay "$host" "$port"; }
   fi 2>/dev/null # where bash complains if the last one is still ending
@@ -55,12 +55,12 @@ _paxosd_relay() {
   echo
   trap _paxosd_is_over=1 TERM
   cat <&3 &
-  _paxosd_hand_on
+  _paxosd_forward
   kill $(jobs -p) || :
 }
 
 # The relay for TLS. openssl ignores the end of its input and must be killed.
-_paxosd_relay_secretly() {
+_paxosd_relay_tls() {
   local openssl
   _paxosd_look_up "${1%:*}"
   trap _paxosd_is_over=1 TERM
@@ -70,7 +70,7 @@ _paxosd_relay_secretly() {
       -servername "$_paxosd_name" -verify_hostname "$_paxosd_name" -connect "$1" 2>&1
   )
   openssl=$!
-  _paxosd_hand_on
+  _paxosd_forward
   # If the script has exited, allow a second for its last message to be sent, without holding its descriptors
   # open.
   ((_paxosd_is_over)) || exec sh -c 'sleep 1; kill "$1"' - "$openssl"
@@ -80,7 +80,7 @@ _paxosd_relay_secretly() {
 _paxosd_is_over=0
 
 # Copies the script's output to descriptor 3 until the script disconnects or exits.
-_paxosd_hand_on() {
+_paxosd_forward() {
   exec >&3 2>/dev/null 3>&-
   cat <&0 &
   # Bash handles a signal immediately only during `wait`.
@@ -113,7 +113,7 @@ _paxosd_object() {
 _paxosd_on_pipe=''
 
 # Sends a message, given as names and values. The first message of a connection carries the token.
-_paxosd_say() {
+_paxosd_send() {
   _paxosd_object "$@" token "${_paxosd_token:+\"$_paxosd_token\"}"
   _paxosd_token=''
   # A closed connection must not kill this process. The next read detects it.
@@ -124,7 +124,7 @@ _paxosd_say() {
 
 # Waits at most $1 ms for the next message and stores it in `_paxosd_message`. Returns 1 on timeout, and 2
 # with the reason in $paxosd_text if the connection has failed.
-_paxosd_hear() {
+_paxosd_receive() {
   local until part seconds status
   _paxosd_now
   until=$((REPLY + $1))

@@ -9,7 +9,7 @@ readonly _PAXOSD_QUIET_MS=15000 _PAXOSD_POLL_MS=1000
 # $paxosd_answer and $paxosd_entry set, until the function fails. Any node can serve a watch. $3 is the
 # $paxosd_entry of an earlier response; no response reflects an older state.
 paxosd_watch() {
-  local value tell=$2 seen=${3:-0} last='' has_told=0 until text code
+  local value callback=$2 seen=${3:-0} last='' has_result=0 until text code
   paxosd_quote "$1"
   value=$REPLY
   paxosd_id=0 paxosd_no=0 paxosd_answer='' paxosd_code='' paxosd_text='' _paxosd_failures=() _paxosd_next=''
@@ -20,7 +20,7 @@ paxosd_watch() {
   _paxosd_on_pipe=$(trap -p PIPE)
   _paxosd_now
   until=$((REPLY + paxosd_timeout_ms))
-  while _paxosd_now && ((has_told || REPLY < until)); do
+  while _paxosd_now && ((has_result || REPLY < until)); do
     _paxosd_watch_next
     _paxosd_watch_here
     case $? in
@@ -57,9 +57,9 @@ _paxosd_watch_next() {
 _paxosd_watch_here() {
   local wait_ms=$paxosd_greeting_ms next=leave
   _paxosd_watch_ask "$_paxosd_cluster"
-  _paxosd_watch_question
+  _paxosd_watch_ping
   while :; do
-    _paxosd_hear "$wait_ms" || {
+    _paxosd_receive "$wait_ms" || {
       if (($? == 2)); then
         _paxosd_leave unreachable
         return 1
@@ -74,7 +74,7 @@ _paxosd_watch_here() {
           wait_ms=$_PAXOSD_QUIET_MS next=question
           ;;
         question)
-          _paxosd_watch_question
+          _paxosd_watch_ping
           wait_ms=$paxosd_greeting_ms next=leave
           ;;
       esac
@@ -83,7 +83,7 @@ _paxosd_watch_here() {
     case ${_paxosd_message[type]:-0}:${_paxosd_message[read]:-} in
       8:true)
         _paxosd_attempts=0 _paxosd_failures=()
-        _paxosd_watch_tell || return 0
+        _paxosd_watch_deliver || return 0
         wait_ms=$_PAXOSD_QUIET_MS next=question
         [[ ${_paxosd_message[watch]:-} == true ]] || wait_ms=$_PAXOSD_POLL_MS next=ask
         ;;
@@ -95,7 +95,7 @@ _paxosd_watch_here() {
         ;;
       16:*)
         _paxosd_read_error
-        case $code:$has_told${_paxosd_message[request.noset]:-} in
+        case $code:$has_result${_paxosd_message[request.noset]:-} in
           # A ping response. It does not cancel a scheduled poll.
           not-known-chosen:*true) [[ $next == ask ]] || wait_ms=$_PAXOSD_QUIET_MS next=question ;;
           # not-known-chosen means that the client has seen an entry that this log lacks: the cluster was
@@ -113,19 +113,19 @@ _paxosd_watch_here() {
 
 _paxosd_watch_ask() {
   _paxosd_object no 1 value "$value" entry "$seen"
-  _paxosd_say type 7 request "$REPLY" read true watch true cluster "${1:-}"
+  _paxosd_send type 7 request "$REPLY" read true watch true cluster "${1:-}"
 }
 
-_paxosd_watch_question() {
-  _paxosd_say type 7 request '{"noset":true,"entry":9007199254740991}'
+_paxosd_watch_ping() {
+  _paxosd_send type 7 request '{"noset":true,"entry":9007199254740991}'
 }
 
 # Delivers a result. Fails if the callback fails.
-_paxosd_watch_tell() {
+_paxosd_watch_deliver() {
   local entry=${_paxosd_message[entry]:-${_paxosd_message[request.entry]:-0}}
   paxosd_unquote "${_paxosd_message[value]:-}"
   ((entry >= seen)) || return 0
-  [[ $has_told == 0 || $REPLY != "$last" ]] || return 0
-  last=$REPLY seen=$entry has_told=1 paxosd_answer=$REPLY paxosd_entry=$entry
-  "$tell"
+  [[ $has_result == 0 || $REPLY != "$last" ]] || return 0
+  last=$REPLY seen=$entry has_result=1 paxosd_answer=$REPLY paxosd_entry=$entry
+  "$callback"
 }

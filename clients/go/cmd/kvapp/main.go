@@ -21,7 +21,7 @@ options:
 
 func main() {
 	command.SurviveOutput()
-	command.TellAbout(help)
+	command.HandleHelp(help)
 	store := kv.NewStore()
 	paxosd.RunApp(paxosd.App{
 		Handle: func(value string, _ paxosd.AppRequest) (string, error) { return store.Apply(value), nil },

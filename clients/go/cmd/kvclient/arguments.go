@@ -13,7 +13,7 @@ import (
 )
 
 // args is the parsed command line.
-type order struct {
+type args struct {
 	servers     string
 	words       []string
 	value       string
@@ -53,13 +53,13 @@ func splitWords(given []string) (words, options []string) {
 }
 
 // parse parses the command line. Its errors are usage messages.
-func parse(given []string) (*order, error) {
+func parse(given []string) (*args, error) {
 	for _, word := range given {
 		if !utf8.ValidString(word) {
 			return nil, fmt.Errorf("%q isn't UTF-8: set the terminal to UTF-8, or convert it with iconv", latin(word))
 		}
 	}
-	o := &order{timeout: 10 * time.Second}
+	o := &args{timeout: 10 * time.Second}
 	rest, err := o.takeOptions(given)
 	if err != nil {
 		return nil, err
@@ -95,7 +95,7 @@ func latin(word string) string {
 }
 
 // takeOptions parses the leading options and returns the remaining arguments.
-func (o *order) takeOptions(given []string) ([]string, error) {
+func (o *args) takeOptions(given []string) ([]string, error) {
 	for len(given) > 0 && strings.HasPrefix(given[0], "-") && given[0] != "--" {
 		name, operand, hasOperand := strings.Cut(given[0], "=")
 		given = given[1:]
@@ -112,7 +112,7 @@ func (o *order) takeOptions(given []string) ([]string, error) {
 	return given, nil
 }
 
-func (o *order) set(name, operand string) error {
+func (o *args) set(name, operand string) error {
 	switch name {
 	case "--as":
 		o.credentials = operand

@@ -57,40 +57,40 @@ const (
 )
 
 // Delay before the command reports on a terminal why it is still waiting.
-const patience = 1500 * time.Millisecond
+const progressDelay = 1500 * time.Millisecond
 
 func main() {
 	command.SurviveOutput()
-	command.TellAbout(help)
-	wanted, err := parse(os.Args[1:])
+	command.HandleHelp(help)
+	parsed, err := parse(os.Args[1:])
 	if err != nil {
-		say(err.Error() + "\n(try kvclient --help)")
+		printError(err.Error() + "\n(try kvclient --help)")
 		os.Exit(wrongUsage)
 	}
-	os.Exit(run(wanted))
+	os.Exit(run(parsed))
 }
 
-func say(sentence string) {
+func printError(sentence string) {
 	fmt.Fprintln(os.Stderr, "kvclient:", text.WithoutSecrets(text.Printable(sentence)))
 }
 
-func run(wanted *order) int {
-	options := paxosd.Options{Timeout: wanted.timeout, Credentials: wanted.credentials}
-	client, err := paxosd.NewClient(wanted.servers, &options)
+func run(parsed *args) int {
+	options := paxosd.Options{Timeout: parsed.timeout, Credentials: parsed.credentials}
+	client, err := paxosd.NewClient(parsed.servers, &options)
 	if err != nil {
-		say(err.Error())
+		printError(err.Error())
 		return wrongUsage
 	}
 	defer client.Close()
-	impatience := time.AfterFunc(patience, func() {
+	progress := time.AfterFunc(progressDelay, func() {
 		if why := client.Trouble(); why != "" && isTerminal(os.Stderr) {
-			say(fmt.Sprintf("%s\nTrying on for %d ms in all.", why, wanted.timeout.Milliseconds()))
+			printError(fmt.Sprintf("%s\nTrying on for %d ms in all.", why, parsed.timeout.Milliseconds()))
 		}
 	})
-	defer impatience.Stop()
-	answer, err := ask(client, wanted)
+	defer progress.Stop()
+	answer, err := ask(client, parsed)
 	if err != nil {
-		return explain(err, wanted)
+		return explain(err, parsed)
 	}
 	return report(answer.Value)
 }
@@ -100,54 +100,54 @@ func isTerminal(file *os.File) bool {
 	return err == nil && found.Mode()&os.ModeCharDevice != 0
 }
 
-func ask(client *paxosd.Client, wanted *order) (paxosd.Answer, error) {
+func ask(client *paxosd.Client, parsed *args) (paxosd.Answer, error) {
 	ctx := context.Background()
 	switch {
-	case wanted.ask != nil:
-		wanted.ask.Value = wanted.value
-		return client.AskAgain(ctx, *wanted.ask)
-	case wanted.age != nil:
-		return client.ReadAnywhere(ctx, wanted.value, *wanted.age)
-	case wanted.words[0] == "get":
-		return client.Read(ctx, wanted.value)
+	case parsed.ask != nil:
+		parsed.ask.Value = parsed.value
+		return client.AskAgain(ctx, *parsed.ask)
+	case parsed.age != nil:
+		return client.ReadAnywhere(ctx, parsed.value, *parsed.age)
+	case parsed.words[0] == "get":
+		return client.Read(ctx, parsed.value)
 	}
-	return client.Request(ctx, wanted.value)
+	return client.Request(ctx, parsed.value)
 }
 
 // report prints a response and returns the exit code.
 func report(answer string) int {
 	value, refusal, ok := kv.ReadAnswer(answer)
 	if !ok {
-		say("it happened, but no key-value application answered. The answer: " + answer)
+		printError("it happened, but no key-value application answered. The answer: " + answer)
 		return executed
 	}
 	if refusal != "" {
-		say(refusal)
+		printError(refusal)
 		if refusal == kv.NotFound {
 			return keyNotFound
 		}
 		return definite
 	}
 	// A closed pipe, as in "kvclient … | head -c 10", is not an error.
-	if _, err := fmt.Println(value); err != nil && !command.HasLeft(err) {
-		say("it happened, but the answer can't be printed: " + err.Error())
+	if _, err := fmt.Println(value); err != nil && !command.IsOutputClosed(err) {
+		printError("it happened, but the answer can't be printed: " + err.Error())
 		return executed
 	}
 	return done
 }
 
-func explain(err error, wanted *order) int {
+func explain(err error, parsed *args) int {
 	var failure *paxosd.Error
 	switch errors.As(err, &failure); failure.Certainty {
 	case paxosd.Unknown:
 		const how = "It may have happened (id %d, no %d). To find out, and to have it happen once if it did not:"
-		say(fmt.Sprintf("%s\n"+how+"\n  %s", err, failure.Asked.ID, failure.Asked.No, commandFor(failure.Asked, wanted)))
+		printError(fmt.Sprintf("%s\n"+how+"\n  %s", err, failure.Asked.ID, failure.Asked.No, commandFor(failure.Asked, parsed)))
 		return unknown
 	case paxosd.Executed:
-		say(err.Error() + "\nIt happened.")
+		printError(err.Error() + "\nIt happened.")
 		return executed
 	}
-	say(err.Error() + "\nIt did not happen.")
+	printError(err.Error() + "\nIt did not happen.")
 	if failure.Code == "unreachable" {
 		return unreachable
 	}
@@ -155,16 +155,16 @@ func explain(err error, wanted *order) int {
 }
 
 // commandFor returns the command that resolves an unknown outcome.
-func commandFor(asked paxosd.Asked, wanted *order) string {
+func commandFor(asked paxosd.Asked, parsed *args) string {
 	all := []string{"kvclient"}
-	if wanted.credentials != "" {
-		all = append(all, "--as", wanted.credentials)
+	if parsed.credentials != "" {
+		all = append(all, "--as", parsed.credentials)
 	}
 	all = append(all, "--ask", fmt.Sprintf("%d:%d", asked.ID, asked.No))
-	if plain, _ := splitWords(wanted.words); len(plain) != len(wanted.words) {
+	if plain, _ := splitWords(parsed.words); len(plain) != len(parsed.words) {
 		all = append(all, "--")
 	}
-	all = append(append(all, wanted.servers), wanted.words...)
+	all = append(append(all, parsed.servers), parsed.words...)
 	for i, word := range all {
 		all[i] = quote(word)
 	}

@@ -22,7 +22,7 @@ options:
 
 func main() {
 	command.SurviveOutput()
-	command.TellAbout(help)
+	command.HandleHelp(help)
 	paxosd.RunApp(paxosd.App{Handle: show})
 }
 

@@ -15,12 +15,12 @@ import (
 func SurviveOutput() { signal.Ignore(syscall.SIGPIPE) }
 
 // IsOutputClosed reports whether a write failed because the pipe or the descriptor is closed.
-func HasLeft(err error) bool {
+func IsOutputClosed(err error) bool {
 	return errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.EBADF)
 }
 
 // HandleHelp handles --help and --version for a program without other options, and exits if one is given.
-func TellAbout(help string) {
+func HandleHelp(help string) {
 	if len(os.Args) < 2 {
 		return
 	}

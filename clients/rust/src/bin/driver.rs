@@ -175,10 +175,10 @@ fn answer_in_time(value: &str, request: &TimedRequest) -> Result<String, AppErro
 }
 
 fn later(value: &str, request: &TimedRequest) {
-    let heard = request.called.map_or("::".to_owned(), |called| {
+    let input = request.called.map_or("::".to_owned(), |called| {
         format!("{}:{}:{}", called.name, format!("{:?}", called.outcome).to_lowercase(), called.answer)
     });
-    request.call("heard", &format!("{value}:{heard}"), None);
+    request.call("input", &format!("{value}:{input}"), None);
 }
 
 fn main() {

@@ -5,7 +5,7 @@ use paxosd::json::quote;
 use paxosd::{Asked, Credentials};
 
 /// The parsed command line.
-pub struct Order {
+pub struct Args {
     pub servers: String,
     pub words: Vec<String>,
     pub value: String,
@@ -56,9 +56,9 @@ pub fn split_words(given: &[String]) -> (Vec<String>, Vec<String>) {
 }
 
 /// Parses the command line. The error is a usage message.
-pub fn parse(given: impl Iterator<Item = OsString>) -> Result<Order, String> {
+pub fn parse(given: impl Iterator<Item = OsString>) -> Result<Args, String> {
     let given = given.map(|word| word.into_string().map_err(|word| foreign(&word))).collect::<Result<Vec<_>, _>>()?;
-    let mut order = Order {
+    let mut args = Args {
         servers: String::new(),
         words: Vec::new(),
         value: String::new(),
@@ -67,18 +67,18 @@ pub fn parse(given: impl Iterator<Item = OsString>) -> Result<Order, String> {
         ask: None,
         age: None,
     };
-    let rest = order.take_options(&given)?;
+    let rest = args.take_options(&given)?;
     let text = rest.strip_prefix(&["--".to_owned()]);
     let [servers, words @ ..] = text.unwrap_or(rest) else {
         return Err("no server given: name at least one HOST:PORT or PORT".into());
     };
     let (words, options) = if text.is_some() { (words.to_vec(), Vec::new()) } else { split_words(words) };
-    order.take_options(&options)?;
-    order.value = request(&words)?;
-    if order.age.is_some() && words[0] != "get" {
+    args.take_options(&options)?;
+    args.value = request(&words)?;
+    if args.age.is_some() && words[0] != "get" {
         return Err("--age-ms is for get".into());
     }
-    Ok(Order { servers: servers.clone(), words, ..order })
+    Ok(Args { servers: servers.clone(), words, ..args })
 }
 
 /// Describes an argument that is not UTF-8, decoding it as Latin-1.
@@ -87,7 +87,7 @@ fn foreign(word: &OsString) -> String {
     format!("\"{shown}\" isn't UTF-8: set the terminal to UTF-8, or convert it with iconv")
 }
 
-impl Order {
+impl Args {
     /// Parses the leading options and returns the remaining arguments.
     fn take_options<'a>(&mut self, given: &'a [String]) -> Result<&'a [String], String> {
         let mut rest = given;

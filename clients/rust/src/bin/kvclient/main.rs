@@ -7,7 +7,7 @@ use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
 
-use arguments::{Order, parse, split_words};
+use arguments::{Args, parse, split_words};
 use paxosd::json::scan;
 use paxosd::{Answer, Asked, Certainty, Client, Credentials, Error, Options, without_secrets};
 
@@ -28,10 +28,10 @@ options:
 Everything after KEY is the value. Options may stand behind it, as two words each; behind -- all words are text.
 
 Examples:
-  kvclient 7001 put greeting hello world      prints: hello world
+  kvclient 7001 put greeting hello event_loop      prints: hello event_loop
   kvclient 7001,7002,7003 get greeting        any node's port; redirects are followed
   kvclient --age-ms 2000 7003 get greeting    as 7003 knows it, at most two seconds old
-  kvclient --ask 65537:1 7001 put greeting hello world
+  kvclient --ask 65537:1 7001 put greeting hello event_loop
                                               did it happen? says so, or makes it happen, once
 
 Exit codes:
@@ -53,16 +53,16 @@ enum End {
 }
 
 /// Delay before the command reports on a terminal why it is still waiting.
-const PATIENCE: Duration = Duration::from_millis(1500);
+const PROGRESS_DELAY: Duration = Duration::from_millis(1500);
 
 fn main() {
     let end = match std::env::args_os().nth(1).as_ref().and_then(|word| word.to_str()) {
         Some("--help" | "-h") => print(HELP),
         Some("--version" | "-V") => print(concat!(env!("CARGO_PKG_VERSION"), "\n")),
         _ => match parse(std::env::args_os().skip(1)) {
-            Ok(order) => run(&order),
+            Ok(args) => run(&args),
             Err(mistake) => {
-                say(&format!("{mistake}\n(try kvclient --help)"));
+                print_error(&format!("{mistake}\n(try kvclient --help)"));
                 End::WrongUsage
             }
         },
@@ -70,7 +70,7 @@ fn main() {
     std::process::exit(end as i32);
 }
 
-fn say(sentence: &str) {
+fn print_error(sentence: &str) {
     // Ignore a closed pipe or a full disk. The exit code reports the outcome.
     let _ = io::stderr().write_all(format!("kvclient: {}\n", without_secrets(sentence)).as_bytes());
 }
@@ -80,46 +80,46 @@ fn print(text: &str) -> End {
     let mut output = io::stdout();
     match output.write_all(text.as_bytes()).and_then(|()| output.flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
-            say(&format!("it happened, but the answer can't be printed: {error}"));
+            print_error(&format!("it happened, but the answer can't be printed: {error}"));
             End::Executed
         }
         _ => End::Done,
     }
 }
 
-fn run(order: &Order) -> End {
-    let options = Options { timeout: order.timeout, credentials: order.credentials.clone(), ..Options::default() };
-    let client = match Client::with(&order.servers, options) {
+fn run(args: &Args) -> End {
+    let options = Options { timeout: args.timeout, credentials: args.credentials.clone(), ..Options::default() };
+    let client = match Client::with(&args.servers, options) {
         Ok(client) => client,
         Err(error) => {
-            say(&error.to_string());
+            print_error(&error.to_string());
             return End::WrongUsage;
         }
     };
     let (has_ended, end) = channel::<()>();
     let impatient = client.clone();
-    let timeout_ms = order.timeout.as_millis();
+    let timeout_ms = args.timeout.as_millis();
     thread::spawn(move || {
         let is_waiting =
-            end.recv_timeout(PATIENCE).is_err_and(|error| error == std::sync::mpsc::RecvTimeoutError::Timeout);
+            end.recv_timeout(PROGRESS_DELAY).is_err_and(|error| error == std::sync::mpsc::RecvTimeoutError::Timeout);
         if let Some(trouble) = impatient.trouble().filter(|_| is_waiting && io::stderr().is_terminal()) {
-            say(&format!("{trouble}\nTrying on for {timeout_ms} ms in all."));
+            print_error(&format!("{trouble}\nTrying on for {timeout_ms} ms in all."));
         }
     });
-    let answered = ask(&client, order);
+    let answered = ask(&client, args);
     drop(has_ended);
     match answered {
         Ok(answer) => report(&answer.value),
-        Err(error) => explain(&error, order),
+        Err(error) => explain(&error, args),
     }
 }
 
-fn ask(client: &Client, order: &Order) -> Result<Answer, Error> {
-    let value = &*order.value;
-    match (&order.ask, order.age) {
+fn ask(client: &Client, args: &Args) -> Result<Answer, Error> {
+    let value = &*args.value;
+    match (&args.ask, args.age) {
         (Some(asked), _) => client.ask_again(&Asked { value: value.to_owned(), ..asked.clone() }),
         (None, Some(age)) => client.read_anywhere(value, age),
-        (None, None) if order.words[0] == "get" => client.read(value),
+        (None, None) if args.words[0] == "get" => client.read(value),
         (None, None) => client.request(value),
     }
 }
@@ -134,44 +134,47 @@ fn report(answer: &str) -> End {
         return print(&format!("{value}\n"));
     }
     let Some(refusal) = text_behind("{\"ok\":false,\"error\":") else {
-        say(&format!("it happened, but no key-value application answered. The answer: {answer}"));
+        print_error(&format!("it happened, but no key-value application answered. The answer: {answer}"));
         return End::Executed;
     };
-    say(&refusal);
+    print_error(&refusal);
     if refusal == "not found" { End::KeyNotFound } else { End::Definite }
 }
 
-fn explain(error: &Error, order: &Order) -> End {
+fn explain(error: &Error, args: &Args) -> End {
     match error.certainty {
         Certainty::Unknown => {
             let Asked { id, no, .. } = error.asked;
             let how = "To find out, and to have it happen once if it did not:";
-            say(&format!("{error}\nIt may have happened (id {id}, no {no}). {how}\n  {}", command(id, no, order)));
+            print_error(&format!(
+                "{error}\nIt may have happened (id {id}, no {no}). {how}\n  {}",
+                command(id, no, args)
+            ));
             End::Unknown
         }
         Certainty::Executed => {
-            say(&format!("{error}\nIt happened."));
+            print_error(&format!("{error}\nIt happened."));
             End::Executed
         }
         Certainty::Definite => {
-            say(&format!("{error}\nIt did not happen."));
+            print_error(&format!("{error}\nIt did not happen."));
             if error.code == "unreachable" { End::Unreachable } else { End::Definite }
         }
     }
 }
 
 /// Returns the command that resolves an unknown outcome.
-fn command(id: u64, no: u64, order: &Order) -> String {
+fn command(id: u64, no: u64, args: &Args) -> String {
     let mut words = vec!["kvclient".to_owned()];
-    if let Credentials::File(path) = &order.credentials {
+    if let Credentials::File(path) = &args.credentials {
         words.extend(["--as".to_owned(), path.display().to_string()]);
     }
     words.extend(["--ask".to_owned(), format!("{id}:{no}")]);
-    if split_words(&order.words).0.len() != order.words.len() {
+    if split_words(&args.words).0.len() != args.words.len() {
         words.push("--".to_owned());
     }
-    words.push(order.servers.clone());
-    words.extend_from_slice(&order.words);
+    words.push(args.servers.clone());
+    words.extend_from_slice(&args.words);
     words.iter().map(|word| quote(word)).collect::<Vec<_>>().join(" ")
 }
 

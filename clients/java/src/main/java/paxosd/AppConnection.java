@@ -13,7 +13,7 @@ import paxosd.wire.Server;
 /** An application's connection to its node. A single thread handles each value before it reads the next. */
 final class AppConnection implements AutoCloseable {
   /** Maximum batching delay, so that a slow handler does not hold back earlier responses. */
-  private static final long TOGETHER_NS = 10_000_000;
+  private static final long MAX_BATCH_DELAY_NS = 10_000_000;
 
   private final Socket socket;
   private final LineReader lines;
@@ -56,7 +56,7 @@ final class AppConnection implements AutoCloseable {
     while (true) {
       Iterable<Received> messages;
       try {
-        boolean leaves = !lines.hasLine() || System.nanoTime() - began > TOGETHER_NS;
+        boolean leaves = !lines.hasLine() || System.nanoTime() - began > MAX_BATCH_DELAY_NS;
         if (leaves) flush();
         messages = lines.next();
         if (leaves) began = System.nanoTime();
@@ -82,13 +82,13 @@ final class AppConnection implements AutoCloseable {
   }
 
   private void serve(Received message, Application application) throws Exception {
-    if (!message.save().isEmpty() || !message.load().isEmpty()) keepState(message, application);
+    if (!message.save().isEmpty() || !message.load().isEmpty()) saveOrLoad(message, application);
     else if (message.type() == Message.LOG_RESPONSE) apply(message, application);
     else if (message.type() == Message.ERROR) System.err.println("the node says: " + message.error());
   }
 
   /** Saves or loads a snapshot and returns the line that reports success or the error. */
-  private void keepState(Received message, Application application) throws IOException {
+  private void saveOrLoad(Received message, Application application) throws IOException {
     Message done = Message.of(Message.APP_RESPONSE)
         .with("entry", message.entry())
         .with("save", message.save())
@@ -110,16 +110,16 @@ final class AppConnection implements AutoCloseable {
       throw new IllegalStateException(
           "this application has later, and its node, of an older release, has no clock: upgrade the node");
     }
-    boolean mayWish = application.later != null && !message.read();
-    Wishes wishes = mayWish ? new Wishes() : null;
-    TimedRequest request = new TimedRequest(message, wishes);
+    boolean maySchedule = application.later != null && !message.read();
+    PendingActions actions = maySchedule ? new PendingActions() : null;
+    TimedRequest request = new TimedRequest(message, actions);
     Message answer = Message.of(Message.APP_RESPONSE)
         .with("request", Message.request(message.id(), message.no()))
         .with("entry", message.entry())
         .with("read", message.read());
     try {
       answer.with("value", handle(message, request, application));
-      if (mayWish) wishes.addTo(answer);
+      if (maySchedule) actions.addTo(answer);
     } catch (AppException refusal) {
       answer.with("value", "error: " + refusal.getMessage());
     } catch (Exception | Error error) { // a full stack, for instance

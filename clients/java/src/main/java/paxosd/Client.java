@@ -13,7 +13,7 @@ import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
 import paxosd.wire.Credentials;
 import paxosd.wire.Loop;
-import paxosd.wire.Met;
+import paxosd.wire.ClusterInfo;
 import paxosd.wire.Server;
 
 /**
@@ -43,7 +43,7 @@ public final class Client implements AutoCloseable {
   private final Context context;
 
   /** Accessed only on the client's thread. */
-  private final Set<Watched> watches = new HashSet<>();
+  private final Set<WatchStream> watches = new HashSet<>();
   private final Limits limits;
   private final Executor executor;
   private boolean isClosed;
@@ -69,7 +69,7 @@ public final class Client implements AutoCloseable {
     limits = options.limits();
     executor = options.executor == null ? FollowUps.POOL : options.executor;
     loop = new Loop("paxosd-client");
-    context = new Context(loop, servers, limits, credentials, new Met());
+    context = new Context(loop, servers, limits, credentials, new ClusterInfo());
     core = new Core(context, options.session);
   }
 
@@ -132,7 +132,7 @@ public final class Client implements AutoCloseable {
   private void read(AnswerFuture future, String value, ReadOptions options) {
     double timeoutMs = options.timeout() == null ? limits.timeoutMs() : ClientBuilder.ms(options.timeout());
     if (options.age() == null) core.read(future, value, timeoutMs);
-    else core.readNear(future, value, ClientBuilder.ms(options.age()), timeoutMs);
+    else core.readFromFollower(future, value, ClientBuilder.ms(options.age()), timeoutMs);
   }
 
   /**
@@ -148,17 +148,17 @@ public final class Client implements AutoCloseable {
    * older state.
    */
   public Watch watch(String value, long entry) {
-    AtomicReference<Watched> watched = new AtomicReference<>();
+    AtomicReference<WatchStream> stream = new AtomicReference<>();
     Watch watch = new Watch(value, () -> loop.execute(() -> {
-      if (watches.remove(watched.get())) watched.get().close();
+      if (watches.remove(stream.get())) stream.get().close();
     }));
     DefiniteException refusal = whyTooLarge(value);
     synchronized (this) {
       if (refusal != null) watch.fail(refusal);
       else if (isClosed) watch.end();
       else loop.execute(() -> {
-        watched.set(new Watched(context, value, entry, watch));
-        watches.add(watched.get());
+        stream.set(new WatchStream(context, value, entry, watch));
+        watches.add(stream.get());
       });
     }
     return watch;
@@ -232,7 +232,7 @@ public final class Client implements AutoCloseable {
       if (isClosed) return;
       isClosed = true;
       loop.execute(core::close);
-      loop.execute(() -> watches.forEach(Watched::close));
+      loop.execute(() -> watches.forEach(WatchStream::close));
     }
     loop.stop();
   }

@@ -3,7 +3,7 @@ package paxosd;
 import java.util.List;
 import paxosd.wire.Credentials;
 import paxosd.wire.Loop;
-import paxosd.wire.Met;
+import paxosd.wire.ClusterInfo;
 import paxosd.wire.Server;
 
 /**
@@ -14,4 +14,4 @@ import paxosd.wire.Server;
  * @param clusterInfo pins the client to one cluster, even if another later listens at the configured
  * addresses
  */
-record Context(Loop loop, List<Server> servers, Limits limits, Credentials credentials, Met met) {}
+record Context(Loop loop, List<Server> servers, Limits limits, Credentials credentials, ClusterInfo clusterInfo) {}

@@ -7,7 +7,7 @@ import java.util.LinkedList;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import paxosd.Hello.Connected;
+import paxosd.Handshake.Connected;
 import paxosd.Pending.Reason;
 import paxosd.wire.Connection;
 import paxosd.wire.Loop;
@@ -15,7 +15,7 @@ import paxosd.wire.Message;
 import paxosd.wire.Received;
 
 /** The client state machine. It is confined to one event loop and needs no locks. */
-final class Core implements Finder.Seeker {
+final class Core implements LeaderFinder.Callbacks {
   static final Reason CLOSED = new Reason("closed", "the client was closed");
   private static final Reason CANCELLED = new Reason("cancelled", "given up by the caller");
 
@@ -37,8 +37,8 @@ final class Core implements Finder.Seeker {
 
   private final Context context;
   private final Loop loop;
-  private final Finder finder;
-  private final NearReads near;
+  private final LeaderFinder finder;
+  private final FollowerReads followerReads;
   private final LinkedList<Pending> waiting = new LinkedList<>();
 
   /** The number of requests submitted so far. */
@@ -61,15 +61,15 @@ final class Core implements Finder.Seeker {
   private Connection connection;
 
   /** Null while there is no connection. */
-  private Vigil vigil;
+  private FailureDetector detector;
   private boolean isClosed;
 
   Core(Context context, Session session) {
     this.context = context;
     this.session = session;
     loop = context.loop();
-    finder = new Finder(context, this);
-    near = new NearReads(context);
+    finder = new LeaderFinder(context, this);
+    followerReads = new FollowerReads(context);
   }
 
   Session session() {
@@ -82,18 +82,18 @@ final class Core implements Finder.Seeker {
 
   /** A linearizable read. */
   void read(AnswerFuture future, String value, double timeoutMs) {
-    if (readsOnly()) near.readAlone(future, value, 0, timeoutMs);
+    if (readsOnly()) followerReads.readAlone(future, value, 0, timeoutMs);
     else enqueue(new Pending(value, null, true), future, timeoutMs);
   }
 
   /** Performs a follower read. If no server responds in time, the leader gets the remaining timeout. */
-  void readNear(AnswerFuture future, String value, double ageMs, double timeoutMs) {
+  void readFromFollower(AnswerFuture future, String value, double ageMs, double timeoutMs) {
     if (readsOnly()) {
-      near.readAlone(future, value, ageMs, timeoutMs);
+      followerReads.readAlone(future, value, ageMs, timeoutMs);
       return;
     }
     double beganMs = loop.nowMs();
-    near.read(value, ageMs, context.limits().besideMs(), answer -> {
+    followerReads.read(value, ageMs, context.limits().besideMs(), answer -> {
       if (answer != null) future.settle(answer);
       else if (!future.isDone()) read(future, value, Math.max(0, timeoutMs - loop.nowMs() + beganMs));
     });
@@ -152,9 +152,9 @@ final class Core implements Finder.Seeker {
 
   /** Fails one caller of a request. When no caller remains, the request is discarded and frees its slot. */
   private void dismiss(Pending pending, AnswerFuture future, Certainty certainty, Reason reason) {
-    pending.forsake(future);
+    pending.detach(future);
     future.settle(pending.toException(certainty, reason.code(), reason.text()));
-    if (!pending.isForsaken()) return;
+    if (!pending.hasNoCallers()) return;
     forget(pending);
     settled();
   }
@@ -164,7 +164,7 @@ final class Core implements Finder.Seeker {
     isClosed = true;
     for (Core other : List.copyOf(others)) other.close();
     finder.stop();
-    near.close();
+    followerReads.close();
     disconnect();
     rejectAll(CLOSED);
   }
@@ -247,9 +247,9 @@ final class Core implements Finder.Seeker {
 
   /** Runs the failure detector while requests are in flight. The node may be suspended or partitioned. */
   private void watch() {
-    if (vigil == null) return;
-    if (numbered.values().stream().anyMatch(pending -> pending.isInFlight)) vigil.begin();
-    else vigil.end();
+    if (detector == null) return;
+    if (numbered.values().stream().anyMatch(pending -> pending.isInFlight)) detector.begin();
+    else detector.end();
   }
 
   @Override
@@ -277,27 +277,27 @@ final class Core implements Finder.Seeker {
     }
     session = new Session(greeting.id(), Math.max(greeting.no(), session == null ? 1 : session.no()));
     connection = greeting.connection();
-    vigil = new Vigil(loop, context.limits(), new Watch(connection));
-    connection.listen(this::take, reason -> lost(Hello.UNREACHABLE, reason));
+    detector = new FailureDetector(loop, context.limits(), new Watch(connection));
+    connection.listen(this::take, reason -> lost(Handshake.UNREACHABLE, reason));
     pump();
   }
 
   /** Reactions to an unresponsive leader. */
-  private final class Watch implements Vigil.Acts {
-    private final Connection watched;
+  private final class Watch implements FailureDetector.Acts {
+    private final Connection stream;
 
-    Watch(Connection watched) {
-      this.watched = watched;
+    Watch(Connection stream) {
+      this.stream = stream;
     }
 
     @Override
     public void ask() {
-      watched.send(Message.LIFE_QUESTION);
+      stream.send(Message.PING);
     }
 
     @Override
     public void doubt() {
-      finder.start(watched.server());
+      finder.start(stream.server());
     }
 
     @Override
@@ -307,19 +307,19 @@ final class Core implements Finder.Seeker {
 
     @Override
     public void giveUp() {
-      lost(Hello.UNREACHABLE, "silent for " + Math.round(context.limits().silenceMs()) + " ms");
+      lost(Handshake.UNREACHABLE, "silent for " + Math.round(context.limits().silenceMs()) + " ms");
     }
   }
 
   private void take(Received message) {
-    if (vigil != null) vigil.hear(message.isSignOfLife());
-    if (message.isSignOfLife()) return;
+    if (detector != null) detector.record(message.isPong());
+    if (message.isPong()) return;
     switch (message.type()) {
       case Message.CLIENT_RESPONSE -> answered(message);
       case Message.ERROR -> refused(message);
       case Message.CLIENT_REDIRECT -> {
         if (message.leader() != null) finder.prefer(message.leader());
-        lost(Hello.UNREACHABLE, "it no longer leads");
+        lost(Handshake.UNREACHABLE, "it no longer leads");
       }
       default -> {} // nothing that concerns a client
     }
@@ -373,10 +373,10 @@ final class Core implements Finder.Seeker {
       watch();
       return;
     }
-    isRetiring |= Finder.SESSION_OVER.contains(code);
+    isRetiring |= LeaderFinder.SESSION_OVER.contains(code);
     // An expired session executes nothing, so a request that was sent only once can move to the next session.
     boolean goesOn = pending.isRead || (wasSentOnce && !code.equals("session-taken-over"));
-    if (Finder.SESSION_OVER.contains(code) && goesOn) takeBack(pending);
+    if (LeaderFinder.SESSION_OVER.contains(code) && goesOn) takeBack(pending);
     else reject(pending, Certainty.after(pending.isInDoubt, code), pending.refusal);
     settled();
   }
@@ -403,7 +403,7 @@ final class Core implements Finder.Seeker {
     boolean isOwnDoing = code.equals("session-taken-over") && finder.hasRivals();
     if (connection != null) finder.note(connection.server(), code, text);
     disconnect();
-    if (Finder.SESSION_OVER.contains(code) && !isOwnDoing) onSessionOver(code, text);
+    if (LeaderFinder.SESSION_OVER.contains(code) && !isOwnDoing) onSessionOver(code, text);
     pump();
   }
 
@@ -415,8 +415,8 @@ final class Core implements Finder.Seeker {
   }
 
   private void disconnect() {
-    if (vigil != null) vigil.end();
-    vigil = null;
+    if (detector != null) detector.end();
+    detector = null;
     if (connection != null) connection.drop();
     connection = null;
     for (Pending pending : numbered.values()) pending.disconnected();
@@ -478,6 +478,6 @@ final class Core implements Finder.Seeker {
     if (pending.refusal != null) return pending.refusal;
     if (connection != null) return new Reason("overloaded", "earlier requests are unanswered");
     Reason reason = finder.reason();
-    return reason == null ? new Reason(Hello.UNREACHABLE, "no server has answered") : reason;
+    return reason == null ? new Reason(Handshake.UNREACHABLE, "no server has answered") : reason;
   }
 }

@@ -80,11 +80,11 @@ final class Pending {
   }
 
   /** Removes one waiting caller. */
-  void forsake(AnswerFuture future) {
+  void detach(AnswerFuture future) {
     futures.remove(future);
   }
 
-  boolean isForsaken() {
+  boolean hasNoCallers() {
     return futures.isEmpty();
   }
 

@@ -11,11 +11,11 @@ public final class TimedRequest {
   private final Received message;
 
   /** Null if nothing can be scheduled. */
-  private Wishes wishes;
+  private PendingActions actions;
 
-  TimedRequest(Received message, Wishes wishes) {
+  TimedRequest(Received message, PendingActions actions) {
     this.message = message;
-    this.wishes = wishes;
+    this.actions = actions;
   }
 
   /** Returns the request for a handler that does not use time. */
@@ -87,15 +87,15 @@ public final class TimedRequest {
     open().call(name, value, null);
   }
 
-  private Wishes open() {
-    if (wishes != null) return wishes;
+  private PendingActions open() {
+    if (actions != null) return actions;
     throw new IllegalStateException("later and call are for applications that have a function later, "
         + "while they handle a value: neither in a read nor afterwards");
   }
 
   /** Called when the response is sent. Later alarms and calls would be lost, so they throw. */
   void close() {
-    wishes = null;
+    actions = null;
   }
 
   @Override

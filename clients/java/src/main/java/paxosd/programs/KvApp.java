@@ -20,7 +20,7 @@ public final class KvApp {
   private KvApp() {}
 
   public static void main(String[] args) {
-    Terminal.tellAbout(args, HELP);
+    Terminal.handleHelp(args, HELP);
     KvStore store = new KvStore();
     Application.of((value, request) -> store.apply(value))
         .reads((value, request) -> store.look(value))

@@ -33,7 +33,7 @@ public final class KvClient {
   private static final int TIMEOUT_MS = 10_000;
 
   /** Delay before the command reports on a terminal why it is still waiting. */
-  private static final int PATIENCE_MS = 1500;
+  private static final int PROGRESS_DELAY_MS = 1500;
 
   private static final String HELP = """
       usage: KvClient [options] SERVERS put KEY VALUE… | get KEY
@@ -68,7 +68,7 @@ public final class KvClient {
     String value;
     try {
       arguments = Arguments.parse(Terminal.words(args));
-      if (arguments.servers() == null) Terminal.tellAbout(args, HELP);
+      if (arguments.servers() == null) Terminal.handleHelp(args, HELP);
       value = requestFor(arguments.words());
       if (arguments.options().containsKey("--age-ms") && !isGet(arguments)) {
         throw new IllegalArgumentException("--age-ms is for get");
@@ -79,20 +79,20 @@ public final class KvClient {
           .timeout(Duration.ofMillis(arguments.milliseconds("--timeout-ms", TIMEOUT_MS)))
           .build();
     } catch (IllegalArgumentException error) {
-      say(error.getMessage() + " (try --help)");
+      printError(error.getMessage() + " (try --help)");
       return USAGE;
     }
     try (client) {
       complainLater(client, arguments);
       return report(ask(client, arguments, value).value());
     } catch (UnknownOutcomeException error) {
-      say(error.getMessage() + "\n" + howToAsk(error.asked(), arguments));
+      printError(error.getMessage() + "\n" + howToAsk(error.asked(), arguments));
       return UNKNOWN;
     } catch (DefiniteException error) {
-      say(error.getMessage() + "\nIt did not happen.");
+      printError(error.getMessage() + "\nIt did not happen.");
       return error.code().equals("unreachable") ? UNREACHABLE : DEFINITE;
     } catch (ExecutedException error) {
-      say(error.getMessage() + "\nIt happened.");
+      printError(error.getMessage() + "\nIt happened.");
       return EXECUTED;
     }
   }
@@ -124,17 +124,17 @@ public final class KvClient {
     return KvStore.toPut(key, String.join(" ", words.subList(2, words.size())));
   }
 
-  private static void say(String text) {
+  private static void printError(String text) {
     Terminal.print(FileDescriptor.err, "kvclient: " + Secrets.without(text) + "\n");
   }
 
   /** Reports on a terminal why the command is still waiting. */
   private static void complainLater(Client client, Arguments arguments) {
     if (System.console() == null) return;
-    CompletableFuture.delayedExecutor(PATIENCE_MS, TimeUnit.MILLISECONDS).execute(() -> {
+    CompletableFuture.delayedExecutor(PROGRESS_DELAY_MS, TimeUnit.MILLISECONDS).execute(() -> {
       String trouble = client.trouble();
       int allMs = arguments.milliseconds("--timeout-ms", TIMEOUT_MS);
-      if (trouble != null) say(trouble + "\nTrying on for " + allMs + " ms in all.");
+      if (trouble != null) printError(trouble + "\nTrying on for " + allMs + " ms in all.");
     });
   }
 
@@ -149,14 +149,14 @@ public final class KvClient {
     if (Boolean.TRUE.equals(answer.get("ok")) && answer.get("value") instanceof String value) {
       String error = Terminal.print(FileDescriptor.out, value + "\n");
       if (error == null) return OK;
-      say("it happened, but the answer can't be printed: " + error);
+      printError("it happened, but the answer can't be printed: " + error);
       return EXECUTED;
     }
     if (Boolean.FALSE.equals(answer.get("ok")) && answer.get("error") instanceof String error) {
-      say(error);
+      printError(error);
       return error.equals(KvStore.NOT_FOUND) ? KEY_NOT_FOUND : DEFINITE;
     }
-    say("it happened, but no key-value application answered. The answer: " + text);
+    printError("it happened, but no key-value application answered. The answer: " + text);
     return EXECUTED;
   }
 

@@ -21,7 +21,7 @@ public final class PrintApp {
   private PrintApp() {}
 
   public static void main(String[] args) {
-    Terminal.tellAbout(args, HELP);
+    Terminal.handleHelp(args, HELP);
     Application.of(PrintApp::print).run(args);
   }
 

@@ -35,7 +35,7 @@ final class Terminal {
    * Handles {@code --help} and {@code --version} for a program without other options, and exits if one is
    * given.
    */
-  static void tellAbout(String[] args, String help) {
+  static void handleHelp(String[] args, String help) {
     String first = args.length == 0 ? "" : args[0];
     if (first.equals("--help") || first.equals("-h")) tell(help);
     if (first.equals("--version") || first.equals("-V")) tell(VERSION + "\n");

@@ -34,7 +34,7 @@ public final class Connection {
   private Tls tls;
 
   /** The token and TLS configuration, or null for plain text. */
-  private final Credentials.Pass pass;
+  private final Credentials.Identity pass;
 
   /** The token and cluster name for the first message. Null once they are sent. */
   private String token;
@@ -42,10 +42,10 @@ public final class Connection {
 
   private Runnable onSecure = () -> {};
 
-  private final Met met;
+  private final ClusterInfo clusterInfo;
 
   /** The connection error of each address. */
-  private final List<String> troubles = new ArrayList<>();
+  private final List<String> errors = new ArrayList<>();
 
   private int searched;
   private boolean isFlushing;
@@ -56,7 +56,7 @@ public final class Connection {
       Loop loop,
       Server server,
       Credentials credentials,
-      Met met,
+      ClusterInfo clusterInfo,
       Consumer<Received> onMessage,
       Consumer<String> onClosed) {
     this.loop = loop;
@@ -65,8 +65,8 @@ public final class Connection {
     listen(onMessage, onClosed);
     pass = credentials == null ? null : credentials.newest();
     token = pass == null ? null : pass.token;
-    cluster = met.cluster;
-    this.met = met;
+    cluster = clusterInfo.cluster;
+    this.clusterInfo = clusterInfo;
     Lookup.find(server, found -> loop.execute(() -> begin(found)));
   }
 
@@ -124,7 +124,7 @@ public final class Connection {
   private void begin(List<InetSocketAddress> found) {
     places.addAll(found);
     if (!found.isEmpty()) {
-      met.others.put(
+      clusterInfo.others.put(
           server,
           found.stream().skip(1).map(one -> new Server(one.getAddress().getHostAddress(), server.port())).toList());
     }
@@ -135,7 +135,7 @@ public final class Connection {
     if (isOver) return;
     place = places.poll();
     if (place == null) {
-      end(troubles.isEmpty() ? "no address" : String.join(", ", troubles));
+      end(errors.isEmpty() ? "no address" : String.join(", ", errors));
       return;
     }
     try {
@@ -149,8 +149,8 @@ public final class Connection {
   }
 
   private void tryNext(IOException error) {
-    boolean isOnly = troubles.isEmpty() && places.isEmpty();
-    troubles.add(error.getMessage() + (isOnly ? "" : " (" + place.getAddress().getHostAddress() + ")"));
+    boolean isOnly = errors.isEmpty() && places.isEmpty();
+    errors.add(error.getMessage() + (isOnly ? "" : " (" + place.getAddress().getHostAddress() + ")"));
     close();
     connect();
   }
@@ -236,8 +236,8 @@ public final class Connection {
       searched = 0;
       for (Received message : Received.fromLine(received.take(end + 1))) {
         if (isOver) return;
-        if (message.type() == Message.CLIENT_REDIRECT) met.redirected(message);
-        if (message.type() == Message.CLIENT_CONN || message.read()) met.moved(message);
+        if (message.type() == Message.CLIENT_REDIRECT) clusterInfo.redirected(message);
+        if (message.type() == Message.CLIENT_CONN || message.read()) clusterInfo.moved(message);
         onMessage.accept(message);
       }
       if (isOver) return;

@@ -58,7 +58,7 @@ public final class Credentials {
   private static final Map<String, Credentials> FILES = new ConcurrentHashMap<>();
 
   private final String path;
-  private Pass pass;
+  private Identity pass;
 
   /** The leader that a client of this process found most recently, which saves TLS handshakes. */
   private volatile Found leader = new Found(null, Double.NEGATIVE_INFINITY);
@@ -69,12 +69,12 @@ public final class Credentials {
   private List<Object> stamp = List.of();
 
   /** A client's token and TLS configuration. Not a record, whose toString would reveal the token. */
-  static final class Pass {
+  static final class Identity {
     final String token;
     private final String name;
     private final SSLContext context;
 
-    private Pass(String token, String name, SSLContext context) {
+    private Identity(String token, String name, SSLContext context) {
       this.token = token;
       this.name = name;
       this.context = context;
@@ -162,7 +162,7 @@ public final class Credentials {
   }
 
   /** Returns the current contents, or the last valid contents if the file has become unreadable. */
-  synchronized Pass newest() {
+  synchronized Identity newest() {
     try {
       read();
     } catch (IllegalArgumentException error) {
@@ -205,7 +205,7 @@ public final class Credentials {
     }
   }
 
-  private Pass parse(String text) {
+  private Identity parse(String text) {
     if (CLUSTER_KEY.matcher(text).find()) {
       throw new IllegalArgumentException(
           path + " holds the key of a cluster, which is for nodes; \"paxosd key client\" makes a client file of it");
@@ -219,7 +219,7 @@ public final class Credentials {
           + " is no client file, or was cut off: \"paxosd key client\" writes a line \"token …\" and certificates");
     }
     try {
-      return new Pass(token.group(1), name, trusting(certificates));
+      return new Identity(token.group(1), name, trusting(certificates));
     } catch (GeneralSecurityException | IOException error) {
       throw new IllegalArgumentException(
           "the certificates in " + path + " can't be read; copy the file again", error);

@@ -18,7 +18,7 @@ final class Lookup {
   private static final Pattern NUMERIC = Pattern.compile("[0-9.]+|.*:.*");
 
   /** The callbacks that wait for each pending lookup. */
-  private static final Map<String, List<Consumer<InetAddress[]>>> UNDER_WAY = new HashMap<>();
+  private static final Map<String, List<Consumer<InetAddress[]>>> IN_PROGRESS = new HashMap<>();
 
   private Lookup() {}
 
@@ -36,8 +36,8 @@ final class Lookup {
       take.accept(ask(server.host()));
       return;
     }
-    synchronized (UNDER_WAY) {
-      List<Consumer<InetAddress[]>> waiting = UNDER_WAY.computeIfAbsent(server.host(), name -> new ArrayList<>());
+    synchronized (IN_PROGRESS) {
+      List<Consumer<InetAddress[]>> waiting = IN_PROGRESS.computeIfAbsent(server.host(), name -> new ArrayList<>());
       waiting.add(take);
       if (waiting.size() > 1) return;
     }
@@ -49,8 +49,8 @@ final class Lookup {
   private static void settle(String name) {
     InetAddress[] addresses = ask(name);
     List<Consumer<InetAddress[]>> waiting;
-    synchronized (UNDER_WAY) {
-      waiting = UNDER_WAY.remove(name);
+    synchronized (IN_PROGRESS) {
+      waiting = IN_PROGRESS.remove(name);
     }
     for (Consumer<InetAddress[]> take : waiting) take.accept(addresses);
   }

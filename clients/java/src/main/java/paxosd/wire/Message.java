@@ -24,7 +24,7 @@ public final class Message {
   /**
    * A query for an entry that cannot exist. Any node rejects it immediately, which shows that it is alive.
    */
-  public static final Message LIFE_QUESTION =
+  public static final Message PING =
       of(CLIENT_REQUEST).with("request", new Message().with("noset", true).with("entry", MAX_NUMBER));
 
   private final Map<String, Object> fields = new LinkedHashMap<>();

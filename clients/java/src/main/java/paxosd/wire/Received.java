@@ -101,7 +101,7 @@ public record Received(
   }
 
   /** Whether this is the response to {@link Message#PING}. */
-  public boolean isSignOfLife() {
+  public boolean isPong() {
     return no == 0 && noset && entry == Message.MAX_NUMBER;
   }
 

@@ -1,6 +1,6 @@
 import type { Access } from './access.js';
-import { greet, UNREACHABLE, type Greeting } from './greeting.js';
-import { inTurn } from './handshakes.js';
+import { handshake, UNREACHABLE, type HandshakeResult } from './handshake.js';
+import { withHandshakeSlot } from './handshake-limiter.js';
 import { formatServer, type ServerAddress } from './messages.js';
 import { backoff_ms } from './pending.js';
 import { Timer } from './timer.js';
@@ -28,13 +28,13 @@ export interface FinderOptions {
 }
 
 /** Callbacks into the client that needs the leader. */
-export interface Seeker {
+export interface LeaderFinderCallbacks {
   /** The session to resume, or 0 for a new one. */
   readonly session: () => number;
   /** Whether any request still needs a leader. */
   readonly isWaiting: () => boolean;
   /** A node has resumed the requested session or opened a new one. */
-  readonly onFound: (found: Extract<Greeting, { kind: 'connected' }>, asked: number) => void;
+  readonly onFound: (found: Extract<HandshakeResult, { kind: 'connected' }>, asked: number) => void;
   /** Every known server has denied access. */
   readonly onBarred: (code: string, text: string) => void;
   /** The session cannot be resumed. */
@@ -46,9 +46,9 @@ export interface Seeker {
  * If a server does not respond within the hedge delay, the next is tried concurrently, and the first
  * completed handshake wins.
  */
-export class Finder {
+export class LeaderFinder {
   readonly #options: FinderOptions;
-  readonly #seeker: Seeker;
+  readonly #callbacks: LeaderFinderCallbacks;
   /** Attempts since the last response. Determines the backoff. */
   #attempts = 0;
   #turn = 0;
@@ -65,26 +65,26 @@ export class Finder {
   /** Waiting for the handshake limiter. */
   #isInLine = false;
   /** The connected but unresponsive node. It is not tried again, even if other nodes redirect to it. */
-  #doubted: string | undefined;
+  #suspect: string | undefined;
   #timer: Timer | undefined;
   /** Until this time, an abandoned handshake of this client may still take over its session. */
   #rivalsUntil_ms = 0;
 
-  constructor(options: FinderOptions, seeker: Seeker) {
+  constructor(options: FinderOptions, callbacks: LeaderFinderCallbacks) {
     this.#options = options;
-    this.#seeker = seeker;
+    this.#callbacks = callbacks;
   }
 
   /** Starts or continues the search. `suspect` is the server of an existing connection that may be dead. */
-  start(doubted?: ServerAddress): void {
-    const name = doubted && formatServer(doubted);
-    if (this.#running && this.#doubted === name) return;
+  start(suspect?: ServerAddress): void {
+    const name = suspect && formatServer(suspect);
+    if (this.#running && this.#suspect === name) return;
     if (!this.#running) {
       this.#redirects = 0;
       this.#began_ms = performance.now();
     }
     this.#running = true;
-    this.#doubted = name;
+    this.#suspect = name;
     this.#proceed();
   }
 
@@ -135,7 +135,7 @@ export class Finder {
   #proceed(least_ms = 0): void {
     this.#timer?.stop();
     if (!this.#running) return;
-    if (!this.#seeker.isWaiting()) {
+    if (!this.#callbacks.isWaiting()) {
       this.#running = false;
       return;
     }
@@ -149,9 +149,9 @@ export class Finder {
     if (this.#options.access.credentials === undefined) return this.#ask();
     if (this.#isInLine) return;
     this.#isInLine = true;
-    inTurn(() => {
+    withHandshakeSlot(() => {
       this.#isInLine = false;
-      if (this.#running && this.#seeker.isWaiting()) this.#ask();
+      if (this.#running && this.#callbacks.isWaiting()) this.#ask();
       else this.#running = false;
     });
   }
@@ -161,28 +161,28 @@ export class Finder {
     if (server === undefined) return; // all are being asked
     this.#attempts++;
     const { greeting_ms, beside_ms, access } = this.#options;
-    const session = this.#seeker.session();
+    const session = this.#callbacks.session();
     const abort = new AbortController();
     this.#asking.set(formatServer(server), { abort, session });
     this.#timer = new Timer(beside_ms, () => this.#proceed());
     const onAlive = (): void => this.note(server, 'no-leader', 'it is up, and knows of no leader');
     const { signal } = abort;
-    void greet(server, { session, greeting_ms, beside_ms, access, signal, onAlive }).then((greeting) => {
-      if (!signal.aborted) this.#take(server, session, greeting);
-      else if (greeting.kind === 'connected') greeting.connection.drop();
+    void handshake(server, { session, greeting_ms, beside_ms, access, signal, onAlive }).then((result) => {
+      if (!signal.aborted) this.#take(server, session, result);
+      else if (result.kind === 'connected') result.connection.drop();
     });
   }
 
   /** The servers to try, including alternate addresses. */
   get #candidates(): readonly ServerAddress[] {
     const { access, servers } = this.#options;
-    return access.met?.beside(servers) ?? servers;
+    return access.clusterInfo?.withAlternates(servers) ?? servers;
   }
 
   /** The configured servers and the members discovered since. */
   get #servers(): readonly ServerAddress[] {
     const { access, servers } = this.#options;
-    return access.met?.among(servers) ?? servers;
+    return access.clusterInfo?.withMembers(servers) ?? servers;
   }
 
   /** Returns the preferred server, or else the next one that has no handshake in progress. */
@@ -191,7 +191,7 @@ export class Finder {
     const named = this.#next;
     this.#next = undefined;
     if (named !== undefined && this.#isFree(named)) return named;
-    const told = this.#findTold();
+    const told = this.#findSharedLeader();
     if (told !== undefined) return told;
     for (let i = 0; i < servers.length; i++) {
       const server = servers[this.#turn++ % servers.length] as ServerAddress;
@@ -204,7 +204,7 @@ export class Finder {
    * Returns the leader that another client of this process has found during this search, which saves TLS
    * handshakes.
    */
-  #findTold(): ServerAddress | undefined {
+  #findSharedLeader(): ServerAddress | undefined {
     const { server, found_ms = 0 } = this.#options.access.credentials?.leader ?? {};
     if (server === undefined || found_ms < this.#began_ms) return undefined;
     const name = formatServer(server);
@@ -214,28 +214,28 @@ export class Finder {
 
   #isFree(server: ServerAddress): boolean {
     const name = formatServer(server);
-    return name !== this.#doubted && !this.#asking.has(name);
+    return name !== this.#suspect && !this.#asking.has(name);
   }
 
-  #take(server: ServerAddress, session: number, greeting: Greeting): void {
+  #take(server: ServerAddress, session: number, result: HandshakeResult): void {
     this.#asking.delete(formatServer(server));
-    if (greeting.kind === 'connected') {
+    if (result.kind === 'connected') {
       this.stop();
       this.#failures.clear();
-      const { credentials, met } = this.#options.access;
-      if (met !== undefined && greeting.cluster !== '') met.cluster = greeting.cluster;
+      const { credentials, clusterInfo } = this.#options.access;
+      if (clusterInfo !== undefined && result.cluster !== '') clusterInfo.cluster = result.cluster;
       if (credentials !== undefined) credentials.leader = { server, found_ms: performance.now() };
-      return this.#seeker.onFound(greeting, session);
+      return this.#callbacks.onFound(result, session);
     }
-    if (greeting.kind === 'redirected') return this.#redirect(server, greeting.leader);
-    this.note(server, greeting.code, greeting.text);
-    if (greeting.code === NOT_ALLOWED && this.#isBarred()) return this.#giveUp();
+    if (result.kind === 'redirected') return this.#redirect(server, result.leader);
+    this.note(server, result.code, result.text);
+    if (result.code === NOT_ALLOWED && this.#isBarred()) return this.#giveUp();
     // While the old connection may be alive, another node cannot end the session: a deposed leader may not
     // know it.
-    if (session > 0 && SESSION_OVER.has(greeting.code) && this.#doubted === undefined) {
+    if (session > 0 && SESSION_OVER.has(result.code) && this.#suspect === undefined) {
       this.stop();
       this.#running = true;
-      this.#seeker.onSessionOver(greeting.code, greeting.text);
+      this.#callbacks.onSessionOver(result.code, result.text);
       this.#next = server;
     }
     this.#proceed();
@@ -253,8 +253,8 @@ export class Finder {
     const { code, text } = this.reason ?? { code: NOT_ALLOWED, text: '' };
     this.stop();
     this.#failures.clear();
-    if (this.#options.access.met !== undefined) this.#options.access.met.cluster = undefined;
-    this.#seeker.onBarred(code, text);
+    if (this.#options.access.clusterInfo !== undefined) this.#options.access.clusterInfo.cluster = undefined;
+    this.#callbacks.onBarred(code, text);
   }
 
   #redirect(server: ServerAddress, leader: ServerAddress): void {

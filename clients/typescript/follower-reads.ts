@@ -1,7 +1,7 @@
 import type { Access } from './access.js';
 import { Connection } from './connection.js';
 import { DefiniteError, parseErrorText } from './errors.js';
-import { readRedirect, UNREACHABLE } from './greeting.js';
+import { readRedirect, UNREACHABLE } from './handshake.js';
 import { formatServer, MessageType, type Received, type ServerAddress } from './messages.js';
 import type { ReadOptions, RequestOptions } from './options.js';
 import { backoff_ms, type Answer } from './pending.js';
@@ -19,9 +19,9 @@ const PAUSE_MS = 5000;
 /** The largest age that a message can carry. It permits any staleness. */
 const ANY_AGE_MS = Number.MAX_SAFE_INTEGER;
 
-const NOBODY = { code: UNREACHABLE, text: 'no server has answered' };
+const NO_RESPONSE = { code: UNREACHABLE, text: 'no server has answered' };
 
-export interface NearOptions {
+export interface FollowerReadOptions {
   readonly servers: readonly ServerAddress[];
   /** A read without a response after this time is sent to the leader. */
   readonly beside_ms: number;
@@ -30,7 +30,7 @@ export interface NearOptions {
   readonly access: Access;
 }
 
-interface Wanted {
+interface PendingRead {
   readonly message: object;
   readonly no: number;
   readonly resolve: (answer: Answer | undefined) => void;
@@ -43,12 +43,12 @@ interface Wanted {
  * Follower reads (clients/README.md, "Client"). Reads go to the first working server over a connection
  * without a session. A read that the server cannot serve falls back to the leader.
  */
-export class NearReads {
-  readonly #options: NearOptions;
+export class FollowerReads {
+  readonly #options: FollowerReadOptions;
   #connection: Connection | undefined;
   #last_no = 0;
-  readonly #sent = new Map<number, Wanted>();
-  #waiting: Wanted[] = [];
+  readonly #sent = new Map<number, PendingRead>();
+  #waiting: PendingRead[] = [];
   /** The time until which each failed server is skipped, by address. */
   readonly #paused = new Map<string, number>();
   /** The most recent error from a server, or else a timeout. */
@@ -58,7 +58,7 @@ export class NearReads {
   #isAlone = false;
   #closed = false;
 
-  constructor(options: NearOptions) {
+  constructor(options: FollowerReadOptions) {
     this.#options = options;
   }
 
@@ -85,9 +85,9 @@ export class NearReads {
     this.#refusal = undefined;
     for (let rounds = 0; ;) {
       const left_ms = until_ms - performance.now();
-      const { code, text } = this.#whyNot(signal) ?? this.#refusal ?? NOBODY;
-      const isVain = rounds > 0 && code === NOT_ALLOWED;
-      if (left_ms <= 0 || isVain || this.#whyNot(signal) !== undefined)
+      const { code, text } = this.#whyNot(signal) ?? this.#refusal ?? NO_RESPONSE;
+      const isDenied = rounds > 0 && code === NOT_ALLOWED;
+      if (left_ms <= 0 || isDenied || this.#whyNot(signal) !== undefined)
         throw new DefiniteError(code, text, { id: 0, no: 0, value });
       const wait_ms = Math.min(left_ms, this.#options.greeting_ms);
       const answer = await this.#ask(value, age_ms, signal, wait_ms);
@@ -116,7 +116,7 @@ export class NearReads {
     return new Promise((resolve) => {
       const giveUp = (): void => this.#giveUp(wanted);
       const timer = new Timer(wait_ms, () => this.#expire(wanted));
-      const wanted: Wanted = { message, no, resolve, timer, signal, giveUp };
+      const wanted: PendingRead = { message, no, resolve, timer, signal, giveUp };
       signal?.addEventListener('abort', giveUp, { once: true });
       this.#waiting.push(wanted);
       this.#pump();
@@ -144,7 +144,7 @@ export class NearReads {
     const now_ms = performance.now();
     const { servers, access } = this.#options;
     const named = [...servers, ...(this.#leader ? [this.#leader] : [])];
-    return (access.met?.beside(named) ?? named).find(
+    return (access.clusterInfo?.withAlternates(named) ?? named).find(
       (one) => (this.#paused.get(formatServer(one)) ?? 0) <= now_ms,
     );
   }
@@ -166,8 +166,8 @@ export class NearReads {
   #take(message: Received): void {
     const { type, no, entry, value, read, error } = message;
     if (type === MessageType.ClientRedirect && this.#isAlone) {
-      const greeting = readRedirect(message);
-      if (greeting.kind === 'redirected') this.#leader = greeting.leader;
+      const result = readRedirect(message);
+      if (result.kind === 'redirected') this.#leader = result.leader;
     }
     // Any other message means that this server cannot serve reads.
     if (type !== MessageType.ClientResponse || !read) {
@@ -182,14 +182,14 @@ export class NearReads {
   }
 
   /** Handles a read timeout. The server counts as failed only if this is the oldest read in flight. */
-  #expire(wanted: Wanted): void {
+  #expire(wanted: PendingRead): void {
     const [oldest] = this.#sent.keys();
     if (oldest !== wanted.no) this.#giveUp(wanted);
     else if (this.#refusal === undefined) this.#fail(UNREACHABLE, 'it is silent');
     else this.#pause();
   }
 
-  #giveUp(wanted: Wanted): void {
+  #giveUp(wanted: PendingRead): void {
     this.#sent.delete(wanted.no);
     this.#waiting = this.#waiting.filter((one) => one !== wanted);
     finish(wanted, undefined);
@@ -220,7 +220,7 @@ export class NearReads {
   }
 }
 
-function finish({ timer, signal, giveUp, resolve }: Wanted, answer: Answer | undefined): void {
+function finish({ timer, signal, giveUp, resolve }: PendingRead, answer: Answer | undefined): void {
   timer.stop();
   signal?.removeEventListener('abort', giveUp);
   resolve(answer);

@@ -14,21 +14,21 @@ import paxosd.wire.Received;
 import paxosd.wire.Server;
 
 /** Follower reads. They go to the first working server over a connection without a session. */
-final class NearReads {
+final class FollowerReads {
   /** Maximum reads in flight: half of a node's limit per connection. */
   private static final int MAX_IN_FLIGHT = 64;
 
   /** How long a failed server is skipped. */
   private static final double PAUSE_MS = 5000;
 
-  private static final Reason NOBODY = new Reason(Hello.UNREACHABLE, "no server has answered");
+  private static final Reason NO_RESPONSE = new Reason(Handshake.UNREACHABLE, "no server has answered");
 
   private final Context context;
   private final Loop loop;
 
   /** By request number, in ascending order. */
-  private final Map<Long, Wanted> sent = new LinkedHashMap<>();
-  private final Map<Long, Wanted> waiting = new LinkedHashMap<>();
+  private final Map<Long, PendingRead> sent = new LinkedHashMap<>();
+  private final Map<Long, PendingRead> waiting = new LinkedHashMap<>();
 
   /** The time until which each failed server is skipped. */
   private final Map<Server, Double> paused = new HashMap<>();
@@ -37,7 +37,7 @@ final class NearReads {
   private long lastNo;
 
   /** The most recent error from a server, or else a timeout. */
-  private Reason refusal = NOBODY;
+  private Reason refusal = NO_RESPONSE;
 
   /** The target of the last redirect, for a client that cannot open a session. */
   private Server leader;
@@ -45,14 +45,14 @@ final class NearReads {
   private boolean isClosed;
 
   /** {@code done} is called once, with null if another server must be tried. */
-  private record Wanted(long no, Message message, Consumer<Answer> done, Loop.Timer timer) {
+  private record PendingRead(long no, Message message, Consumer<Answer> done, Loop.Timer timer) {
     void finish(Answer answer) {
       timer.cancel();
       done.accept(answer);
     }
   }
 
-  NearReads(Context context) {
+  FollowerReads(Context context) {
     this.context = context;
     loop = context.loop();
   }
@@ -60,7 +60,7 @@ final class NearReads {
   /** Reads without a session: tries the servers in turn until one responds or the timeout expires. */
   void readAlone(AnswerFuture future, String value, double ageMs, double timeoutMs) {
     isAlone = true;
-    refusal = NOBODY;
+    refusal = NO_RESPONSE;
     readAlone(future, value, ageMs, loop.nowMs() + timeoutMs, 0);
   }
 
@@ -68,7 +68,7 @@ final class NearReads {
     if (future.isDone()) return;
     double leftMs = untilMs - loop.nowMs();
     Reason reason = isClosed ? Core.CLOSED : refusal;
-    if (isClosed || leftMs <= 0 || (rounds > 0 && reason.code().equals(Finder.NOT_ALLOWED))) {
+    if (isClosed || leftMs <= 0 || (rounds > 0 && reason.code().equals(LeaderFinder.NOT_ALLOWED))) {
       future.settle(new DefiniteException(reason.code(), reason.text(), new Asked(0, 0, value)));
       return;
     }
@@ -90,7 +90,7 @@ final class NearReads {
         .with("request", Message.request(0, no).with("value", value))
         .with("read", true)
         .with("age_ms", (long) Math.min(ageMs, Message.MAX_NUMBER));
-    waiting.put(no, new Wanted(no, message, done, loop.after(waitMs, () -> expire(no))));
+    waiting.put(no, new PendingRead(no, message, done, loop.after(waitMs, () -> expire(no))));
     pump();
   }
 
@@ -108,9 +108,9 @@ final class NearReads {
           return;
         }
         connection = new Connection(
-            loop, server, context.credentials(), context.met(), this::take, reason -> fail(Hello.UNREACHABLE, reason));
+            loop, server, context.credentials(), context.clusterInfo(), this::take, reason -> fail(Handshake.UNREACHABLE, reason));
       }
-      Wanted wanted = waiting.remove(waiting.keySet().iterator().next());
+      PendingRead wanted = waiting.remove(waiting.keySet().iterator().next());
       sent.put(wanted.no(), wanted);
       connection.send(wanted.message());
     }
@@ -121,7 +121,7 @@ final class NearReads {
     double nowMs = loop.nowMs();
     List<Server> servers = new ArrayList<>(context.servers());
     if (leader != null) servers.add(leader);
-    return context.met().beside(servers).stream()
+    return context.clusterInfo().withAlternates(servers).stream()
         .filter(one -> paused.getOrDefault(one, nowMs) <= nowMs).findFirst().orElse(null);
   }
 
@@ -130,10 +130,10 @@ final class NearReads {
     // Any other message means that this server cannot serve reads.
     if (message.type() != Message.CLIENT_RESPONSE || !message.read()) {
       String code = message.code();
-      fail(code.isEmpty() ? Hello.UNREACHABLE : code, code.isEmpty() ? "it answers no reads" : message.text());
+      fail(code.isEmpty() ? Handshake.UNREACHABLE : code, code.isEmpty() ? "it answers no reads" : message.text());
       return;
     }
-    Wanted wanted = sent.remove(message.no());
+    PendingRead wanted = sent.remove(message.no());
     if (wanted == null) return;
     wanted.finish(new Answer(message.value(), message.entry(), 0, message.no()));
     pump();
@@ -142,11 +142,11 @@ final class NearReads {
   /** Handles a read timeout. The server counts as failed only if this is the oldest read in flight. */
   private void expire(long no) {
     if (!sent.isEmpty() && sent.keySet().iterator().next() == no) {
-      if (refusal == NOBODY) fail(Hello.UNREACHABLE, "it is silent");
+      if (refusal == NO_RESPONSE) fail(Handshake.UNREACHABLE, "it is silent");
       else pause();
       return;
     }
-    Wanted late = sent.containsKey(no) ? sent.remove(no) : waiting.remove(no);
+    PendingRead late = sent.containsKey(no) ? sent.remove(no) : waiting.remove(no);
     if (late != null) late.finish(null);
   }
 
@@ -165,10 +165,10 @@ final class NearReads {
   private void leave() {
     if (connection != null) connection.drop();
     connection = null;
-    List<Wanted> left = new ArrayList<>(sent.values());
+    List<PendingRead> left = new ArrayList<>(sent.values());
     left.addAll(waiting.values());
     sent.clear();
     waiting.clear();
-    for (Wanted wanted : left) wanted.finish(null);
+    for (PendingRead wanted : left) wanted.finish(null);
   }
 }

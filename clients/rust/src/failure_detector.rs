@@ -1,6 +1,6 @@
 use std::time::{Duration, Instant};
 
-use crate::world::{Alarm, AlarmId, Limits, World};
+use crate::event_loop::{Alarm, AlarmId, EventLoop, Limits};
 
 /// The reaction to a node that is unresponsive while requests are pending.
 #[derive(Clone, Copy, PartialEq)]
@@ -20,13 +20,13 @@ pub(crate) enum Act {
 enum Stage {
     Calm,
     Asked,
-    Doubted,
+    Suspect,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Heard {
+pub(crate) enum Input {
     Nothing,
-    Life,
+    Pong,
     Answers,
 }
 
@@ -36,16 +36,16 @@ const RECOVERY: f64 = 0.99;
 /// Detects an unresponsive node while requests are in flight on one connection (clients/README.md, "Client").
 /// A node with a slow application still responds to pings, but a crashed or partitioned node does not. Time
 /// counts only while a request is pending, and accumulates across cancelled requests.
-pub(crate) struct Vigil {
+pub(crate) struct FailureDetector {
     limits: Limits,
     /// The ping timeout. Each false suspicion doubles it.
-    patience: Duration,
+    ping_timeout: Duration,
     /// The idle time before a ping. It doubles each time a ping succeeds while requests get no response.
     pause: Duration,
     /// Time since the last response.
     silent: Duration,
     stage: Stage,
-    heard: Heard,
+    input: Input,
     /// The current check interval and its elapsed part.
     look: Duration,
     passed: Duration,
@@ -54,99 +54,99 @@ pub(crate) struct Vigil {
     alarm: Option<AlarmId>,
 }
 
-impl Vigil {
+impl FailureDetector {
     pub fn new(limits: Limits) -> Self {
-        let mut vigil = Self {
+        let mut detector = Self {
             limits,
-            patience: limits.beside,
+            ping_timeout: limits.beside,
             pause: limits.beside,
             silent: Duration::ZERO,
             stage: Stage::Calm,
-            heard: Heard::Nothing,
+            input: Input::Nothing,
             look: Duration::ZERO,
             passed: Duration::ZERO,
             begun: None,
             alarm: None,
         };
-        vigil.enter(Stage::Calm);
-        vigil
+        detector.enter(Stage::Calm);
+        detector
     }
 
     /// Called when requests are in flight.
-    pub fn begin(&mut self, world: &mut World) -> Act {
+    pub fn begin(&mut self, event_loop: &mut EventLoop) -> Act {
         if self.begun.is_some() {
             return Act::Nothing;
         }
-        self.run(world);
-        if self.stage == Stage::Doubted { Act::Doubt } else { Act::Nothing }
+        self.run(event_loop);
+        if self.stage == Stage::Suspect { Act::Doubt } else { Act::Nothing }
     }
 
     /// Called when no request is in flight.
-    pub fn end(&mut self, world: &mut World) {
+    pub fn end(&mut self, event_loop: &mut EventLoop) {
         if let Some(begun) = self.begun.take() {
-            world.cancel(&mut self.alarm);
+            event_loop.cancel(&mut self.alarm);
             self.passed = self.look.min(self.passed + begun.elapsed());
         }
     }
 
     /// Records a ping response or any other message from the node.
-    pub fn hear(&mut self, what: Heard, world: &mut World) -> Act {
-        if self.heard != Heard::Answers {
-            self.heard = what;
+    pub fn receive(&mut self, what: Input, event_loop: &mut EventLoop) -> Act {
+        if self.input != Input::Answers {
+            self.input = what;
         }
-        let is_false_alarm = self.stage == Stage::Doubted;
-        let is_far_off = what == Heard::Answers && self.pause > self.patience;
+        let is_false_alarm = self.stage == Stage::Suspect;
+        let is_far_off = what == Input::Answers && self.pause > self.ping_timeout;
         if !is_false_alarm && !is_far_off {
             return Act::Nothing;
         }
         if is_false_alarm {
-            self.patience = self.patience.saturating_mul(2);
+            self.ping_timeout = self.ping_timeout.saturating_mul(2);
         }
         let was_watching = self.begun.is_some();
-        self.end(world);
+        self.end(event_loop);
         self.check(self.passed);
         if was_watching {
-            self.run(world);
+            self.run(event_loop);
         }
         if is_false_alarm { Act::Trust } else { Act::Nothing }
     }
 
     /// Performs the periodic check.
-    pub fn look(&mut self, world: &mut World) -> Act {
+    pub fn look(&mut self, event_loop: &mut EventLoop) -> Act {
         self.begun = None;
         self.alarm = None;
         let act = self.check(self.look);
         if self.silent < self.limits.silence {
-            self.run(world);
+            self.run(event_loop);
         }
         act
     }
 
-    fn run(&mut self, world: &mut World) {
+    fn run(&mut self, event_loop: &mut EventLoop) {
         self.begun = Some(Instant::now());
         let left = if self.look == Duration::MAX { self.look } else { self.look - self.passed };
-        self.alarm = world.after(left, Alarm::Look);
+        self.alarm = event_loop.after(left, Alarm::Check);
     }
 
     /// Evaluates the input since the last check and returns the action to take.
     fn check(&mut self, passed: Duration) -> Act {
-        let (heard, stage) = (self.heard, self.stage);
-        self.heard = Heard::Nothing;
-        self.silent = if heard == Heard::Answers { Duration::ZERO } else { self.silent.saturating_add(passed) };
+        let (input, stage) = (self.input, self.stage);
+        self.input = Input::Nothing;
+        self.silent = if input == Input::Answers { Duration::ZERO } else { self.silent.saturating_add(passed) };
         if self.silent >= self.limits.silence {
             return Act::GiveUp;
         }
-        match heard {
-            Heard::Answers => {
-                if self.patience != Duration::MAX {
-                    self.patience = self.patience.mul_f64(RECOVERY).max(self.limits.beside);
+        match input {
+            Input::Answers => {
+                if self.ping_timeout != Duration::MAX {
+                    self.ping_timeout = self.ping_timeout.mul_f64(RECOVERY).max(self.limits.beside);
                 }
-                self.pause = self.patience;
+                self.pause = self.ping_timeout;
             }
-            Heard::Life => self.pause = self.pause.saturating_mul(2),
-            Heard::Nothing => {
+            Input::Pong => self.pause = self.pause.saturating_mul(2),
+            Input::Nothing => {
                 let is_calm = stage == Stage::Calm;
-                self.enter(if is_calm { Stage::Asked } else { Stage::Doubted });
+                self.enter(if is_calm { Stage::Asked } else { Stage::Suspect });
                 return if is_calm { Act::Ask } else { Act::Doubt };
             }
         }
@@ -159,8 +159,8 @@ impl Vigil {
         self.passed = Duration::ZERO;
         let wait = match stage {
             Stage::Calm => self.pause,
-            Stage::Asked => self.patience,
-            Stage::Doubted => Duration::MAX,
+            Stage::Asked => self.ping_timeout,
+            Stage::Suspect => Duration::MAX,
         };
         let left = if self.limits.silence == Duration::MAX { Duration::MAX } else { self.limits.silence - self.silent };
         self.look = wait.min(left);

@@ -6,7 +6,7 @@ import java.util.List;
 import java.util.Map;
 
 /** The cluster name and member addresses that a client has discovered, shared by all its connections. */
-public final class Met {
+public final class ClusterInfo {
   /**
    * The cluster name, or empty until a node has sent one. It is sent in the first message of each connection,
    * so that nodes of other clusters refuse it.
@@ -35,15 +35,15 @@ public final class Met {
   }
 
   /** Returns the given servers and the discovered members. */
-  public List<Server> among(List<Server> servers) {
+  public List<Server> withMembers(List<Server> servers) {
     List<Server> all = new ArrayList<>(servers);
     for (Server member : members) if (!all.contains(member)) all.add(member);
     return all;
   }
 
   /** Returns the given servers, the discovered members and their alternate addresses. */
-  public List<Server> beside(List<Server> servers) {
-    List<Server> all = among(servers);
+  public List<Server> withAlternates(List<Server> servers) {
+    List<Server> all = withMembers(servers);
     for (List<Server> found : others.values()) for (Server one : found) if (!all.contains(one)) all.add(one);
     return all;
   }

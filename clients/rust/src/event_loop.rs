@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 
 use crate::core::Event;
 use crate::credentials::ClientFile;
+use crate::handshake_limiter::HandshakePermit;
 use crate::message::{Line, MAX_LINE_BYTES, Received, kind};
 use crate::server::Server;
 use crate::transport::{self, Wire};
-use crate::turns::Turn;
 
 /// Timeouts for unresponsive nodes.
 #[derive(Clone, Copy)]
@@ -32,15 +32,15 @@ pub(crate) enum Alarm {
     /// The retry backoff of a request has ended.
     Retry(u64),
     /// Ping a node whose handshake is pending.
-    Question(u64),
+    Ping(u64),
     /// A handshake has timed out.
-    Greeted(u64),
+    HandshakeTimeout(u64),
     /// Try the next server after a backoff.
     Seek,
     /// The hedge delay has elapsed.
-    Beside,
+    Hedge,
     /// Run the failure detector's check.
-    Look,
+    Check,
     /// A follower read has timed out.
     ReadLate(u64),
     /// Retry a follower read.
@@ -54,7 +54,7 @@ pub(crate) enum Alarm {
 /// A handle for cancelling an alarm.
 pub(crate) type AlarmId = (Instant, u64);
 
-pub(crate) struct World {
+pub(crate) struct EventLoop {
     pub limits: Limits,
     pub own: Option<Arc<ClientFile>>,
     /// The cluster name, or empty until a node has sent one. It is sent in the first message of each
@@ -70,7 +70,7 @@ pub(crate) struct World {
     last: u64,
 }
 
-impl World {
+impl EventLoop {
     pub fn new(limits: Limits, own: Option<Arc<ClientFile>>, events: Sender<Event>) -> Self {
         let (alarms, links) = (BTreeMap::new(), HashMap::new());
         let (cluster, members, others) = (String::new(), Vec::new(), Others::default());
@@ -106,8 +106,8 @@ impl World {
     }
 
     /// Returns a handshake permit, or `None` if it will arrive as an event.
-    pub fn take_turn(&self) -> Option<Turn> {
-        if self.own.is_some() { Turn::take(&self.events) } else { Some(Turn::free()) }
+    pub fn take_permit(&self) -> Option<HandshakePermit> {
+        if self.own.is_some() { HandshakePermit::take(&self.events) } else { Some(HandshakePermit::free()) }
     }
 
     /// Records the leader's IP address from a redirect, for clients that cannot resolve its host name.
@@ -128,14 +128,14 @@ impl World {
     }
 
     /// Returns the given servers and the discovered members.
-    pub fn among(&self, servers: &[Server]) -> Vec<Server> {
+    pub fn with_members(&self, servers: &[Server]) -> Vec<Server> {
         let others = self.members.iter().filter(|member| !servers.contains(member));
         servers.iter().chain(others).cloned().collect()
     }
 
     /// Returns the given servers, the discovered members and their alternate addresses.
-    pub fn beside(&self, servers: &[Server]) -> Vec<Server> {
-        let mut all = self.among(servers);
+    pub fn with_alternates(&self, servers: &[Server]) -> Vec<Server> {
+        let mut all = self.with_members(servers);
         for (_, other) in self.others.lock().unwrap_or_else(|poisoned| poisoned.into_inner()).iter() {
             if !all.contains(other) {
                 all.push(other.clone());

@@ -4,26 +4,26 @@ import asyncio
 import re
 from typing import Any, Callable, Dict, NamedTuple, Optional
 
-from .connection import Connection, Met
+from .connection import Connection, ClusterInfo
 from .credentials import Credentials, advise
 from .messages import (
     CLIENT_CONN,
     CLIENT_CONNECT_REQUEST,
     CLIENT_REDIRECT,
     ERROR,
-    LIFE_QUESTION,
+    PING,
     Received,
     Server,
-    is_sign_of_life,
+    is_pong,
     parse_error_text,
 )
-from .vigil import Limits, call_later
+from .failure_detector import Limits, call_later
 
 # The local error code for a node that could not be reached.
 UNREACHABLE = "unreachable"
 
 
-class Greeting(NamedTuple):
+class HandshakeResult(NamedTuple):
     """The result of a handshake: connected, redirected to `leader`, or refused with `code` and `text`."""
 
     kind: str
@@ -37,27 +37,27 @@ class Greeting(NamedTuple):
     text: str = ""
 
 
-def read_redirect(message: Received) -> Greeting:
+def read_redirect(message: Received) -> HandshakeResult:
     port = message.leaderport
     if message.leaderaddress and re.fullmatch("[0-9]{1,5}", port) and 1 <= int(port) <= 65_535:
-        return Greeting("redirected", leader=(message.leaderaddress, int(port)))
-    return Greeting("refused", code="no-leader", text="the node named no leader")
+        return HandshakeResult("redirected", leader=(message.leaderaddress, int(port)))
+    return HandshakeResult("refused", code="no-leader", text="the node named no leader")
 
 
-def read_greeting(message: Received, connection: Connection) -> Optional[Greeting]:
+def read_handshake_result(message: Received, connection: Connection) -> Optional[HandshakeResult]:
     if message.type == CLIENT_CONN and message.id > 0:
-        return Greeting("connected", connection, message.id, message.no, cluster=message.cluster)
+        return HandshakeResult("connected", connection, message.id, message.no, cluster=message.cluster)
     if message.type == CLIENT_CONN:
-        return Greeting("refused", code=UNREACHABLE, text="ClientConn without request.id")
+        return HandshakeResult("refused", code=UNREACHABLE, text="ClientConn without request.id")
     if message.type == CLIENT_REDIRECT:
         return read_redirect(message)
     if message.type == ERROR:
         code, text = parse_error_text(message.error)
-        return Greeting("refused", code=code, text=text)
+        return HandshakeResult("refused", code=code, text=text)
     return None
 
 
-class Hello:
+class Handshake:
     """Connects and opens a session. `on_done` is called once, unless the handshake is cancelled. An
     unreachable or unresponsive node yields the code `unreachable`. There is no timeout while the node
     responds to pings, because it completes the handshake once it knows a leader, or times out itself.
@@ -68,10 +68,10 @@ class Hello:
         server: Server,
         session: int,
         limits: Limits,
-        on_done: Callable[[Greeting], None],
+        on_done: Callable[[HandshakeResult], None],
         on_alive: Callable[[], None],
         credentials: Optional[Credentials],
-        met: Met,
+        cluster_info: ClusterInfo,
     ) -> None:
         # The session to resume, or 0 for a new one.
         self.session = session
@@ -79,7 +79,7 @@ class Hello:
         self._on_done = on_done
         self._on_alive = on_alive
         self._lives = False
-        self._connection = Connection(server, self._take, self._unreachable, credentials, met)
+        self._connection = Connection(server, self._take, self._unreachable, credentials, cluster_info)
         self._credentials = credentials
         self._opening = asyncio.get_running_loop().create_task(self._connection.open())
         self._question = call_later(limits.beside_ms, self._ask)
@@ -97,7 +97,7 @@ class Hello:
             if timer is not None:
                 timer.cancel()
 
-    def _settle(self, greeting: Greeting) -> None:
+    def _settle(self, greeting: HandshakeResult) -> None:
         if greeting.kind == "connected":
             self._stop_timers()
         else:
@@ -106,18 +106,18 @@ class Hello:
         self._on_done(greeting)
 
     def _unreachable(self, text: str) -> None:
-        self._settle(Greeting("refused", code=UNREACHABLE, text=text))
+        self._settle(HandshakeResult("refused", code=UNREACHABLE, text=text))
 
     def _take(self, message: Received) -> None:
-        if is_sign_of_life(message):
+        if is_pong(message):
             self._lives = True
             return self._on_alive()
-        greeting = read_greeting(message, self._connection)
+        greeting = read_handshake_result(message, self._connection)
         if greeting is not None:
             self._settle(greeting._replace(text=advise(greeting.code, greeting.text, self._credentials)))
 
     def _ask(self) -> None:
-        self._connection.send(LIFE_QUESTION)
+        self._connection.send(PING)
 
     def _check(self) -> None:
         if not self._lives:

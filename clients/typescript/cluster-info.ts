@@ -2,7 +2,7 @@ import type { LookupFunction } from 'node:net';
 import { formatServer, serversIn, type Received, type ServerAddress } from './messages.js';
 
 /** The cluster name and member addresses that a client has discovered, shared by all its connections. */
-export class Met {
+export class ClusterInfo {
   /** The cluster name. Undefined until a node has sent one. */
   cluster: string | undefined;
   /** The latest member addresses. The configured servers may all be replaced eventually. */
@@ -25,13 +25,13 @@ export class Met {
   }
 
   /** Returns the given servers and the discovered members. */
-  among(servers: readonly ServerAddress[]): readonly ServerAddress[] {
+  withMembers(servers: readonly ServerAddress[]): readonly ServerAddress[] {
     return together(servers, this.members);
   }
 
   /** Returns the given servers, the discovered members and their alternate addresses. */
-  beside(servers: readonly ServerAddress[]): readonly ServerAddress[] {
-    return together(this.among(servers), [...this.#others.values()].flat());
+  withAlternates(servers: readonly ServerAddress[]): readonly ServerAddress[] {
+    return together(this.withMembers(servers), [...this.#others.values()].flat());
   }
 
   /** Wraps `lookup` to record the alternate addresses of a server's host name. */

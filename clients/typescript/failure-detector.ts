@@ -1,7 +1,7 @@
 import { Timer } from './timer.js';
 
 /** Reactions to a node that is unresponsive while requests are pending. */
-export interface VigilActs {
+export interface FailureDetectorActions {
   /** Ping the node. */
   readonly ask: () => void;
   /** The ping timed out: try other servers concurrently. */
@@ -21,27 +21,30 @@ const RECOVERY = 0.99;
  * counts only while a request is pending, accumulates across cancelled requests, and excludes periods in
  * which this process was suspended.
  */
-export class Vigil {
-  readonly #acts: VigilActs;
+export class FailureDetector {
+  readonly #acts: FailureDetectorActions;
   readonly #beside_ms: number;
   readonly #silence_ms: number;
   /** The ping timeout. Each false suspicion doubles it. */
-  #patience_ms: number;
+  #ping_timeout_ms: number;
   /** The idle time before a ping. It doubles each time a ping succeeds while requests get no response. */
   #pause_ms: number;
   /** Time since the last response. */
   #silent_ms = 0;
-  #stage: 'calm' | 'asked' | 'doubted' = 'calm';
+  #stage: 'calm' | 'asked' | 'suspect' = 'calm';
   /** The input since the last check. This is cheaper than reading the clock for each message. */
-  #heard: 'nothing' | 'life' | 'answers' = 'nothing';
+  #received: 'nothing' | 'pong' | 'answers' = 'nothing';
   /** The current check interval and its elapsed part. */
-  #look_ms = 0;
+  #interval_ms = 0;
   #passed_ms = 0;
   #begun_ms = 0;
   #timer: Timer | undefined;
 
-  constructor(limits: { readonly beside_ms: number; readonly silence_ms: number }, acts: VigilActs) {
-    this.#beside_ms = this.#patience_ms = this.#pause_ms = limits.beside_ms;
+  constructor(
+    limits: { readonly beside_ms: number; readonly silence_ms: number },
+    acts: FailureDetectorActions,
+  ) {
+    this.#beside_ms = this.#ping_timeout_ms = this.#pause_ms = limits.beside_ms;
     this.#silence_ms = limits.silence_ms;
     this.#acts = acts;
     this.#enter('calm');
@@ -51,7 +54,7 @@ export class Vigil {
   begin(): void {
     if (this.#timer !== undefined) return;
     this.#run();
-    if (this.#stage === 'doubted') this.#acts.doubt();
+    if (this.#stage === 'suspect') this.#acts.doubt();
   }
 
   /** Called when no request is in flight. */
@@ -59,16 +62,16 @@ export class Vigil {
     if (this.#timer === undefined) return;
     this.#timer.stop();
     this.#timer = undefined;
-    this.#passed_ms = Math.min(this.#look_ms, this.#passed_ms + performance.now() - this.#begun_ms);
+    this.#passed_ms = Math.min(this.#interval_ms, this.#passed_ms + performance.now() - this.#begun_ms);
   }
 
   /** Records a ping response or any other message from the node. */
-  hear(what: 'life' | 'answers'): void {
-    if (this.#heard !== 'answers') this.#heard = what;
-    const isFalseAlarm = this.#stage === 'doubted';
-    const isFarOff = what === 'answers' && this.#pause_ms > this.#patience_ms;
+  record(input: 'pong' | 'answers'): void {
+    if (this.#received !== 'answers') this.#received = input;
+    const isFalseAlarm = this.#stage === 'suspect';
+    const isFarOff = input === 'answers' && this.#pause_ms > this.#ping_timeout_ms;
     if (!isFalseAlarm && !isFarOff) return;
-    if (isFalseAlarm) this.#patience_ms *= 2;
+    if (isFalseAlarm) this.#ping_timeout_ms *= 2;
     const isWatching = this.#timer !== undefined;
     this.end();
     this.#check(this.#passed_ms);
@@ -78,9 +81,9 @@ export class Vigil {
 
   #run(): void {
     this.#begun_ms = performance.now();
-    this.#timer = new Timer(this.#look_ms - this.#passed_ms, () => {
+    this.#timer = new Timer(this.#interval_ms - this.#passed_ms, () => {
       this.#timer = undefined;
-      const act = this.#check(this.#look_ms);
+      const act = this.#check(this.#interval_ms);
       if (this.#silent_ms < this.#silence_ms) this.#run();
       act?.();
     });
@@ -88,23 +91,23 @@ export class Vigil {
 
   /** Evaluates the input since the last check and returns the action to take. */
   #check(passed_ms: number): (() => void) | undefined {
-    const [heard, stage] = [this.#heard, this.#stage];
-    this.#heard = 'nothing';
-    this.#silent_ms = heard === 'answers' ? 0 : this.#silent_ms + passed_ms;
+    const [received, stage] = [this.#received, this.#stage];
+    this.#received = 'nothing';
+    this.#silent_ms = received === 'answers' ? 0 : this.#silent_ms + passed_ms;
     if (this.#silent_ms >= this.#silence_ms) return this.#acts.giveUp;
-    if (heard === 'answers') {
-      this.#patience_ms = Math.max(this.#beside_ms, this.#patience_ms * RECOVERY);
-      this.#pause_ms = this.#patience_ms;
-    } else if (heard === 'life') this.#pause_ms *= 2;
-    this.#enter(heard !== 'nothing' ? 'calm' : stage === 'calm' ? 'asked' : 'doubted');
-    if (heard !== 'nothing') return undefined;
+    if (received === 'answers') {
+      this.#ping_timeout_ms = Math.max(this.#beside_ms, this.#ping_timeout_ms * RECOVERY);
+      this.#pause_ms = this.#ping_timeout_ms;
+    } else if (received === 'pong') this.#pause_ms *= 2;
+    this.#enter(received !== 'nothing' ? 'calm' : stage === 'calm' ? 'asked' : 'suspect');
+    if (received !== 'nothing') return undefined;
     return stage === 'calm' ? this.#acts.ask : this.#acts.doubt;
   }
 
-  #enter(stage: 'calm' | 'asked' | 'doubted'): void {
+  #enter(stage: 'calm' | 'asked' | 'suspect'): void {
     this.#stage = stage;
-    const wait_ms = { calm: this.#pause_ms, asked: this.#patience_ms, doubted: Infinity }[stage];
+    const wait_ms = { calm: this.#pause_ms, asked: this.#ping_timeout_ms, suspect: Infinity }[stage];
     this.#passed_ms = 0;
-    this.#look_ms = Math.min(wait_ms, this.#silence_ms - this.#silent_ms);
+    this.#interval_ms = Math.min(wait_ms, this.#silence_ms - this.#silent_ms);
   }
 }

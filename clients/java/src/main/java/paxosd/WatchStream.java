@@ -17,7 +17,7 @@ import paxosd.wire.Server;
  * A running watch with its own connection. It fails over to another server and never returns an older state.
  * It is confined to the client's event loop.
  */
-final class Watched {
+final class WatchStream {
   /** A node is pinged after this much idle time. */
   private static final double QUIET_MS = 15_000;
 
@@ -58,7 +58,7 @@ final class Watched {
   private Server named;
   private boolean isOver;
 
-  Watched(Context context, String value, long entry, Watch watch) {
+  WatchStream(Context context, String value, long entry, Watch watch) {
     this.context = context;
     this.value = value;
     this.entry = entry;
@@ -92,19 +92,19 @@ final class Watched {
 
   private Reason reason() {
     String code = failures.values().stream().map(Reason::code)
-        .filter(one -> !one.equals(Hello.UNREACHABLE)).findFirst().orElse(Hello.UNREACHABLE);
+        .filter(one -> !one.equals(Handshake.UNREACHABLE)).findFirst().orElse(Handshake.UNREACHABLE);
     String text = failures.entrySet().stream()
         .map(failure -> failure.getKey() + ": " + failure.getValue().text()).collect(Collectors.joining("; "));
     return new Reason(code, text.isEmpty() ? "no server has answered" : text);
   }
 
   private void connect() {
-    List<Server> servers = context.met().beside(context.servers());
+    List<Server> servers = context.clusterInfo().withAlternates(context.servers());
     Server server = named != null ? named : servers.get(turn++ % servers.size());
     named = null;
     attempts++;
     connection = new Connection(
-        loop, server, context.credentials(), context.met(), this::take, reason -> leave(Hello.UNREACHABLE, reason));
+        loop, server, context.credentials(), context.clusterInfo(), this::take, reason -> leave(Handshake.UNREACHABLE, reason));
     ask();
     question();
   }
@@ -118,9 +118,9 @@ final class Watched {
 
   /** Starts the timeout for the node's next message. */
   private void question() {
-    connection.send(Message.LIFE_QUESTION);
+    connection.send(Message.PING);
     double silenceMs = context.limits().greetingMs();
-    after(silenceMs, () -> leave(Hello.UNREACHABLE, "silent for " + Math.round(silenceMs) + " ms"));
+    after(silenceMs, () -> leave(Handshake.UNREACHABLE, "silent for " + Math.round(silenceMs) + " ms"));
   }
 
   private void after(double delayMs, Runnable action) {
@@ -130,10 +130,10 @@ final class Watched {
   }
 
   private void take(Received message) {
-    if (message.isSignOfLife() && isPollDue) return;
+    if (message.isPong() && isPollDue) return;
     // Schedules a ping for when the connection has been idle.
     after(QUIET_MS, this::question);
-    if (message.isSignOfLife()) return;
+    if (message.isPong()) return;
     if (message.type() == Message.CLIENT_RESPONSE && message.read()) {
       attempts = 0;
       failures.clear();
@@ -169,8 +169,8 @@ final class Watched {
     }
     leave(code, text);
     boolean isBarred = context.servers().stream()
-        .allMatch(server -> failures.containsKey(server) && failures.get(server).code().equals(Finder.NOT_ALLOWED));
-    if (isBarred) fail(Finder.NOT_ALLOWED, reason().text());
+        .allMatch(server -> failures.containsKey(server) && failures.get(server).code().equals(LeaderFinder.NOT_ALLOWED));
+    if (isBarred) fail(LeaderFinder.NOT_ALLOWED, reason().text());
   }
 
   /** Fails over to the next server, with a backoff once all servers have failed. */

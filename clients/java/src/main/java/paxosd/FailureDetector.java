@@ -7,7 +7,7 @@ import paxosd.wire.Loop;
  * still responds to pings, but a crashed or partitioned node does not. Time counts only while a request is
  * pending, accumulates across cancelled requests, and excludes periods in which this process was suspended.
  */
-final class Vigil {
+final class FailureDetector {
   /** Decay factor of the ping timeout, applied at each check that finds responses. */
   private static final double RECOVERY = 0.99;
 
@@ -26,16 +26,16 @@ final class Vigil {
     void giveUp();
   }
 
-  private enum Heard { NOTHING, LIFE, ANSWERS }
+  private enum Input { NOTHING, PONG, ANSWERS }
 
-  private enum Stage { CALM, ASKED, DOUBTED }
+  private enum Stage { CALM, ASKED, SUSPECT }
 
   private final Loop loop;
   private final Limits limits;
   private final Acts acts;
 
   /** The ping timeout. Each false suspicion doubles it. */
-  private double patienceMs;
+  private double pingTimeoutMs;
 
   /** The idle time before a ping. It doubles each time a ping succeeds while requests get no response. */
   private double pauseMs;
@@ -43,22 +43,22 @@ final class Vigil {
   /** Time since the last response. */
   private double silentMs;
 
-  private Heard heard = Heard.NOTHING;
+  private Input input = Input.NOTHING;
   private Stage stage;
 
   /** The current check interval and its elapsed part. */
-  private double lookMs;
+  private double intervalMs;
   private double passedMs;
   private double begunMs;
 
   /** Null while no request is in flight. */
   private Loop.Timer timer;
 
-  Vigil(Loop loop, Limits limits, Acts acts) {
+  FailureDetector(Loop loop, Limits limits, Acts acts) {
     this.loop = loop;
     this.limits = limits;
     this.acts = acts;
-    patienceMs = pauseMs = limits.besideMs();
+    pingTimeoutMs = pauseMs = limits.besideMs();
     enter(Stage.CALM);
   }
 
@@ -66,7 +66,7 @@ final class Vigil {
   void begin() {
     if (timer != null) return;
     run();
-    if (stage == Stage.DOUBTED) acts.doubt();
+    if (stage == Stage.SUSPECT) acts.doubt();
   }
 
   /** Called when no request is in flight. */
@@ -74,16 +74,16 @@ final class Vigil {
     if (timer == null) return;
     timer.cancel();
     timer = null;
-    passedMs = Math.min(lookMs, passedMs + loop.nowMs() - begunMs);
+    passedMs = Math.min(intervalMs, passedMs + loop.nowMs() - begunMs);
   }
 
   /** Records a ping response or any other message from the node. */
-  void hear(boolean isSignOfLife) {
-    if (heard != Heard.ANSWERS) heard = isSignOfLife ? Heard.LIFE : Heard.ANSWERS;
-    boolean isFalseAlarm = stage == Stage.DOUBTED;
-    boolean isFarOff = !isSignOfLife && pauseMs > patienceMs;
+  void record(boolean isPong) {
+    if (input != Input.ANSWERS) input = isPong ? Input.PONG : Input.ANSWERS;
+    boolean isFalseAlarm = stage == Stage.SUSPECT;
+    boolean isFarOff = !isPong && pauseMs > pingTimeoutMs;
     if (!isFalseAlarm && !isFarOff) return;
-    if (isFalseAlarm) patienceMs *= 2;
+    if (isFalseAlarm) pingTimeoutMs *= 2;
     boolean wasWatching = timer != null;
     end();
     check(passedMs);
@@ -93,30 +93,30 @@ final class Vigil {
 
   private void run() {
     begunMs = loop.nowMs();
-    timer = loop.after(lookMs - passedMs, this::look);
+    timer = loop.after(intervalMs - passedMs, this::look);
   }
 
   private void look() {
     timer = null;
-    Runnable act = check(lookMs);
+    Runnable act = check(intervalMs);
     if (silentMs < limits.silenceMs()) run();
     act.run();
   }
 
   /** Evaluates the input since the last check and returns the action to take. */
   private Runnable check(double passed) {
-    Heard latest = heard;
-    heard = Heard.NOTHING;
-    silentMs = latest == Heard.ANSWERS ? 0 : silentMs + passed;
+    Input latest = input;
+    input = Input.NOTHING;
+    silentMs = latest == Input.ANSWERS ? 0 : silentMs + passed;
     if (silentMs >= limits.silenceMs()) return acts::giveUp;
-    if (latest == Heard.ANSWERS) pauseMs = patienceMs = Math.max(limits.besideMs(), patienceMs * RECOVERY);
-    else if (latest == Heard.LIFE) pauseMs *= 2;
-    if (latest != Heard.NOTHING) {
+    if (latest == Input.ANSWERS) pauseMs = pingTimeoutMs = Math.max(limits.besideMs(), pingTimeoutMs * RECOVERY);
+    else if (latest == Input.PONG) pauseMs *= 2;
+    if (latest != Input.NOTHING) {
       enter(Stage.CALM);
       return () -> {};
     }
     boolean wasCalm = stage == Stage.CALM;
-    enter(wasCalm ? Stage.ASKED : Stage.DOUBTED);
+    enter(wasCalm ? Stage.ASKED : Stage.SUSPECT);
     return wasCalm ? acts::ask : acts::doubt;
   }
 
@@ -124,10 +124,10 @@ final class Vigil {
     stage = next;
     double waitMs = switch (next) {
       case CALM -> pauseMs;
-      case ASKED -> patienceMs;
-      case DOUBTED -> Double.POSITIVE_INFINITY;
+      case ASKED -> pingTimeoutMs;
+      case SUSPECT -> Double.POSITIVE_INFINITY;
     };
     passedMs = 0;
-    lookMs = Math.min(waitMs, limits.silenceMs() - silentMs);
+    intervalMs = Math.min(waitMs, limits.silenceMs() - silentMs);
   }
 }

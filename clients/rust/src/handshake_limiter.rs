@@ -22,12 +22,12 @@ fn queue() -> MutexGuard<'static, Queue> {
     QUEUE.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
 }
 
-/// Permission to start a handshake. Dropping it passes it to the next waiting client.
-pub(crate) struct Turn {
+/// Permission to start a handshake. Dropping it is_transient it to the next waiting client.
+pub(crate) struct HandshakePermit {
     counts: bool,
 }
 
-impl Turn {
+impl HandshakePermit {
     /// A permit that does not count against the limit, for a connection without TLS.
     pub fn free() -> Self {
         Self { counts: false }
@@ -45,15 +45,15 @@ impl Turn {
     }
 }
 
-impl Drop for Turn {
+impl Drop for HandshakePermit {
     fn drop(&mut self) {
         if !self.counts {
             return;
         }
         let next = queue().waiting.pop_front();
         match next {
-            // If that client has exited, the send fails and drops the permit, which passes it on.
-            Some(next) => drop(next.send(Event::Turn(Self { counts: true }))),
+            // If that client has exited, the send fails and drops the permit, which is_transient it on.
+            Some(next) => drop(next.send(Event::HandshakePermit(Self { counts: true }))),
             None => queue().busy -= 1,
         }
     }

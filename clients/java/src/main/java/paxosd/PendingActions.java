@@ -7,9 +7,9 @@ import java.util.Objects;
 import paxosd.wire.Message;
 
 /** The alarms and calls that an application requested while handling one value. */
-final class Wishes {
+final class PendingActions {
   /** A node rejects a response with more alarms and calls. */
-  private static final int MAX_WISHES = 256;
+  private static final int MAX_ACTIONS = 256;
 
   private final List<Message> later = new ArrayList<>(0);
   private final List<Message> call = new ArrayList<>(0);
@@ -19,16 +19,16 @@ final class Wishes {
   }
 
   void call(String name, String value, Instant until) {
-    Message wish = new Message().with("name", Objects.requireNonNull(name));
-    add(call, wish.with("value", Objects.requireNonNull(value)).with("until_ms", milliseconds(until)));
+    Message action = new Message().with("name", Objects.requireNonNull(name));
+    add(call, action.with("value", Objects.requireNonNull(value)).with("until_ms", milliseconds(until)));
   }
 
-  private void add(List<Message> wishes, Message wish) {
-    if (later.size() + call.size() == MAX_WISHES) {
+  private void add(List<Message> actions, Message action) {
+    if (later.size() + call.size() == MAX_ACTIONS) {
       throw new IllegalStateException(
-          "with one answer, later and call can be called " + MAX_WISHES + " times at most");
+          "with one answer, later and call can be called " + MAX_ACTIONS + " times at most");
     }
-    wishes.add(wish);
+    actions.add(action);
   }
 
   /**

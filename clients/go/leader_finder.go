@@ -15,28 +15,28 @@ const (
 )
 
 // leaderFinderCallbacks is implemented by the client that needs the leader.
-type seeker interface {
+type leaderFinderCallbacks interface {
 	// sessionID returns the session to resume, or 0 for a new one.
 	sessionID() uint64
 	// isWaiting reports whether any request still needs a leader.
 	isWaiting() bool
 	// adopt is called when a node has resumed the requested session or opened a new one.
-	adopt(found greeting, asked uint64)
+	adopt(found handshakeResult, asked uint64)
 	// bar is called when every known server has denied access.
-	bar(why trouble)
+	bar(why problem)
 	// loseSession is called when the session cannot be resumed.
-	loseSession(why trouble)
+	loseSession(why problem)
 }
 
 // leaderFinder finds the leader (clients/README.md, "Client"). It tries the servers in turn and moves on when
 // one refuses. If a server does not respond within the hedge delay, the next is tried concurrently, and the
 // first completed handshake wins.
-type finder struct {
+type leaderFinder struct {
 	loop        *loop
 	limits      limits
-	seeker      seeker
+	callbacks   leaderFinderCallbacks
 	credentials *credentials
-	met         *met
+	clusterInfo *clusterInfo
 	// The configured servers.
 	servers []server
 	// Attempts since the last response. Determines the backoff.
@@ -45,12 +45,12 @@ type finder struct {
 	redirects int
 	// The server to try first: the target of a redirect, or the node that refused the session.
 	next   *server
-	asking map[server]*hello
+	asking map[server]*handshake
 	// The last failure of each server since the last successful connection, in order of first failure.
 	failures  []failure
 	isRunning bool
 	// The connected but unresponsive node. It is not tried again, even if other nodes redirect to it.
-	doubted server
+	suspect server
 	timer   *timer
 	// Until this time, an abandoned handshake of this client may still take over its session.
 	rivalsUntil time.Time
@@ -58,24 +58,24 @@ type finder struct {
 
 type failure struct {
 	server server
-	why    trouble
+	why    problem
 }
 
 // start starts or continues the search. suspect is the server of an existing connection that may be dead.
-func (f *finder) start(doubted server) {
-	if f.isRunning && f.doubted == doubted {
+func (f *leaderFinder) start(suspect server) {
+	if f.isRunning && f.suspect == suspect {
 		return
 	}
 	if !f.isRunning {
 		f.redirects = 0
 	}
 	f.isRunning = true
-	f.doubted = doubted
+	f.suspect = suspect
 	f.proceed(0)
 }
 
 // stop stops the search and aborts its handshakes.
-func (f *finder) stop() {
+func (f *leaderFinder) stop() {
 	f.isRunning = false
 	f.timer.stop()
 	if f.asksForSession() {
@@ -87,7 +87,7 @@ func (f *finder) stop() {
 	}
 }
 
-func (f *finder) note(server server, why trouble) {
+func (f *leaderFinder) note(server server, why problem) {
 	for i := range f.failures {
 		if f.failures[i].server == server {
 			f.failures[i].why = why
@@ -99,11 +99,11 @@ func (f *finder) note(server server, why trouble) {
 
 // hasRivals reports whether this client may have taken over its own session by contacting one node under two
 // addresses.
-func (f *finder) hasRivals() bool {
+func (f *leaderFinder) hasRivals() bool {
 	return f.asksForSession() || time.Now().Before(f.rivalsUntil)
 }
 
-func (f *finder) asksForSession() bool {
+func (f *leaderFinder) asksForSession() bool {
 	for _, hello := range f.asking {
 		if hello.session > 0 {
 			return true
@@ -114,7 +114,7 @@ func (f *finder) asksForSession() bool {
 
 // reason returns why no leader was found, or nil if no attempt has failed. Errors from nodes come before
 // connection failures.
-func (f *finder) reason() *trouble {
+func (f *leaderFinder) reason() *problem {
 	var code string
 	var told, silent []string
 	for _, one := range f.failures {
@@ -134,20 +134,20 @@ func (f *finder) reason() *trouble {
 	if len(told) == 0 {
 		code = codeUnreachable
 	}
-	return &trouble{code, strings.Join(append(told, silent...), "; ")}
+	return &problem{code, strings.Join(append(told, silent...), "; ")}
 }
 
 // proceed tries the next server after the backoff, but no sooner than atLeast.
-func (f *finder) proceed(atLeast time.Duration) {
+func (f *leaderFinder) proceed(atLeast time.Duration) {
 	f.timer.stop()
 	if !f.isRunning {
 		return
 	}
-	if !f.seeker.isWaiting() {
+	if !f.callbacks.isWaiting() {
 		f.isRunning = false
 		return
 	}
-	wait := backoff(f.attempts - len(f.met.beside(f.servers)))
+	wait := backoff(f.attempts - len(f.clusterInfo.withAlternates(f.servers)))
 	if wait < atLeast {
 		wait = atLeast
 	}
@@ -158,27 +158,27 @@ func (f *finder) proceed(atLeast time.Duration) {
 	}
 }
 
-func (f *finder) ask() {
+func (f *leaderFinder) ask() {
 	server, ok := f.choose()
 	if !ok {
 		return // all are being asked
 	}
 	f.attempts++
 	f.timer = f.loop.after(f.limits.beside, func() { f.proceed(0) })
-	session := f.seeker.sessionID()
-	onDone := func(g greeting) { f.take(server, session, g) }
-	onAlive := func() { f.note(server, trouble{"no-leader", "it is up, and knows of no leader"}) }
-	f.asking[server] = greet(f.loop, server, f.credentials, f.met, session, f.limits, onDone, onAlive)
+	session := f.callbacks.sessionID()
+	onDone := func(g handshakeResult) { f.take(server, session, g) }
+	onAlive := func() { f.note(server, problem{"no-leader", "it is up, and knows of no leader"}) }
+	f.asking[server] = startHandshake(f.loop, server, f.credentials, f.clusterInfo, session, f.limits, onDone, onAlive)
 }
 
 // choose returns the preferred server, or else the next one that has no handshake in progress.
-func (f *finder) choose() (server, bool) {
+func (f *leaderFinder) choose() (server, bool) {
 	named := f.next
 	f.next = nil
 	if named != nil && f.isFree(*named) {
 		return *named, true
 	}
-	servers := f.met.beside(f.servers)
+	servers := f.clusterInfo.withAlternates(f.servers)
 	for range servers {
 		server := servers[f.turn%len(servers)]
 		f.turn++
@@ -189,19 +189,19 @@ func (f *finder) choose() (server, bool) {
 	return server{}, false
 }
 
-func (f *finder) isFree(server server) bool {
-	return server != f.doubted && f.asking[server] == nil
+func (f *leaderFinder) isFree(server server) bool {
+	return server != f.suspect && f.asking[server] == nil
 }
 
-func (f *finder) take(server server, session uint64, g greeting) {
+func (f *leaderFinder) take(server server, session uint64, g handshakeResult) {
 	delete(f.asking, server)
 	if g.connection != nil {
 		f.stop()
 		f.failures = nil
 		if g.cluster != "" {
-			f.met.cluster = g.cluster
+			f.clusterInfo.cluster = g.cluster
 		}
-		f.seeker.adopt(g, session)
+		f.callbacks.adopt(g, session)
 		return
 	}
 	if g.leader != nil {
@@ -215,27 +215,27 @@ func (f *finder) take(server server, session uint64, g greeting) {
 		// Fails the waiting requests and forgets the cluster name. A later request may be authorized, or
 		// reach a replacement cluster.
 		f.failures = nil
-		f.met.cluster = ""
-		f.seeker.bar(why)
+		f.clusterInfo.cluster = ""
+		f.callbacks.bar(why)
 		return
 	}
 	// While the old connection may be alive, another node cannot end the session: a deposed leader may not
 	// know it.
-	if session > 0 && sessionOver[g.why.code] && f.doubted.host == "" {
+	if session > 0 && sessionOver[g.why.code] && f.suspect.host == "" {
 		f.stop()
 		f.isRunning = true
-		f.seeker.loseSession(g.why)
+		f.callbacks.loseSession(g.why)
 		f.next = &server
 	}
 	f.proceed(0)
 }
 
-func (f *finder) isBarred() bool {
+func (f *leaderFinder) isBarred() bool {
 	barred := map[server]bool{}
 	for _, one := range f.failures {
 		barred[one.server] = one.why.code == codeNotAllowed
 	}
-	for _, server := range f.met.among(f.servers) {
+	for _, server := range f.clusterInfo.withMembers(f.servers) {
 		if !barred[server] {
 			return false
 		}
@@ -243,10 +243,10 @@ func (f *finder) isBarred() bool {
 	return true
 }
 
-func (f *finder) redirect(from, leader server) {
+func (f *leaderFinder) redirect(from, leader server) {
 	f.redirects++
 	if f.redirects%maxRedirects == 0 {
-		f.note(from, trouble{codeUnreachable, fmt.Sprintf("%d redirects in a row", f.redirects)})
+		f.note(from, problem{codeUnreachable, fmt.Sprintf("%d redirects in a row", f.redirects)})
 		f.proceed(0)
 	} else if f.isFree(leader) {
 		f.next = &leader

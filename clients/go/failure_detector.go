@@ -22,14 +22,14 @@ type stage int
 const (
 	calm stage = iota
 	questioned
-	doubted
+	suspect
 )
 
 type heard int
 
 const (
 	nothing heard = iota
-	life
+	pong
 	answers
 )
 
@@ -40,12 +40,12 @@ const recovery = 0.99
 // (clients/README.md, "Client"). A node with a slow application still responds to pings, but a crashed or
 // partitioned node does not. Time counts only while a request is pending, and accumulates across cancelled
 // requests.
-type vigil struct {
+type failureDetector struct {
 	loop   *loop
 	limits limits
 	acts   acts
 	// The ping timeout. Each false suspicion doubles it.
-	patience time.Duration
+	pingTimeout time.Duration
 	// The idle time before a ping. It doubles each time a ping succeeds while requests get no response.
 	pause time.Duration
 	// Time since the last response.
@@ -59,25 +59,25 @@ type vigil struct {
 	timer        *timer
 }
 
-func newVigil(l *loop, limits limits, acts acts) *vigil {
-	v := &vigil{loop: l, limits: limits, acts: acts, patience: limits.beside, pause: limits.beside}
+func newFailureDetector(l *loop, limits limits, acts acts) *failureDetector {
+	v := &failureDetector{loop: l, limits: limits, acts: acts, pingTimeout: limits.beside, pause: limits.beside}
 	v.enter(calm)
 	return v
 }
 
 // begin is called when requests are in flight.
-func (v *vigil) begin() {
+func (v *failureDetector) begin() {
 	if v.isWatching {
 		return
 	}
 	v.run()
-	if v.stage == doubted {
+	if v.stage == suspect {
 		v.acts.doubt()
 	}
 }
 
 // end is called when no request is in flight.
-func (v *vigil) end() {
+func (v *failureDetector) end() {
 	if !v.isWatching {
 		return
 	}
@@ -87,17 +87,17 @@ func (v *vigil) end() {
 }
 
 // record records a ping response or any other message from the node.
-func (v *vigil) hear(what heard) {
+func (v *failureDetector) record(what heard) {
 	if v.heard != answers {
 		v.heard = what
 	}
-	isFalseAlarm := v.stage == doubted
-	isFarOff := what == answers && v.pause > v.patience
+	isFalseAlarm := v.stage == suspect
+	isFarOff := what == answers && v.pause > v.pingTimeout
 	if !isFalseAlarm && !isFarOff {
 		return
 	}
 	if isFalseAlarm {
-		v.patience = twice(v.patience)
+		v.pingTimeout = twice(v.pingTimeout)
 	}
 	wasWatching := v.isWatching
 	v.end()
@@ -110,7 +110,7 @@ func (v *vigil) hear(what heard) {
 	}
 }
 
-func (v *vigil) run() {
+func (v *failureDetector) run() {
 	v.isWatching = true
 	v.begun = time.Now()
 	wait := v.look
@@ -130,7 +130,7 @@ func (v *vigil) run() {
 }
 
 // check evaluates the input since the last check and returns the action to take.
-func (v *vigil) check(passed time.Duration) func() {
+func (v *failureDetector) check(passed time.Duration) func() {
 	heard, stage := v.heard, v.stage
 	v.heard = nothing
 	v.silent += passed
@@ -142,12 +142,12 @@ func (v *vigil) check(passed time.Duration) func() {
 	}
 	switch heard {
 	case answers:
-		v.patience = time.Duration(float64(v.patience) * recovery)
-		if v.patience < v.limits.beside {
-			v.patience = v.limits.beside
+		v.pingTimeout = time.Duration(float64(v.pingTimeout) * recovery)
+		if v.pingTimeout < v.limits.beside {
+			v.pingTimeout = v.limits.beside
 		}
-		v.pause = v.patience
-	case life:
+		v.pause = v.pingTimeout
+	case pong:
 		v.pause = twice(v.pause)
 	}
 	if heard != nothing {
@@ -158,13 +158,13 @@ func (v *vigil) check(passed time.Duration) func() {
 		v.enter(questioned)
 		return v.acts.ask
 	}
-	v.enter(doubted)
+	v.enter(suspect)
 	return v.acts.doubt
 }
 
-func (v *vigil) enter(next stage) {
+func (v *failureDetector) enter(next stage) {
 	v.stage = next
-	wait := map[stage]time.Duration{calm: v.pause, questioned: v.patience, doubted: Forever}[next]
+	wait := map[stage]time.Duration{calm: v.pause, questioned: v.pingTimeout, suspect: Forever}[next]
 	v.passed = 0
 	v.look = wait
 	if v.limits.silence != Forever {

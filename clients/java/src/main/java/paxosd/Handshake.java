@@ -13,21 +13,21 @@ import paxosd.wire.Server;
  * unreachable or unresponsive node yields the code {@code unreachable}. There is no timeout while the node
  * responds to pings, because it completes the handshake once it knows a leader, or times out itself.
  */
-final class Hello {
+final class Handshake {
   /** The local error code for a node that could not be reached. */
   static final String UNREACHABLE = "unreachable";
 
   /** The result of a handshake. */
-  sealed interface Greeting {}
+  sealed interface Result {}
 
   /** The session is open. {@code cluster} is the cluster name, or empty. */
-  record Connected(Connection connection, long id, long no, String cluster) implements Greeting {}
+  record Connected(Connection connection, long id, long no, String cluster) implements Result {}
 
   /** Another node is the leader. */
-  record Redirected(Server leader) implements Greeting {}
+  record Redirected(Server leader) implements Result {}
 
   /** The node refused the client or was unreachable. */
-  record Refused(String code, String text) implements Greeting {}
+  record Refused(String code, String text) implements Result {}
 
   /** The session to resume, or 0 for a new one. */
   final long session;
@@ -35,22 +35,22 @@ final class Hello {
   private final Loop loop;
   private final Limits limits;
   private final Credentials credentials;
-  private final Consumer<Greeting> onDone;
+  private final Consumer<Result> onDone;
   private final Runnable onAlive;
   private final Connection connection;
   private final Loop.Timer question;
   private Loop.Timer deadline;
   private boolean lives;
 
-  Hello(Context context, Server server, long session, Consumer<Greeting> onDone, Runnable onAlive) {
+  Handshake(Context context, Server server, long session, Consumer<Result> onDone, Runnable onAlive) {
     this.session = session;
     loop = context.loop();
     limits = context.limits();
     credentials = context.credentials();
     this.onDone = onDone;
     this.onAlive = onAlive;
-    connection = new Connection(loop, server, credentials, context.met(), this::take, this::unreachable);
-    question = loop.after(limits.besideMs(), () -> connection.send(Message.LIFE_QUESTION));
+    connection = new Connection(loop, server, credentials, context.clusterInfo(), this::take, this::unreachable);
+    question = loop.after(limits.besideMs(), () -> connection.send(Message.PING));
     deadline = loop.after(limits.greetingMs(), this::check);
     Message hello = Message.of(Message.CLIENT_CONNECT_REQUEST).with("watch", true);
     connection.send(session == 0 ? hello : hello.with("request", Message.request(session, 0)));
@@ -71,7 +71,7 @@ final class Hello {
     deadline.cancel();
   }
 
-  private void settle(Greeting greeting) {
+  private void settle(Result greeting) {
     if (greeting instanceof Connected) stopTimers();
     else giveUp();
     // Synchronous, so that later messages in the same chunk reach the new owner.
@@ -83,7 +83,7 @@ final class Hello {
   }
 
   private void take(Received message) {
-    if (message.isSignOfLife()) {
+    if (message.isPong()) {
       lives = true;
       onAlive.run();
       return;
@@ -112,7 +112,7 @@ final class Hello {
       return;
     }
     lives = false;
-    connection.send(Message.LIFE_QUESTION);
+    connection.send(Message.PING);
     deadline = loop.after(limits.greetingMs(), this::check);
   }
 }

@@ -3,12 +3,12 @@
 import asyncio
 from typing import Callable, Dict, List, NamedTuple, Optional, Tuple
 
-from .connection import Met
+from .connection import ClusterInfo
 from .credentials import Credentials
-from .greeting import UNREACHABLE, Greeting, Hello
+from .handshake import UNREACHABLE, HandshakeResult, Handshake
 from .messages import Server, format_server
 from .pending import backoff_ms
-from .vigil import Limits, call_later
+from .failure_detector import Limits, call_later
 
 # Maximum consecutive redirects. Beyond it, the nodes are assumed to redirect in a loop and the next server is
 # tried.
@@ -21,7 +21,7 @@ NOT_ALLOWED = "not-allowed"
 SESSION_OVER = {"no-such-session", "session-expired", "session-taken-over"}
 
 
-class Seeker(NamedTuple):
+class LeaderFinderCallbacks(NamedTuple):
     """Callbacks into the client that needs the leader."""
 
     # The session to resume, or 0 for a new one.
@@ -29,53 +29,53 @@ class Seeker(NamedTuple):
     # Whether any request still needs a leader.
     is_waiting: Callable[[], bool]
     # A node has resumed the requested session or opened a new one.
-    on_found: Callable[[Greeting, int], None]
+    on_found: Callable[[HandshakeResult, int], None]
     # Every known server has denied access.
     on_barred: Callable[[str, str], None]
     # The session cannot be resumed.
     on_session_over: Callable[[str, str], None]
 
 
-class Finder:
+class LeaderFinder:
     """Tries the servers in turn and moves on when one refuses. If a server does not respond within the
     hedge delay, the next is tried concurrently, and the first completed handshake wins.
     """
 
     def __init__(
-        self, servers: List[Server], limits: Limits, seeker: Seeker, credentials: Optional[Credentials], met: Met
+        self, servers: List[Server], limits: Limits, callbacks: LeaderFinderCallbacks, credentials: Optional[Credentials], cluster_info: ClusterInfo
     ) -> None:
         # The configured servers.
         self._servers = servers
         self._limits = limits
-        self._seeker = seeker
+        self._callbacks = callbacks
         self._credentials = credentials
-        self._met = met
+        self._cluster_info = cluster_info
         # Attempts since the last response. Determines the backoff.
         self._attempts = 0
         self._turn = 0
         self._redirects = 0
         # The server to try first: the target of a redirect, or the node that refused the session.
         self._next: Optional[Server] = None
-        self._asking: Dict[Server, Hello] = {}
+        self._asking: Dict[Server, Handshake] = {}
         # The last failure of each server since the last successful connection.
         self._failures: Dict[Server, Tuple[str, str]] = {}
         self._running = False
         # The connected but unresponsive node. It is not tried again, even if other nodes redirect to it.
-        self._doubted: Optional[Server] = None
+        self._suspect: Optional[Server] = None
         self._timer: Optional[asyncio.TimerHandle] = None
         # Until this time, an abandoned handshake of this client may still take over its session.
         self._rivals_until = 0.0
 
-    def start(self, doubted: Optional[Server] = None) -> None:
+    def start(self, suspect: Optional[Server] = None) -> None:
         """Starts or continues the search. `suspect` is the server of an existing connection that may be
         dead.
         """
-        if self._running and self._doubted == doubted:
+        if self._running and self._suspect == suspect:
             return
         if not self._running:
             self._redirects = 0
         self._running = True
-        self._doubted = doubted
+        self._suspect = suspect
         self._proceed()
 
     def stop(self) -> None:
@@ -126,10 +126,10 @@ class Finder:
         self._stop_timer()
         if not self._running:
             return
-        if not self._seeker.is_waiting():
+        if not self._callbacks.is_waiting():
             self._running = False
             return
-        wait_ms = max(least_ms, backoff_ms(self._attempts - len(self._met.beside(self._servers))))
+        wait_ms = max(least_ms, backoff_ms(self._attempts - len(self._cluster_info.with_alternates(self._servers))))
         if wait_ms > 0:
             self._timer = call_later(wait_ms, self._ask)
         else:
@@ -140,16 +140,16 @@ class Finder:
         if server is None:
             return  # all are being asked
         self._attempts += 1
-        session = self._seeker.session()
+        session = self._callbacks.session()
         self._timer = call_later(self._limits.beside_ms, self._proceed)
-        self._asking[server] = Hello(
+        self._asking[server] = Handshake(
             server,
             session,
             self._limits,
             lambda greeting: self._take(server, session, greeting),
             lambda: self.note(server, "no-leader", "it is up, and knows of no leader"),
             self._credentials,
-            self._met,
+            self._cluster_info,
         )
 
     def _choose(self) -> Optional[Server]:
@@ -157,7 +157,7 @@ class Finder:
         named, self._next = self._next, None
         if named is not None and self._is_free(named):
             return named
-        servers = self._met.beside(self._servers)
+        servers = self._cluster_info.with_alternates(self._servers)
         for _ in servers:
             server = servers[self._turn % len(servers)]
             self._turn += 1
@@ -166,15 +166,15 @@ class Finder:
         return None
 
     def _is_free(self, server: Server) -> bool:
-        return server != self._doubted and server not in self._asking
+        return server != self._suspect and server not in self._asking
 
-    def _take(self, server: Server, session: int, greeting: Greeting) -> None:
+    def _take(self, server: Server, session: int, greeting: HandshakeResult) -> None:
         del self._asking[server]
         if greeting.kind == "connected":
             self.stop()
             self._failures.clear()
-            self._met.cluster = greeting.cluster or self._met.cluster
-            return self._seeker.on_found(greeting, session)
+            self._cluster_info.cluster = greeting.cluster or self._cluster_info.cluster
+            return self._callbacks.on_found(greeting, session)
         if greeting.kind == "redirected":
             return self._redirect(server, greeting.leader)
         self.note(server, greeting.code, greeting.text)
@@ -182,15 +182,15 @@ class Finder:
             return self._give_up()
         # While the old connection may be alive, another node cannot end the session: a deposed leader may not
         # know it.
-        if session > 0 and greeting.code in SESSION_OVER and self._doubted is None:
+        if session > 0 and greeting.code in SESSION_OVER and self._suspect is None:
             self.stop()
             self._running = True
-            self._seeker.on_session_over(greeting.code, greeting.text)
+            self._callbacks.on_session_over(greeting.code, greeting.text)
             self._next = server
         self._proceed()
 
     def _is_barred(self) -> bool:
-        return all(self._failures.get(server, ("", ""))[0] == NOT_ALLOWED for server in self._met.among(self._servers))
+        return all(self._failures.get(server, ("", ""))[0] == NOT_ALLOWED for server in self._cluster_info.with_members(self._servers))
 
     def _give_up(self) -> None:
         """Fails the waiting requests and forgets the cluster name. A later request may be authorized, or
@@ -199,8 +199,8 @@ class Finder:
         code, text = self.reason() or (NOT_ALLOWED, "")
         self.stop()
         self._failures.clear()
-        self._met.cluster = ""
-        self._seeker.on_barred(code, text)
+        self._cluster_info.cluster = ""
+        self._callbacks.on_barred(code, text)
 
     def _redirect(self, server: Server, leader: Server) -> None:
         self._redirects += 1

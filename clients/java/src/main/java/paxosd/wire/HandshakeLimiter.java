@@ -9,28 +9,28 @@ import java.util.function.Consumer;
  * milliseconds of CPU on both sides. If all clients reconnected simultaneously after a leader failure, the
  * delay would trigger needless hedged attempts.
  */
-public final class Turn {
-  private static final int MAX_UNDER_WAY = 8;
+public final class HandshakeLimiter {
+  private static final int MAX_IN_PROGRESS = 8;
 
   /** A handshake that takes longer is waiting for the peer and no longer counts against the limit. */
   private static final double COUNTED_MS = 100;
 
   private static final Queue<Runnable> WAITING = new ArrayDeque<>();
-  private static int underWay;
+  private static int inProgress;
 
   private final Loop.Timer timer;
   private boolean isOver;
 
-  private Turn(Loop loop) {
+  private HandshakeLimiter(Loop loop) {
     timer = loop.after(COUNTED_MS, this::end);
   }
 
   /** Calls {@code begin} with a permit when one is free, in FIFO order. */
-  public static void next(Loop loop, Consumer<Turn> begin) {
+  public static void next(Loop loop, Consumer<HandshakeLimiter> begin) {
     synchronized (WAITING) {
-      WAITING.add(() -> loop.execute(() -> begin.accept(new Turn(loop))));
+      WAITING.add(() -> loop.execute(() -> begin.accept(new HandshakeLimiter(loop))));
     }
-    goOn(0);
+    admitWaiting(0);
   }
 
   /** Releases the permit. */
@@ -38,13 +38,13 @@ public final class Turn {
     if (isOver) return;
     isOver = true;
     timer.cancel();
-    goOn(1);
+    admitWaiting(1);
   }
 
-  private static void goOn(int ended) {
+  private static void admitWaiting(int ended) {
     synchronized (WAITING) {
-      underWay -= ended;
-      for (; underWay < MAX_UNDER_WAY && !WAITING.isEmpty(); underWay++) WAITING.remove().run();
+      inProgress -= ended;
+      for (; inProgress < MAX_IN_PROGRESS && !WAITING.isEmpty(); inProgress++) WAITING.remove().run();
     }
   }
 }

@@ -11,29 +11,29 @@ export const MAX_HANDSHAKES = 32;
 const COUNTED_MS = 100;
 
 const waiting: (() => void)[] = [];
-let under_way = 0;
+let in_progress = 0;
 
 /** Calls `connect` when a handshake slot is free, in FIFO order. */
-export function inTurn(connect: () => void): void {
+export function withHandshakeSlot(connect: () => void): void {
   waiting.push(connect);
-  goOn();
+  admitWaiting();
 }
 
 /** Counts the handshake of a new connection against the limit. */
 export function countHandshake(socket: EventEmitter): void {
-  under_way++;
+  in_progress++;
   const end = (): void => {
     clearTimeout(timer);
     socket.off('secureConnect', end).off('close', end);
-    under_way--;
-    goOn();
+    in_progress--;
+    admitWaiting();
   };
   const timer = setTimeout(end, COUNTED_MS);
   socket.on('secureConnect', end).on('close', end);
 }
 
-function goOn(): void {
-  while (under_way < MAX_HANDSHAKES) {
+function admitWaiting(): void {
+  while (in_progress < MAX_HANDSHAKES) {
     const connect = waiting.shift();
     if (connect === undefined) return;
     connect();

@@ -3,30 +3,30 @@ package paxosd
 import "fmt"
 
 // handshakeResult is a connection, a redirect to a leader, or else a refusal.
-type greeting struct {
+type handshakeResult struct {
 	connection *connection
 	session    Session
 	// The cluster name, or empty if the node sent none.
 	cluster string
 	leader  *server
-	why     trouble
+	why     problem
 }
 
-func readRedirect(m *message) greeting {
+func readRedirect(m *message) handshakeResult {
 	if port, ok := readPort(m.LeaderPort); ok && m.LeaderAddress != "" {
-		return greeting{leader: &server{m.LeaderAddress, port}}
+		return handshakeResult{leader: &server{m.LeaderAddress, port}}
 	}
-	return greeting{why: trouble{"no-leader", "the node named no leader"}}
+	return handshakeResult{why: problem{"no-leader", "the node named no leader"}}
 }
 
 // handshake connects and opens a session. onDone is called once, unless the handshake is cancelled. An
 // unreachable or unresponsive node yields the code unreachable. There is no timeout while the node responds
 // to pings, because it completes the handshake once it knows a leader, or times out itself.
-type hello struct {
+type handshake struct {
 	// The session to resume, or 0 for a new one.
 	session    uint64
 	limits     limits
-	onDone     func(greeting)
+	onDone     func(handshakeResult)
 	onAlive    func()
 	connection *connection
 	isAlive    bool
@@ -34,9 +34,9 @@ type hello struct {
 	deadline   *timer
 }
 
-func greet(l *loop, to server, own *credentials, met *met, session uint64, limits limits, onDone func(greeting), onAlive func()) *hello {
-	h := &hello{session: session, limits: limits, onDone: onDone, onAlive: onAlive}
-	h.connection = connect(l, to, own, met, h.take, h.unreachable)
+func startHandshake(l *loop, to server, own *credentials, clusterInfo *clusterInfo, session uint64, limits limits, onDone func(handshakeResult), onAlive func()) *handshake {
+	h := &handshake{session: session, limits: limits, onDone: onDone, onAlive: onAlive}
+	h.connection = connect(l, to, own, clusterInfo, h.take, h.unreachable)
 	h.question = l.after(limits.beside, h.ask)
 	h.deadline = l.after(limits.greeting, h.check)
 	first := message{Type: typeClientConnectRequest, Watch: true}
@@ -47,13 +47,13 @@ func greet(l *loop, to server, own *credentials, met *met, session uint64, limit
 	return h
 }
 
-func (h *hello) giveUp() {
+func (h *handshake) giveUp() {
 	h.question.stop()
 	h.deadline.stop()
 	h.connection.drop()
 }
 
-func (h *hello) settle(g greeting) {
+func (h *handshake) settle(g handshakeResult) {
 	if g.connection == nil {
 		h.giveUp()
 	}
@@ -63,32 +63,32 @@ func (h *hello) settle(g greeting) {
 	h.onDone(g)
 }
 
-func (h *hello) unreachable(text string) {
-	h.settle(greeting{why: trouble{codeUnreachable, text}})
+func (h *handshake) unreachable(text string) {
+	h.settle(handshakeResult{why: problem{codeUnreachable, text}})
 }
 
-func (h *hello) take(m *message) {
+func (h *handshake) take(m *message) {
 	switch {
-	case m.isSignOfLife():
+	case m.isPong():
 		h.isAlive = true
 		h.onAlive()
 	case m.Type == typeClientConn && m.Request.ID == 0:
 		h.unreachable("ClientConn without request.id")
 	case m.Type == typeClientConn:
 		session := Session{m.Request.ID, m.Request.No}
-		h.settle(greeting{connection: h.connection, session: session, cluster: m.Cluster})
+		h.settle(handshakeResult{connection: h.connection, session: session, cluster: m.Cluster})
 	case m.Type == typeClientRedirect:
 		h.settle(readRedirect(m))
 	case m.Type == typeError:
-		h.settle(greeting{why: h.connection.credentials.advise(readTrouble(string(m.Error)))})
+		h.settle(handshakeResult{why: h.connection.credentials.advise(readProblem(string(m.Error)))})
 	}
 }
 
-func (h *hello) ask() {
-	h.connection.send(lifeQuestion())
+func (h *handshake) ask() {
+	h.connection.send(ping())
 }
 
-func (h *hello) check() {
+func (h *handshake) check() {
 	if !h.isAlive {
 		h.unreachable(fmt.Sprintf("no answer within %d ms", h.limits.greeting.Milliseconds()))
 		return

@@ -7,7 +7,7 @@ import (
 
 // clusterInfo is the cluster name and member addresses that a client has discovered. It is guarded by the
 // loop.
-type met struct {
+type clusterInfo struct {
 	// The cluster name. Empty until a node has sent one.
 	cluster string
 	// The latest member addresses. The configured servers may all be replaced eventually.
@@ -20,7 +20,7 @@ type met struct {
 type further struct{ of, at server }
 
 // note records the current addresses of a host name.
-func (m *met) note(of server, places []server) {
+func (m *clusterInfo) note(of server, places []server) {
 	var others []further
 	for _, one := range m.others {
 		if one.of != of {
@@ -34,7 +34,7 @@ func (m *met) note(of server, places []server) {
 }
 
 // redirected records the leader's IP address from a redirect, for clients that cannot resolve its host name.
-func (m *met) redirected(by *message) {
+func (m *clusterInfo) redirected(by *message) {
 	if port, ok := readPort(by.LeaderPort); ok && by.LeaderHost != "" {
 		leader := server{by.LeaderAddress, port}
 		m.note(leader, []server{leader, {by.LeaderHost, port}})
@@ -42,24 +42,24 @@ func (m *met) redirected(by *message) {
 }
 
 // moved records the member addresses from a handshake, a membership notification or a response.
-func (m *met) moved(by *message) {
+func (m *clusterInfo) moved(by *message) {
 	if by.Members != "" {
 		m.members = serversIn(by.Members)
 	}
 }
 
 // withMembers returns the given servers and the discovered members.
-func (m *met) among(servers []server) []server {
+func (m *clusterInfo) withMembers(servers []server) []server {
 	return together(servers, m.members)
 }
 
 // withAlternates returns the given servers, the discovered members and their alternate addresses.
-func (m *met) beside(servers []server) []server {
+func (m *clusterInfo) withAlternates(servers []server) []server {
 	var others []server
 	for _, one := range m.others {
 		others = append(others, one.at)
 	}
-	return together(m.among(servers), others)
+	return together(m.withMembers(servers), others)
 }
 
 func together(servers, others []server) []server {
@@ -78,7 +78,7 @@ func together(servers, others []server) []server {
 }
 
 // addressesOf resolves a server to one or more addresses.
-func placesOf(ctx context.Context, to server) ([]server, error) {
+func addressesOf(ctx context.Context, to server) ([]server, error) {
 	if net.ParseIP(to.host) != nil {
 		return []server{to}, nil
 	}

@@ -1,12 +1,12 @@
 import { advise, type Access } from './access.js';
 import { Connection } from './connection.js';
 import { parseErrorText } from './errors.js';
-import { isSignOfLife, LIFE_QUESTION, MessageType } from './messages.js';
+import { isPong, PING, MessageType } from './messages.js';
 import type { Received, ServerAddress } from './messages.js';
 import { Timer } from './timer.js';
 
 /** A node's response to a ClientConnectRequest (spec.md, "Clients"). */
-export type Greeting =
+export type HandshakeResult =
   | {
       readonly kind: 'connected';
       readonly connection: Connection;
@@ -21,7 +21,7 @@ export type Greeting =
 /** The local error code for a node that could not be reached. */
 export const UNREACHABLE = 'unreachable';
 
-export interface Hello {
+export interface HandshakeOptions {
   /** The session to resume, or 0 for a new one. */
   readonly session: number;
   /** Timeout for a node that responds to neither the handshake nor a ping. */
@@ -39,35 +39,35 @@ export interface Hello {
  * `unreachable`. There is no timeout while the node responds to pings, because it completes the handshake
  * once it knows a leader, or times out itself.
  */
-export function greet(server: ServerAddress, hello: Hello): Promise<Greeting> {
+export function handshake(server: ServerAddress, hello: HandshakeOptions): Promise<HandshakeResult> {
   const { session, greeting_ms, beside_ms, access, signal, onAlive } = hello;
   return new Promise((resolve) => {
     let lives = false;
-    const settle = (greeting: Greeting): void => {
+    const settle = (result: HandshakeResult): void => {
       question.stop();
       deadline.stop();
       signal.removeEventListener('abort', aborted);
-      if (greeting.kind === 'connected') connection.hold();
+      if (result.kind === 'connected') connection.hold();
       else connection.drop();
-      resolve(greeting);
+      resolve(result);
     };
     const unreachable = (text: string): void => settle({ kind: 'refused', code: UNREACHABLE, text });
     const aborted = (): void => unreachable('given up');
     const take = (message: Received): void => {
-      if (isSignOfLife(message)) {
+      if (isPong(message)) {
         lives = true;
         return onAlive();
       }
-      const greeting = readGreeting(message, connection, access);
-      if (greeting !== undefined) settle(greeting);
+      const result = readHandshakeResult(message, connection, access);
+      if (result !== undefined) settle(result);
     };
     const check = (): void => {
       if (!lives) return unreachable(`no answer within ${greeting_ms} ms`);
       lives = false;
-      connection.send(LIFE_QUESTION);
+      connection.send(PING);
       deadline = new Timer(greeting_ms, check);
     };
-    const question = new Timer(beside_ms, () => connection.send(LIFE_QUESTION));
+    const question = new Timer(beside_ms, () => connection.send(PING));
     let deadline = new Timer(greeting_ms, check);
     const connection: Connection = new Connection(server, take, unreachable, access);
     signal.addEventListener('abort', aborted);
@@ -79,7 +79,11 @@ export function greet(server: ServerAddress, hello: Hello): Promise<Greeting> {
   });
 }
 
-function readGreeting(message: Received, connection: Connection, access: Access): Greeting | undefined {
+function readHandshakeResult(
+  message: Received,
+  connection: Connection,
+  access: Access,
+): HandshakeResult | undefined {
   switch (message.type) {
     case MessageType.ClientConn:
       return message.id > 0
@@ -103,7 +107,7 @@ function readGreeting(message: Received, connection: Connection, access: Access)
 }
 
 /** Parses a ClientRedirect. One without an address means that there is no leader. */
-export function readRedirect(message: Received): Greeting {
+export function readRedirect(message: Received): HandshakeResult {
   const port = Number(message.leaderport);
   if (message.leaderaddress === '' || !Number.isInteger(port) || port < 1 || port > 65_535) {
     return { kind: 'refused', code: 'no-leader', text: 'the node named no leader' };

@@ -12,55 +12,55 @@ const (
 )
 
 var (
-	nobody = trouble{codeUnreachable, "no server has answered"}
-	silent = trouble{codeUnreachable, "it is silent"}
+	noResponse = problem{codeUnreachable, "no server has answered"}
+	silent     = problem{codeUnreachable, "it is silent"}
 )
 
 // pendingRead is a follower read that awaits its response.
-type wanted struct {
+type pendingRead struct {
 	message message
 	timer   *timer
 	// done is called once, with nil if the read must fall back to the leader.
 	done func(*Answer)
 }
 
-func (w *wanted) finish(answer *Answer) {
+func (w *pendingRead) finish(answer *Answer) {
 	w.timer.stop()
 	w.done(answer)
 }
 
 // followerReads sends reads to the first working server over a connection without a session.
-type nearReads struct {
+type followerReads struct {
 	loop        *loop
 	servers     []server
 	limits      limits
 	credentials *credentials
-	met         *met
+	clusterInfo *clusterInfo
 	connection  *connection
 	lastNo      uint64
 	// In submission order.
-	sent, waiting []*wanted
+	sent, waiting []*pendingRead
 	// The time until which each failed server is skipped.
 	paused map[server]time.Time
 	// The most recent error from a server, or else a timeout.
-	refusal trouble
+	refusal problem
 	// The target of the last redirect, for a client that cannot open a session.
 	leader   *server
 	isAlone  bool
 	isClosed bool
 }
 
-func newNearReads(l *loop, servers []server, limits limits, own *credentials, met *met) *nearReads {
-	return &nearReads{
-		loop: l, servers: servers, limits: limits, credentials: own, met: met,
-		paused: map[server]time.Time{}, refusal: nobody,
+func newFollowerReads(l *loop, servers []server, limits limits, own *credentials, clusterInfo *clusterInfo) *followerReads {
+	return &followerReads{
+		loop: l, servers: servers, limits: limits, credentials: own, clusterInfo: clusterInfo,
+		paused: map[server]time.Time{}, refusal: noResponse,
 	}
 }
 
 // readAlone reads without a session. It tries the servers in turn until one responds or the timeout expires.
-func (n *nearReads) readAlone(call *Call, value string, age time.Duration) {
+func (n *followerReads) readAlone(call *Call, value string, age time.Duration) {
 	n.isAlone = true
-	n.refusal = nobody
+	n.refusal = noResponse
 	limit := time.Until(call.until).Round(time.Millisecond)
 	rounds := 0
 	var ask func()
@@ -73,7 +73,7 @@ func (n *nearReads) readAlone(call *Call, value string, age time.Duration) {
 			wait = least(left, wait)
 		}
 		if n.isClosed {
-			n.refusal = trouble{codeClosed, "the client was closed"}
+			n.refusal = problem{codeClosed, "the client was closed"}
 		}
 		if n.isClosed || isLate || rounds > 0 && n.refusal.code == codeNotAllowed {
 			why := n.refusal
@@ -101,25 +101,25 @@ func (n *nearReads) readAlone(call *Call, value string, age time.Duration) {
 	ask()
 }
 
-func (n *nearReads) read(value string, age, wait time.Duration, done func(*Answer)) {
+func (n *followerReads) read(value string, age, wait time.Duration, done func(*Answer)) {
 	n.lastNo++
 	ageMs := uint64(maxNumber)
 	if age != Forever {
 		ageMs = uint64(age.Milliseconds())
 	}
 	request := &asked{No: n.lastNo, Value: literal(value)}
-	w := &wanted{message: message{Type: typeClientRequest, Request: request, Read: true, AgeMs: ageMs}, done: done}
+	w := &pendingRead{message: message{Type: typeClientRequest, Request: request, Read: true, AgeMs: ageMs}, done: done}
 	w.timer = n.loop.after(wait, func() { n.expire(w) })
 	n.waiting = append(n.waiting, w)
 	n.pump()
 }
 
-func (n *nearReads) close() {
+func (n *followerReads) close() {
 	n.isClosed = true
 	n.leave()
 }
 
-func (n *nearReads) pump() {
+func (n *followerReads) pump() {
 	for len(n.waiting) > 0 && len(n.sent) < maxReadsInFlight {
 		if n.connection == nil {
 			to := n.choose()
@@ -127,8 +127,8 @@ func (n *nearReads) pump() {
 				n.leave()
 				return
 			}
-			onClosed := func(reason string) { n.fail(trouble{codeUnreachable, reason}) }
-			n.connection = connect(n.loop, *to, n.credentials, n.met, n.take, onClosed)
+			onClosed := func(reason string) { n.fail(problem{codeUnreachable, reason}) }
+			n.connection = connect(n.loop, *to, n.credentials, n.clusterInfo, n.take, onClosed)
 		}
 		next := n.waiting[0]
 		n.waiting = n.waiting[1:]
@@ -138,12 +138,12 @@ func (n *nearReads) pump() {
 }
 
 // choose returns the first server that has not failed recently, or nil.
-func (n *nearReads) choose() *server {
+func (n *followerReads) choose() *server {
 	servers := n.servers
 	if n.leader != nil {
 		servers = append(servers[:len(servers):len(servers)], *n.leader)
 	}
-	for _, server := range n.met.beside(servers) {
+	for _, server := range n.clusterInfo.withAlternates(servers) {
 		if !time.Now().Before(n.paused[server]) {
 			return &server
 		}
@@ -151,15 +151,15 @@ func (n *nearReads) choose() *server {
 	return nil
 }
 
-func (n *nearReads) take(m *message) {
+func (n *followerReads) take(m *message) {
 	if m.Type == typeClientRedirect && n.isAlone {
 		n.leader = readRedirect(m).leader
 	}
 	// Any other message means that this server cannot serve reads.
 	if m.Type != typeClientResponse || !m.Read {
-		why := readTrouble(string(m.Error))
+		why := readProblem(string(m.Error))
 		if why.code == "" {
-			why = trouble{codeUnreachable, "it answers no reads"}
+			why = problem{codeUnreachable, "it answers no reads"}
 		}
 		n.fail(why)
 		return
@@ -175,7 +175,7 @@ func (n *nearReads) take(m *message) {
 }
 
 // expire handles a read timeout. The server counts as failed only if this is the oldest read in flight.
-func (n *nearReads) expire(late *wanted) {
+func (n *followerReads) expire(late *pendingRead) {
 	if len(n.sent) > 0 && n.sent[0] == late {
 		n.fail(silent)
 		return
@@ -184,8 +184,8 @@ func (n *nearReads) expire(late *wanted) {
 	late.finish(nil)
 }
 
-func withoutRead(all []*wanted, gone *wanted) []*wanted {
-	var kept []*wanted
+func withoutRead(all []*pendingRead, gone *pendingRead) []*pendingRead {
+	var kept []*pendingRead
 	for _, w := range all {
 		if w != gone {
 			kept = append(kept, w)
@@ -195,11 +195,11 @@ func withoutRead(all []*wanted, gone *wanted) []*wanted {
 }
 
 // fail records a failure. The server is not skipped if it only closed an idle connection.
-func (n *nearReads) fail(why trouble) {
+func (n *followerReads) fail(why problem) {
 	if n.connection != nil {
 		server := n.connection.server
-		if why != silent || n.refusal == nobody {
-			n.refusal = trouble{why.code, server.String() + ": " + why.text}
+		if why != silent || n.refusal == noResponse {
+			n.refusal = problem{why.code, server.String() + ": " + why.text}
 		}
 		if len(n.sent) > 0 {
 			n.paused[server] = time.Now().Add(failedPause)
@@ -209,7 +209,7 @@ func (n *nearReads) fail(why trouble) {
 }
 
 // leave drops the connection. All pending reads fall back to the leader.
-func (n *nearReads) leave() {
+func (n *followerReads) leave() {
 	if n.connection != nil {
 		n.connection.drop()
 	}

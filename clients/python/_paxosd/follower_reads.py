@@ -3,11 +3,11 @@
 import asyncio
 from typing import Any, Callable, Dict, List, NamedTuple, Optional, Tuple
 
-from .connection import Connection, Met
+from .connection import Connection, ClusterInfo
 from .credentials import Credentials
 from .errors import Answer, Asked, DefiniteError
 from .futures import Waiter
-from .greeting import UNREACHABLE, read_redirect
+from .handshake import UNREACHABLE, read_redirect
 from .messages import (
     CLIENT_REDIRECT,
     CLIENT_REQUEST,
@@ -19,7 +19,7 @@ from .messages import (
     parse_error_text,
 )
 from .pending import backoff_ms
-from .vigil import Limits, call_later
+from .failure_detector import Limits, call_later
 
 # Maximum reads in flight: half of a node's limit per connection.
 MAX_READS_IN_FLIGHT = 64
@@ -27,10 +27,10 @@ MAX_READS_IN_FLIGHT = 64
 NOT_ALLOWED = "not-allowed"
 # How long a failed server is skipped.
 PAUSE_S = 5.0
-NOBODY = (UNREACHABLE, "no server has answered")
+NO_RESPONSE = (UNREACHABLE, "no server has answered")
 
 
-class Wanted(NamedTuple):
+class PendingRead(NamedTuple):
     no: int
     message: Dict[str, Any]
     # Called once, with None if the read must fall back to the leader.
@@ -43,20 +43,20 @@ class Wanted(NamedTuple):
         self.done(answer)
 
 
-class NearReads:
+class FollowerReads:
     """Sends reads to the first working server over a connection without a session."""
 
-    def __init__(self, servers: List[Server], limits: Limits, credentials: Optional[Credentials], met: Met) -> None:
+    def __init__(self, servers: List[Server], limits: Limits, credentials: Optional[Credentials], cluster_info: ClusterInfo) -> None:
         self.servers = servers
         self.credentials = credentials
-        self.met = met
+        self.cluster_info = cluster_info
         # A read without a response after `beside_ms` is sent to the leader.
         self.limits = limits
         self.connection: Optional[Connection] = None
         self.opening: Optional["asyncio.Task[None]"] = None
         self.last_no = 0
-        self.sent: Dict[int, Wanted] = {}
-        self.waiting: List[Wanted] = []
+        self.sent: Dict[int, PendingRead] = {}
+        self.waiting: List[PendingRead] = []
         # The time until which each failed server is skipped.
         self.paused: Dict[Server, float] = {}
         # The most recent error from a server, or else a timeout.
@@ -75,7 +75,7 @@ class NearReads:
         self.refusal = None
         while not future.cancelled():
             left_ms = 1000 * (until - loop.time())
-            code, text = ("closed", "the client was closed") if self.closed else self.refusal or NOBODY
+            code, text = ("closed", "the client was closed") if self.closed else self.refusal or NO_RESPONSE
             if self.closed or left_ms <= 0 or (rounds and code == NOT_ALLOWED):
                 return future.settle(DefiniteError(code, text, Asked(0, 0, value)))
             answered: "asyncio.Future[Optional[Answer]]" = loop.create_future()
@@ -103,7 +103,7 @@ class NearReads:
         age = int(min(age_ms, MAX_SAFE_INTEGER))
         message = {"type": CLIENT_REQUEST, "request": request, "read": True, "age_ms": age}
         timer = call_later(self.limits.beside_ms if wait_ms is None else wait_ms, lambda: self._expire(no))
-        self.waiting.append(Wanted(no, message, done, timer))
+        self.waiting.append(PendingRead(no, message, done, timer))
         self._pump()
 
     def close(self) -> None:
@@ -123,7 +123,7 @@ class NearReads:
     def _next(self) -> Optional[Server]:
         """Returns the first server that has not failed recently."""
         now = asyncio.get_running_loop().time()
-        servers = self.met.beside([*self.servers, *([self.leader] if self.leader else [])])
+        servers = self.cluster_info.with_alternates([*self.servers, *([self.leader] if self.leader else [])])
         return next((one for one in servers if self.paused.get(one, 0) <= now), None)
 
     def _connect(self) -> Optional[Connection]:
@@ -131,7 +131,7 @@ class NearReads:
         if server is None:
             return None
         connection = Connection(
-            server, self._take, lambda reason: self._fail(UNREACHABLE, reason), self.credentials, self.met
+            server, self._take, lambda reason: self._fail(UNREACHABLE, reason), self.credentials, self.cluster_info
         )
         self.opening = asyncio.get_running_loop().create_task(connection.open())
         return connection

@@ -6,21 +6,21 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
-import paxosd.Hello.Connected;
-import paxosd.Hello.Greeting;
-import paxosd.Hello.Redirected;
-import paxosd.Hello.Refused;
+import paxosd.Handshake.Connected;
+import paxosd.Handshake.Result;
+import paxosd.Handshake.Redirected;
+import paxosd.Handshake.Refused;
 import paxosd.Pending.Reason;
 import paxosd.wire.Credentials;
 import paxosd.wire.Loop;
 import paxosd.wire.Server;
-import paxosd.wire.Turn;
+import paxosd.wire.HandshakeLimiter;
 
 /**
  * Finds the leader. It tries the servers in turn and moves on when one refuses. If a server does not respond
  * within the hedge delay, the next is tried concurrently, and the first completed handshake wins.
  */
-final class Finder {
+final class LeaderFinder {
   /**
    * Maximum consecutive redirects. Beyond it, the nodes are assumed to redirect in a loop and the next server
    * is tried.
@@ -37,7 +37,7 @@ final class Finder {
   static final Set<String> SESSION_OVER = Set.of("no-such-session", "session-expired", "session-taken-over");
 
   /** Callbacks into the client that needs the leader. */
-  interface Seeker {
+  interface Callbacks {
     /** The session to resume, or 0 for a new one. */
     long sessionId();
 
@@ -55,7 +55,7 @@ final class Finder {
   }
 
   private final Context context;
-  private final Seeker seeker;
+  private final Callbacks callbacks;
 
   /** Attempts since the last response. Determines the backoff. */
   private int attempts;
@@ -65,7 +65,7 @@ final class Finder {
   /** The server to try first: the target of a redirect, or the node that refused the session. */
   private Server next;
 
-  private final Map<Server, Hello> asking = new LinkedHashMap<>();
+  private final Map<Server, Handshake> asking = new LinkedHashMap<>();
 
   /** The last failure of each server since the last successful connection. */
   private final Map<Server, Reason> failures = new LinkedHashMap<>();
@@ -76,7 +76,7 @@ final class Finder {
   private double beganMs;
 
   /** The connected but unresponsive node. It is not tried again, even if other nodes redirect to it. */
-  private Server doubted;
+  private Server suspect;
 
   private Loop.Timer timer;
 
@@ -86,9 +86,9 @@ final class Finder {
   /** Until this time, an abandoned handshake of this client may still take over its session. */
   private double rivalsUntilMs = Double.NEGATIVE_INFINITY;
 
-  Finder(Context context, Seeker seeker) {
+  LeaderFinder(Context context, Callbacks callbacks) {
     this.context = context;
-    this.seeker = seeker;
+    this.callbacks = callbacks;
   }
 
   /**
@@ -96,13 +96,13 @@ final class Finder {
    * or null.
    */
   void start(Server beside) {
-    if (isRunning && Objects.equals(doubted, beside)) return;
+    if (isRunning && Objects.equals(suspect, beside)) return;
     if (!isRunning) {
       redirects = 0;
       beganMs = context.loop().nowMs();
     }
     isRunning = true;
-    doubted = beside;
+    suspect = beside;
     proceed(0);
   }
 
@@ -111,7 +111,7 @@ final class Finder {
     isRunning = false;
     stopTimer();
     if (asksForSession()) rivalsUntilMs = context.loop().nowMs() + context.limits().greetingMs();
-    for (Hello hello : asking.values()) hello.giveUp();
+    for (Handshake hello : asking.values()) hello.giveUp();
     asking.clear();
   }
 
@@ -151,7 +151,7 @@ final class Finder {
   }
 
   private static boolean isUnreachable(Reason reason) {
-    return reason.code().equals(Hello.UNREACHABLE);
+    return reason.code().equals(Handshake.UNREACHABLE);
   }
 
   private void stopTimer() {
@@ -163,11 +163,11 @@ final class Finder {
   private void proceed(double leastMs) {
     stopTimer();
     if (!isRunning) return;
-    if (!seeker.isWaiting()) {
+    if (!callbacks.isWaiting()) {
       isRunning = false;
       return;
     }
-    double waitMs = Math.max(leastMs, Limits.pauseMs(attempts - context.met().beside(context.servers()).size()));
+    double waitMs = Math.max(leastMs, Limits.pauseMs(attempts - context.clusterInfo().withAlternates(context.servers()).size()));
     if (waitMs > 0) timer = context.loop().after(waitMs, this::ask);
     else ask();
   }
@@ -176,7 +176,7 @@ final class Finder {
     if (context.credentials() == null) greet(() -> {});
     else if (!isInQueue) {
       isInQueue = true;
-      Turn.next(context.loop(), turn -> {
+      HandshakeLimiter.next(context.loop(), turn -> {
         isInQueue = false;
         greet(turn::end);
       });
@@ -191,10 +191,10 @@ final class Finder {
       return; // all are being asked
     }
     attempts++;
-    long session = seeker.sessionId();
+    long session = callbacks.sessionId();
     timer = context.loop().after(context.limits().besideMs(), () -> proceed(0));
     Runnable onAlive = () -> note(server, "no-leader", "it is up, and knows of no leader");
-    Hello hello = new Hello(context, server, session, greeting -> take(server, session, greeting), onAlive);
+    Handshake hello = new Handshake(context, server, session, greeting -> take(server, session, greeting), onAlive);
     asking.put(server, hello);
     hello.whenSecure(onSecure);
   }
@@ -207,7 +207,7 @@ final class Finder {
     Credentials credentials = context.credentials();
     Server told = credentials == null ? null : credentials.leaderSince(beganMs);
     if (servers().contains(told) && !failures.containsKey(told) && isFree(told)) return told;
-    List<Server> all = context.met().beside(context.servers());
+    List<Server> all = context.clusterInfo().withAlternates(context.servers());
     for (int i = 0; i < all.size(); i++) {
       Server server = all.get(turn++ % all.size());
       if (isFree(server)) return server;
@@ -216,10 +216,10 @@ final class Finder {
   }
 
   private boolean isFree(Server server) {
-    return !server.equals(doubted) && !asking.containsKey(server);
+    return !server.equals(suspect) && !asking.containsKey(server);
   }
 
-  private void take(Server server, long session, Greeting greeting) {
+  private void take(Server server, long session, Result greeting) {
     asking.remove(server);
     if (greeting instanceof Connected connected) found(server, connected, session);
     else if (greeting instanceof Redirected redirected) redirect(server, redirected.leader());
@@ -229,9 +229,9 @@ final class Finder {
   private void found(Server server, Connected greeting, long session) {
     stop();
     failures.clear();
-    if (!greeting.cluster().isEmpty()) context.met().cluster = greeting.cluster();
+    if (!greeting.cluster().isEmpty()) context.clusterInfo().cluster = greeting.cluster();
     if (context.credentials() != null) context.credentials().tell(server, context.loop().nowMs());
-    seeker.onFound(greeting, session);
+    callbacks.onFound(greeting, session);
   }
 
   private void refused(Server server, long session, Refused refusal) {
@@ -239,19 +239,19 @@ final class Finder {
     if (refusal.code().equals(NOT_ALLOWED) && isBarred()) {
       // Fails the waiting requests and forgets the cluster name. A later request may be authorized, or reach
       // a replacement cluster.
-      context.met().cluster = "";
+      context.clusterInfo().cluster = "";
       Reason reason = reason();
       stop();
       failures.clear();
-      seeker.onBarred(reason);
+      callbacks.onBarred(reason);
       return;
     }
     // While the old connection may be alive, another node cannot end the session: a deposed leader may not
     // know it.
-    if (session > 0 && SESSION_OVER.contains(refusal.code()) && doubted == null) {
+    if (session > 0 && SESSION_OVER.contains(refusal.code()) && suspect == null) {
       stop();
       isRunning = true;
-      seeker.onSessionOver(refusal.code(), refusal.text());
+      callbacks.onSessionOver(refusal.code(), refusal.text());
       next = server;
     }
     proceed(0);
@@ -259,7 +259,7 @@ final class Finder {
 
   /** The configured servers and the members discovered since. */
   private List<Server> servers() {
-    return context.met().among(context.servers());
+    return context.clusterInfo().withMembers(context.servers());
   }
 
   private boolean isBarred() {
@@ -269,7 +269,7 @@ final class Finder {
   private void redirect(Server server, Server leader) {
     redirects++;
     if (redirects % MAX_REDIRECTS == 0) {
-      note(server, Hello.UNREACHABLE, redirects + " redirects in a row");
+      note(server, Handshake.UNREACHABLE, redirects + " redirects in a row");
       proceed(0);
     } else if (isFree(leader)) {
       next = leader;

@@ -23,7 +23,7 @@ class Limits(NamedTuple):
     silence_ms: float
 
 
-class Acts(NamedTuple):
+class DetectorActions(NamedTuple):
     """Reactions to a node that is unresponsive while requests are pending."""
 
     # Ping the node.
@@ -36,27 +36,27 @@ class Acts(NamedTuple):
     give_up: Callable[[], None]
 
 
-class Vigil:
+class FailureDetector:
     """Detects an unresponsive node while requests are in flight on one connection. A node with a slow
     application still responds to pings, but a crashed or partitioned node does not. Time counts only
     while a request is pending, accumulates across cancelled requests, and excludes periods in which
     this process was suspended.
     """
 
-    def __init__(self, limits: Limits, acts: Acts) -> None:
+    def __init__(self, limits: Limits, acts: DetectorActions) -> None:
         self._beside_ms = limits.beside_ms
         self._silence_ms = limits.silence_ms
         self._acts = acts
         # The ping timeout. Each false suspicion doubles it.
-        self._patience_ms = limits.beside_ms
+        self._ping_timeout_ms = limits.beside_ms
         # The idle time before a ping. It doubles each time a ping succeeds while requests get no response.
         self._pause_ms = limits.beside_ms
         # Time since the last response.
         self._silent_ms = 0.0
-        self._heard = "nothing"
+        self._received = "nothing"
         self._time = asyncio.get_running_loop().time
         # The current check interval and its elapsed part.
-        self._look_ms = 0.0
+        self._interval_ms = 0.0
         self._passed_ms = 0.0
         self._begun = 0.0
         self._watching = False
@@ -68,7 +68,7 @@ class Vigil:
         if self._watching:
             return
         self._run()
-        if self._stage == "doubted":
+        if self._stage == "suspect":
             self._acts.doubt()
 
     def end(self) -> None:
@@ -78,18 +78,18 @@ class Vigil:
         self._watching = False
         if self._timer is not None:
             self._timer.cancel()
-        self._passed_ms = min(self._look_ms, self._passed_ms + (self._time() - self._begun) * 1000)
+        self._passed_ms = min(self._interval_ms, self._passed_ms + (self._time() - self._begun) * 1000)
 
-    def hear(self, what: str) -> None:
+    def record(self, what: str) -> None:
         """Records a ping response ("pong") or any other message ("answers") from the node."""
-        if self._heard != "answers":
-            self._heard = what
-        is_false_alarm = self._stage == "doubted"
-        is_far_off = what == "answers" and self._pause_ms > self._patience_ms
+        if self._received != "answers":
+            self._received = what
+        is_false_alarm = self._stage == "suspect"
+        is_far_off = what == "answers" and self._pause_ms > self._ping_timeout_ms
         if not is_false_alarm and not is_far_off:
             return
         if is_false_alarm:
-            self._patience_ms *= 2
+            self._ping_timeout_ms *= 2
         was_watching = self._watching
         self.end()
         self._check(self._passed_ms)
@@ -101,11 +101,11 @@ class Vigil:
     def _run(self) -> None:
         self._watching = True
         self._begun = self._time()
-        self._timer = call_later(self._look_ms - self._passed_ms, self._look)
+        self._timer = call_later(self._interval_ms - self._passed_ms, self._look)
 
     def _look(self) -> None:
         self._watching = False
-        act = self._check(self._look_ms)
+        act = self._check(self._interval_ms)
         if self._silent_ms < self._silence_ms:
             self._run()
         if act is not None:
@@ -113,24 +113,24 @@ class Vigil:
 
     def _check(self, passed_ms: float) -> Optional[Callable[[], None]]:
         """Evaluates the input since the last check and returns the action to take."""
-        heard, stage = self._heard, self._stage
-        self._heard = "nothing"
+        heard, stage = self._received, self._stage
+        self._received = "nothing"
         self._silent_ms = 0 if heard == "answers" else self._silent_ms + passed_ms
         if self._silent_ms >= self._silence_ms:
             return self._acts.give_up
         if heard == "answers":
-            self._patience_ms = max(self._beside_ms, self._patience_ms * RECOVERY)
-            self._pause_ms = self._patience_ms
-        elif heard == "life":
+            self._ping_timeout_ms = max(self._beside_ms, self._ping_timeout_ms * RECOVERY)
+            self._pause_ms = self._ping_timeout_ms
+        elif heard == "pong":
             self._pause_ms *= 2
         if heard != "nothing":
             self._enter("calm")
             return None
-        self._enter("asked" if stage == "calm" else "doubted")
+        self._enter("asked" if stage == "calm" else "suspect")
         return self._acts.ask if stage == "calm" else self._acts.doubt
 
     def _enter(self, stage: str) -> None:
         self._stage = stage
-        wait_ms = {"calm": self._pause_ms, "asked": self._patience_ms, "doubted": math.inf}[stage]
+        wait_ms = {"calm": self._pause_ms, "asked": self._ping_timeout_ms, "suspect": math.inf}[stage]
         self._passed_ms = 0.0
-        self._look_ms = min(wait_ms, self._silence_ms - self._silent_ms)
+        self._interval_ms = min(wait_ms, self._silence_ms - self._silent_ms)

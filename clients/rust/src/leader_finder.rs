@@ -1,11 +1,11 @@
 use std::time::{Duration, Instant};
 
 use crate::credentials::advise;
-use crate::error::{NOT_ALLOWED, Trouble, UNREACHABLE};
-use crate::message::{Line, Received, kind, life_question};
+use crate::error::{NOT_ALLOWED, Problem, UNREACHABLE};
+use crate::event_loop::{Alarm, AlarmId, EventLoop, backoff};
+use crate::handshake_limiter::HandshakePermit;
+use crate::message::{Line, Received, kind, ping};
 use crate::server::Server;
-use crate::turns::Turn;
-use crate::world::{Alarm, AlarmId, World, backoff};
 
 /// Maximum consecutive redirects. Beyond it, the nodes are assumed to redirect in a loop and the next server
 /// is tried.
@@ -15,7 +15,7 @@ const ELECTION_PAUSE: Duration = Duration::from_millis(100);
 
 /// Callbacks into the client that needs the leader.
 #[derive(Clone, Copy)]
-pub(crate) struct Seeker {
+pub(crate) struct Demand {
     /// The session to resume, or 0 for a new one.
     pub session: u64,
     /// Whether any request still needs a leader.
@@ -29,16 +29,16 @@ pub(crate) enum Found {
     /// A node has resumed the requested session or opened a new one.
     Leader { link: u64, server: Server, id: u64, no: u64, asked: u64 },
     /// Every known server has denied access.
-    Barred(Trouble),
+    Barred(Problem),
     /// The session cannot be resumed. The caller must then call `proceed`.
-    SessionOver(Trouble),
+    SessionOver(Problem),
     /// No action is needed.
     Waiting,
 }
 
 /// A handshake in progress. It has no timeout while the node responds to pings, because the node completes it
 /// once it knows a leader, or times out itself.
-struct Hello {
+struct Handshake {
     link: u64,
     server: Server,
     session: u64,
@@ -50,7 +50,7 @@ struct Hello {
 /// Finds the leader (clients/README.md, "Client"). It tries the servers in turn and moves on when one
 /// refuses. If a server does not respond within the hedge delay, the next is tried concurrently, and the
 /// first completed handshake wins.
-pub(crate) struct Finder {
+pub(crate) struct LeaderFinder {
     /// The configured servers.
     servers: Vec<Server>,
     /// Attempts since the last response. Determines the backoff.
@@ -59,24 +59,24 @@ pub(crate) struct Finder {
     redirects: u32,
     /// The server to try first: the target of a redirect, or the node that refused the session.
     next: Option<Server>,
-    asking: Vec<Hello>,
+    asking: Vec<Handshake>,
     /// The last failure of each server since the last successful connection.
-    failures: Vec<(Server, Trouble)>,
+    failures: Vec<(Server, Problem)>,
     is_running: bool,
     /// The start time of this search.
     began: Instant,
     /// Held until a node has accepted or refused this client.
-    turn: Option<Turn>,
+    turn: Option<HandshakePermit>,
     /// Waiting for the handshake limiter.
     is_in_line: bool,
     /// The connected but unresponsive node. It is not tried again, even if other nodes redirect to it.
-    doubted: Option<Server>,
+    suspect: Option<Server>,
     alarm: Option<AlarmId>,
     /// Until this time, an abandoned handshake of this client may still take over its session.
     rivals_until: Option<Instant>,
 }
 
-impl Finder {
+impl LeaderFinder {
     pub fn new(servers: Vec<Server>) -> Self {
         Self {
             servers,
@@ -90,15 +90,15 @@ impl Finder {
             began: Instant::now(),
             turn: None,
             is_in_line: false,
-            doubted: None,
+            suspect: None,
             alarm: None,
             rivals_until: None,
         }
     }
 
     /// Starts or continues the search. `suspect` is the server of an existing connection that may be dead.
-    pub fn start(&mut self, doubted: Option<&Server>, seeker: Seeker, world: &mut World) {
-        if self.is_running && self.doubted.as_ref() == doubted {
+    pub fn start(&mut self, suspect: Option<&Server>, demand: Demand, event_loop: &mut EventLoop) {
+        if self.is_running && self.suspect.as_ref() == suspect {
             return;
         }
         if !self.is_running {
@@ -106,20 +106,20 @@ impl Finder {
             self.began = Instant::now();
         }
         self.is_running = true;
-        self.doubted = doubted.cloned();
-        self.proceed(Duration::ZERO, seeker, world);
+        self.suspect = suspect.cloned();
+        self.proceed(Duration::ZERO, demand, event_loop);
     }
 
     /// Stops the search and aborts its handshakes.
-    pub fn stop(&mut self, world: &mut World) {
+    pub fn stop(&mut self, event_loop: &mut EventLoop) {
         self.is_running = false;
         self.turn = None;
-        world.cancel(&mut self.alarm);
+        event_loop.cancel(&mut self.alarm);
         if self.asks_for_session() {
-            self.rivals_until = Instant::now().checked_add(world.limits.greeting);
+            self.rivals_until = Instant::now().checked_add(event_loop.limits.greeting);
         }
         for hello in std::mem::take(&mut self.asking) {
-            leave(hello, world);
+            leave(hello, event_loop);
         }
     }
 
@@ -133,7 +133,7 @@ impl Finder {
         self.next = Some(leader);
     }
 
-    pub fn note(&mut self, server: &Server, why: Trouble) {
+    pub fn note(&mut self, server: &Server, why: Problem) {
         match self.failures.iter_mut().find(|(known, _)| known == server) {
             Some((_, last)) => *last = why,
             None => self.failures.push((server.clone(), why)),
@@ -150,71 +150,71 @@ impl Finder {
     }
 
     /// The reason why no leader was found. Errors from nodes come before connection failures.
-    pub fn reason(&self) -> Option<Trouble> {
+    pub fn reason(&self) -> Option<Problem> {
         let (silent, told): (Vec<_>, Vec<_>) = self.failures.iter().partition(|(_, why)| why.code == UNREACHABLE);
         let all: Vec<_> = told.into_iter().chain(silent).collect();
         let texts: Vec<String> = all.iter().map(|(server, why)| format!("{server}: {}", why.text)).collect();
-        Some(Trouble::new(&all.first()?.1.code, texts.join("; ")))
+        Some(Problem::new(&all.first()?.1.code, texts.join("; ")))
     }
 
     /// Tries the next server after the backoff, but no sooner than `at_least`.
-    pub fn proceed(&mut self, at_least: Duration, seeker: Seeker, world: &mut World) {
-        world.cancel(&mut self.alarm);
-        self.is_running &= seeker.is_waiting;
+    pub fn proceed(&mut self, at_least: Duration, demand: Demand, event_loop: &mut EventLoop) {
+        event_loop.cancel(&mut self.alarm);
+        self.is_running &= demand.is_waiting;
         if !self.is_running {
             self.turn = None;
             return;
         }
-        let vain = self.attempts.checked_sub(world.beside(&self.servers).len());
+        let vain = self.attempts.checked_sub(event_loop.with_alternates(&self.servers).len());
         let wait = at_least.max(vain.map_or(Duration::ZERO, backoff));
         if wait.is_zero() {
-            self.ask(seeker, world);
+            self.ask(demand, event_loop);
         } else {
-            self.alarm = world.after(wait, Alarm::Seek);
+            self.alarm = event_loop.after(wait, Alarm::Seek);
         }
     }
 
     /// Waits for a handshake permit first, so that the wait does not count against the node's timeout.
-    pub fn ask(&mut self, seeker: Seeker, world: &mut World) {
+    pub fn ask(&mut self, demand: Demand, event_loop: &mut EventLoop) {
         if self.is_in_line {
             return;
         }
-        match self.turn.take().or_else(|| world.take_turn()) {
-            Some(turn) => self.ask_in_turn(turn, seeker, world),
+        match self.turn.take().or_else(|| event_loop.take_permit()) {
+            Some(turn) => self.ask_in_turn(turn, demand, event_loop),
             None => self.is_in_line = true,
         }
     }
 
     /// Starts a handshake with the next server.
-    pub fn ask_in_turn(&mut self, turn: Turn, seeker: Seeker, world: &mut World) {
+    pub fn ask_in_turn(&mut self, turn: HandshakePermit, demand: Demand, event_loop: &mut EventLoop) {
         self.is_in_line = false;
-        self.is_running &= seeker.is_waiting;
+        self.is_running &= demand.is_waiting;
         if !self.is_running {
             return;
         }
-        let Some(server) = self.choose(world) else { return }; // all are being asked
+        let Some(server) = self.choose(event_loop) else { return }; // all are being asked
         self.turn = Some(turn);
-        let session = seeker.session;
+        let session = demand.session;
         self.attempts += 1;
-        self.alarm = world.after(world.limits.beside, Alarm::Beside);
-        let link = world.connect(&server);
+        self.alarm = event_loop.after(event_loop.limits.beside, Alarm::Hedge);
+        let link = event_loop.connect(&server);
         let hello = Line::new(kind::CLIENT_CONNECT_REQUEST);
         let hello = if session > 0 { hello.request(|line| line.number("id", session)) } else { hello };
-        world.send(link, hello.truth("watch", true).text("cluster", &world.cluster));
-        let question = world.after(world.limits.beside, Alarm::Question(link));
-        let deadline = world.after(world.limits.greeting, Alarm::Greeted(link));
-        self.asking.push(Hello { link, server, session, is_alive: false, question, deadline });
+        event_loop.send(link, hello.truth("watch", true).text("cluster", &event_loop.cluster));
+        let question = event_loop.after(event_loop.limits.beside, Alarm::Ping(link));
+        let deadline = event_loop.after(event_loop.limits.greeting, Alarm::HandshakeTimeout(link));
+        self.asking.push(Handshake { link, server, session, is_alive: false, question, deadline });
     }
 
     /// Returns the preferred server, or else the next one that has no handshake in progress.
-    fn choose(&mut self, world: &World) -> Option<Server> {
+    fn choose(&mut self, event_loop: &EventLoop) -> Option<Server> {
         if let Some(named) = self.next.take().filter(|named| self.is_free(named)) {
             return Some(named);
         }
-        if let Some(told) = self.told(world) {
+        if let Some(told) = self.told(event_loop) {
             return Some(told);
         }
-        let servers = world.beside(&self.servers);
+        let servers = event_loop.with_alternates(&self.servers);
         for _ in 0..servers.len() {
             let server = servers[self.place % servers.len()].clone();
             self.place += 1;
@@ -227,53 +227,54 @@ impl Finder {
 
     /// Returns the leader that another client of this process has found during this search, which saves TLS
     /// handshakes.
-    fn told(&self, world: &World) -> Option<Server> {
-        let leader = world.own.as_ref()?.leader(self.began)?;
+    fn told(&self, event_loop: &EventLoop) -> Option<Server> {
+        let leader = event_loop.own.as_ref()?.leader(self.began)?;
         let has_failed = self.failures.iter().any(|(server, _)| *server == leader);
-        (world.among(&self.servers).contains(&leader) && !has_failed && self.is_free(&leader)).then_some(leader)
+        (event_loop.with_members(&self.servers).contains(&leader) && !has_failed && self.is_free(&leader))
+            .then_some(leader)
     }
 
     fn is_free(&self, server: &Server) -> bool {
-        self.doubted.as_ref() != Some(server) && !self.asking.iter().any(|hello| hello.server == *server)
+        self.suspect.as_ref() != Some(server) && !self.asking.iter().any(|hello| hello.server == *server)
     }
 
     /// Pings a node whose handshake is pending.
-    pub fn question(&mut self, link: u64, world: &mut World) {
+    pub fn question(&mut self, link: u64, event_loop: &mut EventLoop) {
         if self.asking.iter().any(|hello| hello.link == link) {
-            world.send(link, life_question());
+            event_loop.send(link, ping());
         }
     }
 
     /// Handles the handshake timeout.
-    pub fn check(&mut self, link: u64, world: &mut World) -> Found {
-        let greeting = world.limits.greeting;
+    pub fn check(&mut self, link: u64, event_loop: &mut EventLoop) -> Found {
+        let greeting = event_loop.limits.greeting;
         match self.asking.iter_mut().find(|hello| hello.link == link) {
             Some(hello) if hello.is_alive => {
                 hello.is_alive = false;
-                hello.deadline = world.after(greeting, Alarm::Greeted(link));
-                world.send(link, life_question());
+                hello.deadline = event_loop.after(greeting, Alarm::HandshakeTimeout(link));
+                event_loop.send(link, ping());
                 Found::Waiting
             }
-            _ => self.closed(link, &format!("no answer within {} ms", greeting.as_millis()), world),
+            _ => self.closed(link, &format!("no answer within {} ms", greeting.as_millis()), event_loop),
         }
     }
 
     /// Handles a connection failure during a handshake.
-    pub fn closed(&mut self, link: u64, reason: &str, world: &mut World) -> Found {
+    pub fn closed(&mut self, link: u64, reason: &str, event_loop: &mut EventLoop) -> Found {
         let Some(at) = self.asking.iter().position(|hello| hello.link == link) else { return Found::Waiting };
         let hello = self.asking.remove(at);
-        self.refused(hello, Trouble::unreachable(reason), world)
+        self.refused(hello, Problem::unreachable(reason), event_loop)
     }
 
     /// Handles a message during a handshake.
-    pub fn take(&mut self, link: u64, message: &Received, world: &mut World) -> Found {
+    pub fn take(&mut self, link: u64, message: &Received, event_loop: &mut EventLoop) -> Found {
         let Some(at) = self.asking.iter().position(|hello| hello.link == link) else { return Found::Waiting };
-        if message.is_sign_of_life() {
+        if message.is_pong() {
             let hello = &mut self.asking[at];
             hello.is_alive = true;
             self.turn = None;
             let server = hello.server.clone();
-            self.note(&server, Trouble::new("no-leader", "it is up, and knows of no leader"));
+            self.note(&server, Problem::new("no-leader", "it is up, and knows of no leader"));
             return Found::Waiting;
         }
         if !matches!(message.kind, kind::CLIENT_CONN | kind::CLIENT_REDIRECT | kind::ERROR) {
@@ -282,49 +283,49 @@ impl Finder {
         let mut hello = self.asking.remove(at);
         match message.kind {
             kind::CLIENT_CONN if message.id > 0 => {
-                world.cancel(&mut hello.question);
-                world.cancel(&mut hello.deadline);
-                self.stop(world);
+                event_loop.cancel(&mut hello.question);
+                event_loop.cancel(&mut hello.deadline);
+                self.stop(event_loop);
                 self.failures.clear();
                 if !message.cluster.is_empty() {
-                    world.cluster.clone_from(&message.cluster);
+                    event_loop.cluster.clone_from(&message.cluster);
                 }
-                if let Some(own) = &world.own {
+                if let Some(own) = &event_loop.own {
                     own.tell(&hello.server);
                 }
                 let (id, no) = (message.id, message.no);
                 Found::Leader { link, server: hello.server, id, no, asked: hello.session }
             }
-            kind::CLIENT_CONN => self.refused(hello, Trouble::unreachable("ClientConn without request.id"), world),
+            kind::CLIENT_CONN => self.refused(hello, Problem::unreachable("ClientConn without request.id"), event_loop),
             kind::CLIENT_REDIRECT => match redirect_of(message) {
-                Ok(leader) => self.redirect(hello, leader, world),
-                Err(why) => self.refused(hello, why, world),
+                Ok(leader) => self.redirect(hello, leader, event_loop),
+                Err(why) => self.refused(hello, why, event_loop),
             },
             _ => {
-                let why = advise(Trouble::read(&message.error), world.own.as_deref());
-                self.refused(hello, why, world)
+                let why = advise(Problem::read(&message.error), event_loop.own.as_deref());
+                self.refused(hello, why, event_loop)
             }
         }
     }
 
-    fn refused(&mut self, hello: Hello, why: Trouble, world: &mut World) -> Found {
+    fn refused(&mut self, hello: Handshake, why: Problem, event_loop: &mut EventLoop) -> Found {
         let (server, session) = (hello.server.clone(), hello.session);
-        leave(hello, world);
+        leave(hello, event_loop);
         self.turn = None;
         self.note(&server, why.clone());
-        if why.code == NOT_ALLOWED && self.is_barred(world) {
+        if why.code == NOT_ALLOWED && self.is_barred(event_loop) {
             let why = self.reason().unwrap_or(why);
-            self.stop(world);
+            self.stop(event_loop);
             // Fails the waiting requests and forgets the cluster name. A later request may be authorized, or
             // reach a replacement cluster.
             self.failures.clear();
-            world.cluster.clear();
+            event_loop.cluster.clear();
             return Found::Barred(why);
         }
         // While the old connection may be alive, another node cannot end the session: a deposed leader may
         // not know it.
-        if session > 0 && why.ends_session() && self.doubted.is_none() {
-            self.stop(world);
+        if session > 0 && why.ends_session() && self.suspect.is_none() {
+            self.stop(event_loop);
             self.is_running = true;
             self.next = Some(server);
             return Found::SessionOver(why);
@@ -332,18 +333,18 @@ impl Finder {
         Found::Nothing(Duration::ZERO)
     }
 
-    fn is_barred(&self, world: &World) -> bool {
+    fn is_barred(&self, event_loop: &EventLoop) -> bool {
         let is_closed =
             |server: &Server| self.failures.iter().any(|(known, why)| known == server && why.code == NOT_ALLOWED);
-        world.among(&self.servers).iter().all(is_closed)
+        event_loop.with_members(&self.servers).iter().all(is_closed)
     }
 
-    fn redirect(&mut self, from: Hello, leader: Server, world: &mut World) -> Found {
+    fn redirect(&mut self, from: Handshake, leader: Server, event_loop: &mut EventLoop) -> Found {
         let server = from.server.clone();
-        leave(from, world);
+        leave(from, event_loop);
         self.redirects += 1;
         if self.redirects % MAX_REDIRECTS == 0 {
-            self.note(&server, Trouble::unreachable(format!("{} redirects in a row", self.redirects)));
+            self.note(&server, Problem::unreachable(format!("{} redirects in a row", self.redirects)));
         } else if self.is_free(&leader) {
             self.next = Some(leader);
         } else {
@@ -353,14 +354,14 @@ impl Finder {
     }
 }
 
-fn leave(mut hello: Hello, world: &mut World) {
-    world.cancel(&mut hello.question);
-    world.cancel(&mut hello.deadline);
-    world.drop_link(hello.link);
+fn leave(mut hello: Handshake, event_loop: &mut EventLoop) {
+    event_loop.cancel(&mut hello.question);
+    event_loop.cancel(&mut hello.deadline);
+    event_loop.drop_link(hello.link);
 }
 
 /// Returns the target of a redirect.
-pub(crate) fn redirect_of(message: &Received) -> Result<Server, Trouble> {
+pub(crate) fn redirect_of(message: &Received) -> Result<Server, Problem> {
     Server::new(&message.leaderaddress, &message.leaderport)
-        .ok_or_else(|| Trouble::new("no-leader", "the node named no leader"))
+        .ok_or_else(|| Problem::new("no-leader", "the node named no leader"))
 }
