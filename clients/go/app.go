@@ -88,7 +88,7 @@ func AppAddress(arguments []string) (string, error) {
 		port = os.Getenv("PAXOS_PORT")
 	}
 	if host == "" || port == "" {
-		return "", errors.New("where is the node? Give -paxos_addr=A -paxos_port=P, or set PAXOS_ADDR and PAXOS_PORT")
+		return "", errors.New("missing node address: pass -paxos_addr=A -paxos_port=P, or set PAXOS_ADDR and PAXOS_PORT")
 	}
 	return net.JoinHostPort(strings.Trim(host, "[]"), port), nil
 }
@@ -141,7 +141,7 @@ func ServeApp(ctx context.Context, node string, app App) error {
 // ServeTimedApp is [ServeApp] for a [TimedApp].
 func ServeTimedApp(ctx context.Context, node string, app TimedApp) error {
 	if app.Later == nil {
-		return errors.New("a TimedApp needs Later, which hears what it says to itself: add it, or use App")
+		return errors.New("a TimedApp needs a Later handler; add one or use App")
 	}
 	return app.connect(ctx, node, 0)
 }
@@ -149,7 +149,7 @@ func ServeTimedApp(ctx context.Context, node string, app TimedApp) error {
 // connect serves the log from the given entry.
 func (app TimedApp) connect(ctx context.Context, node string, entry uint64) error {
 	if (app.Save == nil) != (app.Load == nil) {
-		return errors.New("Save and Load belong together: what one writes the other reads")
+		return errors.New("Save and Load must be provided together")
 	}
 	at, err := parseServers(node)
 	if err != nil {
@@ -173,7 +173,7 @@ func (app TimedApp) connect(ctx context.Context, node string, entry uint64) erro
 	}
 	socket, raw, err := dial(ctx, at[0], shown)
 	if err != nil {
-		return fmt.Errorf("can't reach the node at %s: %s", at[0], own.explain(err))
+		return fmt.Errorf("cannot connect to the node at %s: %s", at[0], own.explain(err))
 	}
 	ended := make(chan struct{})
 	defer close(ended)
@@ -244,7 +244,7 @@ func hasLine(reader *bufio.Reader) bool {
 
 func (app TimedApp) take(m *message, answers io.Writer) error {
 	if m.Type == typeError {
-		fmt.Fprintln(os.Stderr, "the node says:", string(m.Error))
+		fmt.Fprintln(os.Stderr, "error from the node:", string(m.Error))
 	}
 	if m.Type != typeLogResponse {
 		return nil
@@ -252,14 +252,14 @@ func (app TimedApp) take(m *message, answers io.Writer) error {
 	answer := message{Type: typeAppResponse, Entry: m.Entry, Save: m.Save, Load: m.Load, Read: m.Read}
 	if m.Save != "" || m.Load != "" {
 		if err := app.saveOrLoad(string(m.Save), string(m.Load)); err != nil {
-			fmt.Fprintf(os.Stderr, "the state at entry %d: %s\n", m.Entry, err)
+			fmt.Fprintf(os.Stderr, "cannot save or load the snapshot at entry %d: %s\n", m.Entry, err)
 			answer.Value = literal(err.Error())
 		}
 		answers.Write(answer.line())
 		return nil
 	}
 	if app.Later != nil && m.TimeMs == 0 {
-		return errors.New("this application has Later, and its node, of an older release, has no clock: upgrade the node")
+		return errors.New("the Later handler needs timestamps, which this older node does not send; upgrade the node")
 	}
 	request := requestOf(m)
 	if app.Later != nil && !m.Read {
@@ -302,7 +302,7 @@ func (app TimedApp) saveOrLoad(save, load string) (err error) {
 		}
 	}()
 	if app.Save == nil {
-		return errors.New("this application keeps no state")
+		return errors.New("the application has no save and load handlers")
 	}
 	if save != "" {
 		return app.Save(save)

@@ -16,7 +16,7 @@ func TestAStateThatCannotBeKeptEndsNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !strings.Contains(answers.String(), "no room") {
-			t.Error("it says", answers.String())
+			t.Error("response:", answers.String())
 		}
 	}
 }

@@ -204,10 +204,10 @@ func (c *Client) ask(value string, isRead bool) func(*Call) {
 // discard an oversized line unread.
 func validateValue(value string) problem {
 	if !text.Valid(value) {
-		return problem{codeMalformed, "the value isn't UTF-8; encode bytes as text, such as base64"}
+		return problem{codeMalformed, "the value is not valid UTF-8; encode binary data as text, such as base64"}
 	}
 	if 6*len(value) > MaxValueCost && ValueCost(value) > MaxValueCost {
-		const text = "it costs %d, and at most %d can be logged"
+		const text = "the value has size %d, which exceeds the limit of %d"
 		return problem{"value-too-large", fmt.Sprintf(text, ValueCost(value), MaxValueCost)}
 	}
 	return problem{}
@@ -256,7 +256,7 @@ func (c *Client) wait(ctx context.Context, call *Call) (Answer, error) {
 	if _, hasDeadline := ctx.Deadline(); !hasDeadline || !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		c.core.Lock()
 		if !c.core.giveUp(call) {
-			call.settle(Answer{}, &Error{Certainty: Definite, Code: codeCancelled, Text: "the caller gave it up", Asked: Asked{}})
+			call.settle(Answer{}, &Error{Certainty: Definite, Code: codeCancelled, Text: "the request was cancelled", Asked: Asked{}})
 		}
 		c.core.Unlock()
 	}

@@ -91,7 +91,7 @@ func TestContextsEndRequests(t *testing.T) {
 	}
 	var failure *Error
 	if _, err := client.Outcome(context.Background(), fmt.Errorf("wrapped: %w", ErrExecuted)); !errors.Is(err, ErrExecuted) {
-		t.Error("what is known was asked again:", err)
+		t.Error("a known outcome was retried:", err)
 	}
 	client.Close()
 	if _, err := client.Request(context.Background(), "a"); !errors.As(err, &failure) || failure.Code != "closed" {
@@ -134,7 +134,7 @@ func TestADeadlineIsOneWithoutAServerToo(t *testing.T) {
 
 func TestWhatIsNoTextIsRefused(t *testing.T) {
 	_, err := open(t).Request(context.Background(), "\xff")
-	if !errors.Is(err, ErrDefinite) || !strings.Contains(err.Error(), "isn't UTF-8") {
+	if !errors.Is(err, ErrDefinite) || !strings.Contains(err.Error(), "not valid UTF-8") {
 		t.Error(err)
 	}
 }

@@ -115,7 +115,7 @@ func (c *connection) read(socket io.Reader) string {
 		}
 		messages, err := readLine(line)
 		if err != nil {
-			return "unreadable: " + err.Error()
+			return "invalid message from the node: " + err.Error()
 		}
 		c.loop.Lock()
 		for _, m := range messages {
@@ -132,7 +132,7 @@ func (c *connection) read(socket io.Reader) string {
 	}
 }
 
-var errTooLong = fmt.Errorf("a line longer than %d bytes", maxLineBytes)
+var errTooLong = fmt.Errorf("the node sent a line longer than %d bytes", maxLineBytes)
 
 // nextLine reads one line. The result is valid until the next call.
 func nextLine(reader *bufio.Reader) ([]byte, error) {
@@ -164,7 +164,7 @@ func (c *connection) send(m message) {
 	c.writing.Unlock()
 	select {
 	case c.wake <- struct{}{}:
-	default: // it is awake
+	default: // already signalled
 	}
 }
 
@@ -180,7 +180,7 @@ func (c *connection) write(ctx context.Context, socket io.Writer) {
 		c.unsent = nil
 		c.writing.Unlock()
 		if _, err := socket.Write(lines); err != nil {
-			return // who reads hears of it
+			return // the reader reports the error
 		}
 	}
 }

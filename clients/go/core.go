@@ -96,7 +96,7 @@ func (c *core) askAgain(asked Asked, call *Call) {
 
 // giveUp cancels a call and reports whether it was pending here.
 func (c *core) giveUp(call *Call) bool {
-	why := problem{codeCancelled, "the caller gave it up"}
+	why := problem{codeCancelled, "the request was cancelled"}
 	for _, p := range c.all() {
 		if !p.isAskedBy(call) {
 			continue
@@ -273,7 +273,7 @@ func (c *core) adopt(found handshakeResult, asked uint64) {
 	connection := found.connection
 	session := found.session
 	if asked > 0 && session.ID != asked {
-		text := fmt.Sprintf("a node gave session %d instead of %d", session.ID, asked)
+		text := fmt.Sprintf("the node assigned session %d instead of %d", session.ID, asked)
 		c.loseSession(problem{"session-lost", text})
 	}
 	if session.No == 0 {
@@ -284,7 +284,7 @@ func (c *core) adopt(found handshakeResult, asked uint64) {
 	}
 	c.session = &session
 	c.connection = connection
-	silence := fmt.Sprintf("silent for %d ms", c.limits.silence.Milliseconds())
+	silence := fmt.Sprintf("no response for %d ms", c.limits.silence.Milliseconds())
 	c.detector = newFailureDetector(c.loop, c.limits, acts{
 		ask:    func() { connection.send(ping()) },
 		doubt:  func() { c.finder.start(connection.server) },
@@ -385,7 +385,7 @@ func (c *core) reject(p *pending, certainty Certainty, why problem) {
 
 func (c *core) expire(p *pending, call *Call, limit time.Duration) {
 	if p.doubt || p.inFlight {
-		text := fmt.Sprintf("no answer within %d ms", limit.Milliseconds())
+		text := fmt.Sprintf("no response within %d ms", limit.Milliseconds())
 		if why := c.problem(); why != nil {
 			text += "; " + why.code + ": " + why.text
 		}
@@ -400,10 +400,10 @@ func (c *core) whyUnsent(p *pending) problem {
 		return *p.refusal
 	}
 	if c.connection != nil {
-		return problem{"overloaded", "earlier requests are unanswered"}
+		return problem{"overloaded", "the request was queued behind earlier requests"}
 	}
 	if reason := c.finder.reason(); reason != nil {
 		return *reason
 	}
-	return problem{codeUnreachable, "no server has answered"}
+	return problem{codeUnreachable, "no server responded"}
 }

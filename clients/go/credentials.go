@@ -69,7 +69,7 @@ func findCredentials(path string, ignoreEnvironment bool) (*credentials, error) 
 		return nil, nil
 	}
 	if text.WithoutSecrets(path) != path {
-		return nil, errors.New("a token was given where a client file is to be named: name the file that holds it")
+		return nil, errors.New("expected the path of a client file but got a token; pass the file that contains it")
 	}
 	known, _ := files.LoadOrStore(path, &credentials{path: path})
 	file := known.(*credentials)
@@ -84,9 +84,9 @@ func (c *credentials) read() (*identity, error) {
 	// Opening must not block if the path is a FIFO without a writer.
 	file, err := os.OpenFile(c.path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("the client file %s can't be read: there is no such file", c.path)
+		return nil, fmt.Errorf("cannot read client file %s: no such file", c.path)
 	} else if err != nil {
-		return nil, fmt.Errorf("the client file can't be read: %w", err)
+		return nil, fmt.Errorf("cannot read client file: %w", err)
 	}
 	defer file.Close()
 	found, err := file.Stat()
@@ -102,7 +102,7 @@ func (c *credentials) read() (*identity, error) {
 	}
 	contents, err := io.ReadAll(file)
 	if err != nil {
-		return nil, fmt.Errorf("the client file can't be read: %w", err)
+		return nil, fmt.Errorf("cannot read client file: %w", err)
 	}
 	read, err := c.parse(contents)
 	if err != nil {
@@ -137,7 +137,7 @@ func (c *credentials) check(found fs.FileInfo) error {
 	case !found.Mode().IsRegular():
 		return fmt.Errorf("%s is not a file", c.path)
 	case runtime.GOOS != "windows" && found.Mode().Perm()&others != 0:
-		return fmt.Errorf("%s is open to every user of this machine; type: chmod o= %s", c.path, c.path)
+		return fmt.Errorf("%s is accessible to other users; run: chmod o= %s", c.path, c.path)
 	case found.Size() > maxFileBytes:
 		return fmt.Errorf("%s is too large for a client file", c.path)
 	}
@@ -146,7 +146,7 @@ func (c *credentials) check(found fs.FileInfo) error {
 
 func (c *credentials) parse(contents []byte) (*identity, error) {
 	if keyLine.Match(contents) {
-		const how = `%s holds the key of a cluster, which is for nodes; "paxosd key client" makes a client file of it`
+		const how = `%s contains a cluster key, which is only for nodes; "paxosd key client" creates a client file from it`
 		return nil, fmt.Errorf(how, c.path)
 	}
 	token, certificates := tokenLine.FindSubmatch(contents), certificate.FindAll(contents, -1)
@@ -155,7 +155,7 @@ func (c *credentials) parse(contents []byte) (*identity, error) {
 		name = string(other[1])
 	}
 	if token == nil || certificates == nil && name == nodeName {
-		const how = `%s is no client file, or was cut off: "paxosd key client" writes a line "token …" and certificates`
+		const how = `%s is not a client file or is truncated: "paxosd key client" writes a line "token …" and certificates`
 		return nil, fmt.Errorf(how, c.path)
 	}
 	// Without certificates, the system trust store applies.
@@ -163,7 +163,7 @@ func (c *credentials) parse(contents []byte) (*identity, error) {
 	if certificates != nil {
 		roots = x509.NewCertPool()
 		if !roots.AppendCertsFromPEM(bytes.Join(certificates, []byte("\n"))) {
-			return nil, fmt.Errorf("the certificates in %s can't be read; copy the file again", c.path)
+			return nil, fmt.Errorf("the certificates in %s are invalid; copy the file again", c.path)
 		}
 	}
 	config := &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: roots, ServerName: name}
@@ -183,18 +183,18 @@ func (c *credentials) explain(err error) string {
 	isEnd := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
 	switch {
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		return "its certificate doesn't hold at the time of this machine; set the clock"
+		return "the node's certificate is expired or not yet valid; check the system clock"
 	case errors.As(err, &authority), errors.As(err, &host), errors.As(err, &invalid):
 		if name := c.newest().config.ServerName; name != nodeName {
-			const how = "it shows no certificate for %s by an authority that %s names: start the node with --tls-cert and " +
-				"--tls-key, or make the client file without --name"
+			const how = "the node has no certificate for %s from a CA trusted by %s; start the node with --tls-cert and " +
+				"--tls-key, or create the client file without --name"
 			return fmt.Sprintf(how, name, c.path)
 		}
-		const how = "its certificate doesn't fit %s: that file is of another cluster, or of a key that was exchanged"
+		const how = "the node's certificate does not match %s: the file belongs to another cluster, or the cluster key was rotated"
 		return fmt.Sprintf(how, c.path)
 	// A node without a cluster key responds in plain text or not at all.
 	case errors.As(err, &header), isEnd, !errors.As(err, &own) && strings.HasPrefix(err.Error(), "tls:"):
-		return "it doesn't speak TLS: the node has no key, and wants no client file; or it is no node"
+		return "TLS handshake failed: the node has no key and needs no client file, or this is not a paxosd node"
 	}
 	return reasonOf(err)
 }
@@ -215,7 +215,7 @@ func reasonOf(err error) string {
 // advise adds the remedy to an authentication error if the client has no credentials.
 func (c *credentials) advise(why problem) problem {
 	if why.code == codeNotAllowed && c == nil && aboutTokens.MatchString(why.text) {
-		why.text += `; name a client file: by "credentials", ` + clientVariable + " or --as"
+		why.text += `; specify a client file with "credentials", ` + clientVariable + " or --as"
 	}
 	return why
 }

@@ -21,9 +21,9 @@ func ExampleClient_Request() {
 	answer, err := client.Request(ctx, "hello")
 	switch {
 	case errors.Is(err, paxosd.ErrUnknown):
-		fmt.Println("it may have happened:", err)
+		fmt.Println("outcome unknown:", err)
 	case err != nil:
-		fmt.Println("it did not happen:", err)
+		fmt.Println("not executed:", err)
 	default:
 		fmt.Println(answer.Value, answer.Entry)
 	}
@@ -48,7 +48,7 @@ func ExampleClient_Submit() {
 func ExampleRunApp() {
 	paxosd.RunApp(paxosd.App{Handle: func(value string, _ paxosd.AppRequest) (string, error) {
 		if value == "" {
-			return "", paxosd.Refuse("say something")
+			return "", paxosd.Refuse("the value is empty")
 		}
 		return strings.ToUpper(value), nil
 	}})
@@ -61,7 +61,7 @@ func ExampleRunTimedApp() {
 			return "in an hour", nil
 		},
 		Later: func(reminder string, request paxosd.TimedRequest) error {
-			if request.Called == "" { // else this is what came of the mail
+			if request.Called == "" { // otherwise this is the result of the call
 				request.Call("mail", reminder, time.Time{})
 			}
 			return nil
@@ -77,5 +77,5 @@ func ExampleRefuse() {
 func ExampleNewClient() {
 	_, err := paxosd.NewClient("7001,7002:x", nil)
 	fmt.Println(err)
-	// Output: "7002:x" is not a server: write HOST:PORT or PORT, with a port from 1 to 65535
+	// Output: "7002:x" is not a server address: use HOST:PORT or PORT, with a port from 1 to 65535
 }

@@ -12,8 +12,8 @@ const (
 )
 
 var (
-	noResponse = problem{codeUnreachable, "no server has answered"}
-	silent     = problem{codeUnreachable, "it is silent"}
+	noResponse = problem{codeUnreachable, "no server responded"}
+	silent     = problem{codeUnreachable, "no response"}
 )
 
 // pendingRead is a follower read that awaits its response.
@@ -159,7 +159,7 @@ func (n *followerReads) take(m *message) {
 	if m.Type != typeClientResponse || !m.Read {
 		why := readProblem(string(m.Error))
 		if why.code == "" {
-			why = problem{codeUnreachable, "it answers no reads"}
+			why = problem{codeUnreachable, "the node does not serve reads"}
 		}
 		n.fail(why)
 		return

@@ -16,7 +16,7 @@ func readRedirect(m *message) handshakeResult {
 	if port, ok := readPort(m.LeaderPort); ok && m.LeaderAddress != "" {
 		return handshakeResult{leader: &server{m.LeaderAddress, port}}
 	}
-	return handshakeResult{why: problem{"no-leader", "the node named no leader"}}
+	return handshakeResult{why: problem{"no-leader", "the redirect contains no leader address"}}
 }
 
 // handshake connects and opens a session. onDone is called once, unless the handshake is cancelled. An
@@ -90,7 +90,7 @@ func (h *handshake) ask() {
 
 func (h *handshake) check() {
 	if !h.isAlive {
-		h.unreachable(fmt.Sprintf("no answer within %d ms", h.limits.greeting.Milliseconds()))
+		h.unreachable(fmt.Sprintf("no response within %d ms", h.limits.greeting.Milliseconds()))
 		return
 	}
 	h.isAlive = false

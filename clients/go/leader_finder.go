@@ -161,13 +161,13 @@ func (f *leaderFinder) proceed(atLeast time.Duration) {
 func (f *leaderFinder) ask() {
 	server, ok := f.choose()
 	if !ok {
-		return // all are being asked
+		return // every server has a handshake in progress
 	}
 	f.attempts++
 	f.timer = f.loop.after(f.limits.beside, func() { f.proceed(0) })
 	session := f.callbacks.sessionID()
 	onDone := func(g handshakeResult) { f.take(server, session, g) }
-	onAlive := func() { f.note(server, problem{"no-leader", "it is up, and knows of no leader"}) }
+	onAlive := func() { f.note(server, problem{"no-leader", "the node is up but knows no leader"}) }
 	f.asking[server] = startHandshake(f.loop, server, f.credentials, f.clusterInfo, session, f.limits, onDone, onAlive)
 }
 
@@ -252,6 +252,6 @@ func (f *leaderFinder) redirect(from, leader server) {
 		f.next = &leader
 		f.proceed(0)
 	} else {
-		f.proceed(electionPause) // whoever is named is silent, and others may soon notice
+		f.proceed(electionPause) // the redirect target is unresponsive; an election may follow
 	}
 }

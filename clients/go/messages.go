@@ -45,7 +45,7 @@ func (l literal) MarshalJSON() ([]byte, error) { return text.Quote(string(l)), n
 func (l *literal) UnmarshalJSON(quoted []byte) error {
 	value, rest, ok := text.Scan(string(quoted))
 	if !ok || rest != "" {
-		return fmt.Errorf("%.20s is no string", quoted)
+		return fmt.Errorf("%.20s is not a string", quoted)
 	}
 	*l = literal(value)
 	return nil
@@ -106,7 +106,7 @@ func (m message) line() []byte {
 	encoder := json.NewEncoder(&b)
 	encoder.SetEscapeHTML(false)
 	if err := encoder.Encode(m); err != nil {
-		panic(err) // nothing in a message can't be written
+		panic(err) // every field can be encoded
 	}
 	return b.Bytes()
 }
@@ -120,7 +120,7 @@ func readLine(line []byte) ([]*message, error) {
 		if err := decoder.Decode(&m); errors.Is(err, io.EOF) {
 			return messages, nil
 		} else if err != nil || m == nil {
-			return nil, fmt.Errorf("%.80q is no message", line)
+			return nil, fmt.Errorf("%.80q is not a valid message", line)
 		}
 		if m.Request == nil {
 			m.Request = &asked{}

@@ -22,7 +22,7 @@ func (c *core) take(m *message) {
 		if to := readRedirect(m); to.leader != nil {
 			c.finder.next = to.leader
 		}
-		c.lost(problem{codeUnreachable, "it no longer leads"})
+		c.lost(problem{codeUnreachable, "the node is no longer the leader"})
 	}
 }
 

@@ -70,10 +70,10 @@ type pendingActions struct {
 
 func (w *pendingActions) check() {
 	if w == nil || w.isOver {
-		panic("Later and Call are for a TimedApp while it handles a value: neither in a read nor afterwards")
+		panic("Later and Call require a TimedApp and are allowed only while a value is handled, not in a read or afterwards")
 	}
 	if len(w.later)+len(w.call) == maxActions {
-		panic(fmt.Sprintf("with one answer, Later and Call can be called %d times at most", maxActions))
+		panic(fmt.Sprintf("one response can have at most %d alarms and calls", maxActions))
 	}
 }
 
@@ -86,7 +86,7 @@ func milliseconds(at time.Time) int64 {
 	case at.Before(time.UnixMilli(1)):
 		return 1
 	case at.After(time.UnixMilli(maxNumber)):
-		return maxNumber // it never comes
+		return maxNumber // effectively never
 	}
 	return at.Add(time.Millisecond - 1).UnixMilli()
 }
@@ -98,7 +98,7 @@ func (w *pendingActions) fields(answer *message) {
 	}
 	w.isOver = true
 	if len(w.later) > 0 {
-		answer.Later, _ = json.Marshal(w.later) // nothing in it can't be written
+		answer.Later, _ = json.Marshal(w.later) // every field can be encoded
 	}
 	answer.Call = w.call
 }

@@ -31,13 +31,13 @@ func parseServers(list string) ([]server, error) {
 		}
 		found, ok := readServer(name)
 		if !ok {
-			const how = "%q is not a server: write HOST:PORT or PORT, with a port from 1 to 65535"
+			const how = "%q is not a server address: use HOST:PORT or PORT, with a port from 1 to 65535"
 			return nil, fmt.Errorf(how, text.WithoutSecrets(name))
 		}
 		servers = append(servers, found)
 	}
 	if len(servers) == 0 {
-		return nil, fmt.Errorf("no server given: name at least one HOST:PORT or PORT")
+		return nil, fmt.Errorf("no server given: specify at least one HOST:PORT or PORT")
 	}
 	return servers, nil
 }

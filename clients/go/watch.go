@@ -135,7 +135,7 @@ func (w *watchStream) begin() {
 func (w *watchStream) notify() {
 	select {
 	case w.wake <- struct{}{}:
-	default: // it is awake
+	default: // already signalled
 	}
 }
 
@@ -164,7 +164,7 @@ func (w *watchStream) fail(why problem) {
 }
 
 func (w *watchStream) reason() problem {
-	why := problem{codeUnreachable, "no server has answered"}
+	why := problem{codeUnreachable, "no server responded"}
 	var texts []string
 	for _, server := range w.failed {
 		failure := w.failures[server]
@@ -206,7 +206,7 @@ func (w *watchStream) sendPing() {
 	core := w.client.core
 	w.connection.send(ping())
 	w.setTimer(core.limits.greeting, func() {
-		w.leave(problem{codeUnreachable, fmt.Sprintf("silent for %d ms", core.limits.greeting.Milliseconds())})
+		w.leave(problem{codeUnreachable, fmt.Sprintf("no response for %d ms", core.limits.greeting.Milliseconds())})
 	})
 }
 
@@ -237,7 +237,7 @@ func (w *watchStream) take(m *message) {
 		}
 	case m.Type == typeClientRedirect:
 		w.named = readRedirect(m).leader
-		w.leave(problem{"no-leader", "it has no application that answers reads"})
+		w.leave(problem{"no-leader", "the node has no application that serves reads"})
 	case m.Type == typeError:
 		w.refused(w.connection.credentials.advise(readProblem(string(m.Error))))
 	}

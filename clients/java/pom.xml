@@ -8,7 +8,7 @@
   <artifactId>paxosd-client</artifactId>
   <version>0.4.0</version>
   <name>paxosd client</name>
-  <description>A client of a paxosd cluster, and a kit for applications that a cluster runs</description>
+  <description>Client library and application SDK for paxosd</description>
   <licenses>
     <license>
       <name>MIT</name>

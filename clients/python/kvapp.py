@@ -8,7 +8,7 @@ from typing import Dict, Optional, Tuple
 
 from paxosd_client import run_app, to_json, well_formed
 
-from _paxosd.output import handle_help  # behind paxosd_client, which finds it
+from _paxosd.output import handle_help  # after paxosd_client, which locates it
 
 # The error texts in responses. They are replicated state and must not change.
 MALFORMED = "not a key-value request"
@@ -90,14 +90,14 @@ class KvStore:
 HELP = """\
 usage: kvapp.py -paxos_addr=ADDRESS -paxos_port=PORT
 
-The key-value application of paxosd. A node runs it and says where it is:
+The key-value application of paxosd. A node runs it and passes its own address:
   paxosd start --data-dir DIR --app "python3 kvapp.py"
 
-PAXOS_ADDR and PAXOS_PORT in the environment say it as well. kvclient.py puts and gets its keys.
+PAXOS_ADDR and PAXOS_PORT can provide the address instead. kvclient.py puts and gets its keys.
 
 options:
   -V, --version  print the version
-  -h, --help     print this
+  -h, --help     print this help
 """
 
 if __name__ == "__main__":

@@ -22,7 +22,7 @@ from paxosd_client import (
     well_formed,
 )
 
-from _paxosd import VERSION  # behind paxosd_client, which finds it
+from _paxosd import VERSION  # after paxosd_client, which locates it
 from _paxosd.messages import without_secrets
 from _paxosd.output import end, write
 
@@ -33,29 +33,29 @@ OK, KEY_NOT_FOUND, USAGE, DEFINITE, UNKNOWN, UNREACHABLE, EXECUTED = range(7)
 PROGRESS_DELAY_S = 1.5
 
 EXAMPLES = """\
-Everything after KEY is the value. Options may stand behind it, as two words each; behind -- all words are text.
+Everything after KEY is the value. Options may follow it, as two arguments each. Nothing after -- is an option.
 
 Examples:
   kvclient.py 7001 put greeting hello world      prints: hello world
   kvclient.py 7001,7002,7003 get greeting        any node's port; redirects are followed
   kvclient.py --timeout-ms 500 10.0.0.5:7001 get greeting
-  kvclient.py --age-ms 2000 7003 get greeting    as 7003 knows it, at most two seconds old
+  kvclient.py --age-ms 2000 7003 get greeting    read from 7003, at most two seconds stale
   kvclient.py --as billing.client 10.0.0.5:7001 get greeting
-                                                 at a cluster with a key; "paxosd key client" makes the file
+                                                 for a cluster with a key; "paxosd key client" creates the file
   kvclient.py --ask 65537:1 7001 put greeting hello world
-                                                 did it happen? says so, or makes it happen, once
+                                                 retry a request; it is executed at most once
 
 Exit codes:
-  0  done                       4  it may have happened; says how to find out
-  1  the key is not there       5  no server could be reached; nothing happened
-  2  wrong usage                6  it happened, but there is no key-value answer, or it can't be printed
-  3  refused; nothing happened"""
+  0  success                    4  outcome unknown; prints the command that resolves it
+  1  key not found              5  no server reachable; not executed
+  2  usage error                6  executed, but the response is unavailable, invalid or not printed
+  3  refused; not executed"""
 
 
 def milliseconds(text: str) -> int:
     if re.fullmatch("[1-9][0-9]{0,8}", text):
         return int(text)
-    raise argparse.ArgumentTypeError("write a number of milliseconds above 0")
+    raise argparse.ArgumentTypeError("expected a positive number of milliseconds")
 
 
 def age(text: str) -> int:
@@ -66,7 +66,7 @@ def id_and_no(text: str) -> Tuple[int, int]:
     match = re.fullmatch("([1-9][0-9]*):([1-9][0-9]*)", text)
     if match and int(match.group(1)) <= MAX_SAFE_INTEGER and int(match.group(2)) <= MAX_SAFE_INTEGER:
         return int(match.group(1)), int(match.group(2))
-    raise argparse.ArgumentTypeError("write ID:NO, as an earlier kvclient printed it")
+    raise argparse.ArgumentTypeError("expected ID:NO, as printed by an earlier kvclient")
 
 
 # The options that are recognized after the servers, with the pattern of their operand.
@@ -117,40 +117,40 @@ class Parser(argparse.ArgumentParser):
 def parse_arguments(given: List[str]) -> Any:
     parser = Parser(
         prog="kvclient.py",
-        description="Puts and gets keys of the key-value application that a paxosd cluster runs.",
+        description="Put and get keys of the key-value application of a paxosd cluster.",
         epilog=EXAMPLES,
         formatter_class=argparse.RawDescriptionHelpFormatter,
         usage="%(prog)s [options] SERVERS put KEY VALUE… | get KEY",
     )
     parser.add_argument("-V", "--version", action="version", version=VERSION, help="print the version")
     parser.add_argument(
-        "--timeout-ms", type=milliseconds, default=10_000, metavar="N", help="how long to keep trying, over all servers"
+        "--timeout-ms", type=milliseconds, default=10_000, metavar="N", help="total timeout across all servers"
     )
     parser.add_argument(
-        "--ask", type=id_and_no, metavar="ID:NO", help="ask again about an earlier request, with the same words"
+        "--ask", type=id_and_no, metavar="ID:NO", help="session id and number of an earlier request to retry, with the same arguments"
     )
     parser.add_argument(
-        "--age-ms", type=age, metavar="N", help="any node may answer a get, with what is at most so old (0: nothing newer is)"
+        "--age-ms", type=age, metavar="N", help="maximum staleness of a get, which any node may then serve (0: linearizable)"
     )
     parser.add_argument(
         "--as",
         dest="credentials",
         metavar="FILE",
-        help="the client file for a cluster with a key (default: $PAXOSD_CLIENT)",
+        help="client file for a cluster with a key (default: $PAXOSD_CLIENT)",
     )
     parser.add_argument("servers", metavar="SERVERS", help="HOST:PORT or PORT of any nodes, separated by commas")
     head, words = split_line(given)
     foreign = next((word for word in given if re.search("[\ud800-\udfff]", word)), None)
     if foreign is not None:
         shown = os.fsencode(foreign).decode("latin-1")
-        parser.error('"%s" isn\'t UTF-8: set the terminal to UTF-8, or convert it with iconv' % shown)
+        parser.error('"%s" is not valid UTF-8: set the terminal to UTF-8, or convert it with iconv' % shown)
     arguments = parser.parse_args(head)
     arguments.words = words
     try:
         parse_servers(arguments.servers)
         arguments.value = parse_request(words)
         if arguments.age_ms is not None and words[0] != "get":
-            raise ValueError("--age-ms is for get")
+            raise ValueError("--age-ms applies only to get")
     except ValueError as error:
         parser.error(str(error))
     return arguments
@@ -160,7 +160,7 @@ def parse_request(words: List[str]) -> str:
     """Encodes the request given by the arguments. Raises ValueError."""
     operation = words[0] if words else ""
     if operation not in ("put", "get"):
-        raise ValueError('unknown operation "%s": write put or get' % operation)
+        raise ValueError('unknown operation "%s": use put or get' % operation)
     if len(words) < 2:
         raise ValueError("%s needs a key" % operation)
     if operation == "get" and len(words) > 2:
@@ -185,7 +185,7 @@ def report(text: str) -> int:
     """Prints a response and returns the exit code."""
     answer = read_answer(text)
     if answer is None:
-        print_error("it happened, but no key-value application answered. The answer: " + text)
+        print_error("the request was executed, but the response is not from a key-value application: " + text)
         return EXECUTED
     ok, word = answer
     if not ok:
@@ -195,7 +195,7 @@ def report(text: str) -> int:
     # A closed pipe, as in `kvclient.py … | head -c 10`, is not an error.
     if error is None or isinstance(error, BrokenPipeError):
         return OK
-    print_error("it happened, but the answer can't be printed: %s" % error.strerror)
+    print_error("the request was executed, but the response cannot be printed: %s" % error.strerror)
     return EXECUTED
 
 
@@ -217,7 +217,7 @@ def explain_unknown(error: UnknownOutcomeError, arguments: Any) -> None:
     own = [] if arguments.credentials is None else ["--as", arguments.credentials]
     options = [*own, "--ask", "%d:%d" % (id, no), *([] if is_plain else ["--"])]
     command = " ".join(shlex.quote(word) for word in ["kvclient.py", *options, arguments.servers, *arguments.words])
-    how = "It may have happened (id %d, no %d). To find out, and to have it happen once if it did not:" % (id, no)
+    how = "The request may have been executed (id %d, no %d). This command returns its response, or executes it if it was not:" % (id, no)
     print_error("%s\n%s\n  %s" % (error, how, command))
 
 
@@ -225,7 +225,7 @@ def complain(client: Client, timeout_ms: int) -> None:
     """Reports on a terminal why the command is still waiting."""
     trouble = client.trouble
     if trouble is not None and sys.stderr is not None and sys.stderr.isatty():
-        print_error("%s\nTrying on for %d ms in all." % (trouble, timeout_ms))
+        print_error("%s\nRetrying for up to %d ms in total." % (trouble, timeout_ms))
 
 
 def ask(arguments: Any) -> int:
@@ -248,10 +248,10 @@ def ask(arguments: Any) -> int:
             explain_unknown(error, arguments)
             return UNKNOWN
         except DefiniteError as error:
-            print_error("%s\nIt did not happen." % error)
+            print_error("%s\nThe request was not executed." % error)
             return UNREACHABLE if error.code == "unreachable" else DEFINITE
         except ExecutedError as error:
-            print_error("%s\nIt happened." % error)
+            print_error("%s\nThe request was executed." % error)
             return EXECUTED
         finally:
             progress.cancel()
@@ -260,7 +260,7 @@ def ask(arguments: Any) -> int:
 def main() -> int:
     try:
         return ask(parse_arguments(sys.argv[1:]))
-    except SystemExit as wanted:  # of argparse: help, version, or a mistake that it has explained
+    except SystemExit as wanted:  # from argparse: help, version or a usage error
         return wanted.code if isinstance(wanted.code, int) else USAGE
 
 

@@ -29,7 +29,7 @@ def _find_package() -> None:
         "_paxosd", os.path.join(folder, "__init__.py"), submodule_search_locations=[folder]
     )
     if spec is None or spec.loader is None or not os.path.isdir(folder):
-        raise ImportError("%s needs the folder _paxosd beside it: copy both" % __file__)
+        raise ImportError("%s needs the directory _paxosd next to it; copy both" % __file__)
     package = importlib.util.module_from_spec(spec)
     sys.modules["_paxosd"] = package
     spec.loader.exec_module(package)

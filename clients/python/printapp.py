@@ -5,17 +5,17 @@ import sys
 
 from paxosd_client import AppRequest, run_app, to_json
 
-from _paxosd.output import end, handle_help, write  # behind paxosd_client, which finds it
+from _paxosd.output import end, handle_help, write  # after paxosd_client, which locates it
 
 HELP = """\
 usage: printapp.py -paxos_addr=ADDRESS -paxos_port=PORT
 
-Prints every value of the log, and answers with it. A node runs it:
+Print every value of the log and return it as the response. A node runs it:
   paxosd start --data-dir DIR --app "python3 printapp.py"
 
 options:
   -V, --version  print the version
-  -h, --help     print this
+  -h, --help     print this help
 """
 
 
@@ -24,7 +24,7 @@ def print_update(value: str, request: AppRequest) -> str:
     error = write(sys.stdout, line)
     if error is None:
         return value
-    write(sys.stderr, "printapp: can't print entry %d: %s\n" % (request.entry, error.strerror))
+    write(sys.stderr, "printapp: cannot print entry %d: %s\n" % (request.entry, error.strerror))
     end(1)
 
 

@@ -5,14 +5,14 @@ source "${BASH_SOURCE%/*}/paxosd.sh"
 
 readonly HELP='usage: kvapp.sh -paxos_addr=ADDRESS -paxos_port=PORT
 
-The key-value application of paxosd. A node runs it and says where it is:
+The key-value application of paxosd. A node runs it and passes its own address:
   paxosd start --data-dir DIR --app "bash kvapp.sh"
 
-PAXOS_ADDR and PAXOS_PORT in the environment say it as well. kvclient.sh puts and gets its keys.
+PAXOS_ADDR and PAXOS_PORT can provide the address instead. kvclient.sh puts and gets its keys.
 
 options:
   -V, --version  print the version
-  -h, --help     print this'
+  -h, --help     print this help'
 
 # Keys and values are JSON literals. Keys have a prefix, because the empty string, @ and * are special
 # subscripts.

@@ -6,21 +6,21 @@ readonly KEY_NOT_FOUND=1 USAGE=2
 
 readonly HELP='usage: kvclient.sh [options] SERVERS put KEY VALUE… | get KEY
 
-Puts and gets keys of the key-value application that a paxosd cluster runs. SERVERS are HOST:PORT or PORT of any nodes,
-separated by commas. Everything after KEY is the value; behind -- all words are text.
+Put and get keys of the key-value application of a paxosd cluster. SERVERS are HOST:PORT or PORT of any nodes,
+separated by commas. Everything after KEY is the value. Nothing after -- is an option.
 
 options:
   -V, --version     print the version
-  --timeout-ms N    how long to keep trying, over all servers (default: 10000)
-  --as FILE         the client file for a cluster with a key (default: $PAXOSD_CLIENT)
-  --ask ID:NO       ask again about an earlier request, with the same words
-  -h, --help        print this
+  --timeout-ms N    total timeout across all servers (default: 10000)
+  --as FILE         client file for a cluster with a key (default: $PAXOSD_CLIENT)
+  --ask ID:NO       session id and number of an earlier request to retry, with the same arguments
+  -h, --help        print this help
 
 Exit codes:
-  0  done                       4  it may have happened; says how to find out
-  1  the key is not there       5  no server could be reached; nothing happened
-  2  wrong usage                6  it happened, but there is no key-value answer, or it can'\''t be printed
-  3  refused; nothing happened'
+  0  success                    4  outcome unknown; prints the command that resolves it
+  1  key not found              5  no server reachable; not executed
+  2  usage error                6  executed, but the response is unavailable, invalid or not printed
+  3  refused; not executed'
 
 # Delay before the command reports on a terminal why it is still waiting.
 readonly PROGRESS_DELAY_MS=1500
@@ -77,7 +77,7 @@ check_words() {
       if ((byte < 0x80)); then shown+=${word:0:1}; else _paxosd_utf8 "$byte" && shown+=$REPLY; fi
       word=${word:1}
     done
-    misuse "\"$shown\" isn't UTF-8: set the terminal to UTF-8, or convert it with iconv"
+    misuse "\"$shown\" is not valid UTF-8: set the terminal to UTF-8, or convert it with iconv"
   done
 }
 
@@ -89,7 +89,7 @@ write_request() {
     get:1) misuse 'get needs a key' ;;
     get:2 | put:*) ;;
     get:*) misuse 'get takes one key' ;;
-    *) misuse "unknown operation \"$operation\": write put or get" ;;
+    *) misuse "unknown operation \"$operation\": use put or get" ;;
   esac
   paxosd_quote "$key"
   value="{\"op\":\"$operation\",\"key\":$REPLY"
@@ -111,7 +111,7 @@ report() {
     { error=$(printf '%s\n' "$REPLY" 2>&1 >&3); } 2>/dev/null 3>&1
     # A closed pipe, as in "… | head -c 10", or a closed descriptor is not an error.
     [[ -z $error || $error == *'Broken pipe' ]] && exit
-    print_error "it happened, but the answer can't be printed: ${error##*: }"
+    print_error "the request was executed, but the response cannot be printed: ${error##*: }"
     exit "$PAXOSD_EXECUTED"
   elif [[ ${_paxosd_message[ok]:-} == false && ${_paxosd_message[error]:-} == \"* ]]; then
     paxosd_unquote "${_paxosd_message[error]}"
@@ -119,7 +119,7 @@ report() {
     [[ $REPLY == 'not found' ]] && exit "$KEY_NOT_FOUND"
     exit "$PAXOSD_DEFINITE"
   fi
-  print_error "it happened, but no key-value application answered. The answer: $paxosd_answer"
+  print_error "the request was executed, but the response is not from a key-value application: $paxosd_answer"
   exit "$PAXOSD_EXECUTED"
 }
 
@@ -142,11 +142,11 @@ explain() {
       ((${#words[@]} == count)) || dashes=(--)
       [[ -z $file ]] || own=(--as "$file")
       print_error "$paxosd_code: $paxosd_text
-It may have happened (id $id, no $no). To find out, and to have it happen once if it did not:
+The request may have been executed (id $id, no $no). This command returns its response, or executes it if it was not:
  $(quote kvclient "${own[@]}" --ask "$id:$no" "${dashes[@]}" "$servers" "${given[@]}")"
       ;;
-    "$PAXOSD_EXECUTED") print_error "$paxosd_code: $paxosd_text"$'\nIt happened.' ;;
-    *) print_error "$paxosd_code: $paxosd_text"$'\nIt did not happen.' ;;
+    "$PAXOSD_EXECUTED") print_error "$paxosd_code: $paxosd_text"$'\nThe request was executed.' ;;
+    *) print_error "$paxosd_code: $paxosd_text"$'\nThe request was not executed.' ;;
   esac
   exit "$status"
 }
@@ -157,7 +157,7 @@ complain() {
   _paxosd_now
   ((REPLY - began_ms >= PROGRESS_DELAY_MS)) || return 0
   has_reported=1
-  print_error "$1"$'\n'"Trying on for $paxosd_timeout_ms ms in all."
+  print_error "$1"$'\n'"Retrying for up to $paxosd_timeout_ms ms in total."
 }
 
 file='' ask='' words=() has_reported=0
@@ -168,7 +168,7 @@ while [[ ${1:-} == -* && $1 != -- ]]; do
     -V | --version) printf '%s\n' "$PAXOSD_VERSION" && exit ;;
     --as) file=${2:-} PAXOSD_CLIENT=${2:-} ;;
     --*=*) set -- "${1%%=*}" "${1#*=}" "${@:2}" && continue ;;
-    *) take_option "$1" "${2:-}" || misuse "unknown option or wrong value: $1 ${2:-}" ;;
+    *) take_option "$1" "${2:-}" || misuse "unknown option or invalid value: $1 ${2:-}" ;;
   esac
   shift 2 || shift
 done

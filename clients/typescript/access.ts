@@ -35,5 +35,5 @@ export function openSocket(server: ServerAddress, access: Access): Opened {
 /** Adds the remedy to an authentication error if the client has no credentials. */
 export function advise(code: string, text: string, { credentials }: Access): string {
   if (code !== 'not-allowed' || credentials !== undefined || !/\b(token|TLS)\b/.test(text)) return text;
-  return `${text}; name a client file: by "credentials", ${CLIENT_VARIABLE} or --as`;
+  return `${text}; specify a client file with "credentials", ${CLIENT_VARIABLE} or --as`;
 }

@@ -81,7 +81,7 @@ export function readAppAddress(argv: readonly string[], env: NodeJS.ProcessEnv):
   const port = readFlag(argv, 'paxos_port') ?? env['PAXOS_PORT'];
   if (!host || !port) {
     throw new RangeError(
-      'where is the node? Give -paxos_addr=A -paxos_port=P, or set PAXOS_ADDR and PAXOS_PORT',
+      'missing node address: pass -paxos_addr=A -paxos_port=P, or set PAXOS_ADDR and PAXOS_PORT',
     );
   }
   return parseServers(`${host}:${port}`)[0] as ServerAddress;
@@ -116,7 +116,7 @@ export async function serveApp(
 async function serve(node: ServerAddress, application: Application): Promise<void> {
   if (application.later !== undefined && (application.first ?? 0) !== 0)
     throw new TypeError(
-      'a program with `later` begins with the first entry, or with its saved state: leave out `first`',
+      '`first` cannot be combined with `later`, which starts from the first entry or a snapshot; remove `first`',
     );
   const credentials = credentialsFrom(application.credentials);
   const { socket, token } = openSocket(node, { credentials });
@@ -138,7 +138,7 @@ async function serve(node: ServerAddress, application: Application): Promise<voi
       for (const message of readLine(line, socket.destroyed)) {
         const isAboutState = message.save !== '' || message.load !== '';
         const applied = isAboutState ? saveOrLoad(message, application.state) : apply(message, application);
-        if (typeof applied === 'object') answers.flushSoon(); // they needn't wait for this one
+        if (typeof applied === 'object') answers.flushSoon(); // earlier responses need not wait
         const full = answers.add(typeof applied === 'object' ? await applied : applied);
         if (full !== undefined) await full;
       }
@@ -151,7 +151,7 @@ async function serve(node: ServerAddress, application: Application): Promise<voi
     socket.destroy();
   }
   if (link.connected) return;
-  throw new Error(`can't reach the node at ${formatServer(node)}: ${link.trouble ?? 'closed'}`);
+  throw new Error(`cannot connect to the node at ${formatServer(node)}: ${link.trouble ?? 'closed'}`);
 }
 
 type AnyOptions = Partial<TimedOptions> & Pick<AppOptions, 'first'>;
@@ -335,7 +335,7 @@ function apply(
 ): string | undefined | Promise<string | undefined> {
   if (message.type === MessageType.Error) {
     const { code, text } = parseErrorText(message.error);
-    process.stderr.write(`the node says: ${code}: ${text}\n`);
+    process.stderr.write(`error from the node: ${code}: ${text}\n`);
   }
   if (message.type !== MessageType.LogResponse) return undefined;
   const actions = application.later && actionsFor(message);
@@ -354,7 +354,7 @@ function apply(
 function actionsFor({ time_ms, read }: Received): PendingActions {
   if (time_ms > 0) return new PendingActions(!read);
   throw new Error(
-    'this program has a `later` handler, and its node, of an older release, has no clock: upgrade the node',
+    'the `later` handler needs timestamps, which this older node does not send; upgrade the node',
   );
 }
 
@@ -377,7 +377,7 @@ function answerOf(
 async function saveOrLoad({ entry, save, load }: Received, state: AppState | undefined): Promise<string> {
   const done = { type: MessageType.AppResponse, entry, save, load };
   try {
-    if (state === undefined) throw new Error('this application keeps no state');
+    if (state === undefined) throw new Error('the application has no save and load handlers');
     if (save === '') await state.load(load);
     else await state.save(save);
     return encodeLine(done);

@@ -153,7 +153,7 @@ export class Client {
 
   #requestOf(value: string, read: boolean, options: RequestOptions): Promise<Answer> {
     if (!isLoggable(value)) {
-      const text = `it costs ${valueCost(value)}, and at most ${MAX_VALUE_COST} can be logged`;
+      const text = `the value has size ${valueCost(value)}, which exceeds the limit of ${MAX_VALUE_COST}`;
       return Promise.reject(new DefiniteError('value-too-large', text, { id: 0, no: 0, value }));
     }
     return this.#enqueue(new Pending(value, undefined, read), options);
@@ -314,14 +314,14 @@ export class Client {
     // Any previous connection has been unresponsive for too long.
     this.#disconnect();
     if (asked > 0 && id !== asked)
-      this.#loseSession('session-lost', `a node gave session ${id} instead of ${asked}`);
+      this.#loseSession('session-lost', `the node assigned session ${id} instead of ${asked}`);
     this.#session = { id, no: Math.max(no, this.#session?.no ?? 1) };
     this.#connection = connection;
     this.#detector = new FailureDetector(this.#limits, {
       ask: () => connection.send(PING),
       doubt: () => this.#finder.start(connection.server),
       trust: () => this.#finder.stop(),
-      giveUp: () => this.#lost(UNREACHABLE, `silent for ${this.#limits.silence_ms} ms`),
+      giveUp: () => this.#lost(UNREACHABLE, `no response for ${this.#limits.silence_ms} ms`),
     });
     connection.handOver(
       (message) => this.#take(message),
@@ -373,7 +373,7 @@ export class Client {
   #redirected(message: Received): void {
     const target = readRedirect(message);
     if (target.kind === 'redirected') this.#finder.prefer(target.leader);
-    this.#lost(UNREACHABLE, 'it no longer leads');
+    this.#lost(UNREACHABLE, 'the node is no longer the leader');
   }
 
   #refused(message: Received): void {
@@ -491,24 +491,24 @@ export class Client {
 
   #cancel(pending: Pending, caller: Caller): void {
     const certainty = pending.doubt || pending.inFlight ? 'unknown' : 'definite';
-    this.#dismiss(pending, caller, certainty, 'cancelled', 'the caller gave it up');
+    this.#dismiss(pending, caller, certainty, 'cancelled', 'the request was cancelled');
   }
 
   #expire(pending: Pending, caller: Caller, timeout_ms: number): void {
     if (pending.doubt || pending.inFlight) {
       const why = this.trouble === undefined ? '' : `; ${this.trouble}`;
-      this.#dismiss(pending, caller, 'unknown', 'timeout', `no answer within ${timeout_ms} ms${why}`);
+      this.#dismiss(pending, caller, 'unknown', 'timeout', `no response within ${timeout_ms} ms${why}`);
     } else {
       const { code, text } = this.#whyUnsent(pending);
-      this.#dismiss(pending, caller, 'definite', code, `${text} (given up after ${timeout_ms} ms)`);
+      this.#dismiss(pending, caller, 'definite', code, `${text} (timed out after ${timeout_ms} ms)`);
     }
   }
 
   #whyUnsent(pending: Pending): { code: string; text: string } {
     if (pending.refusal !== undefined) return pending.refusal;
     if (this.#connection !== undefined)
-      return { code: 'overloaded', text: 'earlier requests are unanswered' };
-    return this.#finder.reason ?? { code: UNREACHABLE, text: 'no server has answered' };
+      return { code: 'overloaded', text: 'the request was queued behind earlier requests' };
+    return this.#finder.reason ?? { code: UNREACHABLE, text: 'no server responded' };
   }
 }
 

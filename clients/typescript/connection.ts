@@ -83,7 +83,7 @@ export class Connection {
       }
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
-      this.#end(`unreadable: ${error.message}`);
+      this.#end(`invalid message from the node: ${error.message}`);
     }
   }
 

@@ -58,7 +58,9 @@ export function credentialsFrom(
   const named = path ?? env[CLIENT_VARIABLE] ?? '';
   if (named === '') return undefined;
   if (withoutSecrets(named) !== named)
-    throw new RangeError('a token was given where a client file is to be named: name the file that holds it');
+    throw new RangeError(
+      'expected the path of a client file but got a token; pass the file that contains it',
+    );
   const file = files.get(named) ?? new ClientFile(named);
   file.read();
   files.set(named, file);
@@ -135,18 +137,18 @@ export class ClientFile {
   explain(error: NodeJS.ErrnoException): string {
     const { code = '', message } = error;
     if (TIME_CODES.has(code))
-      return `its certificate doesn't hold at the time of this machine; set the clock`;
+      return `the node's certificate is expired or not yet valid; check the system clock`;
     const name = this.#contents?.name;
     if (CERTIFICATE_CODES.has(code) && name !== undefined)
       return (
-        `it shows no certificate for ${name} by an authority that ${this.#path} names: start the node with --tls-cert and ` +
-        '--tls-key, or make the client file without --name'
+        `the node has no certificate for ${name} from a CA trusted by ${this.#path}; start the node with --tls-cert and ` +
+        '--tls-key, or create the client file without --name'
       );
     if (CERTIFICATE_CODES.has(code))
-      return `its certificate doesn't fit ${this.#path}: that file is of another cluster, or of a key that was exchanged`;
+      return `the node's certificate does not match ${this.#path}: the file belongs to another cluster, or the cluster key was rotated`;
     // A node without a cluster key responds in plain text or not at all.
     if (code.startsWith('ERR_SSL_') || message.includes('before secure TLS connection'))
-      return `it doesn't speak TLS: the node has no key, and wants no client file; or it is no node`;
+      return `TLS handshake failed: the node has no key and needs no client file, or this is not a paxosd node`;
     return reasonOf(error);
   }
 
@@ -165,31 +167,29 @@ export class ClientFile {
       return openSync(this.#path, NOT_WAITING);
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
-      const why = code === 'ENOENT' ? 'there is no such file' : `the system refuses it (${code})`;
-      throw new RangeError(`the client file ${this.#path} can't be read: ${why}`, { cause: error });
+      const why = code === 'ENOENT' ? 'no such file' : `open failed (${code})`;
+      throw new RangeError(`cannot read client file ${this.#path}: ${why}`, { cause: error });
     }
   }
 
   #check(found: Stats): void {
     if (!found.isFile()) throw new RangeError(`${this.#path} is not a file`);
     if (process.platform !== 'win32' && (found.mode & OTHERS) !== 0)
-      throw new RangeError(
-        `${this.#path} is open to every user of this machine; type: chmod o= ${this.#path}`,
-      );
+      throw new RangeError(`${this.#path} is accessible to other users; run: chmod o= ${this.#path}`);
     if (found.size > MAX_FILE_BYTES) throw new RangeError(`${this.#path} is too large for a client file`);
   }
 
   #parse(text: string): Contents {
     if (/^\s*pxk1\./m.test(text))
       throw new RangeError(
-        `${this.#path} holds the key of a cluster, which is for nodes; "paxosd key client" makes a client file of it`,
+        `${this.#path} contains a cluster key, which is only for nodes; "paxosd key client" creates a client file from it`,
       );
     const [, token] = /^token (pxt1\.[\w.-]+)\s*$/m.exec(text) ?? [];
     const certificates = text.match(/^-----BEGIN CERTIFICATE-----$[^-]*^-----END CERTIFICATE-----$/gm);
     const [, name] = /^name ([\w.-]+)\s*$/m.exec(text) ?? [];
     if (token === undefined || (certificates === null && name === undefined))
       throw new RangeError(
-        `${this.#path} is no client file, or was cut off: "paxosd key client" writes a line "token …" and certificates`,
+        `${this.#path} is not a client file or is truncated: "paxosd key client" writes a line "token …" and certificates`,
       );
     try {
       // `createSecureContext` silently ignores invalid certificates.
@@ -201,7 +201,7 @@ export class ClientFile {
       });
       return { token, name, context, tickets: new Map() };
     } catch (error) {
-      throw new RangeError(`the certificates in ${this.#path} can't be read; copy the file again`, {
+      throw new RangeError(`the certificates in ${this.#path} are invalid; copy the file again`, {
         cause: error,
       });
     }

@@ -19,7 +19,7 @@ const PAUSE_MS = 5000;
 /** The largest age that a message can carry. It permits any staleness. */
 const ANY_AGE_MS = Number.MAX_SAFE_INTEGER;
 
-const NO_RESPONSE = { code: UNREACHABLE, text: 'no server has answered' };
+const NO_RESPONSE = { code: UNREACHABLE, text: 'no server responded' };
 
 export interface FollowerReadOptions {
   readonly servers: readonly ServerAddress[];
@@ -101,7 +101,7 @@ export class FollowerReads {
 
   #whyNot(signal: AbortSignal | undefined): { code: string; text: string } | undefined {
     if (this.#closed) return { code: 'closed', text: 'the client was closed' };
-    return signal?.aborted === true ? { code: 'cancelled', text: 'the caller gave it up' } : undefined;
+    return signal?.aborted === true ? { code: 'cancelled', text: 'the request was cancelled' } : undefined;
   }
 
   #ask(
@@ -172,10 +172,10 @@ export class FollowerReads {
     // Any other message means that this server cannot serve reads.
     if (type !== MessageType.ClientResponse || !read) {
       const { code, text } = parseErrorText(error);
-      return this.#fail(code || UNREACHABLE, text || 'it answers no reads');
+      return this.#fail(code || UNREACHABLE, text || 'the node does not serve reads');
     }
     const wanted = this.#sent.get(no);
-    if (wanted === undefined) return; // it was given up
+    if (wanted === undefined) return; // cancelled or timed out
     this.#sent.delete(no);
     finish(wanted, { value, entry, id: 0, no });
     this.#pump();
@@ -185,7 +185,7 @@ export class FollowerReads {
   #expire(wanted: PendingRead): void {
     const [oldest] = this.#sent.keys();
     if (oldest !== wanted.no) this.#giveUp(wanted);
-    else if (this.#refusal === undefined) this.#fail(UNREACHABLE, 'it is silent');
+    else if (this.#refusal === undefined) this.#fail(UNREACHABLE, 'no response');
     else this.#pause();
   }
 

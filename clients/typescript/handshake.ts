@@ -52,7 +52,7 @@ export function handshake(server: ServerAddress, hello: HandshakeOptions): Promi
       resolve(result);
     };
     const unreachable = (text: string): void => settle({ kind: 'refused', code: UNREACHABLE, text });
-    const aborted = (): void => unreachable('given up');
+    const aborted = (): void => unreachable('cancelled');
     const take = (message: Received): void => {
       if (isPong(message)) {
         lives = true;
@@ -62,7 +62,7 @@ export function handshake(server: ServerAddress, hello: HandshakeOptions): Promi
       if (result !== undefined) settle(result);
     };
     const check = (): void => {
-      if (!lives) return unreachable(`no answer within ${greeting_ms} ms`);
+      if (!lives) return unreachable(`no response within ${greeting_ms} ms`);
       lives = false;
       connection.send(PING);
       deadline = new Timer(greeting_ms, check);
@@ -110,7 +110,7 @@ function readHandshakeResult(
 export function readRedirect(message: Received): HandshakeResult {
   const port = Number(message.leaderport);
   if (message.leaderaddress === '' || !Number.isInteger(port) || port < 1 || port > 65_535) {
-    return { kind: 'refused', code: 'no-leader', text: 'the node named no leader' };
+    return { kind: 'refused', code: 'no-leader', text: 'the redirect contains no leader address' };
   }
   return { kind: 'redirected', leader: { host: message.leaderaddress, port } };
 }

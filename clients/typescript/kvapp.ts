@@ -6,12 +6,12 @@ import { handleHelp } from './version.js';
 
 const HELP = `Usage: kvapp -paxos_addr=ADDRESS -paxos_port=PORT
 
-The key-value application of paxosd. A node runs it and says where it is: paxosd start --data-dir DIR --app kvapp
-PAXOS_ADDR and PAXOS_PORT in the environment say it as well. kvclient puts and gets its keys.
+The key-value application of paxosd. A node runs it and passes its own address: paxosd start --data-dir DIR --app kvapp
+PAXOS_ADDR and PAXOS_PORT can provide the address instead. kvclient puts and gets its keys.
 
 Options:
   -V, --version  print the version
-  -h, --help     print this
+  -h, --help     print this help
 `;
 
 if (!handleHelp(HELP)) {

@@ -19,23 +19,23 @@ const DEFAULT_TIMEOUT_MS = 10_000;
 const PROGRESS_DELAY_MS = 1500;
 
 const EXAMPLES = `
-Everything after KEY is the value. Options may stand behind it, as two words each; behind -- all words are text.
+Everything after KEY is the value. Options may follow it, as two arguments each. Nothing after -- is an option.
 
 Examples:
   kvclient 7001 put greeting hello world      prints: hello world
   kvclient 7001,7002,7003 get greeting        any node's port; redirects are followed
   kvclient --timeout-ms 500 10.0.0.5:7001 get greeting
-  kvclient --age-ms 2000 7003 get greeting    as 7003 knows it, at most two seconds old
+  kvclient --age-ms 2000 7003 get greeting    read from 7003, at most two seconds stale
   kvclient --as billing.client 10.0.0.5:7001 get greeting
-                                              at a cluster with a key; the file is made by "paxosd key client"
+                                              for a cluster with a key; "paxosd key client" creates the file
   kvclient --ask 65537:1 7001 put greeting hello world
-                                              did it happen? says so, or makes it happen, once
+                                              retry a request; it is executed at most once
 
 Exit codes:
-  0  done                       4  it may have happened; says how to find out
-  1  the key is not there       5  no server could be reached; nothing happened
-  2  wrong usage                6  it happened, but there is no key-value answer, or it can't be printed
-  3  refused; nothing happened`;
+  0  success                    4  outcome unknown; prints the command that resolves it
+  1  key not found              5  no server reachable; not executed
+  2  usage error                6  executed, but the response is unavailable, invalid or not printed
+  3  refused; not executed`;
 
 interface Options {
   readonly timeoutMs: number;
@@ -46,7 +46,7 @@ interface Options {
 
 function parseMilliseconds(text: string): number {
   if (/^[1-9][0-9]{0,8}$/.test(text)) return Number(text);
-  throw new InvalidArgumentError('Write a number of milliseconds above 0.');
+  throw new InvalidArgumentError('Expected a positive number of milliseconds.');
 }
 
 function parseAge(text: string): number {
@@ -57,12 +57,12 @@ function parseAsk(text: string): { id: number; no: number } {
   const match = /^([1-9][0-9]*):([1-9][0-9]*)$/.exec(text);
   const [id, no] = [Number(match?.[1]), Number(match?.[2])];
   if (Number.isSafeInteger(id) && Number.isSafeInteger(no)) return { id, no };
-  throw new InvalidArgumentError('Write ID:NO, as an earlier kvclient printed it.');
+  throw new InvalidArgumentError('Expected ID:NO, as printed by an earlier kvclient.');
 }
 
 function parseRequest(command: Command, [operation, key, ...words]: readonly string[]): KvRequest {
   if (operation !== 'put' && operation !== 'get') {
-    command.error(`error: unknown operation "${operation ?? ''}": write put or get`);
+    command.error(`error: unknown operation "${operation ?? ''}": use put or get`);
   }
   if (key === undefined) command.error(`error: ${operation} needs a key`);
   if (operation === 'put' && words.length > 0) return { op: 'put', key, value: words.join(' ') };
@@ -83,7 +83,7 @@ async function run(servers: string, request: KvRequest, words: string[], options
   const progress = setTimeout(() => {
     const { trouble } = client;
     if (process.stderr.isTTY && trouble !== undefined)
-      printError(`${trouble}\nTrying on for ${options.timeoutMs} ms in all.`);
+      printError(`${trouble}\nRetrying for up to ${options.timeoutMs} ms in total.`);
   }, PROGRESS_DELAY_MS);
   try {
     const answer =
@@ -113,11 +113,11 @@ async function report(text: string): Promise<number> {
     const error = await print(process.stdout, `${answer.value}\n`);
     // A closed pipe, as in `kvclient … | head -c 10`, is not an error.
     if (error === undefined || error.code === 'EPIPE') return Exit.Ok;
-    printError(`it happened, but the answer can't be printed: ${error.message}`);
+    printError(`the request was executed, but the response cannot be printed: ${error.message}`);
     return Exit.Executed;
   }
   if (answer === undefined) {
-    printError(`it happened, but no key-value application answered. The answer: ${text}`);
+    printError(`the request was executed, but the response is not from a key-value application: ${text}`);
     return Exit.Executed;
   }
   printError(answer.error);
@@ -130,11 +130,11 @@ function explain(error: unknown, servers: string, words: string[], options: Opti
     return Exit.Unknown;
   }
   if (error instanceof DefiniteError) {
-    printError(`${error.message}\nIt did not happen.`);
+    printError(`${error.message}\nThe request was not executed.`);
     return error.code === 'unreachable' ? Exit.Unreachable : Exit.Definite;
   }
   if (error instanceof ExecutedError) {
-    printError(`${error.message}\nIt happened.`);
+    printError(`${error.message}\nThe request was executed.`);
     return Exit.Executed;
   }
   throw error;
@@ -145,7 +145,7 @@ function howToAsk(asked: RequestInfo, servers: string, words: string[], { as }: 
   const flags = [...(as === undefined ? [] : ['--as', as]), '--ask', `${asked.id}:${asked.no}`];
   const all = ['kvclient', ...flags, ...(isPlain ? [] : ['--']), servers, ...words];
   const command = all.map(quote).join(' ');
-  return `It may have happened (id ${asked.id}, no ${asked.no}). To find out, and to have it happen once if it did not:\n  ${command}`;
+  return `The request may have been executed (id ${asked.id}, no ${asked.no}). This command returns its response, or executes it if it was not:\n  ${command}`;
 }
 
 /** Quotes an argument for a POSIX shell. */
@@ -155,21 +155,20 @@ function quote(word: string): string {
 
 function newCommand(): Command {
   return new Command('kvclient')
-    .description('Puts and gets keys of the key-value application that a paxosd cluster runs.')
+    .description('Put and get keys of the key-value application of a paxosd cluster.')
     .version(readVersion())
-    .option(
-      '--timeout-ms <n>',
-      'how long to keep trying, over all servers',
-      parseMilliseconds,
-      DEFAULT_TIMEOUT_MS,
-    )
+    .option('--timeout-ms <n>', 'total timeout across all servers', parseMilliseconds, DEFAULT_TIMEOUT_MS)
     .option(
       '--age-ms <n>',
-      'any node may answer a get, with what is at most so old (0: nothing newer is)',
+      'maximum staleness of a get, which any node may then serve (0: linearizable)',
       parseAge,
     )
-    .option('--as <file>', 'the client file for a cluster with a key (default: $PAXOSD_CLIENT)')
-    .option('--ask <id:no>', 'ask again about an earlier request, with the same words', parseAsk)
+    .option('--as <file>', 'client file for a cluster with a key (default: $PAXOSD_CLIENT)')
+    .option(
+      '--ask <id:no>',
+      'session id and number of an earlier request to retry, with the same arguments',
+      parseAsk,
+    )
     .argument('<servers>', 'HOST:PORT or PORT of any nodes, separated by commas')
     .argument('<operation>', 'put or get')
     .argument('<key>')
@@ -186,7 +185,9 @@ async function main(given: readonly string[]): Promise<number> {
   try {
     const foreign = findForeignWord(given);
     if (foreign !== undefined) {
-      command.error(`error: "${foreign}" isn't UTF-8: set the terminal to UTF-8, or convert it with iconv`);
+      command.error(
+        `error: "${foreign}" is not valid UTF-8: set the terminal to UTF-8, or convert it with iconv`,
+      );
     }
     command.parse(given, { from: 'user' });
     const [servers = '', ...behind] = command.args;
@@ -196,7 +197,7 @@ async function main(given: readonly string[]): Promise<number> {
     command.parse([...given.slice(0, -command.args.length), ...options, servers, ...words], { from: 'user' });
     const request = parseRequest(command, words);
     if (command.opts<Options>().ageMs !== undefined && request.op !== 'get')
-      command.error('error: --age-ms is for get');
+      command.error('error: --age-ms applies only to get');
     parseServers(servers);
     return await run(servers, request, words, command.opts<Options>());
   } catch (error) {

@@ -158,14 +158,14 @@ export class LeaderFinder {
 
   #ask(): void {
     const server = this.#choose();
-    if (server === undefined) return; // all are being asked
+    if (server === undefined) return; // every server has a handshake in progress
     this.#attempts++;
     const { greeting_ms, beside_ms, access } = this.#options;
     const session = this.#callbacks.session();
     const abort = new AbortController();
     this.#asking.set(formatServer(server), { abort, session });
     this.#timer = new Timer(beside_ms, () => this.#proceed());
-    const onAlive = (): void => this.note(server, 'no-leader', 'it is up, and knows of no leader');
+    const onAlive = (): void => this.note(server, 'no-leader', 'the node is up but knows no leader');
     const { signal } = abort;
     void handshake(server, { session, greeting_ms, beside_ms, access, signal, onAlive }).then((result) => {
       if (!signal.aborted) this.#take(server, session, result);
@@ -265,6 +265,6 @@ export class LeaderFinder {
     } else if (this.#isFree(leader)) {
       this.#next = leader;
       this.#proceed();
-    } else this.#proceed(ELECTION_PAUSE_MS); // whoever is named is silent, and others may soon notice
+    } else this.#proceed(ELECTION_PAUSE_MS); // the redirect target is unresponsive; an election may follow
   }
 }

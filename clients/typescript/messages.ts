@@ -247,7 +247,7 @@ function own(object: object, field: string, absent?: unknown): unknown {
 function integer(object: object, field: string): number {
   const value = own(object, field, 0);
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value;
-  throw new ProtocolError(`${field} must be a whole number from 0 to 2^53 - 1`);
+  throw new ProtocolError(`${field} must be an integer from 0 to 2^53 - 1`);
 }
 
 function text(object: object, field: string): string {
@@ -279,7 +279,7 @@ const DEFAULT_HOST = '127.0.0.1';
 export function parseServers(servers: string | readonly string[]): ServerAddress[] {
   const parts = (typeof servers === 'string' ? [servers] : servers).flatMap((part) => part.split(','));
   const named = parts.map((part) => part.trim()).filter((part) => part !== '');
-  if (named.length === 0) throw new RangeError('no server given: name at least one HOST:PORT or PORT');
+  if (named.length === 0) throw new RangeError('no server given: specify at least one HOST:PORT or PORT');
   return named.map(parseServer);
 }
 
@@ -292,7 +292,7 @@ function parseServer(server: string): ServerAddress {
   const found = readServer(server);
   if (found !== undefined) return found;
   throw new RangeError(
-    `"${withoutSecrets(server)}" is not a server: write HOST:PORT or PORT, with a port from 1 to 65535`,
+    `"${withoutSecrets(server)}" is not a server address: use HOST:PORT or PORT, with a port from 1 to 65535`,
   );
 }
 

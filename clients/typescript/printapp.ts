@@ -6,11 +6,11 @@ import { handleHelp } from './version.js';
 
 const HELP = `Usage: printapp -paxos_addr=ADDRESS -paxos_port=PORT
 
-Prints every value of the log, and answers with it. A node runs it: paxosd start --data-dir DIR --app printapp
+Print every value of the log and return it as the response. A node runs it: paxosd start --data-dir DIR --app printapp
 
 Options:
   -V, --version  print the version
-  -h, --help     print this
+  -h, --help     print this help
 `;
 
 if (!handleHelp(HELP)) {
@@ -21,7 +21,7 @@ if (!handleHelp(HELP)) {
       `entry ${entry}, client ${id}, request ${no}: ${JSON.stringify(value)}\n`,
     );
     if (error === undefined) return value;
-    process.stderr.write(`printapp: can't print entry ${entry}: ${error.message}\n`);
+    process.stderr.write(`printapp: cannot print entry ${entry}: ${error.message}\n`);
     return exit(1);
   });
 }

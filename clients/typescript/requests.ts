@@ -72,15 +72,13 @@ export class PendingActions {
   #check(texts: readonly string[]): void {
     if (!this.#isOpen)
       throw new Error(
-        '`later` and `call` can be said while a value is handled, neither in a read nor afterwards',
+        '`later` and `call` are allowed only while a value is handled, not in a read or afterwards',
       );
     // JavaScript callers are not type-checked.
     if (!texts.every((text) => typeof text === 'string'))
-      throw new TypeError('`later` and `call` take texts, and a time in milliseconds');
+      throw new TypeError('`later` and `call` take strings and a time in milliseconds');
     if (this.later.length + this.call.length === MAX_ACTIONS)
-      throw new RangeError(
-        `with one answer, \`later\` and \`call\` can be said ${MAX_ACTIONS} times at most`,
-      );
+      throw new RangeError(`one response can have at most ${MAX_ACTIONS} alarms and calls`);
   }
 
   /** The functions do not use `this`, so a handler can destructure the request. */
@@ -111,6 +109,7 @@ export class PendingActions {
  */
 function wholeTime(at_ms: number | undefined): number {
   if (at_ms === undefined) return 0;
-  if (Number.isNaN(at_ms)) throw new RangeError('a time is a number of milliseconds since 1970, not NaN');
+  if (Number.isNaN(at_ms))
+    throw new RangeError('a time must be a number of milliseconds since 1970, not NaN');
   return Math.min(Math.max(1, Math.ceil(at_ms)), Number.MAX_SAFE_INTEGER);
 }

@@ -87,10 +87,10 @@ export class WatchStream {
     this.#options = options;
     this.#deadline = new Timer(timeout_ms, () => {
       const { code, text } = this.#reason;
-      this.#fail(code, `${text} (given up after ${timeout_ms} ms)`);
+      this.#fail(code, `${text} (timed out after ${timeout_ms} ms)`);
     });
     if (isLoggable(value)) this.#connect();
-    else this.#fail('value-too-large', 'with its quotes and other signs it is more than can be asked');
+    else this.#fail('value-too-large', 'the value exceeds the size limit of 1048576');
   }
 
   /**
@@ -129,7 +129,7 @@ export class WatchStream {
     const failures = [...this.#failures];
     const [first] = failures.filter(([, { code }]) => code !== UNREACHABLE);
     const text = failures.map(([server, failure]) => `${server}: ${failure.text}`).join('; ');
-    return { code: first?.[1].code ?? UNREACHABLE, text: text || 'no server has answered' };
+    return { code: first?.[1].code ?? UNREACHABLE, text: text || 'no server responded' };
   }
 
   #connect(): void {
@@ -147,7 +147,7 @@ export class WatchStream {
     );
     this.#ask();
     this.#connection.send(PING);
-    this.#timer = new Timer(greeting_ms, () => this.#leave(UNREACHABLE, `silent for ${greeting_ms} ms`));
+    this.#timer = new Timer(greeting_ms, () => this.#leave(UNREACHABLE, `no response for ${greeting_ms} ms`));
   }
 
   #ask(): void {
@@ -171,7 +171,7 @@ export class WatchStream {
     } else if (type === MessageType.ClientRedirect) {
       const target = readRedirect(message);
       if (target.kind === 'redirected') this.#named = target.leader;
-      this.#leave('no-leader', 'it has no application that answers reads');
+      this.#leave('no-leader', 'the node has no application that serves reads');
     } else if (type === MessageType.Error) {
       const { code, text } = parseErrorText(message.error);
       this.#refused(code, advise(code, text, this.#options.access));
@@ -191,7 +191,9 @@ export class WatchStream {
     const { greeting_ms } = this.#options;
     this.#timer = this.#replaceTimer(QUIET_MS, () => {
       this.#connection?.send(PING);
-      this.#timer = new Timer(greeting_ms, () => this.#leave(UNREACHABLE, `silent for ${greeting_ms} ms`));
+      this.#timer = new Timer(greeting_ms, () =>
+        this.#leave(UNREACHABLE, `no response for ${greeting_ms} ms`),
+      );
     });
   }
 

@@ -220,10 +220,10 @@ describe('the application kit, on a connection (clients/README.md)', () => {
       );
       node.socket.write(line(1, 'a', at));
       await node.answered(1);
-      expect(() => requests[0]!.later('a')).to.throw('neither in a read nor afterwards');
+      expect(() => requests[0]!.later('a')).to.throw('not in a read or afterwards');
       node.socket.write(line(2, 'a', { read: true, ...at }));
       const failure = (await node.ended) as Error;
-      expect(String(failure.cause)).to.include('neither in a read nor afterwards');
+      expect(String(failure.cause)).to.include('not in a read or afterwards');
     });
 
     it('refuses what is no text and no time, and a beginning in the middle of the log', async () => {
@@ -243,7 +243,7 @@ describe('the application kit, on a connection (clients/README.md)', () => {
       }
       const options = { ...nothing, first: 5 } as TimedOptions;
       const begun = serveApp({ host: '127.0.0.1', port: 1 }, (value) => value, options).catch(String);
-      expect(await begun).to.include('leave out `first`');
+      expect(await begun).to.include('remove `first`');
     });
   });
 

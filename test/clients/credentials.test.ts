@@ -69,16 +69,16 @@ describe('clients at a cluster with a key', () => {
         const text = `token ${lock.token('write')}\n`;
         mkdirSync(lock.path('folder'), { recursive: true });
         const files: readonly (readonly [string, string])[] = [
-          [lock.path('absent'), 'there is no such file'],
+          [lock.path('absent'), 'no such file'],
           [lock.path('folder'), 'is not a file'],
-          [lock.write('open', text, 0o644), 'type: chmod o= '],
-          [lock.write('key', newKeyLine()), 'holds the key of a cluster'],
-          [lock.write('cut', text), 'was cut off'],
+          [lock.write('open', text, 0o644), 'run: chmod o= '],
+          [lock.write('key', newKeyLine()), 'contains a cluster key'],
+          [lock.write('cut', text), 'is truncated'],
           [
             lock.write('torn', `${text}-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n`),
-            "can't be read; copy the file again",
+            'are invalid; copy the file again',
           ],
-          [lock.token('write'), 'name the file that holds it'],
+          [lock.token('write'), 'pass the file that contains it'],
         ];
         for (const [file, advice] of files)
           expect(await fail('--as', file, port, 'get', 'k'), file)
@@ -97,7 +97,7 @@ describe('clients at a cluster with a key', () => {
             (line) => heard.push(line),
             () => 0,
           );
-        const reason = /^5: .*its certificate doesn't fit.* another cluster/s;
+        const reason = /^5: .*certificate does not match.* another cluster/s;
         await failInTime(reason, '--as', lock.file('write'), node.port, 'put', 'k', 'v');
         expect(heard).to.deep.equal([]);
       });
@@ -135,12 +135,12 @@ describe('clients at a cluster with a key', () => {
         plain.onConnection = (connection) => connection.say({ type: 16, error: WHO });
         expect(await fail(plain.port, 'put', 'k', 'v'))
           .to.match(/^3: /)
-          .and.include('name a client file');
+          .and.include('specify a client file');
         const node = await start(lock);
         const error = 'not-allowed: the token of "write" was revoked';
         node.onConnection = (connection) => connection.say({ type: 16, error });
         const end = await fail('--as', lock.file('write'), node.port, 'put', 'k', 'v');
-        expect(end).to.match(/^3: /).and.include('was revoked').and.not.include('name a client file');
+        expect(end).to.match(/^3: /).and.include('was revoked').and.not.include('specify a client file');
       });
 
       it('know nodes by another authority and name, if their file says so, or by those that their machine trusts', async () => {
@@ -173,8 +173,7 @@ describe('clients at a cluster with a key', () => {
           expect(await program.ended()).to.deep.equal({ code: 0, stdout: 'v\n', stderr: '' });
         }
         const other = company.write('other', `${token}name db.example\n${ca}`);
-        const reason =
-          /^5: .*it shows no certificate for (localhost|db\.example) by an authority.*--tls-cert/s;
+        const reason = /^5: .*the node has no certificate for (localhost|db\.example) from a CA.*--tls-cert/s;
         for (const file of [any, other]) await failInTime(reason, '--as', file, node.port, 'get', 'k');
       });
 
@@ -202,7 +201,7 @@ describe('clients at a cluster with a key', () => {
           visits = 0;
           end = await fail('--timeout-ms', time_ms, '--as', lock.file('read'), node.port, 'get', 'k');
         }
-        expect(end).to.include('no-leader').and.include('for now').and.not.include('silent');
+        expect(end).to.include('no-leader').and.include('for now').and.not.include('no response');
       });
 
       it('with the role read are told when nobody takes their token', async () => {

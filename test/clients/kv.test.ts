@@ -261,7 +261,7 @@ describe('the key-value command', () => {
         expect({ code, stderr }).to.deep.equal({
           code: 6,
           stderr: stderr.match(
-            /^kvclient: it happened, but the answer can't be printed: .*[Nn]o space left.*\n$/,
+            /^kvclient: the request was executed, but the response cannot be printed: .*[Nn]o space left.*\n$/,
           )?.[0],
         });
       });
@@ -320,7 +320,7 @@ describe('the key-value command', () => {
         const program = ask(atTerminal, ['--timeout-ms', '2500', String(node.port), 'get', 'a']);
         const { code, stdout } = await program.ended();
         expect(stdout).to.match(
-          /no-leader: .*1 of 3 nodes is up\r\nTrying on for 2500 ms in all\.\r\n.*no-leader/,
+          /no-leader: .*1 of 3 nodes is up\r\nRetrying for up to 2500 ms in total\.\r\n.*no-leader/,
         );
         expect(code).to.equal(3);
       });

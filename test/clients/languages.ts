@@ -62,7 +62,7 @@ export const JAVA: Language = {
   prepare: javaClasses,
   warm_up: 4,
   lacks: {
-    'Whoever asks for an outcome has his own time, though others ask for the same':
+    'Each caller that resolves the same outcome has its own timeout':
       'an outcome has the time of the client’s other requests',
   },
 };
@@ -79,30 +79,27 @@ export const SHELL: Language = {
   warm_up: 4,
   pace: 4,
   lacks: {
-    'Big values, big numbers': BYTE_BY_BYTE,
-    '… applies without answering where noset says so, before its ClientConn too, and in any pieces':
-      BYTE_BY_BYTE,
-    'Requests are pipelined, and answers matched by number': ONE_BY_ONE,
-    'Messages cut anywhere, and several on a line': ONE_BY_ONE,
-    'Long answers that arrive together': ONE_BY_ONE,
-    'Whoever asks for an outcome has his own time, though others ask for the same': ONE_BY_ONE,
-    'Large values go one at a time': ONE_BY_ONE,
-    'The leader vanishes: the session is resumed, and what is unanswered asked again with the same numbers':
+    'Large values and large numbers': BYTE_BY_BYTE,
+    '… applies noset entries without responding, even before ClientConn and in any chunks': BYTE_BY_BYTE,
+    'Requests are pipelined and responses are matched by number': ONE_BY_ONE,
+    'Messages are split at any byte, or share a line': ONE_BY_ONE,
+    'Long responses that arrive together': ONE_BY_ONE,
+    'Each caller that resolves the same outcome has its own timeout': ONE_BY_ONE,
+    'Large values are sent one at a time': ONE_BY_ONE,
+    'Leader failure: the session is resumed and pending requests are retried with the same numbers':
       ONE_BY_ONE,
     'has shown what it answered, however slow its reader is': BYTE_BY_BYTE,
     'keeps 64 on their way, and no number 128 above the oldest unanswered': ONE_BY_ONE,
     'go on together when the leader dies': ONE_BY_ONE,
     'A query of an entry': ONE_BY_ONE,
-    'Closing: what was sent is unknown, what was not did not happen': ONE_BY_ONE,
-    '… also what is asked again in another session': ONE_BY_ONE,
-    '… as do all that were on their way, in their order': ONE_BY_ONE,
-    '… until every server says that it belongs to another: then it is told so, and may go on there':
+    'Closing: sent requests are unknown, and unsent ones were not executed': ONE_BY_ONE,
+    '… including a retry in another session': ONE_BY_ONE,
+    '… as do all requests in flight, in order': ONE_BY_ONE,
+    '… until every server reports another cluster: the request fails, and a later one may join that cluster':
       BETWEEN_REQUESTS,
-    '… and its outcome is asked for in the session that it belongs to, on a connection of its own':
-      BETWEEN_REQUESTS,
-    'A read that any node may answer needs no session; what one can’t answer is asked of the leader':
-      LEADER_ONLY,
-    'A node that says nothing to a read isn’t waited for': LEADER_ONLY,
+    '… and an outcome is resolved in its own session, on a separate connection': BETWEEN_REQUESTS,
+    'A follower read needs no session and falls back to the leader': LEADER_ONLY,
+    'A follower read skips an unresponsive node': LEADER_ONLY,
   },
 };
 

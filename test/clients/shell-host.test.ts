@@ -141,7 +141,7 @@ describe('a script that uses the shell’s client, and does other things, too', 
       try {
         for (const [value, expected] of [
           ['go on', { code: 0, stdout: 'go on\nthe end: 0\n', stderr: '' }],
-          ['leave', { code: 7, stdout: 'the end: 7\n', stderr: 'the application has ended at entry 5\n' }],
+          ['leave', { code: 7, stdout: 'the end: 7\n', stderr: 'the application exited at entry 5\n' }],
         ] as const) {
           const program = run(
             `trap 'echo "the end: $?"' EXIT

@@ -191,7 +191,7 @@ describe('what the clients need', () => {
           env: { ...process.env, PYTHONPATH: '' },
         });
         expect(stderr).to.match(
-          /ImportError: .*paxosd_client\.py needs the folder _paxosd beside it: copy both/,
+          /ImportError: .*paxosd_client\.py needs the directory _paxosd next to it; copy both/,
         );
       } finally {
         rmSync(folder, { recursive: true });

@@ -10,7 +10,7 @@ import { urlOf } from '../support/project.js';
 const scenarios = readTranscript(urlOf('clients/transcript.txt'));
 
 /** The programs that show how a key is used, where all of them would take too long: they share what they do with one. */
-const WITH_KEY = new Set(['An application answers every value, in order', 'The key-value command puts']);
+const WITH_KEY = new Set(['An application responds to every value, in order', 'The key-value command puts']);
 
 /** A handshake takes them long as well. */
 const MAX_HANDSHAKES = 5;

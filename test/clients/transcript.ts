@@ -183,10 +183,10 @@ export class Player {
     if (verb === 'stops') return this.#node(name).stop();
     if (verb === 'connects') return void this.#connections.set(name, await this.#node(name).accept());
     const connection = this.#connections.get(name)!;
-    if (verb === 'hears') {
+    if (verb === 'receives') {
       expect(await connection.hear()).to.deep.equal(JSON.parse(operand));
       expect(connection.token).to.equal(this.#lock?.token('operate'));
-    } else if (verb === 'says') connection.write(`${operand}\n`);
+    } else if (verb === 'sends') connection.write(`${operand}\n`);
     else if (verb === 'writes') connection.write(JSON.parse(operand) as string);
     else if (verb === 'ends') connection.end();
     else if (verb === 'drops') connection.drop();

@@ -130,7 +130,7 @@ describe('the package', () => {
     const env = { PATH: process.env['PATH'] };
     const lost = await run(bin('kvapp'), [], { env }).catch((error: unknown) => error);
     expect(lost).to.include({ code: 1 });
-    expect(lost).to.have.property('stderr').that.includes('where is the node?');
+    expect(lost).to.have.property('stderr').that.includes('missing node address');
   });
 
   it('prints commands that can be typed where they are printed', async () => {

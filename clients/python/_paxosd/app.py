@@ -42,7 +42,7 @@ def read_app_address(argv: Sequence[str], env: Any) -> Server:
     host = _read_flag(argv, "paxos_addr") or env.get("PAXOS_ADDR")
     port = _read_flag(argv, "paxos_port") or env.get("PAXOS_PORT")
     if not host or not port:
-        raise ValueError("where is the node? Give -paxos_addr=A -paxos_port=P, or set PAXOS_ADDR and PAXOS_PORT")
+        raise ValueError("missing node address: pass -paxos_addr=A -paxos_port=P, or set PAXOS_ADDR and PAXOS_PORT")
     return parse_server("%s:%s" % (host, port))
 
 
@@ -93,9 +93,9 @@ def serve_app(
     return value is ignored. With this handler, each request has a `time_ms`.
     """
     if (save is None) != (load is None):
-        raise TypeError("save and load belong together: what one writes the other reads")
+        raise TypeError("save and load must be provided together")
     if later is not None and first:
-        raise TypeError("a program with `later` begins with the first entry, or with its saved state: leave out `first`")
+        raise TypeError("`first` cannot be combined with `later`, which starts from the first entry or a snapshot; remove `first`")
     able = {"reads": read is not None, "saves": save is not None, "later": later is not None}
     app = {"type": CLIENT_APP, "entry": first, **able}
     own = find_credentials(credentials)
@@ -133,7 +133,7 @@ def _serve_lines(connection: socket.socket, handlers: _Handlers) -> None:
             return
         *lines, rest = (rest + chunk).split(b"\n") if b"\n" in chunk else [rest + chunk]
         if len(rest) > MAX_LINE_BYTES:
-            raise ProtocolError("a line longer than %d bytes" % MAX_LINE_BYTES)
+            raise ProtocolError("the node sent a line longer than %d bytes" % MAX_LINE_BYTES)
         # The responses to one input chunk are sent in one write, even if a later value fails.
         answers = bytearray()
         left = time.monotonic()
@@ -154,7 +154,7 @@ def _serve(message: Received, handlers: _Handlers) -> bytes:
     if message.save or message.load:
         return _save_or_load(message, handlers)
     if message.type == ERROR:
-        print("the node says: %s" % message.error, file=sys.stderr, flush=True)
+        print("error from the node: %s" % message.error, file=sys.stderr, flush=True)
     return _apply(message, handlers) if message.type == LOG_RESPONSE else b""
 
 
@@ -164,7 +164,7 @@ def _save_or_load(message: Received, handlers: _Handlers) -> bytes:
     try:
         keep = handlers.save if message.save else handlers.load
         if keep is None:
-            raise TypeError("this application keeps no state")
+            raise TypeError("the application has no save and load handlers")
         keep(message.save or message.load)
     except Exception as error:
         traceback.print_exc()
@@ -174,7 +174,7 @@ def _save_or_load(message: Received, handlers: _Handlers) -> bytes:
 
 def _apply(message: Received, handlers: _Handlers) -> bytes:
     if handlers.later is not None and not message.time_ms:
-        raise ProtocolError("this program has a `later` handler, and its node, of an older release, has no clock: upgrade the node")
+        raise ProtocolError("the `later` handler needs timestamps, which this older node does not send; upgrade the node")
     actions = PendingActions() if handlers.later is not None and not message.read else None
     request = request_of(message, actions)
     try:
@@ -183,7 +183,7 @@ def _apply(message: Received, handlers: _Handlers) -> bytes:
         value, actions = "error: %s" % error, None
     except Exception as error:
         raise RuntimeError("the handler failed at entry %d" % message.entry) from error
-    request._actions = None  # what is said from now on would be lost
+    request._actions = None  # later alarms and calls would be lost
     if not isinstance(value, str):
         raise TypeError("the handler returned %s at entry %d, not a str" % (type(value).__name__, message.entry))
     if message.noset:
@@ -224,7 +224,7 @@ def run_app(
     try:
         serve_app(node, handle, read, save, load, first, credentials, later)
     except OSError as error:
-        sys.exit("can't reach the node at %s: %s" % (format_server(node), error))
+        sys.exit("cannot connect to the node at %s: %s" % (format_server(node), error))
     except ProtocolError as error:
         sys.exit(str(error))
     except Exception:

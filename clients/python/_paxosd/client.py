@@ -263,7 +263,7 @@ class Client:
 
     def _wait(self, future: AnswerFuture) -> Answer:
         if threading.current_thread() is self._thread:
-            raise RuntimeError("the client's own thread can't wait for an answer: it would wait for itself")
+            raise RuntimeError("cannot wait for a response on the client's I/O thread: it would deadlock")
         try:
             answer: Answer = future.result()
             return answer

@@ -145,7 +145,7 @@ class Connection(asyncio.Protocol):
             if end < 0:
                 self._searched = len(self._rest)
                 if self._searched > MAX_LINE_BYTES:
-                    self._end("a line longer than %d bytes" % MAX_LINE_BYTES)
+                    self._end("the node sent a line longer than %d bytes" % MAX_LINE_BYTES)
                 return
             line = bytes(self._rest[:end])
             del self._rest[: end + 1]
@@ -156,7 +156,7 @@ class Connection(asyncio.Protocol):
         try:
             messages = decode_line(line)
         except ProtocolError as error:
-            return self._end("unreadable: %s" % error)
+            return self._end("invalid message from the node: %s" % error)
         for message in messages:
             if message.type == CLIENT_REDIRECT and self._cluster_info is not None:
                 self._cluster_info.redirected(message)

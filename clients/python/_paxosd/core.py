@@ -284,14 +284,14 @@ class Core:
         # Any previous connection has been unresponsive for too long.
         self._disconnect()
         if asked > 0 and greeting.id != asked:
-            self._lose_session("session-lost", "a node gave session %d instead of %d" % (greeting.id, asked))
+            self._lose_session("session-lost", "the node assigned session %d instead of %d" % (greeting.id, asked))
         self.session = Session(greeting.id, max(greeting.no, 1 if self.session is None else self.session.no))
         self.connection = connection
         acts = DetectorActions(
             ask=lambda: connection.send(PING),
             doubt=lambda: self.finder.start(connection.server),
             trust=self.finder.stop,
-            give_up=lambda: self._lost(UNREACHABLE, "silent for %d ms" % self.limits.silence_ms),
+            give_up=lambda: self._lost(UNREACHABLE, "no response for %d ms" % self.limits.silence_ms),
         )
         self.detector = FailureDetector(self.limits, acts)
         connection.on_message, connection.on_closed = self._take, partial(self._lost, UNREACHABLE)
@@ -310,7 +310,7 @@ class Core:
             target = read_redirect(message)
             if target.kind == "redirected":
                 self.finder.prefer(target.leader)
-            self._lost(UNREACHABLE, "it no longer leads")
+            self._lost(UNREACHABLE, "the node is no longer the leader")
 
     def _answered(self, message: Received) -> None:
         pending = self._find(message)
@@ -456,10 +456,10 @@ class Core:
         if pending.doubt or pending.in_flight:
             trouble = self.trouble()
             why = "; " + trouble if trouble else ""
-            error = pending.error("unknown", "timeout", "no answer within %d ms%s" % (limit_ms, why))
+            error = pending.error("unknown", "timeout", "no response within %d ms%s" % (limit_ms, why))
         else:
             code, text = self._why_unsent(pending)
-            error = pending.error("definite", code, "%s (given up after %d ms)" % (text, limit_ms))
+            error = pending.error("definite", code, "%s (timed out after %d ms)" % (text, limit_ms))
         future.settle(error)
         self._dismiss(pending, future)
 
@@ -467,8 +467,8 @@ class Core:
         if pending.refusal is not None:
             return pending.refusal
         if self.connection is not None:
-            return "overloaded", "earlier requests are unanswered"
-        return self.finder.reason() or (UNREACHABLE, "no server has answered")
+            return "overloaded", "the request was queued behind earlier requests"
+        return self.finder.reason() or (UNREACHABLE, "no server responded")
 
 
 def checked(value: str) -> str:
@@ -477,5 +477,5 @@ def checked(value: str) -> str:
     cost = value_cost(value)
     if cost <= MAX_VALUE_COST:
         return value
-    text = "it costs %d, and at most %d can be logged" % (cost, MAX_VALUE_COST)
+    text = "the value has size %d, which exceeds the limit of %d" % (cost, MAX_VALUE_COST)
     raise DefiniteError("value-too-large", text, Asked(0, 0, value))

@@ -49,8 +49,8 @@ class Credentials:
             file = os.open(self.path, os.O_RDONLY | getattr(os, "O_NONBLOCK", 0))
         except OSError as error:
             is_absent = isinstance(error, FileNotFoundError)
-            why = "there is no such file" if is_absent else "the system refuses it (%s)" % error.strerror
-            raise ValueError("the client file %s can't be read: %s" % (self.path, why)) from error
+            why = "no such file" if is_absent else "open failed (%s)" % error.strerror
+            raise ValueError("cannot read client file %s: %s" % (self.path, why)) from error
         try:
             found = os.fstat(file)
             stamp = (found.st_ino, found.st_mtime_ns, found.st_size, found.st_mode)
@@ -81,30 +81,30 @@ class Credentials:
         """Describes a connection error and its remedy."""
         if isinstance(error, ssl.SSLCertVerificationError):
             if error.verify_code in TIME_CODES:
-                return "its certificate doesn't hold at the time of this machine; set the clock"
+                return "the node's certificate is expired or not yet valid; check the system clock"
             if self._identity is not None and self._identity.name != NODE_NAME:
-                how = "start the node with --tls-cert and --tls-key, or make the client file without --name"
-                what = "it shows no certificate for %s by an authority that %s names" % (self._identity.name, self.path)
-                return "%s: %s" % (what, how)
-            how = "that file is of another cluster, or of a key that was exchanged"
-            return "its certificate doesn't fit %s: %s" % (self.path, how)
+                how = "start the node with --tls-cert and --tls-key, or create the client file without --name"
+                what = "the node has no certificate for %s from a CA trusted by %s" % (self._identity.name, self.path)
+                return "%s; %s" % (what, how)
+            how = "the file belongs to another cluster, or the cluster key was rotated"
+            return "the node's certificate does not match %s: %s" % (self.path, how)
         # A node without a cluster key responds in plain text or not at all.
         if isinstance(error, (ssl.SSLError, ConnectionResetError)):
-            return "it doesn't speak TLS: the node has no key, and wants no client file; or it is no node"
+            return "TLS handshake failed: the node has no key and needs no client file, or this is not a paxosd node"
         return error.strerror or str(error)
 
     def _check(self, found: os.stat_result) -> None:
         if not stat.S_ISREG(found.st_mode):
             raise ValueError("%s is not a file" % self.path)
         if os.name == "posix" and found.st_mode & OTHERS:
-            raise ValueError("%s is open to every user of this machine; type: chmod o= %s" % (self.path, self.path))
+            raise ValueError("%s is accessible to other users; run: chmod o= %s" % (self.path, self.path))
         if found.st_size > MAX_FILE_BYTES:
             raise ValueError("%s is too large for a client file" % self.path)
 
     def _parse(self, text: str) -> Identity:
         if re.search(r"^\s*pxk1\.", text, re.MULTILINE):
-            how = '"paxosd key client" makes a client file of it'
-            raise ValueError("%s holds the key of a cluster, which is for nodes; %s" % (self.path, how))
+            how = '"paxosd key client" creates a client file from it'
+            raise ValueError("%s contains a cluster key, which is only for nodes; %s" % (self.path, how))
         token = re.search(r"^token (pxt1\.[\w.-]+)\s*$", text, re.MULTILINE | re.ASCII)
         certificates = re.findall(
             "^-----BEGIN CERTIFICATE-----$[^-]*^-----END CERTIFICATE-----$", text, re.MULTILINE
@@ -112,7 +112,7 @@ class Credentials:
         name = re.search(r"^name ([\w.-]+)\s*$", text, re.MULTILINE | re.ASCII)
         if token is None or not (certificates or name):
             how = '"paxosd key client" writes a line "token …" and certificates'
-            raise ValueError("%s is no client file, or was cut off: %s" % (self.path, how))
+            raise ValueError("%s is not a client file or is truncated: %s" % (self.path, how))
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.minimum_version = ssl.TLSVersion.TLSv1_3
         try:
@@ -121,7 +121,7 @@ class Credentials:
             else:
                 context.load_default_certs()
         except ssl.SSLError as error:
-            raise ValueError("the certificates in %s can't be read; copy the file again" % self.path) from error
+            raise ValueError("the certificates in %s are invalid; copy the file again" % self.path) from error
         return Identity(token.group(1), name.group(1) if name else NODE_NAME, context)
 
 
@@ -137,7 +137,7 @@ def find_credentials(path: Optional[str], env: Mapping[str, str] = os.environ) -
     if not named:
         return None
     if without_secrets(named) != named:
-        raise ValueError("a token was given where a client file is to be named: name the file that holds it")
+        raise ValueError("expected the path of a client file but got a token; pass the file that contains it")
     file = _files.get(named) or Credentials(named)
     file.read()
     _files[named] = file
@@ -148,4 +148,4 @@ def advise(code: str, text: str, credentials: Optional[Credentials]) -> str:
     """Adds the remedy to an authentication error if the client has no credentials."""
     if code != "not-allowed" or credentials is not None or not re.search(r"\b(token|TLS)\b", text):
         return text
-    return '%s; name a client file: by "credentials", %s or --as' % (text, VARIABLE)
+    return '%s; specify a client file with "credentials", %s or --as' % (text, VARIABLE)

@@ -27,7 +27,7 @@ MAX_READS_IN_FLIGHT = 64
 NOT_ALLOWED = "not-allowed"
 # How long a failed server is skipped.
 PAUSE_S = 5.0
-NO_RESPONSE = (UNREACHABLE, "no server has answered")
+NO_RESPONSE = (UNREACHABLE, "no server responded")
 
 
 class PendingRead(NamedTuple):
@@ -142,7 +142,7 @@ class FollowerReads:
         # Any other message means that this server cannot serve reads.
         if message.type != CLIENT_RESPONSE or not message.read:
             code, text = parse_error_text(message.error)
-            return self._fail(code or UNREACHABLE, text or "it answers no reads")
+            return self._fail(code or UNREACHABLE, text or "the node does not serve reads")
         wanted = self.sent.pop(message.no, None)
         if wanted is not None:
             wanted.finish(Answer(message.value, message.entry, 0, message.no))
@@ -151,7 +151,7 @@ class FollowerReads:
     def _expire(self, no: int) -> None:
         """Handles a read timeout. The server counts as failed only if this is the oldest read in flight."""
         if next(iter(self.sent), None) == no:
-            return self._pause() if self.refusal else self._fail(UNREACHABLE, "it is silent")
+            return self._pause() if self.refusal else self._fail(UNREACHABLE, "no response")
         late = [one for one in (*self.sent.values(), *self.waiting) if one.no == no]
         self.sent.pop(no, None)
         self.waiting = [one for one in self.waiting if one.no != no]

@@ -41,7 +41,7 @@ def read_redirect(message: Received) -> HandshakeResult:
     port = message.leaderport
     if message.leaderaddress and re.fullmatch("[0-9]{1,5}", port) and 1 <= int(port) <= 65_535:
         return HandshakeResult("redirected", leader=(message.leaderaddress, int(port)))
-    return HandshakeResult("refused", code="no-leader", text="the node named no leader")
+    return HandshakeResult("refused", code="no-leader", text="the redirect contains no leader address")
 
 
 def read_handshake_result(message: Received, connection: Connection) -> Optional[HandshakeResult]:
@@ -121,7 +121,7 @@ class Handshake:
 
     def _check(self) -> None:
         if not self._lives:
-            return self._unreachable("no answer within %d ms" % self._greeting_ms)
+            return self._unreachable("no response within %d ms" % self._greeting_ms)
         self._lives = False
         self._ask()
         self._deadline = call_later(self._greeting_ms, self._check)

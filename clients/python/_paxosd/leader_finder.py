@@ -138,7 +138,7 @@ class LeaderFinder:
     def _ask(self) -> None:
         server = self._choose()
         if server is None:
-            return  # all are being asked
+            return  # every server has a handshake in progress
         self._attempts += 1
         session = self._callbacks.session()
         self._timer = call_later(self._limits.beside_ms, self._proceed)
@@ -147,7 +147,7 @@ class LeaderFinder:
             session,
             self._limits,
             lambda greeting: self._take(server, session, greeting),
-            lambda: self.note(server, "no-leader", "it is up, and knows of no leader"),
+            lambda: self.note(server, "no-leader", "the node is up but knows no leader"),
             self._credentials,
             self._cluster_info,
         )
@@ -211,4 +211,4 @@ class LeaderFinder:
             self._next = leader
             self._proceed()
         else:
-            self._proceed(ELECTION_PAUSE_MS)  # whoever is named is silent, and others may soon notice
+            self._proceed(ELECTION_PAUSE_MS)  # the redirect target is unresponsive; an election may follow

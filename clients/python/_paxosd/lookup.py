@@ -35,7 +35,7 @@ async def look_up(server: Server) -> Sequence[Tuple[Any, ...]]:
     try:
         return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
     except OSError:
-        pass  # a name
+        pass  # not an IP address
     loop = asyncio.get_running_loop()
     answer: "asyncio.Future[Any]" = loop.create_future()
 
@@ -67,7 +67,7 @@ def _look_up(server: Server) -> None:
     except OSError as error:
         result = error
     except UnicodeError:
-        result = OSError("%r is no name of a machine" % server[0])
+        result = OSError("%r is not a valid host name" % server[0])
     with _lock:
         waiting = _in_progress.pop(server)
     for found in waiting:

@@ -159,7 +159,7 @@ def _integer(fields: Dict[str, Any], name: str) -> int:
     value = fields.get(name, 0)
     if isinstance(value, int) and not isinstance(value, bool) and 0 <= value <= MAX_SAFE_INTEGER:
         return value
-    raise ProtocolError("%s must be a whole number from 0 to 2^53 - 1" % name)
+    raise ProtocolError("%s must be an integer from 0 to 2^53 - 1" % name)
 
 
 def _text(fields: Dict[str, Any], name: str) -> str:
@@ -182,7 +182,7 @@ def parse_servers(servers: Union[str, Sequence[str]]) -> List[Server]:
     parts = [servers] if isinstance(servers, str) else list(servers)
     named = [name.strip() for part in parts for name in part.split(",") if name.strip()]
     if not named:
-        raise ValueError("no server given: name at least one HOST:PORT or PORT")
+        raise ValueError("no server given: specify at least one HOST:PORT or PORT")
     return [parse_server(name) for name in named]
 
 
@@ -194,7 +194,7 @@ def servers_in(members: str) -> List[Server]:
 def parse_server(name: str) -> Server:
     server = _read_server(name)
     if server is None:
-        raise ValueError('"%s" is not a server: write HOST:PORT or PORT, with a port from 1 to 65535' % without_secrets(name))
+        raise ValueError('"%s" is not a server address: use HOST:PORT or PORT, with a port from 1 to 65535' % without_secrets(name))
     return server
 
 

@@ -9,7 +9,7 @@ from . import VERSION
 
 def write(stream: Any, text: str) -> Optional[OSError]:
     """Writes text as UTF-8 and flushes it. Returns the error, or None."""
-    if stream is None:  # it was closed before the program began
+    if stream is None:  # closed before the program started
         return None
     try:
         stream.flush()

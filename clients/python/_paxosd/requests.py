@@ -19,9 +19,9 @@ class PendingActions:
     def add(self, actions: List[Dict[str, Any]], at_ms: Optional[float], time: str, **texts: str) -> None:
         for name, text in texts.items():
             if not isinstance(text, str):
-                raise TypeError("%s is a str, not %s" % (name, type(text).__name__))
+                raise TypeError("%s must be a str, not %s" % (name, type(text).__name__))
         if len(self.later) + len(self.call) == MAX_ACTIONS:
-            raise ValueError("with one answer, `later` and `call` can be said %d times at most" % MAX_ACTIONS)
+            raise ValueError("one response can have at most %d alarms and calls" % MAX_ACTIONS)
         actions.append({**texts, time: _whole(at_ms, time)})
 
     def fields(self) -> Dict[str, Any]:
@@ -36,7 +36,7 @@ def _whole(at_ms: Optional[float], name: str) -> int:
     if at_ms is None:
         return 0
     if at_ms != at_ms:
-        raise ValueError("%s is a time in milliseconds since 1970, not nan" % name)
+        raise ValueError("%s must be a time in milliseconds since 1970, not nan" % name)
     return math.ceil(min(max(1, at_ms), MAX_SAFE_INTEGER))
 
 
@@ -82,8 +82,8 @@ class AppRequest(_Place):
     def _open(self) -> PendingActions:
         if self._actions is None:
             raise RuntimeError(
-                "`later` and `call` are for programs that name a `later` handler, and for the time in which they handle a value; "
-                "a read changes nothing"
+                "`later` and `call` require a `later` handler and are allowed only while a value is handled, "
+                "not in a read or afterwards"
             )
         return self._actions
 

@@ -127,12 +127,12 @@ class WatchStream:
 
     def _expire(self, timeout_ms: float) -> None:
         code, text = self._reason()
-        self._fail(code, "%s (given up after %d ms)" % (text, timeout_ms))
+        self._fail(code, "%s (timed out after %d ms)" % (text, timeout_ms))
 
     def _reason(self) -> Tuple[str, str]:
         codes = [code for code, _ in self._failures.values() if code != UNREACHABLE]
         texts = ["%s: %s" % (format_server(server), text) for server, (_, text) in self._failures.items()]
-        return codes[0] if codes else UNREACHABLE, "; ".join(texts) or "no server has answered"
+        return codes[0] if codes else UNREACHABLE, "; ".join(texts) or "no server responded"
 
     def _connect(self) -> None:
         servers = self.cluster_info.with_alternates(self.servers)
@@ -157,7 +157,7 @@ class WatchStream:
     def _expect_message(self) -> None:
         """Starts the timeout for the node's next message."""
         silence_ms = self.limits.greeting_ms
-        self._set_timer(silence_ms, lambda: self._leave(UNREACHABLE, "silent for %d ms" % silence_ms))
+        self._set_timer(silence_ms, lambda: self._leave(UNREACHABLE, "no response for %d ms" % silence_ms))
 
     def _rest(self) -> None:
         """Schedules a ping for when the connection has been idle."""
@@ -187,7 +187,7 @@ class WatchStream:
         elif message.type == CLIENT_REDIRECT:
             target = read_redirect(message)
             self._named = target.leader if target.kind == "redirected" else None
-            self._leave("no-leader", "it has no application that answers reads")
+            self._leave("no-leader", "the node has no application that serves reads")
         elif message.type == ERROR:
             code, text = parse_error_text(message.error)
             self._refused(code, advise(code, text, self.credentials))

@@ -122,7 +122,7 @@ impl<S> App<S> {
     /// Applies a message. The error identifies the entry at which the handler failed.
     fn take(&mut self, message: &Received, answers: &mut impl Write) -> Result<(), FatalError> {
         if message.kind == kind::ERROR {
-            eprintln!("the node says: {}", message.error);
+            eprintln!("error from the node: {}", message.error);
         }
         if message.kind != kind::LOG_RESPONSE {
             return Ok(());
@@ -143,7 +143,7 @@ impl<S> App<S> {
         } else {
             let why = self.keep(message).err().map_or(String::new(), |error| error.to_string());
             if !why.is_empty() {
-                eprintln!("the state at entry {}: {why}", message.entry);
+                eprintln!("cannot save or load the snapshot at entry {}: {why}", message.entry);
             }
             answer.text("save", &message.save).text("load", &message.load).text("value", &why)
         };
@@ -154,7 +154,7 @@ impl<S> App<S> {
 
     fn apply(&mut self, message: &Received, request: &TimedRequest) -> Result<Result<String, AppError>, FatalError> {
         if self.later.is_some() && message.time_ms == 0 {
-            let why = "this application has `later`, and its node, of an older release, has no clock: upgrade the node";
+            let why = "the `later` handler needs timestamps, which this older node does not send; upgrade the node";
             return Err(FatalError(why.to_owned()));
         }
         let (state, value) = (&mut self.state, &*message.value);
@@ -172,7 +172,7 @@ impl<S> App<S> {
     /// Saves or loads a snapshot. A panic becomes an error, and the node retries later.
     fn keep(&mut self, message: &Received) -> io::Result<()> {
         let kept = catch_unwind(AssertUnwindSafe(|| match &mut self.keep {
-            None => Err(io::Error::other("this application keeps no state")),
+            None => Err(io::Error::other("the application has no save and load handlers")),
             Some((save, _)) if !message.save.is_empty() => save(&self.state, Path::new(&message.save)),
             Some((_, load)) => load(&mut self.state, Path::new(&message.load)),
         }));
@@ -200,8 +200,8 @@ pub fn app_address(arguments: impl IntoIterator<Item = String>) -> Result<String
     match (find("paxos_addr", "PAXOS_ADDR"), find("paxos_port", "PAXOS_PORT")) {
         (Some(host), Some(port)) => Ok(format!("{host}:{port}")),
         _ => {
-            let how = "Give -paxos_addr=A -paxos_port=P, or set PAXOS_ADDR and PAXOS_PORT";
-            Err(FatalError(format!("where is the node? {how}")))
+            let how = "pass -paxos_addr=A -paxos_port=P, or set PAXOS_ADDR and PAXOS_PORT";
+            Err(FatalError(format!("missing node address: {how}")))
         }
     }
 }
@@ -225,12 +225,12 @@ pub fn run_app<S>(app: App<S>) -> ! {
 /// If the node is unreachable or the handler fails.
 pub fn serve_app<S>(node: &str, mut app: App<S>) -> Result<(), FatalError> {
     if app.later.is_some() && app.first > 0 {
-        let why = "an application with `later` begins with the first entry, or with its saved state: leave out `first`";
+        let why = "`first` cannot be combined with `later`, which starts from the first entry or a snapshot; remove `first`";
         return Err(FatalError(why.to_owned()));
     }
-    let node = Server::read(node).ok_or_else(|| FatalError(format!("{node} is not a server: write HOST:PORT")))?;
+    let node = Server::read(node).ok_or_else(|| FatalError(format!("{node} is not a server address: use HOST:PORT")))?;
     let own = ClientFile::find(&app.credentials)?;
-    let lost = |reason| FatalError(format!("can't reach the node at {node}: {reason}"));
+    let lost = |reason| FatalError(format!("cannot connect to the node at {node}: {reason}"));
     let addresses = transport::addresses_of(&node).map_err(lost)?;
     let socket = transport::dial(&addresses, Duration::MAX).map_err(lost)?;
     let last = socket.try_clone().map_err(|error| lost(reason_of(&error)))?;

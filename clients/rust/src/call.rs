@@ -91,7 +91,7 @@ impl Drop for Ticket {
     /// Fails an unsettled call, so that no caller blocks forever if the client's thread exits.
     fn drop(&mut self) {
         if !self.is_settled() {
-            let (certainty, text) = (Certainty::Unknown, "the client has ended".to_owned());
+            let (certainty, text) = (Certainty::Unknown, "the client was closed".to_owned());
             self.settle(Err(Error { certainty, code: "closed".into(), text, asked: Asked::default() }));
         }
     }

@@ -116,7 +116,7 @@ impl Client {
             cluster: String::new(),
         };
         let events =
-            Core::start(setup, false).map_err(|error| FatalError(format!("no thread can be started: {error}")))?;
+            Core::start(setup, false).map_err(|error| FatalError(format!("cannot start a thread: {error}")))?;
         Ok(Self { thread: Arc::new(Thread(events)), timeout: options.timeout })
     }
 
@@ -257,7 +257,7 @@ fn why_too_large(value: &str) -> Option<Error> {
     (cost > MAX_VALUE_COST).then(|| Error {
         certainty: Certainty::Definite,
         code: "value-too-large".into(),
-        text: format!("it costs {cost}, and at most {MAX_VALUE_COST} can be logged"),
+        text: format!("the value has size {cost}, which exceeds the limit of {MAX_VALUE_COST}"),
         asked: Asked { value: value.to_owned(), ..Asked::default() },
     })
 }

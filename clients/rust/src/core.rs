@@ -176,7 +176,7 @@ impl Core {
                         }
                     }
                 }
-                Err(reason) => self.closed(link, &format!("unreadable: {reason}")),
+                Err(reason) => self.closed(link, &format!("invalid message from the node: {reason}")),
             },
             Event::Closed(link, reason) if self.event_loop.has_link(link) => self.closed(link, &reason),
             Event::Line(..) | Event::Closed(..) => (),
@@ -315,7 +315,7 @@ impl Core {
 
     /// Handles the cancellation of a request by its caller.
     fn give_up(&mut self, slot: &Arc<Slot>) {
-        let why = Problem::new("cancelled", "the caller gave it up");
+        let why = Problem::new("cancelled", "the request was cancelled");
         for pending in self.numbered.iter_mut().chain(&mut self.waiting) {
             let Some(at) = pending.tickets.iter().position(|ticket| ticket.is_of(slot)) else { continue };
             let is_sent = pending.doubt || pending.in_flight;
@@ -424,7 +424,7 @@ impl Core {
             Act::Trust => self.finder.stop(&mut self.event_loop),
             Act::GiveUp => {
                 let silence_ms = self.setup.limits.silence.as_millis();
-                self.lost(Problem::unreachable(format!("silent for {silence_ms} ms")));
+                self.lost(Problem::unreachable(format!("no response for {silence_ms} ms")));
             }
         }
     }
@@ -452,7 +452,7 @@ impl Core {
         // Any previous connection has been unresponsive for too long.
         self.disconnect();
         if asked > 0 && given.id != asked {
-            let text = format!("a node gave session {} instead of {asked}", given.id);
+            let text = format!("the node assigned session {} instead of {asked}", given.id);
             self.lose_session(&Problem::new("session-lost", text));
         }
         let no = given.no.max(self.session.map_or(1, |session| session.no));

@@ -63,7 +63,7 @@ impl ClientFile {
         }
         let shown = path.to_string_lossy();
         if without_secrets(&shown) != shown {
-            let how = "a token was given where a client file is to be named: name the file that holds it";
+            let how = "expected the path of a client file but got a token; pass the file that contains it";
             return Err(FatalError(how.into()));
         }
         let mut files = FILES.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
@@ -77,8 +77,8 @@ impl ClientFile {
     fn read(&self) -> Result<Arc<Identity>, String> {
         let path = self.path.display();
         let unreadable = |error: std::io::Error| match error.kind() {
-            ErrorKind::NotFound => format!("the client file {path} can't be read: there is no such file"),
-            _ => format!("the client file {path} can't be read: {error}"),
+            ErrorKind::NotFound => format!("cannot read client file {path}: no such file"),
+            _ => format!("cannot read client file {path}: {error}"),
         };
         let found = fs::metadata(&self.path).map_err(unreadable)?;
         let stamp = stamp(&found);
@@ -146,7 +146,7 @@ fn check(path: &Path, found: &Metadata) -> Result<(), String> {
     }
     #[cfg(unix)]
     if std::os::unix::fs::PermissionsExt::mode(&found.permissions()) & OTHERS != 0 {
-        return Err(format!("{path} is open to every user of this machine; type: chmod o= {path}"));
+        return Err(format!("{path} is accessible to other users; run: chmod o= {path}"));
     }
     if found.len() > MAX_FILE_BYTES {
         return Err(format!("{path} is too large for a client file"));
@@ -157,8 +157,8 @@ fn check(path: &Path, found: &Metadata) -> Result<(), String> {
 fn parse(path: &Path, text: &str) -> Result<Identity, String> {
     let path = path.display();
     if text.lines().any(|line| line.trim_start().starts_with("pxk1.")) {
-        let how = "\"paxosd key client\" makes a client file of it";
-        return Err(format!("{path} holds the key of a cluster, which is for nodes; {how}"));
+        let how = "\"paxosd key client\" creates a client file from it";
+        return Err(format!("{path} contains a cluster key, which is only for nodes; {how}"));
     }
     let is_token = |text: &&str| text.starts_with("pxt1.") && without_secrets(text) == "pxt1.…";
     let token = text.lines().filter_map(|line| line.strip_prefix("token ")).map(str::trim_end).find(is_token);
@@ -166,7 +166,7 @@ fn parse(path: &Path, text: &str) -> Result<Identity, String> {
     let name = text.lines().filter_map(|line| line.strip_prefix("name ")).map(str::trim_end).find(is_name);
     let Some(token) = token.filter(|_| begins || name.is_some()) else {
         let how = "\"paxosd key client\" writes a line \"token …\" and certificates";
-        return Err(format!("{path} is no client file, or was cut off: {how}"));
+        return Err(format!("{path} is not a client file or is truncated: {how}"));
     };
     Ok(Identity {
         token: token.to_owned(),
@@ -182,7 +182,7 @@ fn is_name(text: &&str) -> bool {
 pub(crate) fn advise(mut why: Problem, own: Option<&ClientFile>) -> Problem {
     let mut words = why.text.split(|c: char| !c.is_ascii_alphanumeric());
     if why.code == NOT_ALLOWED && own.is_none() && words.any(|word| word == "token" || word == "TLS") {
-        why.text += &format!("; name a client file: by \"credentials\", {VARIABLE} or --as");
+        why.text += &format!("; specify a client file with \"credentials\", {VARIABLE} or --as");
     }
     why
 }

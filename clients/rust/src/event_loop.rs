@@ -162,7 +162,7 @@ impl EventLoop {
             })
         });
         if let Err(error) = threads {
-            let _ = self.events.send(Event::Closed(id, format!("no thread can be started: {error}")));
+            let _ = self.events.send(Event::Closed(id, format!("cannot start a thread: {error}")));
         }
         self.links.insert(id, Link { lines, socket });
         id
@@ -242,7 +242,7 @@ impl Work {
             let copy = socket.try_clone().map_err(|error| transport::reason_of(&error))?;
             let mut place = place.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
             if matches!(*place, Socket::Dropped) {
-                return Err("it is not wanted any more".to_owned());
+                return Err("the connection was cancelled".to_owned());
             }
             *place = Socket::Open(copy);
             drop(place);
@@ -260,7 +260,7 @@ impl Work {
             match next_line(&mut reader) {
                 Ok(Some(line)) => {
                     if events.send(Event::Line(self.id, line)).is_err() {
-                        return "the client has ended".into();
+                        return "the client was closed".into();
                     }
                 }
                 Ok(None) => return "the node closed the connection".into(),
@@ -276,11 +276,11 @@ pub(crate) fn next_line(reader: &mut impl BufRead) -> Result<Option<String>, Str
     // Any read error counts as the end of the stream.
     let read = reader.take(MAX_LINE_BYTES as u64).read_until(b'\n', &mut line);
     if line.len() == MAX_LINE_BYTES {
-        return Err(format!("a line longer than {MAX_LINE_BYTES} bytes"));
+        return Err(format!("the node sent a line longer than {MAX_LINE_BYTES} bytes"));
     }
     match read {
         Ok(_) if line.ends_with(b"\n") => {
-            String::from_utf8(line).map(Some).map_err(|_| "unreadable: it isn't UTF-8".into())
+            String::from_utf8(line).map(Some).map_err(|_| "invalid message from the node: not UTF-8".into())
         }
         _ => Ok(None),
     }
@@ -300,7 +300,7 @@ fn write_lines(outgoing: &Receiver<Outgoing>, unsent: &Receiver<Line>) {
             text.push_str(&line.text("token", &token.take().unwrap_or_default()).end());
         }
         if wire.write_all(text.as_bytes()).is_err() {
-            return; // who reads hears of it
+            return; // the reader reports the error
         }
     }
 }

@@ -127,7 +127,7 @@ impl FollowerReads {
         if message.kind != kind::CLIENT_RESPONSE || !message.read {
             let why = Problem::read(&message.error);
             return self
-                .fail(if why.code.is_empty() { Problem::unreachable("it answers no reads") } else { why }, event_loop);
+                .fail(if why.code.is_empty() { Problem::unreachable("the node does not serve reads") } else { why }, event_loop);
         }
         let Some(at) = self.sent.iter().position(|wanted| wanted.no == message.no) else { return Vec::new() };
         let mut wanted = self.sent.remove(at);
@@ -141,7 +141,7 @@ impl FollowerReads {
     pub fn expire(&mut self, no: u64, event_loop: &mut EventLoop) -> Vec<PendingRead> {
         if self.sent.first().is_some_and(|oldest| oldest.no == no) {
             return match self.refusal {
-                None => self.fail(Problem::unreachable("it is silent"), event_loop),
+                None => self.fail(Problem::unreachable("no response"), event_loop),
                 Some(_) => self.pause(event_loop),
             };
         }
@@ -192,7 +192,7 @@ impl FollowerReads {
             }
             let is_barred = wanted.rounds > 0 && self.refusal.as_ref().is_some_and(|why| why.code == NOT_ALLOWED);
             if wanted.ticket.left().is_zero() || is_barred {
-                let no_response = || Problem::unreachable("no server has answered");
+                let no_response = || Problem::unreachable("no server responded");
                 reject(wanted, &self.refusal.clone().unwrap_or_else(no_response));
             } else if self.choose(event_loop).is_some() {
                 left.extend(self.ask(wanted, event_loop));

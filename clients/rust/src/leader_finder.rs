@@ -192,7 +192,7 @@ impl LeaderFinder {
         if !self.is_running {
             return;
         }
-        let Some(server) = self.choose(event_loop) else { return }; // all are being asked
+        let Some(server) = self.choose(event_loop) else { return }; // every server has a handshake in progress
         self.turn = Some(turn);
         let session = demand.session;
         self.attempts += 1;
@@ -255,7 +255,7 @@ impl LeaderFinder {
                 event_loop.send(link, ping());
                 Found::Waiting
             }
-            _ => self.closed(link, &format!("no answer within {} ms", greeting.as_millis()), event_loop),
+            _ => self.closed(link, &format!("no response within {} ms", greeting.as_millis()), event_loop),
         }
     }
 
@@ -274,7 +274,7 @@ impl LeaderFinder {
             hello.is_alive = true;
             self.turn = None;
             let server = hello.server.clone();
-            self.note(&server, Problem::new("no-leader", "it is up, and knows of no leader"));
+            self.note(&server, Problem::new("no-leader", "the node is up but knows no leader"));
             return Found::Waiting;
         }
         if !matches!(message.kind, kind::CLIENT_CONN | kind::CLIENT_REDIRECT | kind::ERROR) {
@@ -348,7 +348,7 @@ impl LeaderFinder {
         } else if self.is_free(&leader) {
             self.next = Some(leader);
         } else {
-            return Found::Nothing(ELECTION_PAUSE); // whoever is named is silent, and others may soon notice
+            return Found::Nothing(ELECTION_PAUSE); // the redirect target is unresponsive; an election may follow
         }
         Found::Nothing(Duration::ZERO)
     }
@@ -363,5 +363,5 @@ fn leave(mut hello: Handshake, event_loop: &mut EventLoop) {
 /// Returns the target of a redirect.
 pub(crate) fn redirect_of(message: &Received) -> Result<Server, Problem> {
     Server::new(&message.leaderaddress, &message.leaderport)
-        .ok_or_else(|| Problem::new("no-leader", "the node named no leader"))
+        .ok_or_else(|| Problem::new("no-leader", "the redirect contains no leader address"))
 }

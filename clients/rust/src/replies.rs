@@ -23,7 +23,7 @@ impl Core {
                 if let Ok(leader) = redirect_of(&message) {
                     self.finder.prefer(leader);
                 }
-                self.lost(Problem::unreachable("it no longer leads"));
+                self.lost(Problem::unreachable("the node is no longer the leader"));
             }
             _ => (),
         }
@@ -164,19 +164,19 @@ impl Core {
         let limit_ms = ticket.limit_ms;
         if pending.doubt || pending.in_flight {
             let trouble = self.trouble().map_or(String::new(), |trouble| format!("; {trouble}"));
-            let why = Problem::new("timeout", format!("no answer within {limit_ms} ms{trouble}"));
+            let why = Problem::new("timeout", format!("no response within {limit_ms} ms{trouble}"));
             self.dismiss(key, &ticket, Certainty::Unknown, &why);
         } else {
             let mut why = pending.refusal.clone().unwrap_or_else(|| self.why_unsent());
-            why.text += &format!(" (given up after {limit_ms} ms)");
+            why.text += &format!(" (timed out after {limit_ms} ms)");
             self.dismiss(key, &ticket, Certainty::Definite, &why);
         }
     }
 
     fn why_unsent(&self) -> Problem {
         if self.connection.is_some() {
-            return Problem::new("overloaded", "earlier requests are unanswered");
+            return Problem::new("overloaded", "the request was queued behind earlier requests");
         }
-        self.trouble().unwrap_or_else(|| Problem::unreachable("no server has answered"))
+        self.trouble().unwrap_or_else(|| Problem::unreachable("no server responded"))
     }
 }

@@ -119,10 +119,10 @@ impl<'a> TimedRequest<'a> {
 
     fn schedule(&self, list: impl FnOnce(&mut PendingActions) -> &mut Vec<String>, action: Line) {
         let actions =
-            self.actions.as_ref().expect("a read changes nothing: ask for something while a value is handled");
+            self.actions.as_ref().expect("`later` and `call` are allowed only while a value is handled, not in a read");
         let mut actions = actions.borrow_mut();
         let count = actions.later.len() + actions.call.len();
-        assert!(count < MAX_ACTIONS, "with one answer, `later` and `call` can be called {MAX_ACTIONS} times at most");
+        assert!(count < MAX_ACTIONS, "one response can have at most {MAX_ACTIONS} alarms and calls");
         list(&mut actions).push(action.close());
     }
 
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "a read changes nothing")]
+    #[should_panic(expected = "not in a read")]
     fn nothing_can_be_asked_for_in_a_read() {
         answer(&Received { read: true, ..Received::default() }, |request| request.later("a", None));
     }

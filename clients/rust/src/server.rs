@@ -32,12 +32,12 @@ impl Server {
         let servers: Vec<Self> = named
             .map(|name| {
                 let name_shown = without_secrets(name);
-                let how = "is not a server: write HOST:PORT or PORT, with a port from 1 to 65535";
+                let how = "is not a server address: use HOST:PORT or PORT, with a port from 1 to 65535";
                 Self::read(name).ok_or_else(|| FatalError(format!("\"{name_shown}\" {how}")))
             })
             .collect::<Result<_, _>>()?;
         if servers.is_empty() {
-            return Err(FatalError("no server given: name at least one HOST:PORT or PORT".into()));
+            return Err(FatalError("no server given: specify at least one HOST:PORT or PORT".into()));
         }
         Ok(servers)
     }

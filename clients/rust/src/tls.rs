@@ -25,8 +25,8 @@ impl Trust {
     /// the sentence "the certificates in FILE …".
     pub fn read(text: &str, name: Option<&str>) -> Result<Self, String> {
         let name = name.unwrap_or(NODE_NAME).to_owned();
-        let name = ServerName::try_from(name).map_err(|_| "are for a name that no node can have".to_owned())?;
-        let unreadable = |_| "can't be read; copy the file again".to_owned();
+        let name = ServerName::try_from(name).map_err(|_| "are for an invalid node name".to_owned())?;
+        let unreadable = |_| "are invalid; copy the file again".to_owned();
         let mut roots = RootCertStore::empty();
         for certificate in CertificateDer::pem_slice_iter(text.as_bytes()) {
             let certificate = certificate.map_err(|_| unreadable(()))?;
@@ -42,7 +42,7 @@ impl Trust {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let config = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&rustls::version::TLS13])
-            .map_err(|error| format!("can't be used: {error}"))?
+            .map_err(|error| format!("cannot be used: {error}"))?
             .with_root_certificates(roots)
             .with_no_client_auth();
         Ok(Self { config: Arc::new(config), name })
@@ -71,22 +71,22 @@ impl Trust {
                 | CertificateError::ExpiredContext { .. }
                 | CertificateError::NotValidYet
                 | CertificateError::NotValidYetContext { .. } => {
-                    "its certificate doesn't hold at the time of this machine; set the clock".into()
+                    "the node's certificate is expired or not yet valid; check the system clock".into()
                 }
                 _ if self.name.to_str() != NODE_NAME => format!(
-                    "it shows no certificate for {} by an authority that {} names: start the node with --tls-cert and \
-                     --tls-key, or make the client file without --name",
+                    "the node has no certificate for {} from a CA trusted by {}; start the node with --tls-cert and \
+                     --tls-key, or create the client file without --name",
                     self.name.to_str(),
                     path.display()
                 ),
                 _ => {
-                    let how = "that file is of another cluster, or of a key that was exchanged";
-                    format!("its certificate doesn't fit {}: {how}", path.display())
+                    let how = "the file belongs to another cluster, or the cluster key was rotated";
+                    format!("the node's certificate does not match {}: {how}", path.display())
                 }
             },
             // A node without a cluster key responds in plain text or not at all.
             (Some(_), _) | (None, ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset) => {
-                "it doesn't speak TLS: the node has no key, and wants no client file; or it is no node".into()
+                "TLS handshake failed: the node has no key and needs no client file, or this is not a paxosd node".into()
             }
             _ => reason_of(error),
         }

@@ -96,7 +96,7 @@ mod plain {
 
     impl Trust {
         pub fn read(_certificates: &str, _name: Option<&str>) -> Result<Self, String> {
-            Err("are of no use: this program was built without the feature \"tls\" of paxosd".into())
+            Err("cannot be used: this program was built without the feature \"tls\" of paxosd".into())
         }
 
         pub fn greet(&self, _socket: TcpStream, _path: &Path) -> Result<(Secure, Secure), String> {

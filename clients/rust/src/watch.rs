@@ -208,7 +208,7 @@ impl Watches {
         if let Some(at) = self.all.iter().position(|one| one.id == id) {
             let Problem { code, text } = self.all[at].reason();
             let limit_ms = self.all[at].limit.as_millis();
-            self.judge(at, Some(Problem::new(&code, format!("{text} (given up after {limit_ms} ms)"))), event_loop);
+            self.judge(at, Some(Problem::new(&code, format!("{text} (timed out after {limit_ms} ms)"))), event_loop);
         }
     }
 
@@ -255,7 +255,7 @@ impl WatchStream {
                 self.wait(QUIET, Next::Ping, event_loop);
             }
             Next::Leave => {
-                let text = format!("silent for {} ms", event_loop.limits.greeting.as_millis());
+                let text = format!("no response for {} ms", event_loop.limits.greeting.as_millis());
                 self.leave(Problem::unreachable(text), servers, event_loop);
             }
         }
@@ -312,7 +312,7 @@ impl WatchStream {
             }
             kind::CLIENT_REDIRECT => {
                 self.named = redirect_of(message).ok();
-                let why = Problem::new("no-leader", "it has no application that answers reads");
+                let why = Problem::new("no-leader", "the node has no application that serves reads");
                 self.leave(why, servers, event_loop);
             }
             kind::ERROR => {
@@ -352,7 +352,7 @@ impl WatchStream {
     fn reason(&self) -> Problem {
         let code = self.failures.iter().map(|(_, why)| &*why.code).find(|&code| code != UNREACHABLE);
         let texts: Vec<String> = self.failures.iter().map(|(server, why)| format!("{server}: {}", why.text)).collect();
-        let text = if texts.is_empty() { "no server has answered".to_owned() } else { texts.join("; ") };
+        let text = if texts.is_empty() { "no server responded".to_owned() } else { texts.join("; ") };
         Problem::new(code.unwrap_or(UNREACHABLE), text)
     }
 

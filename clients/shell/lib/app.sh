@@ -41,15 +41,15 @@ _paxosd_count_action() {
   local why=''
   _paxosd_at_ms=$1
   if [[ -z $_paxosd_actions ]]; then
-    why='are for programs with --later, while they handle a value: not in a read'
+    why='require --later and are allowed only while a value is handled, not in a read or afterwards'
   elif ((_paxosd_actions++ == _PAXOSD_MAX_ACTIONS)); then
-    why="can be called $_PAXOSD_MAX_ACTIONS times at most with one answer"
+    why="can be called at most $_PAXOSD_MAX_ACTIONS times for one response"
   elif [[ ! $1 =~ ^-?[0-9]*$ ]]; then
     why="take a time in milliseconds since 1970, not $1"
   elif [[ $1 == -* || $1 =~ ^0+$ ]]; then
-    _paxosd_at_ms=1 # long ago: zero would stand for no time
+    _paxosd_at_ms=1 # in the past; 0 would mean no time
   elif ((${#1} > 15)); then
-    _paxosd_at_ms=999999999999999 # it never comes, and messages can say it
+    _paxosd_at_ms=999999999999999 # effectively never, and within the protocol's range
   elif [[ -n $1 ]]; then
     _paxosd_at_ms=$((10#$1))
   fi
@@ -98,7 +98,7 @@ paxosd_run_app() {
     shift
   done
   if [[ -z $_paxosd_host || -z $_paxosd_port ]]; then
-    echo 'where is the node? Give -paxos_addr=A -paxos_port=P, or set PAXOS_ADDR and PAXOS_PORT' >&2
+    echo 'missing node address: pass -paxos_addr=A -paxos_port=P, or set PAXOS_ADDR and PAXOS_PORT' >&2
     exit 1
   fi
   paxosd_use_credentials "${PAXOSD_CLIENT:-}" || {
@@ -120,7 +120,7 @@ _paxosd_add_to_exit() {
 
 # Reports an exit from within a handler, which happens on every node.
 _paxosd_report_exit() {
-  ((_paxosd_is_handling == 0)) || echo "the application has ended at entry $paxosd_entry" >&2
+  ((_paxosd_is_handling == 0)) || echo "the application exited at entry $paxosd_entry" >&2
 }
 
 # Handles values until the node closes the connection.
@@ -133,7 +133,7 @@ _paxosd_serve() {
     _paxosd_receive 3600000 || {
       (($? == 2)) || continue
       _paxosd_disconnect
-      ((_paxosd_is_there)) || echo "can't reach the node at $1: $paxosd_text" >&2
+      ((_paxosd_is_there)) || echo "cannot connect to the node at $1: $paxosd_text" >&2
       return $((!_paxosd_is_there))
     }
     if [[ -n ${_paxosd_message[save]:-}${_paxosd_message[load]:-} ]]; then
@@ -142,7 +142,7 @@ _paxosd_serve() {
       _paxosd_apply
     elif [[ ${_paxosd_message[type]:-} == 16 ]]; then
       paxosd_unquote "${_paxosd_message[error]:-}"
-      echo "the node says: $REPLY" >&2
+      echo "error from the node: $REPLY" >&2
     fi
   done
 }
@@ -174,7 +174,7 @@ _paxosd_apply() {
 _paxosd_set_time() {
   paxosd_time_ms=${_paxosd_message[time_ms]:-0} _paxosd_alarms='' _paxosd_calls='' _paxosd_actions=''
   if ((paxosd_time_ms == 0)); then
-    echo 'this program has --later, and its node, of an older release, has no clock: upgrade the node' >&2
+    echo 'the --later handler needs timestamps, which this older node does not send; upgrade the node' >&2
     exit 1
   fi
   paxosd_unquote "${_paxosd_message[called]:-}" && paxosd_called=$REPLY

@@ -23,12 +23,12 @@ paxosd_open() {
   for server in $1; do
     [[ $server == *:* ]] || server=127.0.0.1:$server
     if [[ ! $server =~ ^(.+):([0-9]{1,5})$ ]] || ((10#${BASH_REMATCH[2]} < 1 || 10#${BASH_REMATCH[2]} > 65535)); then
-      paxosd_text="\"${server#127.0.0.1:}\" is not a server: write HOST:PORT or PORT, with a port from 1 to 65535"
+      paxosd_text="\"${server#127.0.0.1:}\" is not a server address: use HOST:PORT or PORT, with a port from 1 to 65535"
       return 1
     fi
     _paxosd_servers+=("$server")
   done
-  paxosd_text='no server given: name at least one HOST:PORT or PORT'
+  paxosd_text='no server given: specify at least one HOST:PORT or PORT'
   ((${#_paxosd_servers[@]})) || return 1
   paxosd_use_credentials "${PAXOSD_CLIENT:-}" || return
 }
@@ -106,7 +106,7 @@ _paxosd_ask() {
   local doubt=$(($1 > 0)) is_harmless=$((${#kind} > 0))
   paxosd_id=0 paxosd_no=0 paxosd_answer='' paxosd_code='' paxosd_text='' _paxosd_lost='' _paxosd_failures=()
   ((${#value} <= 1048576 + 2)) || {
-    _paxosd_end definite value-too-large 'at most 1048576 can be logged'
+    _paxosd_end definite value-too-large 'the value exceeds the size limit of 1048576'
     return
   }
   _paxosd_on_pipe=$(trap -p PIPE)
@@ -138,10 +138,10 @@ _paxosd_ask() {
   done
   _paxosd_reason
   if ((doubt)); then
-    _paxosd_end unknown timeout "no answer within $paxosd_timeout_ms ms${REPLY:+; ${REPLY#*: }}"
+    _paxosd_end unknown timeout "no response within $paxosd_timeout_ms ms${REPLY:+; ${REPLY#*: }}"
   else
-    REPLY=${REPLY:-unreachable: no server has answered}
-    _paxosd_is_barred || REPLY+=" (given up after $paxosd_timeout_ms ms)"
+    REPLY=${REPLY:-unreachable: no server responded}
+    _paxosd_is_barred || REPLY+=" (timed out after $paxosd_timeout_ms ms)"
     _paxosd_end definite "${REPLY%%:*}" "${REPLY#*: }"
   fi
 }
@@ -179,7 +179,7 @@ _paxosd_take() {
       if (($? == 2)); then
         :
       elif ((left_ms > paxosd_silence_ms)); then
-        paxosd_text="silent for $paxosd_silence_ms ms"
+        paxosd_text="no response for $paxosd_silence_ms ms"
       elif [[ $_paxosd_is_there == 0 && -n ${_paxosd_failures[$_paxosd_server]:-} ]]; then
         # Nothing has arrived on this connection, so keep the previous failure as the reason.
         doubt=$((!is_harmless))
@@ -187,7 +187,7 @@ _paxosd_take() {
         return 1
       else
         # The connection remains usable.
-        _paxosd_end "$([[ -n $kind ]] && echo definite || echo unknown)" timeout "no answer within $paxosd_timeout_ms ms"
+        _paxosd_end "$([[ -n $kind ]] && echo definite || echo unknown)" timeout "no response within $paxosd_timeout_ms ms"
         return
       fi
       doubt=$((!is_harmless))
@@ -213,7 +213,7 @@ _paxosd_take() {
       9)
         _paxosd_redirect
         doubt=$((!is_harmless))
-        paxosd_text='it no longer leads' _paxosd_leave unreachable
+        paxosd_text='the node is no longer the leader' _paxosd_leave unreachable
         return 1
         ;;
       10) _paxosd_learn ;;
@@ -233,7 +233,7 @@ _paxosd_refused() {
   _paxosd_certainty "$code"
   certainty=$REPLY
   ((about)) || case $code in
-    malformed | line-too-long | value-too-large) ;; # about the only request that was on its way
+    malformed | line-too-long | value-too-large) ;; # concerns the only request in flight
     *)
       doubt=$((!is_harmless))
       _paxosd_lose
@@ -273,7 +273,7 @@ _paxosd_read_error() {
   code=${REPLY%%:*} text=${REPLY#*:}
   text=${text# }
   if [[ $code == not-allowed && -z $_paxosd_file && $text =~ token|TLS ]]; then
-    text+='; name a client file: by PAXOSD_CLIENT or --as'
+    text+='; specify a client file with PAXOSD_CLIENT or --as'
   fi
   paxosd_text=$text
 }
@@ -373,7 +373,7 @@ _paxosd_handshake() {
   while :; do
     _paxosd_now
     _paxosd_receive $((until - REPLY)) || {
-      (($? == 2)) || paxosd_text="no answer within $paxosd_greeting_ms ms"
+      (($? == 2)) || paxosd_text="no response within $paxosd_greeting_ms ms"
       # If only the request has timed out, keep the previous failure as the reason.
       _paxosd_now
       if ((REPLY < $1)) || [[ -z ${_paxosd_failures[$server]:-} ]]; then _paxosd_leave unreachable; fi
@@ -383,7 +383,7 @@ _paxosd_handshake() {
     case ${_paxosd_message[type]:-0} in
       9)
         _paxosd_redirect
-        paxosd_text='it names another leader' _paxosd_leave unreachable
+        paxosd_text='the node redirected to another leader' _paxosd_leave unreachable
         return
         ;;
       10)
@@ -405,7 +405,7 @@ _paxosd_handshake() {
 # Adopts the session that a node has assigned.
 _paxosd_adopt() {
   if ((_paxosd_session && $1 != _paxosd_session)); then
-    _paxosd_lost="session-lost: a node gave session $1 instead of $_paxosd_session"
+    _paxosd_lost="session-lost: the node assigned session $1 instead of $_paxosd_session"
   fi
   _paxosd_session=$1 _paxosd_redirects=0
   _paxosd_cluster=${_paxosd_message[cluster]:-$_paxosd_cluster}

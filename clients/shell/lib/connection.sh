@@ -24,7 +24,7 @@ _paxosd_connect() {
     coproc PAXOSD_NODE { read -r && _paxosd_relay_tls "$host:$port"; }
   else
     coproc PAXOSD_NODE { read -r && _paxosd_relay "$host" "$port"; }
-  fi 2>/dev/null # where bash complains if the last one is still ending
+  fi 2>/dev/null # bash warns if the previous coprocess is still exiting
   # Otherwise a `wait` in the script would wait for the relay.
   disown "$PAXOSD_NODE_PID"
   # The relay waits for a first line, so that its descriptors can be duplicated before it might exit and bash
@@ -144,7 +144,7 @@ _paxosd_receive() {
     [[ $paxosd_rest == *'{'* ]] || _paxosd_explain
   done
   paxosd_parse "$paxosd_rest" && return
-  paxosd_text="it doesn't speak this protocol"
+  paxosd_text="invalid message from the node: not a JSON object"
   return 2
 }
 
@@ -156,21 +156,21 @@ _paxosd_explain() {
       _paxosd_note_others "${_paxosd_server##*:}" ${_paxosd_addresses#* }
       _paxosd_is_there=0 ;;
     *'verify error:num=9:'* | *'verify error:num=10:'*)
-      paxosd_text="its certificate doesn't hold at the time of this machine; set the clock" ;;
+      paxosd_text="the node's certificate is expired or not yet valid; check the system clock" ;;
     *'verify error:'*)
       if [[ $_paxosd_name != paxosd ]]; then
-        paxosd_text="it shows no certificate for $_paxosd_name by an authority that $_paxosd_file names: start the node with"
-        paxosd_text+=" --tls-cert and --tls-key, or make the client file without --name"
+        paxosd_text="the node has no certificate for $_paxosd_name from a CA trusted by $_paxosd_file; start the node with"
+        paxosd_text+=" --tls-cert and --tls-key, or create the client file without --name"
       else
-        paxosd_text="its certificate doesn't fit $_paxosd_file: that file is of another cluster, or of a key that was exchanged"
+        paxosd_text="the node's certificate does not match $_paxosd_file: the file belongs to another cluster, or the cluster key was rotated"
       fi ;;
     *'wrong version number'* | *'packet length'* | *'unexpected eof'*)
-      paxosd_text="it doesn't speak TLS: the node has no key, and wants no client file; or it is no node" ;;
+      paxosd_text="TLS handshake failed: the node has no key and needs no client file, or this is not a paxosd node" ;;
     # Bash prints two errors, of which the first is clearer.
     *'/connection.sh: '*)
       paxosd_text=${paxosd_text:-${paxosd_rest##*: }${_paxosd_addresses:+ (${_paxosd_addresses// /, })}}
       _paxosd_is_there=0 ;;
-    *) [[ -n $_paxosd_file ]] || return 0 ;; # not from in between
+    *) [[ -n $_paxosd_file ]] || return 0 ;; # not from the relay
   esac
   paxosd_rest=''
 }

@@ -151,7 +151,7 @@ paxosd_parse() {
   _paxosd_message=()
   # With escapes masked, every quote delimits a string, so every second part is a string.
   [[ $masked != *\\* ]] || _paxosd_mask "$text"
-  IFS=\" read -r -d '' -a parts <<<"$masked" || : # it never finds that end
+  IFS=\" read -r -d '' -a parts <<<"$masked" || : # read fails because the delimiter never occurs
   for ((i = 0; i < ${#parts[@]}; i++)); do
     if ((i % 2)); then
       string=\"${text:at:${#parts[i]}}\"

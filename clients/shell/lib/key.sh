@@ -19,21 +19,21 @@ paxosd_use_credentials() {
   [[ ! $text =~ (^|$'\n')'name '([A-Za-z0-9_.-]+) ]] || name=${BASH_REMATCH[2]}
   [[ ! $text =~ (^|$'\n')'token '(pxt1\.[A-Za-z0-9_.-]+) ]] || token=${BASH_REMATCH[2]}
   if [[ $file =~ px[kt]1\. ]]; then
-    paxosd_text='a token was given where a client file is to be named: name the file that holds it'
+    paxosd_text='expected the path of a client file but got a token; pass the file that contains it'
   elif [[ ! -e $file ]]; then
-    paxosd_text="the client file $file can't be read: there is no such file"
+    paxosd_text="cannot read client file $file: no such file"
   elif [[ ! -f $file ]]; then
     paxosd_text="$file is not a file"
   elif [[ ${rights:7:3} != --- ]]; then
-    paxosd_text="$file is open to every user of this machine; type: chmod o= $file"
+    paxosd_text="$file is accessible to other users; run: chmod o= $file"
   elif [[ ! -r $file ]]; then
-    paxosd_text="the client file $file can't be read: the system refuses it"
+    paxosd_text="cannot read client file $file: permission denied"
   elif [[ $text =~ (^|$'\n')[[:space:]]*pxk1\. ]]; then
-    paxosd_text="$file holds the key of a cluster, which is for nodes; \"paxosd key client\" makes a client file of it"
+    paxosd_text="$file contains a cluster key, which is only for nodes; \"paxosd key client\" creates a client file from it"
   elif [[ -z $token || $text != *-----END\ CERTIFICATE-----* && $name == paxosd ]]; then
-    paxosd_text="$file is no client file, or was cut off: \"paxosd key client\" writes a line \"token …\" and certificates"
+    paxosd_text="$file is not a client file or is truncated: \"paxosd key client\" writes a line \"token …\" and certificates"
   elif [[ $text == *-----BEGIN\ CERTIFICATE-----* ]] && ! openssl x509 -noout <<<"$text" 2>/dev/null; then
-    paxosd_text="the certificates in $file can't be read; copy the file again, and see that openssl is there"
+    paxosd_text="the certificates in $file are invalid; copy the file again, and check that openssl is installed"
   else
     _paxosd_file=$file _paxosd_own_token=$token _paxosd_name=$name _paxosd_certificates=''
     [[ $text != *-----BEGIN\ CERTIFICATE-----* ]] || _paxosd_certificates=$text

@@ -14,7 +14,7 @@ paxosd_watch() {
   value=$REPLY
   paxosd_id=0 paxosd_no=0 paxosd_answer='' paxosd_code='' paxosd_text='' _paxosd_failures=() _paxosd_next=''
   ((${#value} <= 1048576 + 2)) || {
-    _paxosd_end definite value-too-large 'at most 1048576 can be asked'
+    _paxosd_end definite value-too-large 'the value exceeds the size limit of 1048576'
     return
   }
   _paxosd_on_pipe=$(trap -p PIPE)
@@ -28,7 +28,7 @@ paxosd_watch() {
         _paxosd_disconnect
         return 0
         ;;
-      1) ;; # somebody else is asked
+      1) ;; # fail over
       *)
         _paxosd_disconnect
         _paxosd_end definite "$code" "$text"
@@ -38,8 +38,8 @@ paxosd_watch() {
     ! _paxosd_is_barred || break
   done
   _paxosd_reason
-  REPLY=${REPLY:-unreachable: no server has answered}
-  _paxosd_is_barred || REPLY+=" (given up after $paxosd_timeout_ms ms)"
+  REPLY=${REPLY:-unreachable: no server responded}
+  _paxosd_is_barred || REPLY+=" (timed out after $paxosd_timeout_ms ms)"
   _paxosd_end definite "${REPLY%%:*}" "${REPLY#*: }"
 }
 
@@ -66,7 +66,7 @@ _paxosd_watch_here() {
       fi
       case $next in
         leave)
-          paxosd_text="silent for $paxosd_greeting_ms ms" _paxosd_leave unreachable
+          paxosd_text="no response for $paxosd_greeting_ms ms" _paxosd_leave unreachable
           return 1
           ;;
         ask)
@@ -90,7 +90,7 @@ _paxosd_watch_here() {
       10:*) _paxosd_learn ;;
       9:*)
         _paxosd_redirect
-        paxosd_text='it has no application that answers reads' _paxosd_leave no-leader
+        paxosd_text='the node has no application that serves reads' _paxosd_leave no-leader
         return 1
         ;;
       16:*)

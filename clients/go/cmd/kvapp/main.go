@@ -9,14 +9,14 @@ import (
 
 const help = `usage: kvapp -paxos_addr=ADDRESS -paxos_port=PORT
 
-The key-value application of paxosd. A node runs it and says where it is:
+The key-value application of paxosd. A node runs it and passes its own address:
   paxosd start --data-dir DIR --app kvapp
 
-PAXOS_ADDR and PAXOS_PORT in the environment say it as well. kvclient puts and gets its keys.
+PAXOS_ADDR and PAXOS_PORT can provide the address instead. kvclient puts and gets its keys.
 
 options:
   -V, --version  print the version
-  -h, --help     print this
+  -h, --help     print this help
 `
 
 func main() {

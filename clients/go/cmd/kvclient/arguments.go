@@ -56,7 +56,7 @@ func splitWords(given []string) (words, options []string) {
 func parse(given []string) (*args, error) {
 	for _, word := range given {
 		if !utf8.ValidString(word) {
-			return nil, fmt.Errorf("%q isn't UTF-8: set the terminal to UTF-8, or convert it with iconv", latin(word))
+			return nil, fmt.Errorf("%q is not valid UTF-8: set the terminal to UTF-8, or convert it with iconv", latin(word))
 		}
 	}
 	o := &args{timeout: 10 * time.Second}
@@ -69,7 +69,7 @@ func parse(given []string) (*args, error) {
 		rest = rest[1:]
 	}
 	if len(rest) == 0 {
-		return nil, fmt.Errorf("no server given: name at least one HOST:PORT or PORT")
+		return nil, fmt.Errorf("no server given: specify at least one HOST:PORT or PORT")
 	}
 	o.servers, o.words = rest[0], rest[1:]
 	if !isText {
@@ -80,7 +80,7 @@ func parse(given []string) (*args, error) {
 		o.words = words
 	}
 	if o.value, err = request(o.words); err == nil && o.age != nil && o.words[0] != "get" {
-		err = fmt.Errorf("--age-ms is for get")
+		err = fmt.Errorf("--age-ms applies only to get")
 	}
 	return o, err
 }
@@ -100,7 +100,7 @@ func (o *args) takeOptions(given []string) ([]string, error) {
 		name, operand, hasOperand := strings.Cut(given[0], "=")
 		given = given[1:]
 		if !hasOperand && len(given) == 0 {
-			return nil, fmt.Errorf("%s needs something behind it, or is unknown", name)
+			return nil, fmt.Errorf("%s is unknown or needs an argument", name)
 		}
 		if !hasOperand {
 			operand, given = given[0], given[1:]
@@ -119,7 +119,7 @@ func (o *args) set(name, operand string) error {
 	case "--timeout-ms", "--age-ms":
 		isZero := name == "--age-ms" && operand == "0"
 		if !isZero && !operands["--timeout-ms"].MatchString(operand) {
-			return fmt.Errorf("%s %s: write a number of milliseconds above 0", name, operand)
+			return fmt.Errorf("%s %s: expected a positive number of milliseconds", name, operand)
 		}
 		number, _ := strconv.Atoi(operand)
 		time := time.Duration(number) * time.Millisecond
@@ -132,7 +132,7 @@ func (o *args) set(name, operand string) error {
 		id, no, _ := strings.Cut(operand, ":")
 		asked := paxosd.Asked{ID: safeNumber(id), No: safeNumber(no)}
 		if asked.ID == 0 || asked.No == 0 {
-			return fmt.Errorf("--ask %s: write ID:NO, as an earlier kvclient printed it", operand)
+			return fmt.Errorf("--ask %s: expected ID:NO, as printed by an earlier kvclient", operand)
 		}
 		o.ask = &asked
 	default:
@@ -158,7 +158,7 @@ func request(words []string) (string, error) {
 	}
 	switch {
 	case operation != "put" && operation != "get":
-		return "", fmt.Errorf("unknown operation %q: write put or get", operation)
+		return "", fmt.Errorf("unknown operation %q: use put or get", operation)
 	case len(words) < 2:
 		return "", fmt.Errorf("%s needs a key", operation)
 	case operation == "get" && len(words) > 2:

@@ -18,31 +18,31 @@ import (
 
 const help = `usage: kvclient [options] SERVERS put KEY VALUE… | get KEY
 
-Puts and gets keys of the key-value application that a paxosd cluster runs.
+Put and get keys of the key-value application of a paxosd cluster.
 SERVERS: HOST:PORT or PORT of any nodes, separated by commas.
 
 options:
-  --timeout-ms N  how long to keep trying, over all servers (default: 10000)
-  --age-ms N      any node may answer a get, with what is at most so old (0: nothing newer is)
-  --as FILE       the client file for a cluster with a key (default: $PAXOSD_CLIENT)
-  --ask ID:NO     ask again about an earlier request, with the same words
+  --timeout-ms N  total timeout across all servers (default: 10000)
+  --age-ms N      maximum staleness of a get, which any node may then serve (0: linearizable)
+  --as FILE       client file for a cluster with a key (default: $PAXOSD_CLIENT)
+  --ask ID:NO     session id and number of an earlier request to retry, with the same arguments
   -V, --version   print the version
-  -h, --help      print this
+  -h, --help      print this help
 
-Everything after KEY is the value. Options may stand behind it, as two words each; behind -- all words are text.
+Everything after KEY is the value. Options may follow it, as two arguments each. Nothing after -- is an option.
 
 Examples:
   kvclient 7001 put greeting hello world      prints: hello world
   kvclient 7001,7002,7003 get greeting        any node's port; redirects are followed
-  kvclient --age-ms 2000 7003 get greeting    as 7003 knows it, at most two seconds old
+  kvclient --age-ms 2000 7003 get greeting    read from 7003, at most two seconds stale
   kvclient --ask 65537:1 7001 put greeting hello world
-                                              did it happen? says so, or makes it happen, once
+                                              retry a request; it is executed at most once
 
 Exit codes:
-  0  done                       4  it may have happened; says how to find out
-  1  the key is not there       5  no server could be reached; nothing happened
-  2  wrong usage                6  it happened, but there is no key-value answer, or it can't be printed
-  3  refused; nothing happened
+  0  success                    4  outcome unknown; prints the command that resolves it
+  1  key not found              5  no server reachable; not executed
+  2  usage error                6  executed, but the response is unavailable, invalid or not printed
+  3  refused; not executed
 `
 
 // The command's exit codes (clients/README.md, "Key-value command").
@@ -84,7 +84,7 @@ func run(parsed *args) int {
 	defer client.Close()
 	progress := time.AfterFunc(progressDelay, func() {
 		if why := client.Trouble(); why != "" && isTerminal(os.Stderr) {
-			printError(fmt.Sprintf("%s\nTrying on for %d ms in all.", why, parsed.timeout.Milliseconds()))
+			printError(fmt.Sprintf("%s\nRetrying for up to %d ms in total.", why, parsed.timeout.Milliseconds()))
 		}
 	})
 	defer progress.Stop()
@@ -118,7 +118,7 @@ func ask(client *paxosd.Client, parsed *args) (paxosd.Answer, error) {
 func report(answer string) int {
 	value, refusal, ok := kv.ReadAnswer(answer)
 	if !ok {
-		printError("it happened, but no key-value application answered. The answer: " + answer)
+		printError("the request was executed, but the response is not from a key-value application: " + answer)
 		return executed
 	}
 	if refusal != "" {
@@ -130,7 +130,7 @@ func report(answer string) int {
 	}
 	// A closed pipe, as in "kvclient … | head -c 10", is not an error.
 	if _, err := fmt.Println(value); err != nil && !command.IsOutputClosed(err) {
-		printError("it happened, but the answer can't be printed: " + err.Error())
+		printError("the request was executed, but the response cannot be printed: " + err.Error())
 		return executed
 	}
 	return done
@@ -140,14 +140,14 @@ func explain(err error, parsed *args) int {
 	var failure *paxosd.Error
 	switch errors.As(err, &failure); failure.Certainty {
 	case paxosd.Unknown:
-		const how = "It may have happened (id %d, no %d). To find out, and to have it happen once if it did not:"
+		const how = "The request may have been executed (id %d, no %d). This command returns its response, or executes it if it was not:"
 		printError(fmt.Sprintf("%s\n"+how+"\n  %s", err, failure.Asked.ID, failure.Asked.No, commandFor(failure.Asked, parsed)))
 		return unknown
 	case paxosd.Executed:
-		printError(err.Error() + "\nIt happened.")
+		printError(err.Error() + "\nThe request was executed.")
 		return executed
 	}
-	printError(err.Error() + "\nIt did not happen.")
+	printError(err.Error() + "\nThe request was not executed.")
 	if failure.Code == "unreachable" {
 		return unreachable
 	}

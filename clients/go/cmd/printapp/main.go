@@ -12,12 +12,12 @@ import (
 
 const help = `usage: printapp -paxos_addr=ADDRESS -paxos_port=PORT
 
-Prints every value of the log, and answers with it. A node runs it:
+Print every value of the log and return it as the response. A node runs it:
   paxosd start --data-dir DIR --app printapp
 
 options:
   -V, --version  print the version
-  -h, --help     print this
+  -h, --help     print this help
 `
 
 func main() {
@@ -29,7 +29,7 @@ func main() {
 func show(value string, r paxosd.AppRequest) (string, error) {
 	_, err := fmt.Printf("entry %d, client %d, request %d: %s\n", r.Entry, r.ID, r.No, text.Quote(value))
 	if err != nil {
-		fmt.Fprintf(os.Stderr, "printapp: can't print entry %d: %s\n", r.Entry, err)
+		fmt.Fprintf(os.Stderr, "printapp: cannot print entry %d: %s\n", r.Entry, err)
 	}
 	return value, err
 }

@@ -158,13 +158,13 @@ func (s *Store) Load(path string) error {
 		if err == io.EOF && line == "" {
 			return nil
 		} else if err != nil {
-			return fmt.Errorf("%s ends in mid-line: %w", path, err)
+			return fmt.Errorf("%s is truncated: %w", path, err)
 		}
 		key, rest, isPair := text.Scan(strings.TrimPrefix(line, "["))
 		rest, hasComma := after(rest, ',')
 		value, rest, isWhole := text.Scan(skip(rest))
 		if !isPair || !hasComma || !isWhole || strings.TrimSpace(rest) != "]" {
-			return fmt.Errorf("%s holds what is no key with its value: %.80q", path, line)
+			return fmt.Errorf("%s has a line that is not a key-value pair: %.80q", path, line)
 		}
 		s.values[key] = value
 	}

@@ -51,9 +51,9 @@ func TestQuoteIsJSON(t *testing.T) {
 		}
 	}
 	if quoted := string(Quote("a\xffb")); quoted != "\"a\ufffdb\"" {
-		t.Errorf("what is no character is written as %s", quoted)
+		t.Errorf("invalid UTF-8 is written as %s", quoted)
 	}
 	if Valid("a\xff") || Valid("\xed\xa0") || !Valid("a\xed\xa0\xbdé") {
-		t.Error("Valid takes what is no character, or refuses what is one")
+		t.Error("Valid misclassifies its input")
 	}
 }

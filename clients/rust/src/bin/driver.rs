@@ -61,7 +61,7 @@ fn open(call: &Call) -> Client {
 }
 
 fn print(line: &str) {
-    io::stdout().write_all(format!("{line}\n").as_bytes()).expect("somebody reads");
+    io::stdout().write_all(format!("{line}\n").as_bytes()).expect("stdout is open");
 }
 
 /// Waits for the result on a new thread and prints it.

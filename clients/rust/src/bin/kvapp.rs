@@ -12,14 +12,14 @@ use paxosd::{App, AppError, AppRequest, run_app};
 const HELP: &str = "\
 usage: kvapp -paxos_addr=ADDRESS -paxos_port=PORT
 
-The key-value application of paxosd. A node runs it and says where it is:
+The key-value application of paxosd. A node runs it and passes its own address:
   paxosd start --data-dir DIR --app kvapp
 
-PAXOS_ADDR and PAXOS_PORT in the environment say it as well. kvclient puts and gets its keys.
+PAXOS_ADDR and PAXOS_PORT can provide the address instead. kvclient puts and gets its keys.
 
 options:
   -V, --version  print the version
-  -h, --help     print this
+  -h, --help     print this help
 ";
 
 /// UTF-16 units, because values may contain lone surrogates.
@@ -125,7 +125,7 @@ fn load(store: &mut Store, path: &Path) -> io::Result<()> {
     for line in BufReader::new(File::open(path)?).lines() {
         let line = line?;
         let (key, value) =
-            read_pair(&line).ok_or_else(|| io::Error::other(format!("no key with its value: {line:.80}")))?;
+            read_pair(&line).ok_or_else(|| io::Error::other(format!("not a key-value pair: {line:.80}")))?;
         store.insert(key, value);
     }
     Ok(())

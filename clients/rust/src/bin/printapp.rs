@@ -8,12 +8,12 @@ use paxosd::{App, AppError, AppRequest, run_app};
 const HELP: &str = "\
 usage: printapp -paxos_addr=ADDRESS -paxos_port=PORT
 
-Prints every value of the log, and answers with it. A node runs it:
+Print every value of the log and return it as the response. A node runs it:
   paxosd start --data-dir DIR --app printapp
 
 options:
   -V, --version  print the version
-  -h, --help     print this
+  -h, --help     print this help
 ";
 
 fn main() {
@@ -29,7 +29,7 @@ fn show((): &mut (), value: &str, request: &AppRequest) -> Result<String, AppErr
     let text = quote_units(&units(json).unwrap_or_default());
     let line = format!("entry {entry}, client {id}, request {no}: {text}\n");
     if let Err(error) = io::stdout().write_all(line.as_bytes()) {
-        let _ = writeln!(io::stderr(), "printapp: can't print entry {entry}: {error}");
+        let _ = writeln!(io::stderr(), "printapp: cannot print entry {entry}: {error}");
         std::process::exit(1);
     }
     Ok(value.to_owned())

@@ -70,13 +70,13 @@ pub fn parse(given: impl Iterator<Item = OsString>) -> Result<Args, String> {
     let rest = args.take_options(&given)?;
     let text = rest.strip_prefix(&["--".to_owned()]);
     let [servers, words @ ..] = text.unwrap_or(rest) else {
-        return Err("no server given: name at least one HOST:PORT or PORT".into());
+        return Err("no server given: specify at least one HOST:PORT or PORT".into());
     };
     let (words, options) = if text.is_some() { (words.to_vec(), Vec::new()) } else { split_words(words) };
     args.take_options(&options)?;
     args.value = request(&words)?;
     if args.age.is_some() && words[0] != "get" {
-        return Err("--age-ms is for get".into());
+        return Err("--age-ms applies only to get".into());
     }
     Ok(Args { servers: servers.clone(), words, ..args })
 }
@@ -84,7 +84,7 @@ pub fn parse(given: impl Iterator<Item = OsString>) -> Result<Args, String> {
 /// Describes an argument that is not UTF-8, decoding it as Latin-1.
 fn foreign(word: &OsString) -> String {
     let shown: String = word.as_encoded_bytes().iter().copied().map(char::from).collect();
-    format!("\"{shown}\" isn't UTF-8: set the terminal to UTF-8, or convert it with iconv")
+    format!("\"{shown}\" is not valid UTF-8: set the terminal to UTF-8, or convert it with iconv")
 }
 
 impl Args {
@@ -98,21 +98,21 @@ impl Args {
             (rest, _) = match (option.split_once('='), behind) {
                 (Some((name, operand)), _) => (behind, self.set(name, operand)?),
                 (None, [operand, behind @ ..]) => (behind, self.set(option, operand)?),
-                (None, []) => return Err(format!("{option} needs something behind it, or is unknown")),
+                (None, []) => return Err(format!("{option} is unknown or needs an argument")),
             };
         }
         Ok(rest)
     }
 
     fn set(&mut self, name: &str, operand: &str) -> Result<(), String> {
-        let wrong = |how: &str| format!("{name} {operand}: write {how}");
-        let time = || milliseconds(operand).ok_or_else(|| wrong("a number of milliseconds above 0"));
+        let wrong = |how: &str| format!("{name} {operand}: expected {how}");
+        let time = || milliseconds(operand).ok_or_else(|| wrong("a positive number of milliseconds"));
         match name {
             "--as" => self.credentials = Credentials::File(operand.into()),
             "--timeout-ms" => self.timeout = time()?,
             "--age-ms" => self.age = Some(if operand == "0" { Duration::ZERO } else { time()? }),
             "--ask" => {
-                self.ask = Some(id_and_no(operand).ok_or_else(|| wrong("ID:NO, as an earlier kvclient printed it"))?)
+                self.ask = Some(id_and_no(operand).ok_or_else(|| wrong("ID:NO, as printed by an earlier kvclient"))?)
             }
             _ => return Err(format!("unknown option {name}")),
         }
@@ -131,6 +131,6 @@ fn request(words: &[String]) -> Result<String, String> {
             Ok(format!("{{\"op\":\"put\",\"key\":{},\"value\":{}}}", quote(key), quote(&value.join(" "))))
         }
         [operation @ ("get" | "put")] => Err(format!("{operation} needs a key")),
-        _ => Err(format!("unknown operation \"{}\": write put or get", words.first().unwrap_or(&""))),
+        _ => Err(format!("unknown operation \"{}\": use put or get", words.first().unwrap_or(&""))),
     }
 }

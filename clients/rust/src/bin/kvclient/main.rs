@@ -14,31 +14,31 @@ use paxosd::{Answer, Asked, Certainty, Client, Credentials, Error, Options, with
 const HELP: &str = "\
 usage: kvclient [options] SERVERS put KEY VALUE… | get KEY
 
-Puts and gets keys of the key-value application that a paxosd cluster runs.
+Put and get keys of the key-value application of a paxosd cluster.
 SERVERS: HOST:PORT or PORT of any nodes, separated by commas.
 
 options:
-  --timeout-ms N  how long to keep trying, over all servers (default: 10000)
-  --age-ms N      any node may answer a get, with what is at most so old (0: nothing newer is)
-  --as FILE       the client file for a cluster with a key (default: $PAXOSD_CLIENT)
-  --ask ID:NO     ask again about an earlier request, with the same words
+  --timeout-ms N  total timeout across all servers (default: 10000)
+  --age-ms N      maximum staleness of a get, which any node may then serve (0: linearizable)
+  --as FILE       client file for a cluster with a key (default: $PAXOSD_CLIENT)
+  --ask ID:NO     session id and number of an earlier request to retry, with the same arguments
   -V, --version   print the version
-  -h, --help      print this
+  -h, --help      print this help
 
-Everything after KEY is the value. Options may stand behind it, as two words each; behind -- all words are text.
+Everything after KEY is the value. Options may follow it, as two arguments each. Nothing after -- is an option.
 
 Examples:
   kvclient 7001 put greeting hello event_loop      prints: hello event_loop
   kvclient 7001,7002,7003 get greeting        any node's port; redirects are followed
-  kvclient --age-ms 2000 7003 get greeting    as 7003 knows it, at most two seconds old
+  kvclient --age-ms 2000 7003 get greeting    read from 7003, at most two seconds stale
   kvclient --ask 65537:1 7001 put greeting hello event_loop
-                                              did it happen? says so, or makes it happen, once
+                                              retry a request; it is executed at most once
 
 Exit codes:
-  0  done                       4  it may have happened; says how to find out
-  1  the key is not there       5  no server could be reached; nothing happened
-  2  wrong usage                6  it happened, but there is no key-value answer, or it can't be printed
-  3  refused; nothing happened
+  0  success                    4  outcome unknown; prints the command that resolves it
+  1  key not found              5  no server reachable; not executed
+  2  usage error                6  executed, but the response is unavailable, invalid or not printed
+  3  refused; not executed
 ";
 
 /// The exit codes (clients/README.md, "Key-value command").
@@ -80,7 +80,7 @@ fn print(text: &str) -> End {
     let mut output = io::stdout();
     match output.write_all(text.as_bytes()).and_then(|()| output.flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
-            print_error(&format!("it happened, but the answer can't be printed: {error}"));
+            print_error(&format!("the request was executed, but the response cannot be printed: {error}"));
             End::Executed
         }
         _ => End::Done,
@@ -103,7 +103,7 @@ fn run(args: &Args) -> End {
         let is_waiting =
             end.recv_timeout(PROGRESS_DELAY).is_err_and(|error| error == std::sync::mpsc::RecvTimeoutError::Timeout);
         if let Some(trouble) = impatient.trouble().filter(|_| is_waiting && io::stderr().is_terminal()) {
-            print_error(&format!("{trouble}\nTrying on for {timeout_ms} ms in all."));
+            print_error(&format!("{trouble}\nRetrying for up to {timeout_ms} ms in total."));
         }
     });
     let answered = ask(&client, args);
@@ -134,7 +134,7 @@ fn report(answer: &str) -> End {
         return print(&format!("{value}\n"));
     }
     let Some(refusal) = text_behind("{\"ok\":false,\"error\":") else {
-        print_error(&format!("it happened, but no key-value application answered. The answer: {answer}"));
+        print_error(&format!("the request was executed, but the response is not from a key-value application: {answer}"));
         return End::Executed;
     };
     print_error(&refusal);
@@ -145,19 +145,19 @@ fn explain(error: &Error, args: &Args) -> End {
     match error.certainty {
         Certainty::Unknown => {
             let Asked { id, no, .. } = error.asked;
-            let how = "To find out, and to have it happen once if it did not:";
+            let how = "This command returns its response, or executes it if it was not:";
             print_error(&format!(
-                "{error}\nIt may have happened (id {id}, no {no}). {how}\n  {}",
+                "{error}\nThe request may have been executed (id {id}, no {no}). {how}\n  {}",
                 command(id, no, args)
             ));
             End::Unknown
         }
         Certainty::Executed => {
-            print_error(&format!("{error}\nIt happened."));
+            print_error(&format!("{error}\nThe request was executed."));
             End::Executed
         }
         Certainty::Definite => {
-            print_error(&format!("{error}\nIt did not happen."));
+            print_error(&format!("{error}\nThe request was not executed."));
             if error.code == "unreachable" { End::Unreachable } else { End::Definite }
         }
     }

@@ -84,7 +84,7 @@ final class AppConnection implements AutoCloseable {
   private void serve(Received message, Application application) throws Exception {
     if (!message.save().isEmpty() || !message.load().isEmpty()) saveOrLoad(message, application);
     else if (message.type() == Message.LOG_RESPONSE) apply(message, application);
-    else if (message.type() == Message.ERROR) System.err.println("the node says: " + message.error());
+    else if (message.type() == Message.ERROR) System.err.println("error from the node: " + message.error());
   }
 
   /** Saves or loads a snapshot and returns the line that reports success or the error. */
@@ -96,7 +96,7 @@ final class AppConnection implements AutoCloseable {
     boolean isSave = !message.save().isEmpty();
     try {
       Application.StateFile keeper = isSave ? application.saver : application.loader;
-      if (keeper == null) throw new IllegalStateException("this application keeps no state");
+      if (keeper == null) throw new IllegalStateException("the application has no save and load handlers");
       keeper.accept(Path.of(isSave ? message.save() : message.load()));
     } catch (Exception | Error error) {
       error.printStackTrace();
@@ -108,7 +108,7 @@ final class AppConnection implements AutoCloseable {
   private void apply(Received message, Application application) throws IOException {
     if (application.later != null && message.time() == 0) {
       throw new IllegalStateException(
-          "this application has later, and its node, of an older release, has no clock: upgrade the node");
+          "the later handler needs timestamps, which this older node does not send; upgrade the node");
     }
     boolean maySchedule = application.later != null && !message.read();
     PendingActions actions = maySchedule ? new PendingActions() : null;
@@ -122,7 +122,7 @@ final class AppConnection implements AutoCloseable {
       if (maySchedule) actions.addTo(answer);
     } catch (AppException refusal) {
       answer.with("value", "error: " + refusal.getMessage());
-    } catch (Exception | Error error) { // a full stack, for instance
+    } catch (Exception | Error error) { // includes StackOverflowError
       throw new IllegalStateException("the handler failed at entry " + message.entry(), error);
     }
     request.close();
@@ -136,7 +136,7 @@ final class AppConnection implements AutoCloseable {
     }
     boolean isRead = message.read() && application.reader != null;
     String value = (isRead ? application.reader : application.handler).handle(message.value(), request);
-    if (value == null) throw new NullPointerException("the answer is null");
+    if (value == null) throw new NullPointerException("the handler returned null");
     return value;
   }
 }

@@ -95,7 +95,7 @@ public final class Application {
    * Like {@link #reads}, for an application from {@link #withLater}. The request carries the current time.
    */
   public Application readsWithTime(TimedHandler reader) {
-    if (later == null) throw new IllegalStateException("readsWithTime needs an application that withLater has made");
+    if (later == null) throw new IllegalStateException("readsWithTime requires an application created by withLater");
     this.reader = reader;
     return this;
   }
@@ -148,7 +148,7 @@ public final class Application {
       serve(node);
       return 0;
     } catch (IOException error) {
-      System.err.println("can't reach the node at " + node + ": " + error.getMessage());
+      System.err.println("cannot connect to the node at " + node + ": " + error.getMessage());
     } catch (Exception error) {
       error.printStackTrace();
     }
@@ -170,7 +170,7 @@ public final class Application {
   private void serve(Server node) throws Exception {
     if (later != null && first > 0) {
       throw new IllegalStateException(
-          "an application with later begins with the first entry, or with its saved state: leave out from");
+          "from cannot be combined with later, which starts from the first entry or a snapshot; remove from");
     }
     Message hello = Message.of(Message.CLIENT_APP)
         .with("entry", first)
@@ -191,7 +191,7 @@ public final class Application {
     String port = findFlag(args, "paxos_port", environment.get("PAXOS_PORT"));
     if (host == null || host.isEmpty() || port == null || port.isEmpty()) {
       throw new IllegalArgumentException(
-          "where is the node? Give -paxos_addr=A -paxos_port=P, or set PAXOS_ADDR and PAXOS_PORT");
+          "missing node address: pass -paxos_addr=A -paxos_port=P, or set PAXOS_ADDR and PAXOS_PORT");
     }
     return Server.parse(host + ":" + port);
   }

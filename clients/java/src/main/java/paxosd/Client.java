@@ -248,7 +248,7 @@ public final class Client implements AutoCloseable {
   private static DefiniteException whyTooLarge(String value) {
     int cost = costOf(value);
     if (cost <= MAX_VALUE_COST) return null;
-    String text = "it costs " + cost + ", and at most " + MAX_VALUE_COST + " can be logged";
+    String text = "the value has size " + cost + ", which exceeds the limit of " + MAX_VALUE_COST;
     return new DefiniteException("value-too-large", text, new Asked(0, 0, value));
   }
 
@@ -270,7 +270,7 @@ public final class Client implements AutoCloseable {
 
   private Answer waitFor(AnswerFuture future) {
     if (loop.isCurrent()) {
-      throw new IllegalStateException("the client's own thread can't wait for an answer: it would wait for itself");
+      throw new IllegalStateException("cannot wait for a response on the client's I/O thread: it would deadlock");
     }
     boolean wasInterrupted = false;
     try {

@@ -17,7 +17,7 @@ import paxosd.wire.Received;
 /** The client state machine. It is confined to one event loop and needs no locks. */
 final class Core implements LeaderFinder.Callbacks {
   static final Reason CLOSED = new Reason("closed", "the client was closed");
-  private static final Reason CANCELLED = new Reason("cancelled", "given up by the caller");
+  private static final Reason CANCELLED = new Reason("cancelled", "the request was cancelled");
 
   /**
    * Maximum distance of a new request number from the oldest unanswered one. Nodes retain the last 256 of a
@@ -273,7 +273,7 @@ final class Core implements LeaderFinder.Callbacks {
     // Any previous connection has been unresponsive for too long.
     disconnect();
     if (asked > 0 && greeting.id() != asked) {
-      onSessionOver("session-lost", "a node gave session " + greeting.id() + " instead of " + asked);
+      onSessionOver("session-lost", "the node assigned session " + greeting.id() + " instead of " + asked);
     }
     session = new Session(greeting.id(), Math.max(greeting.no(), session == null ? 1 : session.no()));
     connection = greeting.connection();
@@ -307,7 +307,7 @@ final class Core implements LeaderFinder.Callbacks {
 
     @Override
     public void giveUp() {
-      lost(Handshake.UNREACHABLE, "silent for " + Math.round(context.limits().silenceMs()) + " ms");
+      lost(Handshake.UNREACHABLE, "no response for " + Math.round(context.limits().silenceMs()) + " ms");
     }
   }
 
@@ -319,9 +319,9 @@ final class Core implements LeaderFinder.Callbacks {
       case Message.ERROR -> refused(message);
       case Message.CLIENT_REDIRECT -> {
         if (message.leader() != null) finder.prefer(message.leader());
-        lost(Handshake.UNREACHABLE, "it no longer leads");
+        lost(Handshake.UNREACHABLE, "the node is no longer the leader");
       }
-      default -> {} // nothing that concerns a client
+      default -> {} // other messages are ignored
     }
   }
 
@@ -465,19 +465,19 @@ final class Core implements LeaderFinder.Callbacks {
   private void expire(Pending pending, AnswerFuture future, double limitMs) {
     if (pending.isInDoubt || pending.isInFlight) {
       String trouble = trouble();
-      String text = "no answer within " + Math.round(limitMs) + " ms" + (trouble == null ? "" : "; " + trouble);
+      String text = "no response within " + Math.round(limitMs) + " ms" + (trouble == null ? "" : "; " + trouble);
       dismiss(pending, future, Certainty.UNKNOWN, new Reason("timeout", text));
     } else {
       Reason why = whyUnsent(pending);
-      String text = why.text() + " (given up after " + Math.round(limitMs) + " ms)";
+      String text = why.text() + " (timed out after " + Math.round(limitMs) + " ms)";
       dismiss(pending, future, Certainty.DEFINITE, new Reason(why.code(), text));
     }
   }
 
   private Reason whyUnsent(Pending pending) {
     if (pending.refusal != null) return pending.refusal;
-    if (connection != null) return new Reason("overloaded", "earlier requests are unanswered");
+    if (connection != null) return new Reason("overloaded", "the request was queued behind earlier requests");
     Reason reason = finder.reason();
-    return reason == null ? new Reason(Handshake.UNREACHABLE, "no server has answered") : reason;
+    return reason == null ? new Reason(Handshake.UNREACHABLE, "no server responded") : reason;
   }
 }

@@ -21,7 +21,7 @@ final class FollowerReads {
   /** How long a failed server is skipped. */
   private static final double PAUSE_MS = 5000;
 
-  private static final Reason NO_RESPONSE = new Reason(Handshake.UNREACHABLE, "no server has answered");
+  private static final Reason NO_RESPONSE = new Reason(Handshake.UNREACHABLE, "no server responded");
 
   private final Context context;
   private final Loop loop;
@@ -130,7 +130,7 @@ final class FollowerReads {
     // Any other message means that this server cannot serve reads.
     if (message.type() != Message.CLIENT_RESPONSE || !message.read()) {
       String code = message.code();
-      fail(code.isEmpty() ? Handshake.UNREACHABLE : code, code.isEmpty() ? "it answers no reads" : message.text());
+      fail(code.isEmpty() ? Handshake.UNREACHABLE : code, code.isEmpty() ? "the node does not serve reads" : message.text());
       return;
     }
     PendingRead wanted = sent.remove(message.no());
@@ -142,7 +142,7 @@ final class FollowerReads {
   /** Handles a read timeout. The server counts as failed only if this is the oldest read in flight. */
   private void expire(long no) {
     if (!sent.isEmpty() && sent.keySet().iterator().next() == no) {
-      if (refusal == NO_RESPONSE) fail(Handshake.UNREACHABLE, "it is silent");
+      if (refusal == NO_RESPONSE) fail(Handshake.UNREACHABLE, "no response");
       else pause();
       return;
     }

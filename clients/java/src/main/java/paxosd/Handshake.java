@@ -96,19 +96,19 @@ final class Handshake {
                   connection, message.id(), message.no(), message.cluster()));
       case Message.CLIENT_REDIRECT -> settle(
           message.leader() == null
-              ? new Refused("no-leader", "the node named no leader")
+              ? new Refused("no-leader", "the redirect contains no leader address")
               : new Redirected(message.leader()));
       case Message.ERROR -> {
         String code = message.code();
         settle(new Refused(code, Credentials.advise(code, message.text(), credentials)));
       }
-      default -> {} // nothing that concerns a client
+      default -> {} // other messages are ignored
     }
   }
 
   private void check() {
     if (!lives) {
-      unreachable("no answer within " + Math.round(limits.greetingMs()) + " ms");
+      unreachable("no response within " + Math.round(limits.greetingMs()) + " ms");
       return;
     }
     lives = false;

@@ -188,12 +188,12 @@ final class LeaderFinder {
     Server server = isRunning ? choose() : null;
     if (server == null) {
       onSecure.run();
-      return; // all are being asked
+      return; // every server has a handshake in progress
     }
     attempts++;
     long session = callbacks.sessionId();
     timer = context.loop().after(context.limits().besideMs(), () -> proceed(0));
-    Runnable onAlive = () -> note(server, "no-leader", "it is up, and knows of no leader");
+    Runnable onAlive = () -> note(server, "no-leader", "the node is up but knows no leader");
     Handshake hello = new Handshake(context, server, session, greeting -> take(server, session, greeting), onAlive);
     asking.put(server, hello);
     hello.whenSecure(onSecure);
@@ -274,6 +274,6 @@ final class LeaderFinder {
     } else if (isFree(leader)) {
       next = leader;
       proceed(0);
-    } else proceed(ELECTION_PAUSE_MS); // whoever is named is silent, and others may soon notice
+    } else proceed(ELECTION_PAUSE_MS); // the redirect target is unresponsive; an election may follow
   }
 }

@@ -26,7 +26,7 @@ final class PendingActions {
   private void add(List<Message> actions, Message action) {
     if (later.size() + call.size() == MAX_ACTIONS) {
       throw new IllegalStateException(
-          "with one answer, later and call can be called " + MAX_ACTIONS + " times at most");
+          "one response can have at most " + MAX_ACTIONS + " alarms and calls");
     }
     actions.add(action);
   }

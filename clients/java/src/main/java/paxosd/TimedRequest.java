@@ -89,8 +89,8 @@ public final class TimedRequest {
 
   private PendingActions open() {
     if (actions != null) return actions;
-    throw new IllegalStateException("later and call are for applications that have a function later, "
-        + "while they handle a value: neither in a read nor afterwards");
+    throw new IllegalStateException("later and call require a later handler and are allowed only "
+        + "while a value is handled, not in a read or afterwards");
   }
 
   /** Called when the response is sent. Later alarms and calls would be lost, so they throw. */

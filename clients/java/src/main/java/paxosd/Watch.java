@@ -44,7 +44,7 @@ public final class Watch implements Iterable<News>, Iterator<News>, AutoCloseabl
         wait();
       } catch (InterruptedException interruption) {
         Thread.currentThread().interrupt();
-        throw new DefiniteException("cancelled", "given up by the caller", new Asked(0, 0, value));
+        throw new DefiniteException("cancelled", "the request was cancelled", new Asked(0, 0, value));
       }
     }
     if (newest == null && error != null) {

@@ -67,7 +67,7 @@ final class WatchStream {
     double timeoutMs = context.limits().timeoutMs();
     deadline = loop.after(timeoutMs, () -> {
       Reason reason = reason();
-      fail(reason.code(), reason.text() + " (given up after " + Math.round(timeoutMs) + " ms)");
+      fail(reason.code(), reason.text() + " (timed out after " + Math.round(timeoutMs) + " ms)");
     });
     connect();
   }
@@ -95,7 +95,7 @@ final class WatchStream {
         .filter(one -> !one.equals(Handshake.UNREACHABLE)).findFirst().orElse(Handshake.UNREACHABLE);
     String text = failures.entrySet().stream()
         .map(failure -> failure.getKey() + ": " + failure.getValue().text()).collect(Collectors.joining("; "));
-    return new Reason(code, text.isEmpty() ? "no server has answered" : text);
+    return new Reason(code, text.isEmpty() ? "no server responded" : text);
   }
 
   private void connect() {
@@ -120,7 +120,7 @@ final class WatchStream {
   private void question() {
     connection.send(Message.PING);
     double silenceMs = context.limits().greetingMs();
-    after(silenceMs, () -> leave(Handshake.UNREACHABLE, "silent for " + Math.round(silenceMs) + " ms"));
+    after(silenceMs, () -> leave(Handshake.UNREACHABLE, "no response for " + Math.round(silenceMs) + " ms"));
   }
 
   private void after(double delayMs, Runnable action) {
@@ -143,7 +143,7 @@ final class WatchStream {
       isPollDue = true;
     } else if (message.type() == Message.CLIENT_REDIRECT) {
       named = message.leader();
-      leave("no-leader", "it has no application that answers reads");
+      leave("no-leader", "the node has no application that serves reads");
     } else if (message.type() == Message.ERROR) {
       refused(message.code(), Credentials.advise(message.code(), message.text(), context.credentials()));
     }

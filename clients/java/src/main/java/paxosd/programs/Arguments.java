@@ -20,12 +20,12 @@ record Arguments(Map<String, String> options, String servers, List<String> words
 
   /** Options that are also recognized after the servers, if their operand matches. */
   private static final Map<String, Operand> OPERANDS = Map.of(
-      "--timeout-ms", new Operand(MILLISECONDS, "write a number of milliseconds above 0"),
-      "--ask", new Operand("[1-9][0-9]{0,15}:[1-9][0-9]{0,15}", "write ID:NO, as an earlier kvclient printed it"));
+      "--timeout-ms", new Operand(MILLISECONDS, "expected a positive number of milliseconds"),
+      "--ask", new Operand("[1-9][0-9]{0,15}:[1-9][0-9]{0,15}", "expected ID:NO, as printed by an earlier kvclient"));
 
   private static final Map<String, Operand> FRONT_OPERANDS = Map.of(
-      "--age-ms", new Operand("0|" + MILLISECONDS, "write a number of milliseconds"),
-      "--as", new Operand("(?s).*", "name a client file"));
+      "--age-ms", new Operand("0|" + MILLISECONDS, "expected a number of milliseconds"),
+      "--as", new Operand("(?s).*", "expected the path of a client file"));
 
   /** The operation and the key precede the value, which may look like an option. */
   private static final int WORDS_BEFORE_VALUE = 2;
@@ -45,7 +45,7 @@ record Arguments(Map<String, String> options, String servers, List<String> words
     }
     boolean isText = at < given.size() && given.get(at).equals("--");
     if (isText) at++;
-    if (at >= given.size()) throw new IllegalArgumentException("no server given: name at least one HOST:PORT or PORT");
+    if (at >= given.size()) throw new IllegalArgumentException("no server given: specify at least one HOST:PORT or PORT");
     List<String> behind = given.subList(at + 1, given.size());
     List<String> found = new ArrayList<>();
     List<String> words = isText ? behind : splitWords(behind, found);

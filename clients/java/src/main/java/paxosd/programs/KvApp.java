@@ -7,14 +7,14 @@ public final class KvApp {
   private static final String HELP = """
       usage: KvApp -paxos_addr=ADDRESS -paxos_port=PORT
 
-      The key-value application of paxosd. A node runs it and says where it is:
+      The key-value application of paxosd. A node runs it and passes its own address:
         paxosd start --data-dir DIR --app "java -cp paxosd-client.jar paxosd.programs.KvApp"
 
-      PAXOS_ADDR and PAXOS_PORT in the environment say it as well. KvClient puts and gets its keys.
+      PAXOS_ADDR and PAXOS_PORT can provide the address instead. KvClient puts and gets its keys.
 
       options:
         -V, --version  print the version
-        -h, --help     print this
+        -h, --help     print this help
       """;
 
   private KvApp() {}

@@ -38,22 +38,22 @@ public final class KvClient {
   private static final String HELP = """
       usage: KvClient [options] SERVERS put KEY VALUE… | get KEY
 
-      Puts and gets keys of the key-value application that a paxosd cluster runs. SERVERS are HOST:PORT or PORT
-      of any nodes, separated by commas. Everything after KEY is the value; behind -- all words are text.
+      Put and get keys of the key-value application of a paxosd cluster. SERVERS are HOST:PORT or PORT
+      of any nodes, separated by commas. Everything after KEY is the value. Nothing after -- is an option.
 
       options:
         -V, --version     print the version
-        --timeout-ms N    how long to keep trying, over all servers (default: 10000)
-        --age-ms N        any node may answer a get, with what is at most so old (0: nothing newer is)
-        --as FILE         the client file for a cluster with a key (default: $PAXOSD_CLIENT)
-        --ask ID:NO       ask again about an earlier request, with the same words
-        -h, --help        print this
+        --timeout-ms N    total timeout across all servers (default: 10000)
+        --age-ms N        maximum staleness of a get, which any node may then serve (0: linearizable)
+        --as FILE         client file for a cluster with a key (default: $PAXOSD_CLIENT)
+        --ask ID:NO       session id and number of an earlier request to retry, with the same arguments
+        -h, --help        print this help
 
       Exit codes:
-        0  done                       4  it may have happened; says how to find out
-        1  the key is not there       5  no server could be reached; nothing happened
-        2  wrong usage                6  it happened, but there is no key-value answer, or it can't be printed
-        3  refused; nothing happened
+        0  success                    4  outcome unknown; prints the command that resolves it
+        1  key not found              5  no server reachable; not executed
+        2  usage error                6  executed, but the response is unavailable, invalid or not printed
+        3  refused; not executed
       """;
 
   private KvClient() {}
@@ -71,7 +71,7 @@ public final class KvClient {
       if (arguments.servers() == null) Terminal.handleHelp(args, HELP);
       value = requestFor(arguments.words());
       if (arguments.options().containsKey("--age-ms") && !isGet(arguments)) {
-        throw new IllegalArgumentException("--age-ms is for get");
+        throw new IllegalArgumentException("--age-ms applies only to get");
       }
       arguments.ask();
       client = Client.builder(arguments.servers())
@@ -89,10 +89,10 @@ public final class KvClient {
       printError(error.getMessage() + "\n" + howToAsk(error.asked(), arguments));
       return UNKNOWN;
     } catch (DefiniteException error) {
-      printError(error.getMessage() + "\nIt did not happen.");
+      printError(error.getMessage() + "\nThe request was not executed.");
       return error.code().equals("unreachable") ? UNREACHABLE : DEFINITE;
     } catch (ExecutedException error) {
-      printError(error.getMessage() + "\nIt happened.");
+      printError(error.getMessage() + "\nThe request was executed.");
       return EXECUTED;
     }
   }
@@ -112,7 +112,7 @@ public final class KvClient {
   private static String requestFor(List<String> words) {
     String operation = words.isEmpty() ? "" : words.get(0);
     if (!operation.equals("put") && !operation.equals("get")) {
-      throw new IllegalArgumentException("unknown operation \"" + operation + "\": write put or get");
+      throw new IllegalArgumentException("unknown operation \"" + operation + "\": use put or get");
     }
     if (words.size() < 2) throw new IllegalArgumentException(operation + " needs a key");
     String key = words.get(1);
@@ -134,7 +134,7 @@ public final class KvClient {
     CompletableFuture.delayedExecutor(PROGRESS_DELAY_MS, TimeUnit.MILLISECONDS).execute(() -> {
       String trouble = client.trouble();
       int allMs = arguments.milliseconds("--timeout-ms", TIMEOUT_MS);
-      if (trouble != null) printError(trouble + "\nTrying on for " + allMs + " ms in all.");
+      if (trouble != null) printError(trouble + "\nRetrying for up to " + allMs + " ms in total.");
     });
   }
 
@@ -149,14 +149,14 @@ public final class KvClient {
     if (Boolean.TRUE.equals(answer.get("ok")) && answer.get("value") instanceof String value) {
       String error = Terminal.print(FileDescriptor.out, value + "\n");
       if (error == null) return OK;
-      printError("it happened, but the answer can't be printed: " + error);
+      printError("the request was executed, but the response cannot be printed: " + error);
       return EXECUTED;
     }
     if (Boolean.FALSE.equals(answer.get("ok")) && answer.get("error") instanceof String error) {
       printError(error);
       return error.equals(KvStore.NOT_FOUND) ? KEY_NOT_FOUND : DEFINITE;
     }
-    printError("it happened, but no key-value application answered. The answer: " + text);
+    printError("the request was executed, but the response is not from a key-value application: " + text);
     return EXECUTED;
   }
 
@@ -169,8 +169,8 @@ public final class KvClient {
     if (!isPlain) command.add("--");
     String line = Stream.of(command, List.of(arguments.servers()), arguments.words())
         .flatMap(List::stream).map(KvClient::quote).collect(Collectors.joining(" "));
-    return "It may have happened (id " + asked.id() + ", no " + asked.no()
-        + "). To find out, and to have it happen once if it did not:\n  " + line;
+    return "The request may have been executed (id " + asked.id() + ", no " + asked.no()
+        + "). This command returns its response, or executes it if it was not:\n  " + line;
   }
 
   /** Quotes an argument for a POSIX shell. */

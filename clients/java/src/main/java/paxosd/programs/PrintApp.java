@@ -10,12 +10,12 @@ public final class PrintApp {
   private static final String HELP = """
       usage: PrintApp -paxos_addr=ADDRESS -paxos_port=PORT
 
-      Prints every value of the log, and answers with it. A node runs it:
+      Print every value of the log and return it as the response. A node runs it:
         paxosd start --data-dir DIR --app "java -cp paxosd-client.jar paxosd.programs.PrintApp"
 
       options:
         -V, --version  print the version
-        -h, --help     print this
+        -h, --help     print this help
       """;
 
   private PrintApp() {}
@@ -29,7 +29,7 @@ public final class PrintApp {
     String line = "entry " + request.entry() + ", client " + request.id() + ", request " + request.no() + ": ";
     String error = Terminal.print(FileDescriptor.out, line + Json.write(value) + "\n");
     if (error == null) return value;
-    Terminal.print(FileDescriptor.err, "PrintApp: can't print entry " + request.entry() + ": " + error + "\n");
+    Terminal.print(FileDescriptor.err, "PrintApp: cannot print entry " + request.entry() + ": " + error + "\n");
     System.exit(1);
     return value;
   }

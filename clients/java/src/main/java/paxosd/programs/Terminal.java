@@ -73,7 +73,7 @@ final class Terminal {
     } catch (CharacterCodingException error) {
       String shown = new String(word, StandardCharsets.ISO_8859_1);
       throw new IllegalArgumentException(
-          "\"" + shown + "\" isn't UTF-8: set the terminal to UTF-8, or convert it with iconv", error);
+          "\"" + shown + "\" is not valid UTF-8: set the terminal to UTF-8, or convert it with iconv", error);
     }
   }
 }

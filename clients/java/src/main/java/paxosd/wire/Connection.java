@@ -244,7 +244,7 @@ public final class Connection {
     }
     searched = received.length();
     if (searched > Received.MAX_LINE_BYTES) {
-      throw new ProtocolException("a line longer than " + Received.MAX_LINE_BYTES + " bytes");
+      throw new ProtocolException("the node sent a line longer than " + Received.MAX_LINE_BYTES + " bytes");
     }
   }
 }

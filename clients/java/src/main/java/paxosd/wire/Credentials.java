@@ -122,7 +122,7 @@ public final class Credentials {
     if (named.isEmpty()) return null;
     if (!Secrets.without(named).equals(named)) {
       throw new IllegalArgumentException(
-          "a token was given where a client file is to be named: name the file that holds it");
+          "expected the path of a client file but got a token; pass the file that contains it");
     }
     Credentials file = FILES.getOrDefault(named, new Credentials(named));
     file.read();
@@ -184,8 +184,8 @@ public final class Credentials {
       stamp = newest;
     } catch (IOException | InvalidPathException error) {
       boolean isAbsent = error instanceof NoSuchFileException;
-      String why = isAbsent ? "there is no such file" : "the system refuses it (" + error + ")";
-      throw new IllegalArgumentException("the client file " + path + " can't be read: " + why, error);
+      String why = isAbsent ? "no such file" : "open failed (" + error + ")";
+      throw new IllegalArgumentException("cannot read client file " + path + ": " + why, error);
     }
   }
 
@@ -198,7 +198,7 @@ public final class Credentials {
     if (!found.isRegularFile()) throw new IllegalArgumentException(path + " is not a file");
     if (rights.stream().anyMatch(right -> right.name().startsWith("OTHERS"))) {
       throw new IllegalArgumentException(
-          path + " is open to every user of this machine; type: chmod o= " + path);
+          path + " is accessible to other users; run: chmod o= " + path);
     }
     if (found.size() > MAX_FILE_BYTES) {
       throw new IllegalArgumentException(path + " is too large for a client file");
@@ -208,7 +208,7 @@ public final class Credentials {
   private Identity parse(String text) {
     if (CLUSTER_KEY.matcher(text).find()) {
       throw new IllegalArgumentException(
-          path + " holds the key of a cluster, which is for nodes; \"paxosd key client\" makes a client file of it");
+          path + " contains a cluster key, which is only for nodes; \"paxosd key client\" creates a client file from it");
     }
     Matcher token = TOKEN.matcher(text);
     Matcher other = NAME.matcher(text);
@@ -216,13 +216,13 @@ public final class Credentials {
     List<String> certificates = Authorities.certificatesIn(text);
     if (!token.find() || certificates.isEmpty() && name.equals(NODE_NAME)) {
       throw new IllegalArgumentException(path
-          + " is no client file, or was cut off: \"paxosd key client\" writes a line \"token …\" and certificates");
+          + " is not a client file or is truncated: \"paxosd key client\" writes a line \"token …\" and certificates");
     }
     try {
       return new Identity(token.group(1), name, trusting(certificates));
     } catch (GeneralSecurityException | IOException error) {
       throw new IllegalArgumentException(
-          "the certificates in " + path + " can't be read; copy the file again", error);
+          "the certificates in " + path + " are invalid; copy the file again", error);
     }
   }
 
@@ -246,21 +246,21 @@ public final class Credentials {
   synchronized String explain(IOException error) {
     for (Throwable cause = error; cause != null; cause = cause.getCause()) {
       if (isAboutTime(cause)) {
-        return "its certificate doesn't hold at the time of this machine; set the clock";
+        return "the node's certificate is expired or not yet valid; check the system clock";
       }
     }
     for (Throwable cause = error; cause != null; cause = cause.getCause()) {
       if (cause instanceof CertificateException && !pass.name.equals(NODE_NAME)) {
-        return "it shows no certificate for " + pass.name + " by an authority that " + path
-            + " names: start the node with --tls-cert and --tls-key, or make the client file without --name";
+        return "the node has no certificate for " + pass.name + " from a CA trusted by " + path
+            + "; start the node with --tls-cert and --tls-key, or create the client file without --name";
       }
       if (cause instanceof CertificateException) {
-        return "its certificate doesn't fit " + path
-            + ": that file is of another cluster, or of a key that was exchanged";
+        return "the node's certificate does not match " + path
+            + ": the file belongs to another cluster, or the cluster key was rotated";
       }
     }
     // A node without a cluster key responds in plain text or not at all.
-    return "it doesn't speak TLS: the node has no key, and wants no client file; or it is no node";
+    return "TLS handshake failed: the node has no key and needs no client file, or this is not a paxosd node";
   }
 
   private static boolean isAboutTime(Throwable cause) {
@@ -274,6 +274,6 @@ public final class Credentials {
   public static String advise(String code, String text, Credentials own) {
     boolean isAboutWho = Pattern.compile("\\b(token|TLS)\\b").matcher(text).find();
     if (!code.equals("not-allowed") || own != null || !isAboutWho) return text;
-    return text + "; name a client file: by \"credentials\", " + VARIABLE + " or --as";
+    return text + "; specify a client file with \"credentials\", " + VARIABLE + " or --as";
   }
 }

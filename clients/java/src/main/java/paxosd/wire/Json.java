@@ -185,7 +185,7 @@ public final class Json {
   }
 
   private char peek() throws ProtocolException {
-    if (at >= text.length()) throw wrong("it ends too early");
+    if (at >= text.length()) throw wrong("unexpected end");
     return text.charAt(at);
   }
 

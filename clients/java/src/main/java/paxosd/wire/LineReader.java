@@ -28,7 +28,7 @@ public final class LineReader {
     while (end < 0) {
       searched = received.length();
       if (searched > Received.MAX_LINE_BYTES) {
-        throw new ProtocolException("a line longer than " + Received.MAX_LINE_BYTES + " bytes");
+        throw new ProtocolException("the node sent a line longer than " + Received.MAX_LINE_BYTES + " bytes");
       }
       ByteBuffer space = received.space(READ_BYTES);
       int count = stream.read(space.array(), space.position(), space.remaining());

@@ -106,7 +106,7 @@ public final class Loop {
         for (double now = nowMs(); !timers.isEmpty() && timers.peek().dueMs <= now; ) guard(timers.poll().action);
       }
     } catch (IOException | ClosedSelectorException error) {
-      throw new IllegalStateException("paxosd's own thread has failed", error);
+      throw new IllegalStateException("the paxosd client thread failed", error);
     } finally {
       isOver = true;
       runLate();

@@ -91,7 +91,7 @@ public record Received(
   private static long number(Map<?, ?> fields, String name) throws ProtocolException {
     Object value = fields.containsKey(name) ? fields.get(name) : 0L;
     if (value instanceof Long number && number >= 0 && number <= Message.MAX_NUMBER) return number;
-    throw new ProtocolException(name + " must be a whole number from 0 to 2^53 - 1");
+    throw new ProtocolException(name + " must be an integer from 0 to 2^53 - 1");
   }
 
   private static String text(Map<?, ?> fields, String name) throws ProtocolException {

@@ -13,7 +13,7 @@ public record Server(String host, int port) {
     List<Server> all = new ArrayList<>();
     for (String name : servers.split(",")) if (!name.isBlank()) all.add(parse(name.strip()));
     if (all.isEmpty()) {
-      throw new IllegalArgumentException("no server given: name at least one HOST:PORT or PORT");
+      throw new IllegalArgumentException("no server given: specify at least one HOST:PORT or PORT");
     }
     return all;
   }
@@ -32,7 +32,7 @@ public record Server(String host, int port) {
   public static Server parse(String name) {
     Server server = read(name);
     if (server != null) return server;
-    String how = "\" is not a server: write HOST:PORT or PORT, with a port from 1 to 65535";
+    String how = "\" is not a server address: use HOST:PORT or PORT, with a port from 1 to 65535";
     throw new IllegalArgumentException('"' + Secrets.without(name) + how);
   }
 
