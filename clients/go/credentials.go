@@ -104,7 +104,10 @@ func (c *credentials) read() (*identity, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot read client file: %w", err)
 	}
-	read, err := c.parse(contents)
+	if isUTF16(contents) {
+		return nil, fmt.Errorf("%s is encoded as UTF-16; save it as UTF-8", c.path)
+	}
+	read, err := c.parse(normalize(contents))
 	if err != nil {
 		return nil, err
 	}
@@ -142,6 +145,25 @@ func (c *credentials) check(found fs.FileInfo) error {
 		return fmt.Errorf("%s is too large for a client file", c.path)
 	}
 	return nil
+}
+
+// isUTF16 reports whether a file starts with a UTF-16 byte-order mark, or with an ASCII character in UTF-16.
+func isUTF16(contents []byte) bool {
+	if len(contents) < 2 {
+		return false
+	}
+	start := string(contents[:2])
+	return start == "\xff\xfe" || start == "\xfe\xff" || (start[0] == 0) != (start[1] == 0)
+}
+
+// normalize removes a byte-order mark, trailing whitespace and empty lines, and converts line endings to LF.
+func normalize(contents []byte) []byte {
+	contents = bytes.TrimPrefix(contents, []byte("\ufeff"))
+	lines := bytes.FieldsFunc(contents, func(r rune) bool { return r == '\r' || r == '\n' })
+	for i, line := range lines {
+		lines[i] = bytes.TrimRight(line, " \t")
+	}
+	return bytes.Join(lines, []byte("\n"))
 }
 
 func (c *credentials) parse(contents []byte) (*identity, error) {

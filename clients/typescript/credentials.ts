@@ -35,6 +35,9 @@ const MAX_TICKETS = 64;
 /** Matches the tokens of roles that cannot write. */
 const READERS = /^pxt1\.(read|app)\./;
 
+/** The first two bytes of a UTF-16 file in hexadecimal: a byte-order mark or an ASCII character. */
+const UTF16_START = /^(fffe|feff|00(?!00)..|(?!00)..00)$/;
+
 interface Contents {
   readonly token: string;
   /** The name expected in node certificates that are issued by an external CA. */
@@ -91,7 +94,7 @@ export class ClientFile {
       const stamp = [found.ino, found.mtimeMs, found.size, found.mode].join(' ');
       if (this.#contents !== undefined && stamp === this.#stamp) return this.#contents;
       this.#check(found);
-      this.#contents = this.#parse(readFileSync(file, 'utf8'));
+      this.#contents = this.#parse(this.#decode(readFileSync(file)));
       this.#stamp = stamp;
       return this.#contents;
     } finally {
@@ -177,6 +180,14 @@ export class ClientFile {
     if (process.platform !== 'win32' && (found.mode & OTHERS) !== 0)
       throw new RangeError(`${this.#path} is accessible to other users; run: chmod o= ${this.#path}`);
     if (found.size > MAX_FILE_BYTES) throw new RangeError(`${this.#path} is too large for a client file`);
+  }
+
+  /** Decodes UTF-8, removes a byte-order mark and trailing whitespace, and converts line endings to LF. */
+  #decode(bytes: Buffer): string {
+    if (UTF16_START.test(bytes.toString('hex', 0, 2)))
+      throw new RangeError(`${this.#path} is encoded as UTF-16; save it as UTF-8`);
+    const lines = new TextDecoder().decode(bytes).split(/\r\n?|\n/);
+    return lines.map((line) => line.trimEnd()).join('\n');
   }
 
   #parse(text: string): Contents {

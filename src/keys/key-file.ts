@@ -12,6 +12,7 @@ import {
   type Keyring,
 } from './keyring.js';
 import { containsSecret } from '../common/secrets.js';
+import { decodeTextFile, isUtf16, UTF16_ERROR } from '../common/text-file.js';
 
 /** Enough for thousands of revoked names. It also avoids reading a large file that was named by mistake. */
 const MAX_FILE_BYTES = 64 * 1024;
@@ -45,7 +46,9 @@ export async function readKeyText(path: string): Promise<string> {
       throw new KeyFileError(`${path} is accessible to every user of this machine; run: chmod o= ${path}`);
     const { bytesRead, buffer } = await file.read(Buffer.alloc(MAX_FILE_BYTES + 1));
     if (bytesRead > MAX_FILE_BYTES) throw new KeyFileError(`${path} is too large for a key file`);
-    return buffer.toString('utf8', 0, bytesRead);
+    const bytes = buffer.subarray(0, bytesRead);
+    if (isUtf16(bytes)) throw new KeyFileError(`${path} ${UTF16_ERROR}`);
+    return decodeTextFile(bytes);
   } catch (error) {
     throw error instanceof KeyFileError ? error : unusable(path, 'read', error);
   } finally {

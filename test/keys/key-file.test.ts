@@ -7,6 +7,7 @@ import { newKeyLine, readKeyLine } from '../../src/keys/cluster-key.js';
 import { beginRotation, finishRotation, makeKeyFile, readKeyring, revoke } from '../../src/keys/key-file.js';
 import { parseKeyring } from '../../src/keys/keyring.js';
 import { withoutSecrets } from '../../src/common/secrets.js';
+import { textVariants, utf16Variants } from '../support/text-variants.js';
 
 /** Made once, and to be read for ever: or a new release would shut out the nodes of an older one. */
 const KNOWN = 'pxk1.66687aad.AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA';
@@ -148,6 +149,27 @@ describe('keys, the key file', () => {
     expect([...revoked]).to.deep.equal(['billing']);
     expect(await readFile(path, 'utf8')).to.match(/^pxk1[^\n]+\n# ours\nrevoked billing\n$/);
     expect(await readdir(folder)).to.deep.equal(['cluster.key']);
+  });
+
+  it('is read and edited with any line endings, trailing whitespace and a byte-order mark', async () => {
+    for (const [name, variant] of Object.entries(textVariants(`# mine\n${KNOWN}\nrevoked billing\n`))) {
+      await write(variant);
+      const { keys, revoked } = await readKeyring(path);
+      expect([keys[0].name, ...revoked], name).to.deep.equal(['66687aad', 'billing']);
+      await beginRotation(path);
+      await revoke(path, 'shop');
+      const edited = await readKeyring(path);
+      expect([edited.keys[1]?.name, ...edited.revoked], name).to.deep.equal(['66687aad', 'billing', 'shop']);
+    }
+  });
+
+  it('is refused in UTF-16, with the cause and the remedy', async () => {
+    for (const [name, variant] of Object.entries(utf16Variants(`${KNOWN}\n`))) {
+      await writeFile(path, variant, { mode: 0o600 });
+      expect(await refusal(readKeyring(path)), name).to.include(
+        `${path} is encoded as UTF-16; save it as UTF-8`,
+      );
+    }
   });
 });
 

@@ -34,7 +34,7 @@ export class Lock {
   }
 
   /** A file there. */
-  write(name: string, text: string, mode = 0o600): string {
+  write(name: string, text: string | Buffer, mode = 0o600): string {
     const path = this.path(name);
     writeFileSync(path, text, { mode });
     return path;

@@ -57,7 +57,7 @@ class Credentials:
             if self._identity is None or stamp != self._stamp:
                 self._check(found)
                 with open(file, "rb", closefd=False) as opened:
-                    self._identity = self._parse(opened.read().decode("utf-8", "replace"))
+                    self._identity = self._parse(self._decode(opened.read()))
                 self._stamp = stamp
             return self._identity
         finally:
@@ -100,6 +100,13 @@ class Credentials:
             raise ValueError("%s is accessible to other users; run: chmod o= %s" % (self.path, self.path))
         if found.st_size > MAX_FILE_BYTES:
             raise ValueError("%s is too large for a client file" % self.path)
+
+    def _decode(self, data: bytes) -> str:
+        """Decodes UTF-8, removes a byte-order mark and trailing whitespace, and converts line endings to LF."""
+        # UTF-16 starts with a byte-order mark or with an ASCII character, of which one byte is zero.
+        if re.match(rb"\xff\xfe|\xfe\xff|\0[^\0]|[^\0]\0", data):
+            raise ValueError("%s is encoded as UTF-16; save it as UTF-8" % self.path)
+        return b"\n".join(line.rstrip() for line in data.splitlines()).decode("utf-8-sig", "replace")
 
     def _parse(self, text: str) -> Identity:
         if re.search(r"^\s*pxk1\.", text, re.MULTILINE):

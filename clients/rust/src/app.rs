@@ -225,10 +225,12 @@ pub fn run_app<S>(app: App<S>) -> ! {
 /// If the node is unreachable or the handler fails.
 pub fn serve_app<S>(node: &str, mut app: App<S>) -> Result<(), FatalError> {
     if app.later.is_some() && app.first > 0 {
-        let why = "`first` cannot be combined with `later`, which starts from the first entry or a snapshot; remove `first`";
+        let why =
+            "`first` cannot be combined with `later`, which starts from the first entry or a snapshot; remove `first`";
         return Err(FatalError(why.to_owned()));
     }
-    let node = Server::read(node).ok_or_else(|| FatalError(format!("{node} is not a server address: use HOST:PORT")))?;
+    let node =
+        Server::read(node).ok_or_else(|| FatalError(format!("{node} is not a server address: use HOST:PORT")))?;
     let own = ClientFile::find(&app.credentials)?;
     let lost = |reason| FatalError(format!("cannot connect to the node at {node}: {reason}"));
     let addresses = transport::addresses_of(&node).map_err(lost)?;

@@ -87,8 +87,8 @@ impl ClientFile {
             return Ok(pass.clone());
         }
         check(&self.path, &found)?;
-        let text = fs::read(&self.path).map_err(unreadable)?;
-        let pass = Arc::new(parse(&self.path, &String::from_utf8_lossy(&text))?);
+        let bytes = fs::read(&self.path).map_err(unreadable)?;
+        let pass = Arc::new(parse(&self.path, &decode(&self.path, &bytes)?)?);
         *last = Some((pass.clone(), stamp));
         Ok(pass)
     }
@@ -152,6 +152,17 @@ fn check(path: &Path, found: &Metadata) -> Result<(), String> {
         return Err(format!("{path} is too large for a client file"));
     }
     Ok(())
+}
+
+/// Decodes UTF-8, removes a byte-order mark and trailing whitespace, and converts line endings to LF.
+fn decode(path: &Path, bytes: &[u8]) -> Result<String, String> {
+    // UTF-16 starts with a byte-order mark or with an ASCII character, of which one byte is zero.
+    if matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, 1..=0xff, ..] | [1..=0xff, 0, ..]) {
+        return Err(format!("{} is encoded as UTF-16; save it as UTF-8", path.display()));
+    }
+    let text = String::from_utf8_lossy(bytes).replace("\r\n", "\n");
+    let lines: Vec<&str> = text.trim_start_matches('\u{feff}').split(['\r', '\n']).map(str::trim_end).collect();
+    Ok(lines.join("\n"))
 }
 
 fn parse(path: &Path, text: &str) -> Result<Identity, String> {

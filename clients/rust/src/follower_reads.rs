@@ -126,8 +126,10 @@ impl FollowerReads {
         // Any other message means that this server cannot serve reads.
         if message.kind != kind::CLIENT_RESPONSE || !message.read {
             let why = Problem::read(&message.error);
-            return self
-                .fail(if why.code.is_empty() { Problem::unreachable("the node does not serve reads") } else { why }, event_loop);
+            return self.fail(
+                if why.code.is_empty() { Problem::unreachable("the node does not serve reads") } else { why },
+                event_loop,
+            );
         }
         let Some(at) = self.sent.iter().position(|wanted| wanted.no == message.no) else { return Vec::new() };
         let mut wanted = self.sent.remove(at);

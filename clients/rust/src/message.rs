@@ -72,7 +72,9 @@ impl<'a> Received<'a> {
         let mut messages = Vec::new();
         while !reader.is_at_end() {
             let message = Self::read(&mut reader);
-            messages.push(message.ok_or_else(|| format!("not a valid message: {}", line.chars().take(80).collect::<String>()))?);
+            messages.push(
+                message.ok_or_else(|| format!("not a valid message: {}", line.chars().take(80).collect::<String>()))?,
+            );
         }
         Ok(messages)
     }

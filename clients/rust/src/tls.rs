@@ -86,7 +86,8 @@ impl Trust {
             },
             // A node without a cluster key responds in plain text or not at all.
             (Some(_), _) | (None, ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset) => {
-                "TLS handshake failed: the node has no key and needs no client file, or this is not a paxosd node".into()
+                "TLS handshake failed: the node has no key and needs no client file, or this is not a paxosd node"
+                    .into()
             }
             _ => reason_of(error),
         }

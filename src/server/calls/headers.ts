@@ -1,5 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { validateHeaderName, validateHeaderValue } from 'node:http';
+import { decodeTextFile, isUtf16, UTF16_ERROR } from '../../common/text-file.js';
 
 /** Headers that paxosd derives from the URL, the value and the call. They cannot be overridden. */
 const OWN = new Set([
@@ -17,21 +18,28 @@ export type Headers = Readonly<Record<string, readonly string[]>>;
 /**
  * Reads a file with one `Name: value` per line. Because it may contain secrets, errors cite the line number
  * and never the value. Rejects with an Error.
+ *
+ * A file without headers only causes a warning: it is read again for each call, so it may be filled later.
  */
-export async function readHeaders(file: string): Promise<Headers> {
-  const text = await readFile(file, 'utf8').catch((error: unknown) => {
+export async function readHeaders(file: string, warn?: (text: string) => void): Promise<Headers> {
+  const bytes = await readFile(file).catch((error: unknown) => {
     throw new Error(
       `--headers: cannot read the file: ${error instanceof Error ? error.message : String(error)}`,
     );
   });
+  if (isUtf16(bytes)) throw new Error(`--headers: ${file} ${UTF16_ERROR}`);
   const headers = new Map<string, string[]>();
-  for (const [i, line] of text.split(/\r?\n/).entries()) {
-    if (line.trim() === '' || line.startsWith('#')) continue;
+  for (const [i, line] of decodeTextFile(bytes).split('\n').entries()) {
+    if (line === '' || line.startsWith('#')) continue;
     const [, name = '', value = ''] = /^([^:\s]+):(.*)$/.exec(line) ?? [];
     const fault = faultOf(name, value.trim());
     if (fault !== undefined) throw new Error(`--headers: ${file}, line ${i + 1}: ${fault}`);
     headers.set(name.toLowerCase(), [...(headers.get(name.toLowerCase()) ?? []), value.trim()]);
   }
+  if (headers.size === 0)
+    warn?.(
+      `--headers: ${file} contains no headers, so none are added to the request; add "Name: value" lines`,
+    );
   return Object.fromEntries(headers);
 }
 

@@ -64,7 +64,7 @@ async function programOf({ name, command }: Named, flag: string, log: Log): Prom
   const env = inheritedEnvironment(options);
   const words = splitCommand(command);
   if (typeof words !== 'string' && isUrl(words[0] ?? '')) {
-    await checkService(words, `${flag} ${name}`);
+    await checkService(words, `${flag} ${name}`, log);
     const script = join(packageFolder(), 'dist', 'src', 'cli', 'post.js');
     return { name, file: process.execPath, args: [script, ...words], env, is_post: true, is_once };
   }
@@ -75,10 +75,11 @@ async function programOf({ name, command }: Named, flag: string, log: Log): Prom
 }
 
 /** Rejects at startup a configuration that would fail on every call. */
-async function checkService(words: readonly string[], flag: string): Promise<void> {
+async function checkService(words: readonly string[], flag: string, log: Log): Promise<void> {
   try {
     const { headers } = readService(words);
-    if (headers !== undefined) await readHeaders(headers);
+    if (headers !== undefined)
+      await readHeaders(headers, (text) => log('warn', 'call-command', `${flag}: ${text}`));
   } catch (error) {
     throw new OptionError(`${flag}: ${error instanceof Error ? error.message : String(error)}`);
   }

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { readHeaders } from '../../../src/server/calls/headers.js';
+import { textVariants, utf16Variants } from '../../support/text-variants.js';
 
 describe('a file of headers', () => {
   let folder: string;
@@ -45,5 +46,35 @@ describe('a file of headers', () => {
     expect(await readHeaders(join(folder, 'none')).catch(String)).to.include(
       '--headers: cannot read the file: ENOENT',
     );
+  });
+
+  const TEXT = 'Authorization: Bearer s3cret\n# comment\nX-Tag: 1\n';
+
+  it('is accepted with any line endings, trailing whitespace and a byte-order mark', async () => {
+    for (const [name, variant] of Object.entries(textVariants(TEXT))) {
+      await writeFile(file, variant);
+      expect(await readHeaders(file), name).to.eql({ authorization: ['Bearer s3cret'], 'x-tag': ['1'] });
+    }
+  });
+
+  it('is refused in UTF-16, with the cause and the remedy', async () => {
+    for (const [name, variant] of Object.entries(utf16Variants(TEXT))) {
+      await writeFile(file, variant);
+      const refusal = await readHeaders(file).then(() => expect.fail(name), String);
+      expect(refusal, name).to.include(`--headers: ${file} is encoded as UTF-16; save it as UTF-8`);
+    }
+  });
+
+  it('is accepted with a warning if it contains no headers', async () => {
+    const warnings: string[] = [];
+    await writeFile(file, TEXT);
+    await readHeaders(file, (text) => warnings.push(text));
+    expect(warnings).to.eql([]);
+    for (const text of ['', '\ufeff \r\n', '# none yet\n']) {
+      await writeFile(file, text);
+      expect(await readHeaders(file, (warning) => warnings.push(warning))).to.eql({});
+    }
+    expect(warnings).to.have.length(3);
+    for (const warning of warnings) expect(warning).to.include(`--headers: ${file} contains no headers`);
   });
 });

@@ -134,7 +134,9 @@ fn report(answer: &str) -> End {
         return print(&format!("{value}\n"));
     }
     let Some(refusal) = text_behind("{\"ok\":false,\"error\":") else {
-        print_error(&format!("the request was executed, but the response is not from a key-value application: {answer}"));
+        print_error(&format!(
+            "the request was executed, but the response is not from a key-value application: {answer}"
+        ));
         return End::Executed;
     };
     print_error(&refusal);

@@ -25,6 +25,7 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import javax.net.ssl.SNIHostName;
 import javax.net.ssl.SSLContext;
@@ -180,7 +181,7 @@ public final class Credentials {
           .map(String::valueOf).map(Object.class::cast).toList();
       if (pass != null && newest.equals(stamp)) return;
       check(found, rights);
-      pass = parse(new String(Files.readAllBytes(file), StandardCharsets.UTF_8));
+      pass = parse(decode(Files.readAllBytes(file)));
       stamp = newest;
     } catch (IOException | InvalidPathException error) {
       boolean isAbsent = error instanceof NoSuchFileException;
@@ -203,6 +204,20 @@ public final class Credentials {
     if (found.size() > MAX_FILE_BYTES) {
       throw new IllegalArgumentException(path + " is too large for a client file");
     }
+  }
+
+  /** Decodes UTF-8, removes a byte-order mark and trailing whitespace, and converts line endings to LF. */
+  private String decode(byte[] bytes) {
+    if (isUtf16(bytes)) throw new IllegalArgumentException(path + " is encoded as UTF-16; save it as UTF-8");
+    String text = new String(bytes, StandardCharsets.UTF_8).replaceFirst("^\ufeff", "");
+    return text.lines().map(String::stripTrailing).collect(Collectors.joining("\n"));
+  }
+
+  /** Whether a file starts with a UTF-16 byte-order mark, or with an ASCII character in UTF-16. */
+  private static boolean isUtf16(byte[] bytes) {
+    if (bytes.length < 2) return false;
+    char first = ByteBuffer.wrap(bytes).getChar();
+    return first == 0xfeff || first == 0xfffe || (bytes[0] == 0) != (bytes[1] == 0);
   }
 
   private Identity parse(String text) {
