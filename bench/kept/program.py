@@ -26,13 +26,14 @@ PATIENCE_S = 600
 own = threading.local()
 
 
-def database():
+def database() -> sqlite3.Connection:
     if not hasattr(own, "db"):
         own.db = sqlite3.connect(DATABASE, timeout=PATIENCE_S, isolation_level=None)
-    return own.db
+    db: sqlite3.Connection = own.db
+    return db
 
 
-def answer(action, argument=""):
+def answer(action: str, argument: str = "") -> object:
     db = database()
     if action == "write":
         db.execute("insert into notes (text, written) values (hex(randomblob(16)), datetime())")
@@ -46,14 +47,14 @@ class Requests(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
     wbufsize = -1
 
-    def do_POST(self):
+    def do_POST(self) -> None:
         body = str(answer(*self.path.split("/")[1:])).encode()
         self.send_response(200)
         self.send_header("content-length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
 
-    def log_message(self, *_):
+    def log_message(self, format: str, *args: object) -> None:
         pass
 
 

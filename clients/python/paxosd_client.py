@@ -37,7 +37,7 @@ def _find_package() -> None:
 
 _find_package()
 
-from _paxosd.app import AppHandler, AppRequest, read_app_address, run_app, serve_app  # noqa: E402
+from _paxosd.app import AppHandler, read_app_address, run_app, serve_app  # noqa: E402
 from _paxosd.async_client import AsyncClient  # noqa: E402
 from _paxosd.client import Client  # noqa: E402
 from _paxosd.core import ASK_AGAIN, GO_ELSEWHERE, NUMBER_WINDOW  # noqa: E402
@@ -83,6 +83,7 @@ from _paxosd.messages import (  # noqa: E402
     well_formed,
 )
 from _paxosd.pending import FIRST_BACKOFF_MS, LONGEST_BACKOFF_MS, backoff_ms  # noqa: E402
+from _paxosd.requests import AppRequest  # noqa: E402
 from _paxosd.watch import News, WatchEvent  # noqa: E402
 
 __all__ = [

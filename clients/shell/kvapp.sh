@@ -35,6 +35,7 @@ read_request() {
   # Mask valid escapes, which cannot end a string. Any remaining backslash is invalid JSON.
   _paxosd_cut "$text"
   _paxosd_pieces=("${_paxosd_pieces[@]//\\[\"\\\/bfnrt]/__}")
+  # shellcheck disable=SC2180 # the brackets are a pattern, not a subscript
   masked="${_paxosd_pieces[*]//\\u[0-9a-fA-F][0-9a-fA-F][0-9a-fA-F][0-9a-fA-F]/______}"
   [[ $masked != *\\* ]] || return 1
   IFS=\" read -r -d '' -a parts <<<"$masked"

@@ -4,6 +4,7 @@ source "${BASH_SOURCE%/*}/paxosd.sh"
 
 readonly KEY_NOT_FOUND=1 USAGE=2
 
+# shellcheck disable=SC2016 # the help text names a variable
 readonly HELP='usage: kvclient.sh [options] SERVERS put KEY VALUE… | get KEY
 
 Put and get keys of the key-value application of a paxosd cluster. SERVERS are HOST:PORT or PORT of any nodes,
@@ -152,6 +153,7 @@ The request may have been executed (id $id, no $no). This command returns its re
 }
 
 # Reports once on a terminal why the command is still waiting.
+# shellcheck disable=SC2317 # called through $paxosd_on_trouble
 complain() {
   [[ -t 2 && $has_reported == 0 ]] || return 0
   _paxosd_now

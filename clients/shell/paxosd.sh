@@ -1,4 +1,4 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2034
 # The paxosd client library and application SDK. Requires bash 4.4 or later, and openssl for a cluster with a
 # key. See README.md in this directory for examples and clients/README.md for the specification.
 #
@@ -26,7 +26,9 @@ paxosd_on_trouble=:
 
 _paxosd_folder=${BASH_SOURCE[0]%/*}
 [[ $_paxosd_folder != "${BASH_SOURCE[0]}" ]] || _paxosd_folder=.
-for _paxosd_part in json connection key client watch app; do
-  # shellcheck source=/dev/null
-  source "$_paxosd_folder/lib/$_paxosd_part.sh" || return
-done
+source "$_paxosd_folder/lib/json.sh" || return
+source "$_paxosd_folder/lib/connection.sh" || return
+source "$_paxosd_folder/lib/key.sh" || return
+source "$_paxosd_folder/lib/client.sh" || return
+source "$_paxosd_folder/lib/watch.sh" || return
+source "$_paxosd_folder/lib/app.sh" || return

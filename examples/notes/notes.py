@@ -1,4 +1,4 @@
-"""A notebook with a page in the browser: python3 notes.py PORT. Its notes are in data.db, in the folder of this file."""
+"""A notebook web application: python3 notes.py PORT. It stores its notes in data.db next to this file."""
 
 import html
 import sqlite3
@@ -19,18 +19,18 @@ PAGE = """<!doctype html>
 """
 
 
-def connect():
+def connect() -> "closing[sqlite3.Connection]":
     return closing(sqlite3.connect(DATABASE))
 
 
 class Notes(BaseHTTPRequestHandler):
-    def do_GET(self):
+    def do_GET(self) -> None:
         with connect() as db:
             rows = db.execute("select written, text from notes order by id desc").fetchall()
         notes = "".join(f"<li><small>{written}</small> {html.escape(text)}</li>\n" for written, text in rows)
         self.answer(200, PAGE.format(notes=notes))
 
-    def do_POST(self):
+    def do_POST(self) -> None:
         length = int(self.headers.get("content-length", 0))
         form = parse_qs(self.rfile.read(length).decode())
         with connect() as db, db:
@@ -40,7 +40,7 @@ class Notes(BaseHTTPRequestHandler):
         self.send_header("content-length", "0")
         self.end_headers()
 
-    def answer(self, status, text):
+    def answer(self, status: int, text: str) -> None:
         body = text.encode()
         self.send_response(status)
         self.send_header("content-type", "text/html; charset=utf-8")
@@ -48,7 +48,7 @@ class Notes(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body)
 
-    def log_message(self, *_):
+    def log_message(self, format: str, *args: object) -> None:
         pass
 
 

@@ -4,7 +4,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { codeBlocks, readText } from '../docs/markdown.js';
-import { deep } from '../faults/support/mode.js';
 import { FakeNode } from './fake-node.js';
 import { describeLanguage, LANGUAGES, type Language } from './languages.js';
 import { BUILD_TIMEOUT_MS, buildExample, GO, runTool, RUST } from './native.js';
@@ -12,7 +11,7 @@ import { RunningProgram } from './programs.js';
 
 /** What their own tools say of the clients in Go and Rust, and the first programs of those who use them. */
 
-const STRICT = ['clippy', '--quiet', '--locked', '--all-targets', '--', '-D', 'warnings'];
+const CLIPPY = ['clippy', '--quiet', '--locked', '--all-targets', '--', '-D', 'warnings'];
 
 for (const { build, block, checks } of [
   {
@@ -26,19 +25,21 @@ for (const { build, block, checks } of [
   {
     build: RUST,
     block: 'rust,no_run',
-    // A lint compiles all libraries once more.
-    checks: [['fmt', '--check'], ['test', '--quiet', '--locked'], ...deep([], [STRICT])],
+    checks: [['fmt', '--check'], ['test', '--quiet', '--locked'], CLIPPY],
   },
 ] as const) {
   const language = LANGUAGES.find(({ name }) => name === build.name)!;
   describeLanguage(language, () => {
-    // Some packages of cargo come without it.
-    const hasFmt = spawnSync(build.tool, ['fmt', '--help']).status === 0;
-    for (const words of checks)
-      (words[0] === 'fmt' && !hasFmt ? it.skip : it)(`passes ${build.tool} ${words[0]}`, function () {
+    for (const words of checks) {
+      const title = `passes ${build.tool} ${words[0]}`;
+      // rustfmt and clippy are optional components of a Rust toolchain.
+      const isOptional = words[0] === 'fmt' || words[0] === 'clippy';
+      const isMissing = isOptional && spawnSync(build.tool, [words[0], '--version']).status !== 0;
+      (isMissing ? it.skip : it)(isMissing ? `${title} (it is missing)` : title, function () {
         this.timeout(BUILD_TIMEOUT_MS);
         runTool(build, words);
       });
+    }
 
     if (build === GO)
       it('is laid out as gofmt does', () => {

@@ -8,8 +8,8 @@ from typing import Any, AsyncIterator, Callable, Dict, Optional, Sequence, Union
 from .core import Core, checked
 from .credentials import find_credentials
 from .errors import Answer, Asked, DefiniteError, Session, UnknownOutcomeError
-from .messages import parse_servers
 from .failure_detector import Limits
+from .messages import parse_servers
 from .watch import News
 
 

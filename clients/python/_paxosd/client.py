@@ -14,9 +14,9 @@ from .connection import open_sockets
 from .core import Core, checked
 from .credentials import find_credentials
 from .errors import Answer, Asked, DefiniteError, Session, UnknownOutcomeError
+from .failure_detector import Limits
 from .futures import AnswerFuture, FutureContext
 from .messages import parse_servers
-from .failure_detector import Limits
 from .watch import News, WatchStream
 
 

@@ -5,19 +5,21 @@ from collections import deque
 from functools import partial
 from typing import Any, Callable, Deque, Dict, List, Optional, Set, Tuple
 
-from .connection import Connection, ClusterInfo
+from .connection import ClusterInfo, Connection
 from .credentials import Credentials
 from .errors import Answer, Asked, DefiniteError, Session, certainty_after, certainty_of
-from .leader_finder import SESSION_OVER, LeaderFinder, LeaderFinderCallbacks
+from .failure_detector import DetectorActions, FailureDetector, Limits, call_later
+from .follower_reads import FollowerReads
 from .futures import Waiter
 from .handshake import UNREACHABLE, HandshakeResult, read_redirect
+from .leader_finder import SESSION_OVER, LeaderFinder, LeaderFinderCallbacks
 from .messages import (
     CLIENT_REDIRECT,
     CLIENT_REQUEST,
     CLIENT_RESPONSE,
     ERROR,
-    PING,
     MAX_VALUE_COST,
+    PING,
     Received,
     Server,
     is_pong,
@@ -25,9 +27,7 @@ from .messages import (
     value_cost,
     well_formed,
 )
-from .follower_reads import FollowerReads
 from .pending import Pending, backoff_ms
-from .failure_detector import DetectorActions, Limits, FailureDetector, call_later
 from .watch import WatchStream
 
 # Maximum distance of a new request number from the oldest unanswered one. Nodes retain the last 256 of a

@@ -3,9 +3,10 @@
 import asyncio
 from typing import Any, Callable, Dict, List, NamedTuple, Optional, Tuple
 
-from .connection import Connection, ClusterInfo
+from .connection import ClusterInfo, Connection
 from .credentials import Credentials
 from .errors import Answer, Asked, DefiniteError
+from .failure_detector import Limits, call_later
 from .futures import Waiter
 from .handshake import UNREACHABLE, read_redirect
 from .messages import (
@@ -19,7 +20,6 @@ from .messages import (
     parse_error_text,
 )
 from .pending import backoff_ms
-from .failure_detector import Limits, call_later
 
 # Maximum reads in flight: half of a node's limit per connection.
 MAX_READS_IN_FLIGHT = 64

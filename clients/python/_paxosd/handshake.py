@@ -4,8 +4,9 @@ import asyncio
 import re
 from typing import Any, Callable, Dict, NamedTuple, Optional
 
-from .connection import Connection, ClusterInfo
+from .connection import ClusterInfo, Connection
 from .credentials import Credentials, advise
+from .failure_detector import Limits, call_later
 from .messages import (
     CLIENT_CONN,
     CLIENT_CONNECT_REQUEST,
@@ -17,7 +18,6 @@ from .messages import (
     is_pong,
     parse_error_text,
 )
-from .failure_detector import Limits, call_later
 
 # The local error code for a node that could not be reached.
 UNREACHABLE = "unreachable"

@@ -5,10 +5,10 @@ from typing import Callable, Dict, List, NamedTuple, Optional, Tuple
 
 from .connection import ClusterInfo
 from .credentials import Credentials
-from .handshake import UNREACHABLE, HandshakeResult, Handshake
+from .failure_detector import Limits, call_later
+from .handshake import UNREACHABLE, Handshake, HandshakeResult
 from .messages import Server, format_server
 from .pending import backoff_ms
-from .failure_detector import Limits, call_later
 
 # Maximum consecutive redirects. Beyond it, the nodes are assumed to redirect in a loop and the next server is
 # tried.

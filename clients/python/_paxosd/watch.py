@@ -3,9 +3,10 @@
 import asyncio
 from typing import Callable, Dict, List, NamedTuple, Optional, Tuple
 
-from .connection import Connection, ClusterInfo
+from .connection import ClusterInfo, Connection
 from .credentials import Credentials, advise
 from .errors import Asked, DefiniteError
+from .failure_detector import Limits, call_later
 from .handshake import UNREACHABLE, read_redirect
 from .messages import (
     CLIENT_REDIRECT,
@@ -20,7 +21,6 @@ from .messages import (
     parse_error_text,
 )
 from .pending import backoff_ms
-from .failure_detector import Limits, call_later
 
 # A node is pinged after this much idle time.
 QUIET_MS = 15_000

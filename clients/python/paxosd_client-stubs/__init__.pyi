@@ -2,7 +2,6 @@
 
 from _paxosd.app import (
     AppHandler as AppHandler,
-    AppRequest as AppRequest,
     read_app_address as read_app_address,
     run_app as run_app,
     serve_app as serve_app,
@@ -68,6 +67,9 @@ from _paxosd.pending import (
     FIRST_BACKOFF_MS as FIRST_BACKOFF_MS,
     LONGEST_BACKOFF_MS as LONGEST_BACKOFF_MS,
     backoff_ms as backoff_ms,
+)
+from _paxosd.requests import (
+    AppRequest as AppRequest,
 )
 from _paxosd.watch import (
     News as News,

@@ -56,6 +56,7 @@ _paxosd_relay() {
   trap _paxosd_is_over=1 TERM
   cat <&3 &
   _paxosd_forward
+  # shellcheck disable=SC2046 # one argument for each pid
   kill $(jobs -p) || :
 }
 
@@ -74,6 +75,7 @@ _paxosd_relay_tls() {
   # If the script has exited, allow a second for its last message to be sent, without holding its descriptors
   # open.
   ((_paxosd_is_over)) || exec sh -c 'sleep 1; kill "$1"' - "$openssl"
+  # shellcheck disable=SC2046 # one argument for each pid
   kill "$openssl" $(jobs -p) || :
 }
 
@@ -118,6 +120,7 @@ _paxosd_send() {
   _paxosd_token=''
   # A closed connection must not kill this process. The next read detects it.
   trap '' PIPE
+  # shellcheck disable=SC2261 # $_paxosd_to is a descriptor, so only stdout is redirected to it
   printf '%s\n' "$REPLY" 2>/dev/null >&"$_paxosd_to" || :
   eval "${_paxosd_on_pipe:-trap - PIPE}"
 }
@@ -153,6 +156,7 @@ _paxosd_explain() {
   case $paxosd_rest in
     'addresses: '*)
       _paxosd_addresses=${paxosd_rest#*: }
+      # shellcheck disable=SC2086 # one argument for each address
       _paxosd_note_others "${_paxosd_server##*:}" ${_paxosd_addresses#* }
       _paxosd_is_there=0 ;;
     *'verify error:num=9:'* | *'verify error:num=10:'*)

@@ -1,0 +1,62 @@
+import { spawnSync } from 'node:child_process';
+import { readdirSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { expect } from 'chai';
+
+import { isOnPath } from '../support/process.js';
+import { filesBelow, ROOT } from './source-files.js';
+
+/** Linters for Python and shell. test/clients/native.test.ts runs those for Go and Rust. */
+
+const TIMEOUT_MS = 180_000;
+const CACHE = `${ROOT}/node_modules/.cache`;
+
+/** Directories that contain only generated files. Hidden directories are skipped as well. */
+const GENERATED = new Set(['node_modules', 'dist', 'data']);
+
+function allFiles(...endings: string[]): string[] {
+  return readdirSync(ROOT, { withFileTypes: true })
+    .filter((item) => item.isDirectory() && !item.name.startsWith('.') && !GENERATED.has(item.name))
+    .flatMap(({ name }) => filesBelow(name, ...endings))
+    .filter((file) => !file.startsWith('clients/python/build/'));
+}
+
+function lint(tool: string, args: readonly string[], env: NodeJS.ProcessEnv = {}): void {
+  const options = { cwd: ROOT, env: { ...process.env, ...env }, timeout: TIMEOUT_MS };
+  const { status, stdout, stderr, error } = spawnSync(tool, args, { ...options, encoding: 'utf8' });
+  expect(status, error?.message ?? stdout + stderr).to.equal(0);
+}
+
+/** Defines a test, or a skipped one that names the missing tool. */
+function itUsing(tool: string, title: string, body: () => void): void {
+  if (isOnPath(tool)) it(title, body).timeout(TIMEOUT_MS);
+  else it.skip(`${title} (${tool} is missing)`, body);
+}
+
+describe('linters', () => {
+  itUsing('ruff', 'ruff accepts all Python files', () => {
+    const files = allFiles('.py', '.pyi');
+    expect(files).to.include.members(['clients/python/kvapp.py', 'test/faults/support/wire.py']);
+    lint('ruff', ['check', '--no-cache', ...files]);
+  });
+
+  itUsing('mypy', 'mypy --strict accepts all Python files outside the tests', () => {
+    const mypy = ['--strict', `--cache-dir=${CACHE}/mypy`];
+    const sources = allFiles('.py').filter((file) => !file.startsWith('test/'));
+    const library = sources.filter((file) => file.startsWith('clients/python/'));
+    expect(library).to.include('clients/python/_paxosd/core.py');
+    lint('mypy', [...mypy, ...library]);
+    // Each directory is a separate program. It sees the library through its stubs, as users do.
+    const programs = new Set(sources.filter((file) => !library.includes(file)).map(dirname));
+    expect([...programs]).to.include('examples/jobs');
+    for (const directory of programs) lint('mypy', [...mypy, directory], { MYPYPATH: 'clients/python' });
+  });
+
+  itUsing('shellcheck', 'shellcheck accepts all shell scripts', () => {
+    // The modules of the shell client share variables, so they are checked through the scripts that source them.
+    const scripts = allFiles('.sh').filter((file) => !file.startsWith('clients/shell/lib/'));
+    expect(scripts).to.include('clients/shell/paxosd.sh');
+    const follow = ['--external-sources', '--check-sourced', '--source-path=SCRIPTDIR'];
+    lint('shellcheck', [...follow, '.ci/run', ...scripts]);
+  });
+});
