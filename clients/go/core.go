@@ -228,7 +228,7 @@ func (c *core) mayNumber(next *pending) bool {
 	if next.isLong {
 		for _, p := range c.numbered {
 			if p.isLong {
-				return false // a node's sign of pong would have to wait behind a second one
+				return false // a ping would be queued behind a second large request
 			}
 		}
 	}

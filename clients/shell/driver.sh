@@ -25,6 +25,7 @@ report() {
 # Prints each result of a watch until the process is killed.
 watch() {
   local call=$1
+  # shellcheck disable=SC2317 # called by paxosd_watch
   print_news() {
     paxosd_quote "$paxosd_answer"
     printf '%s\n' "{\"call\":$call,\"news\":$REPLY,\"entry\":$paxosd_entry}"

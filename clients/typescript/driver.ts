@@ -125,6 +125,6 @@ else if (process.argv[2] === 'later-app')
   await runApp(answerInTime, {
     read: readInTime,
     later: (value, { called, outcome, answer, call }) =>
-      call('received', [value, called, outcome, answer].join(':')),
+      call('heard', [value, called, outcome, answer].join(':')),
   });
 else drive();

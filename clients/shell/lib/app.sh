@@ -115,7 +115,7 @@ paxosd_run_app() {
 # `trap -p` prints it.
 _paxosd_add_to_exit() {
   eval "set -- $1"
-  trap "${3:-}"$'\n_paxosd_tell_end' EXIT
+  trap "${3:-}"$'\n_paxosd_report_exit' EXIT
 }
 
 # Reports an exit from within a handler, which happens on every node.

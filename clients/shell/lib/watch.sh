@@ -9,7 +9,7 @@ readonly _PAXOSD_QUIET_MS=15000 _PAXOSD_POLL_MS=1000
 # $paxosd_answer and $paxosd_entry set, until the function fails. Any node can serve a watch. $3 is the
 # $paxosd_entry of an earlier response; no response reflects an older state.
 paxosd_watch() {
-  local value callback=$2 seen=${3:-0} last='' has_result=0 until text code
+  local value _paxosd_callback=$2 seen=${3:-0} last='' _paxosd_has_result=0 until text code
   paxosd_quote "$1"
   value=$REPLY
   paxosd_id=0 paxosd_no=0 paxosd_answer='' paxosd_code='' paxosd_text='' _paxosd_failures=() _paxosd_next=''
@@ -20,7 +20,7 @@ paxosd_watch() {
   _paxosd_on_pipe=$(trap -p PIPE)
   _paxosd_now
   until=$((REPLY + paxosd_timeout_ms))
-  while _paxosd_now && ((has_result || REPLY < until)); do
+  while _paxosd_now && ((_paxosd_has_result || REPLY < until)); do
     _paxosd_watch_next
     _paxosd_watch_here
     case $? in
@@ -95,7 +95,7 @@ _paxosd_watch_here() {
         ;;
       16:*)
         _paxosd_read_error
-        case $code:$has_result${_paxosd_message[request.noset]:-} in
+        case $code:$_paxosd_has_result${_paxosd_message[request.noset]:-} in
           # A ping response. It does not cancel a scheduled poll.
           not-known-chosen:*true) [[ $next == ask ]] || wait_ms=$_PAXOSD_QUIET_MS next=question ;;
           # not-known-chosen means that the client has seen an entry that this log lacks: the cluster was
@@ -125,7 +125,7 @@ _paxosd_watch_deliver() {
   local entry=${_paxosd_message[entry]:-${_paxosd_message[request.entry]:-0}}
   paxosd_unquote "${_paxosd_message[value]:-}"
   ((entry >= seen)) || return 0
-  [[ $has_result == 0 || $REPLY != "$last" ]] || return 0
-  last=$REPLY seen=$entry has_result=1 paxosd_answer=$REPLY paxosd_entry=$entry
-  "$callback"
+  [[ $_paxosd_has_result == 0 || $REPLY != "$last" ]] || return 0
+  last=$REPLY seen=$entry _paxosd_has_result=1 paxosd_answer=$REPLY paxosd_entry=$entry
+  "$_paxosd_callback"
 }

@@ -16,6 +16,16 @@ describe('what --call names', () => {
     ...(await callPrograms({ calls }, () => undefined)).values(),
   ];
 
+  it('logs a warning at startup for a --headers file without headers', async () => {
+    const headers = join(folder, 'empty.headers');
+    await writeFile(headers, '');
+    const lines: string[] = [];
+    const calls = [`pay=https://pay.example/ --headers ${headers}`];
+    await callPrograms({ calls }, (level, _code, text) => void lines.push(`${level}: ${text}`));
+    expect(lines).to.have.length(1);
+    expect(lines[0]).to.include(`warn: --call pay: --headers: ${headers} contains no headers`);
+  });
+
   it('is a command, split as a shell would, or a URL, which paxosd post calls', async () => {
     const headers = join(folder, 'pay.headers');
     await writeFile(headers, 'Authorization: Bearer secret\n');

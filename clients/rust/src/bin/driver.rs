@@ -178,7 +178,7 @@ fn later(value: &str, request: &TimedRequest) {
     let input = request.called.map_or("::".to_owned(), |called| {
         format!("{}:{}:{}", called.name, format!("{:?}", called.outcome).to_lowercase(), called.answer)
     });
-    request.call("input", &format!("{value}:{input}"), None);
+    request.call("heard", &format!("{value}:{input}"), None);
 }
 
 fn main() {

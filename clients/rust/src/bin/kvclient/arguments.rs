@@ -91,10 +91,10 @@ impl Args {
     /// Parses the leading options and returns the remaining arguments.
     fn take_options<'a>(&mut self, given: &'a [String]) -> Result<&'a [String], String> {
         let mut rest = given;
-        while let [option, behind @ ..] = rest
-            && option.starts_with('-')
-            && option != "--"
-        {
+        while let [option, behind @ ..] = rest {
+            if !option.starts_with('-') || option == "--" {
+                break;
+            }
             (rest, _) = match (option.split_once('='), behind) {
                 (Some((name, operand)), _) => (behind, self.set(name, operand)?),
                 (None, [operand, behind @ ..]) => (behind, self.set(option, operand)?),

@@ -62,7 +62,7 @@ public final class Driver {
   }
 
   private static void hear(String value, TimedRequest request) {
-    request.call("input", String.join(":", value, request.called(), request.outcome(), request.answer()));
+    request.call("heard", String.join(":", value, request.called(), request.outcome(), request.answer()));
   }
 
   private void drive() throws IOException {
