@@ -1,8 +1,10 @@
 /**
- * The application: puts a service that speaks HTTP behind the log. Each node starts one of its own, and sends it the same
- * requests in the same order: `node adapter.js COMMAND…`. The service listens on 127.0.0.1 at $PORT.
+ * An application that replicates a deterministic HTTP service: `node adapter.js COMMAND…`. Each node starts
+ * its own instance of the service, which listens on 127.0.0.1 at $PORT, and sends it the same requests in the
+ * same order.
  *
- * The two live and die together. A new service has seen nothing, and is sent the log from its beginning.
+ * The adapter exits when the service does, and vice versa. A restarted service is empty, and the log is
+ * replayed to it. The adapter's response texts are replicated state and must not change.
  */
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -22,26 +24,29 @@ const HOST = '127.0.0.1';
 const METHODS = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS'];
 const READING = ['GET', 'HEAD'];
 
-/** What tells of the answer. Others tell of the moment or the machine, such as Date, and would differ between nodes. */
+/** Response headers that describe the content. Others, such as Date, would differ between nodes. */
 const ANSWERED = [
   ...['content-type', 'content-encoding', 'content-language', 'content-disposition', 'content-range'],
   ...['location', 'link', 'etag', 'vary', 'cache-control', 'allow', 'www-authenticate', 'set-cookie'],
 ];
 
-/** Services close connections that are idle for some seconds, and one that is being closed may swallow a request. */
+/**
+ * The timeout is short because services close idle connections, and a request that races with the close can
+ * be lost.
+ */
 const agent = new Agent({ keepAlive: true, maxSockets: 1, timeout: 1000 });
 
-/** How long the service may take until it listens. */
+/** The time limit for the service to start listening. */
 const START_MS = 30_000;
 
-/** So many of the latest idempotency keys are remembered, with their answers. */
+/** The number of recent idempotency keys whose responses are retained. */
 const MAX_KEYS = 10_000;
 
 /** @type {Map<string, Known>} */
 const answers = new Map();
 
 function readArguments() {
-  // The node adds where it is.
+  // The node appends its address to the arguments.
   const words = process.argv.slice(2).filter((word) => !/^-paxos_(addr|port)=/.test(word));
   const state_path = words[0] === '--state' ? words.splice(0, 2)[1] : undefined;
   const [file, ...args] = words;
@@ -50,7 +55,7 @@ function readArguments() {
   return process.exit(2);
 }
 
-/** Starts the service, and resolves with its port when it listens there. */
+/** Starts the service and resolves with its port once it is listening. */
 async function start() {
   const finder = createServer().listen(0, HOST);
   await once(finder, 'listening');
@@ -59,11 +64,11 @@ async function start() {
   const service = spawn(file, args, { stdio: 'inherit', env: { ...process.env, PORT: String(port) } });
   /** @param {string} how */
   const leave = (how) => {
-    process.stderr.write(`the service ${how}: a new one gets the log from its beginning\n`);
+    process.stderr.write(`the service ${how}; exiting so that the node restarts it and replays the log\n`);
     process.exit(1);
   };
-  service.on('error', (error) => leave(`can't be started (${error.message})`));
-  service.on('exit', (code, signal) => leave(`has ended with ${code ?? signal}`));
+  service.on('error', (error) => leave(`cannot be started (${error.message})`));
+  service.on('exit', (code, signal) => leave(`exited with ${code ?? signal}`));
   process.on('exit', () => service.kill());
   for (let waited_ms = 0; waited_ms < START_MS; waited_ms += 20) {
     const socket = connect(port, HOST);
@@ -75,11 +80,11 @@ async function start() {
     if (listens) return port;
     await sleep(20);
   }
-  return leave(`doesn't listen at $PORT`);
+  return leave(`is not listening at $PORT`);
 }
 
 /**
- * Sends one request to the service. Rejects if the service fails, after which nobody knows what it has done.
+ * Sends one request to the service. Rejects if the service fails, which leaves its state unknown.
  *
  * @param {Request} request
  * @returns {Promise<import('./message.js').Answer>}
@@ -89,7 +94,7 @@ function send({ method, path, headers = {}, ...body }) {
     const bytes = unpack(body);
     const length = bytes.length > 0 || !READING.includes(method) ? { 'content-length': bytes.length } : {};
     ask({ host: HOST, port, agent, method, path, headers: { ...forwarded(headers), ...length } })
-      .on('error', (cause) => reject(new Error('the service gave no answer', { cause })))
+      .on('error', (cause) => reject(new Error('the service did not respond', { cause })))
       .on('response', (answer) => {
         const kept = Object.entries(answer.headers).filter(([name]) => ANSWERED.includes(name));
         const { statusCode: status = 0 } = answer;
@@ -103,7 +108,7 @@ function send({ method, path, headers = {}, ...body }) {
 }
 
 /**
- * Anything may be logged. What is no request is refused, on each node with the same words.
+ * Parses a value, which can be any text. An invalid request is rejected with the same error on every node.
  *
  * @param {string} value
  * @param {readonly string[]} methods
@@ -115,7 +120,7 @@ function parse(value, methods) {
   try {
     given = /** @type {Partial<Request>} */ (JSON.parse(value));
   } catch {
-    // It has no method.
+    // Rejected below, because it has no method.
   }
   const { method = '', path, ...more } = given ?? {};
   if (methods.includes(method) && typeof path === 'string' && path.startsWith('/'))
@@ -128,7 +133,7 @@ async function answer(request) {
   try {
     return JSON.stringify(await send(request));
   } catch (error) {
-    // Node writes no request that isn't one: the service is well.
+    // A TypeError means that Node.js rejected the request before sending it. The service is unaffected.
     throw error instanceof TypeError ? new AppError(error.message) : error;
   }
 }
@@ -150,7 +155,7 @@ async function handle(value) {
 /** @param {string} path */
 async function save(path) {
   const { status, ...state } = await send({ method: 'GET', path: state_path });
-  if (status !== 200) throw new Error(`GET ${state_path} was answered with ${status}`);
+  if (status !== 200) throw new Error(`GET ${state_path} returned status ${status}`);
   writeFileSync(path, JSON.stringify({ answers: [...answers], state }));
 }
 
@@ -158,7 +163,7 @@ async function save(path) {
 async function load(path) {
   const saved = /** @type {Saved} */ (JSON.parse(readFileSync(path, 'utf8')));
   const { status } = await send({ method: 'PUT', path: state_path, ...saved.state });
-  if (status >= 300) throw new Error(`PUT ${state_path} was answered with ${status}`);
+  if (status >= 300) throw new Error(`PUT ${state_path} returned status ${status}`);
   answers.clear();
   for (const [key, known] of saved.answers) answers.set(key, known);
 }

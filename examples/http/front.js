@@ -1,15 +1,15 @@
-/** Takes requests as the service itself would, and has them logged: `node front.js 8080 7101,7102,7103` */
+/** An HTTP gateway that submits requests to the log: `node front.js 8080 7101,7102,7103` */
 import { createServer } from 'node:http';
 import { Client, parseServers, RequestError } from 'paxosd/client';
 import { forwarded, pack, readAll, unpack } from './message.js';
 
 /** @typedef {import('./message.js').Answer} Answer */
 
-/** Larger values can't be logged. */
+/** Larger values cannot be logged. */
 const MAX_BODY_BYTES = 1024 * 1024;
 
 /**
- * Has the service's answer given, from whichever node leads.
+ * Submits a request to the leader and returns the service's response.
  *
  * @param {import('node:http').IncomingMessage} request
  * @returns {Promise<Answer>}
@@ -33,23 +33,23 @@ function explain(status, text) {
 }
 
 /**
- * Programs such as `curl --retry` send again after 503 and 504. That is right if nothing has happened, or if the request has a
- * key, by which it happens once.
+ * Converts an error to a response. Clients such as `curl --retry` retry after 503 and 504, which is safe only
+ * if the request was not executed or has an idempotency key.
  *
  * @param {unknown} error
  * @param {boolean} has_key
  */
-function excuse(error, has_key) {
+function errorResponse(error, has_key) {
   const text = String(error);
   if (error instanceof RangeError) return explain(413, text);
   if (!(error instanceof RequestError)) return explain(400, text);
   if (error.code === 'value-too-large') return explain(413, text);
-  if (error.certainty === 'definite') return explain(503, `${text}\nIt did not happen.`);
-  if (error.certainty === 'executed') return explain(410, `${text}\nIt happened.`);
-  return explain(has_key ? 504 : 409, `${text}\nIt may have happened.`);
+  if (error.certainty === 'definite') return explain(503, `${text}\nThe request was not executed.`);
+  if (error.certainty === 'executed') return explain(410, `${text}\nThe request was executed.`);
+  return explain(has_key ? 504 : 409, `${text}\nThe request may have been executed.`);
 }
 
-/** Wrong words, and a port that another program has. */
+/** Reports invalid arguments and a port that is in use. */
 process.on('uncaughtException', ({ message }) => {
   process.stderr.write(`front.js: ${message}\n`);
   process.exit(1);
@@ -64,13 +64,13 @@ const client = new Client({ servers });
 const [place] = parseServers(address);
 createServer((request, response) => {
   ask(request)
-    .catch((/** @type {unknown} */ error) => excuse(error, 'idempotency-key' in request.headers))
+    .catch((/** @type {unknown} */ error) => errorResponse(error, 'idempotency-key' in request.headers))
     .then(({ status, headers, ...body }) => {
       response.statusCode = status;
       for (const [name, text] of Object.entries(headers))
         if (text !== undefined) response.setHeader(name, text);
       response.end(unpack(body));
     })
-    // What answers isn't the adapter.
+    // The response does not come from the adapter.
     .catch(() => response.destroy());
 }).listen(place);

@@ -1,4 +1,4 @@
-/** A service as there are many, which knows nothing of paxosd: it counts who is liked. */
+/** An ordinary HTTP service that counts likes. It has no knowledge of paxosd. */
 import { createServer } from 'node:http';
 
 /** @type {Record<string, number>} */

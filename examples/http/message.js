@@ -1,4 +1,4 @@
-/** How requests and answers of HTTP stand in the log, and in the application's answers: as JSON. */
+/** The JSON encoding of HTTP requests in the log and of HTTP responses. */
 import { isUtf8 } from 'node:buffer';
 
 /** @typedef {import('node:http').IncomingHttpHeaders} Headers */
@@ -6,14 +6,14 @@ import { isUtf8 } from 'node:buffer';
 /** @typedef {Packed & { method: string, path: string, headers?: Headers }} Request */
 /** @typedef {Packed & { status: number, headers: Headers }} Answer */
 
-/** These are about one connection, and the next one has its own. */
+/** Headers that apply to a single connection and are not forwarded. */
 const HOP_BY_HOP = [
   ...['connection', 'keep-alive', 'proxy-connection', 'proxy-authorization', 'te', 'trailer', 'upgrade'],
   ...['transfer-encoding', 'content-length', 'expect'],
 ];
 
 /**
- * The headers that go on with the request.
+ * Returns the headers to forward.
  *
  * @param {Headers} headers
  * @returns {Headers}
@@ -25,7 +25,7 @@ export function forwarded(headers) {
 }
 
 /**
- * Text stays legible in the log.
+ * Encodes a body. UTF-8 stays readable in the log, and anything else becomes base64.
  *
  * @param {Buffer} bytes
  * @returns {Packed}

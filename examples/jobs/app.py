@@ -1,6 +1,7 @@
-"""The application: a queue that hands each job to one worker at a time, until somebody has finished it.
+"""A job queue that assigns each job to one worker at a time until it is finished.
 
-An alarm takes a job away from its worker, who moves it on for as long as he lives.
+A worker holds a lease, which it renews while it runs. An alarm revokes the job when the lease expires.
+The response texts are replicated state and must not change.
 """
 
 import inspect
@@ -14,13 +15,13 @@ from paxosd_client import AppError, AppRequest, run_app
 
 Job = Dict[str, Any]
 
-MAX_JOB_LENGTH = 100_000  # what is larger belongs into a file, which the job names
+MAX_JOB_LENGTH = 100_000  # store larger input in a file and pass its name
 MAX_NAME_LENGTH = 200
 MAX_SHOWN = 100
 
-now: AppRequest  # what is being handled
+now: AppRequest  # the current request
 last_id = 0
-# Jobs by their id. Those that are planned wait for their time.
+# Jobs by id. `aside` is the dead-letter queue, and `planned` holds jobs that are scheduled for later.
 waiting: OrderedDictOf[int, Job] = OrderedDict()
 taken: OrderedDictOf[int, Job] = OrderedDict()
 aside: OrderedDictOf[int, Job] = OrderedDict()
@@ -28,7 +29,9 @@ planned: OrderedDictOf[int, Job] = OrderedDict()
 
 
 def put(job: str, limit: int = 3, at_ms: int = 0) -> Dict[str, int]:
-    """A new job, to be done at once or from a time on. When as many attempts as `limit` have failed it is set aside."""
+    """Adds a job that is available immediately or from `at_ms`. After `limit` failed attempts it is set
+    aside.
+    """
     global last_id
     if len(job) > MAX_JOB_LENGTH:
         raise AppError("a job is a text of at most %d characters" % MAX_JOB_LENGTH)
@@ -41,7 +44,7 @@ def put(job: str, limit: int = 3, at_ms: int = 0) -> Dict[str, int]:
 
 
 def take(worker: str = "", lease_ms: int = 10_000) -> Optional[Job]:
-    """The job that has waited longest; None if there is none."""
+    """Assigns the oldest waiting job. Returns None if there is none."""
     if not waiting:
         return None
     id, job = waiting.popitem(last=False)
@@ -59,7 +62,7 @@ def finish(id: int, attempt: int) -> None:
 
 
 def fail(id: int, attempt: int, reason: str = "") -> None:
-    """Another worker tries it, after the jobs that wait already; or nobody, if it has failed too often."""
+    """Records a failed attempt. The job returns to the end of the queue, or is set aside at its limit."""
     job = {**current(id, attempt), "reason": reason[:MAX_NAME_LENGTH]}
     job["failures"] += 1
     del taken[id]
@@ -67,31 +70,33 @@ def fail(id: int, attempt: int, reason: str = "") -> None:
 
 
 def give_back(id: int, attempt: int) -> None:
-    """The worker has to leave, which isn't the job's fault: it is the next one."""
+    """Returns a job to the front of the queue without counting a failure, when its worker shuts down."""
     waiting[id] = current(id, attempt)
     waiting.move_to_end(id, last=False)
     del taken[id]
 
 
 def give_up(id: int, attempt: int, count: int) -> None:
-    """What earlier releases of jobs.py say of a silent worker. The alarm knows better."""
+    """Ignored. Earlier releases of jobs.py report an unresponsive worker this way; the alarm now handles
+    that.
+    """
 
 
 def retry(id: int) -> None:
-    """A job that was set aside gets all its attempts again."""
+    """Requeues a job that was set aside and resets its failure count."""
     if id not in aside:
         raise AppError("job %d isn't set aside" % id)
     waiting[id] = {**aside.pop(id), "failures": 0}
 
 
 def drop(id: int) -> None:
-    """Nobody is to do this job."""
+    """Deletes a job that is not running."""
     if not any(jobs.pop(id, None) for jobs in (waiting, planned, aside)):
         raise AppError("job %d neither waits nor is set aside" % id)
 
 
 def look() -> Dict[str, Any]:
-    """How the queue stands. Of the jobs that were set aside, the oldest are named."""
+    """Returns the state of the queue, including the oldest jobs that were set aside."""
 
     def members(jobs: Iterable[Job], *names: str) -> List[Job]:
         return [{name: job[name] for name in names} for job in jobs]
@@ -99,7 +104,7 @@ def look() -> Dict[str, Any]:
     return {
         "waiting": len(waiting),
         "planned": len(planned),
-        # Earlier releases of jobs.py look at a count, and give jobs up by it.
+        # Earlier releases of jobs.py expect a count, which they pass to give_up.
         "taken": [{**job, "count": 0} for job in members(taken.values(), "id", "attempt", "lease_ms", "worker")],
         "aside": len(aside),
         "failed": members(islice(aside.values(), MAX_SHOWN), "id", "reason"),
@@ -107,7 +112,7 @@ def look() -> Dict[str, Any]:
 
 
 def current(id: int, attempt: int) -> Job:
-    """The job, if this attempt at it still counts."""
+    """Returns the job if this attempt is still the current one."""
     if id not in taken or taken[id]["attempt"] != attempt:
         raise AppError("attempt %d at job %d is over" % (attempt, id))
     return taken[id]
@@ -117,7 +122,9 @@ OPERATIONS = {each.__name__: each for each in (put, take, renew, finish, fail, g
 
 
 def answer(value: str, operations: Mapping[str, Callable[..., Any]]) -> str:
-    """Calls the function that is named `op` with the other members. Anything may come: what doesn't fit is refused."""
+    """Calls the function named by `op` with the other members. A value can be any text; invalid ones are
+    rejected.
+    """
     try:
         given = json.loads(value)
         operation = operations[given.pop("op")]
@@ -134,14 +141,14 @@ def answer(value: str, operations: Mapping[str, Callable[..., Any]]) -> str:
 def handle(value: str, request: AppRequest) -> str:
     global now
     now = request
-    for job in [job for job in taken.values() if "count" in job][:200]:  # taken before there were alarms
+    for job in [job for job in taken.values() if "count" in job][:200]:  # taken under an earlier release, which set no alarm
         del job["count"]
         renew(job["id"], job["attempt"])
     return answer(value, OPERATIONS)
 
 
 def later(value: str, request: AppRequest) -> None:
-    """A worker has been silent for a whole lease, or a job's time has come."""
+    """Handles an expired lease or a scheduled job that is due."""
     id = int(value)
     if id in taken:
         fail(id, taken[id]["attempt"], "its worker has died")

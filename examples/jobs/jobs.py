@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Puts jobs into the queue, and does them: `jobs.py 7101,7102,7103 work -- ./resize.sh`"""
+"""Submits and runs jobs: `jobs.py 7101,7102,7103 work -- ./resize.sh`"""
 
 import argparse
 import datetime
@@ -18,7 +18,7 @@ from paxosd_client import Client, RequestError, UnknownOutcomeError
 
 
 class Refused(Exception):
-    """The application has said no."""
+    """The application rejected the request."""
 
 
 def complain(of: object) -> None:
@@ -39,7 +39,7 @@ class Queue:
             except UnknownOutcomeError as error:
                 if timeout_ms is not None:
                     raise
-                answer = self.client.outcome(error)  # with the same number, so that it happens once
+                answer = self.client.outcome(error)  # retries with the same number, so it is executed at most once
             if answer.value.startswith("error: "):
                 raise Refused(answer.value[len("error: ") :])
             return json.loads(answer.value)
@@ -48,7 +48,7 @@ class Queue:
 
 
 class Worker:
-    """Does one job after the other."""
+    """Runs jobs one at a time."""
 
     def __init__(self, queue: Queue, command: List[str], lease_ms: int) -> None:
         self.queue, self.command, self.lease_s = queue, command, lease_ms / 1000
@@ -57,7 +57,7 @@ class Worker:
         self.stopping = self.idle = False
 
     def work(self, drain: bool) -> None:
-        """Until it is stopped; with `drain`, until all jobs are done."""
+        """Runs until it is stopped or, with `drain`, until all jobs are done."""
         while not self.stopping:
             try:
                 self.idle = True
@@ -75,7 +75,7 @@ class Worker:
                 time.sleep(1)
 
     def do_next(self) -> bool:
-        """Takes a job and runs the command. False if others were quicker."""
+        """Takes a job and runs the command. Returns False if no job was available."""
         seen = time.monotonic()
         job = self.queue.take(worker=self.name, lease_ms=int(self.lease_s * 1000))
         if job is None:
@@ -96,7 +96,7 @@ class Worker:
         return True
 
     def run(self, job: Dict[str, Any], mine: Dict[str, int], seen: float) -> int:
-        """Runs the command to its end, and shows meanwhile that we live."""
+        """Runs the command to completion while renewing the lease."""
         env = {**os.environ, "JOB_ID": str(job["id"]), "JOB_ATTEMPT": str(job["attempt"])}
         with tempfile.TemporaryFile() as text:
             text.write(job["job"].encode(errors="replace"))
@@ -111,7 +111,7 @@ class Worker:
                     self.queue.renew(**mine, timeout_ms=max(0, end - now) * 1000)
                     seen = now
         finally:
-            # If it still runs, the job is another's by now, or will be.
+            # If the command is still running, the job has been or will be reassigned.
             for how in (signal.SIGTERM, signal.SIGKILL):
                 self.end(how)
                 with suppress(subprocess.TimeoutExpired):
@@ -119,12 +119,12 @@ class Worker:
         return self.process.returncode
 
     def end(self, how: signal.Signals) -> None:
-        """Ends the command with all that it has started."""
+        """Signals the command's process group."""
         if self.process is not None and self.process.poll() is None:
             os.killpg(self.process.pid, how)
 
     def stop(self, *_: Any) -> None:
-        """For signals: the command is ended, and its job goes back to the queue."""
+        """The signal handler. Terminates the command, whose job returns to the queue."""
         if self.idle:
             sys.exit()
         self.stopping = True
@@ -132,7 +132,9 @@ class Worker:
 
 
 def moment(text: str) -> int:
-    """A day and time, or the next time that a clock here shows this one; in milliseconds since 1970."""
+    """Parses a local date and time, or the next occurrence of a time of day, into milliseconds since the
+    Unix epoch.
+    """
     now = datetime.datetime.now()
     try:
         at = now.combine(now, datetime.time.fromisoformat(text))
@@ -143,22 +145,22 @@ def moment(text: str) -> int:
 
 
 def read_arguments() -> Any:
-    parser = argparse.ArgumentParser(description="Puts jobs into a queue, and does them.")
+    parser = argparse.ArgumentParser(description="Submit and run jobs.")
     parser.add_argument("servers", help="HOST:PORT or PORT of any nodes, separated by commas")
     commands = parser.add_subparsers(dest="do", required=True, metavar="put | work | look | retry | drop")
-    put = commands.add_parser("put", help="adds jobs, and prints their ids")
-    put.add_argument("--at", type=moment, default=0, metavar="TIME", help="not before 03:00, or 2027-01-31T03:00, here")
+    put = commands.add_parser("put", help="add jobs and print their ids")
+    put.add_argument("--at", type=moment, default=0, metavar="TIME", help="earliest start in local time: 03:00 or 2027-01-31T03:00")
     put.add_argument("texts", nargs="+", metavar="TEXT")
-    commands.add_parser("look", help="tells what waits, who works, and what was set aside")
+    commands.add_parser("look", help="show waiting, running and failed jobs")
     for name in ("retry", "drop"):
         commands.add_parser(name, help="%s a job that was set aside" % name).add_argument("id", type=int)
-    work = commands.add_parser("work", help="runs COMMAND with each job: text at standard input, id in $JOB_ID")
-    work.add_argument("--drain", action="store_true", help="end when all jobs are done")
-    work.add_argument("--lease-ms", type=int, default=10_000, metavar="N", help="who is silent for so long has died")
-    work.add_argument("command", nargs="+", metavar="COMMAND", help="behind --")
+    work = commands.add_parser("work", help="run COMMAND for each job, with its text on stdin and its id in $JOB_ID")
+    work.add_argument("--drain", action="store_true", help="exit when all jobs are done")
+    work.add_argument("--lease-ms", type=int, default=10_000, metavar="N", help="lease duration of a job")
+    work.add_argument("command", nargs="+", metavar="COMMAND", help="the command, after --")
     given = parser.parse_args()
     if given.do == "work" and shutil.which(given.command[0]) is None:
-        parser.error("there is no command %s" % given.command[0])  # before any job fails by it
+        parser.error("command not found: %s" % given.command[0])  # before it makes any job fail
     return given
 
 

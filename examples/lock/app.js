@@ -1,7 +1,7 @@
 /**
- * The application: locks whose tokens only grow. Who wants a lock draws a number and stands behind those who came before
- * him. The first in the queue holds the lock, and his number is his token. An alarm takes the lock away from him; he moves
- * it on for as long as he lives.
+ * A lock service with fencing tokens. Each lock has a FIFO queue, and each entry gets an increasing token.
+ * The first entry holds the lock and renews its lease. An alarm revokes the lock when the lease expires. The
+ * response texts are replicated state and must not change.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { AppError, runApp } from 'paxosd/client';
@@ -10,7 +10,7 @@ import { AppError, runApp } from 'paxosd/client';
 /** @typedef {import('paxosd/client').TimedRequest} TimedRequest */
 /** @typedef {{ token: number, owner: string, lease_ms: number, count?: number }} Place */
 
-/** @type {Map<string, Place[]>} The queue of each lock. Of one that nobody wants, nothing is kept. */
+/** @type {Map<string, Place[]>} The queue of each lock. Empty queues are deleted. */
 let queues = new Map();
 let last_token = 0;
 
@@ -22,15 +22,15 @@ function handle(value, request) {
   const mine = op === 'acquire' ? ++last_token : token;
   if (op === 'acquire') queue.push({ token: mine, owner, lease_ms });
   const place = queue.findIndex((each) => each.token === mine);
-  // Also by one who waits and gives up his place.
+  // A waiting client can also leave the queue.
   if (op === 'release' && place >= 0) queue.splice(place, 1);
   const lives = op === 'renew' && place === 0;
-  // Who has a count got the lock before there were alarms.
+  // A holder with a count acquired the lock under an earlier release, which set no alarm.
   if (queue[0] !== holder || lives || holder?.count !== undefined) lease(lock, queue, request);
   return describe(queue, mine);
 }
 
-// The first in the queue has the lock from now on, for a whole lease.
+// Starts a full lease for the first entry of the queue.
 /** @param {string} lock @param {Place[]} queue @param {TimedRequest} request */
 function lease(lock, queue, { time_ms, later }) {
   const [holder] = queue;
@@ -40,7 +40,7 @@ function lease(lock, queue, { time_ms, later }) {
   else queues.delete(lock);
 }
 
-// Who holds a lock, and how many are ahead of the one who asks, if he is in the queue.
+// Returns the holder and, if the caller is in the queue, the number of entries ahead of it.
 /** @param {Place[]} queue @param {number} token */
 function describe(queue, token) {
   const ahead = queue.findIndex((each) => each.token === token);
@@ -54,7 +54,7 @@ function read(value) {
   return describe(queues.get(lock) ?? [], token);
 }
 
-// Anything may come; what is no good is refused, on each node with the same words.
+// A value can be any text. An invalid request is rejected with the same error on every node.
 /** @param {string} value */
 function parse(value) {
   /** @type {Partial<Place & { op: string, lock: string }>} */
@@ -62,10 +62,10 @@ function parse(value) {
   try {
     given = /** @type {typeof given} */ (JSON.parse(value));
   } catch {
-    // It is refused below, as it has no op.
+    // Rejected below, because it has no op.
   }
   const { op = '', lock, owner, lease_ms, token } = { owner: '', lease_ms: 10_000, token: 0, ...given };
-  // With `break`, clients of earlier releases take a lock away from who has died: the alarm has done so.
+  // Clients of earlier releases send `break` to revoke an expired lock. It is accepted and ignored.
   if (!['acquire', 'renew', 'release', 'look', 'break'].includes(op) || typeof lock !== 'string')
     throw new AppError('say {"op":"acquire","lock":"NAME"}; there are acquire, renew, release, look');
   if (typeof owner !== 'string') throw new AppError('owner is a text');
@@ -91,6 +91,6 @@ function load(path) {
 await runApp(handle, {
   read,
   state: { save, load },
-  // The holder has been silent for a whole lease.
+  // The holder's lease has expired.
   later: (lock, request) => lease(lock, queues.get(lock)?.slice(1) ?? [], request),
 });

@@ -9,12 +9,12 @@ import { withLock } from './with-lock.js';
 
 const USAGE = `Usage: lock.js [--lease-ms N] [--wait-ms N] SERVERS NAME -- COMMAND…
 
-Waits for the lock NAME, runs COMMAND with its token in $LOCK_TOKEN, and gives the lock back.
+Acquire the lock NAME, run COMMAND with the fencing token in $LOCK_TOKEN, and release the lock.
 
-  --lease-ms N  a holder that shows no life for so long has lost it (default: 10000)
-  --wait-ms N   how long to wait for the lock (default: for ever)
+  --lease-ms N  lease duration; the lock expires if it is not renewed (default: 10000)
+  --wait-ms N   timeout for acquiring the lock (default: none)
 
-The exit code is the command's; 75 if the lock was lost, or not to be had; 2 for wrong usage.`;
+The exit code is the command's; 75 if the lock was lost, or not acquired; 2 for a usage error.`;
 
 const Exit = { Usage: 2, NoLock: 75, NoCommand: 127, Signal: 128 };
 
@@ -26,19 +26,19 @@ function readArguments() {
   const [servers, name, file, ...args] = positionals;
   const lease_ms = Number(values['lease-ms']);
   const wait_ms = values['wait-ms'] === undefined ? undefined : Number(values['wait-ms']);
-  if (!servers || !name || !file) throw new Error('SERVERS, NAME and COMMAND are needed');
+  if (!servers || !name || !file) throw new Error('SERVERS, NAME and COMMAND are required');
   if (![lease_ms, wait_ms ?? 1].every((each) => Number.isInteger(each) && each > 0))
-    throw new Error('write times as numbers of milliseconds');
+    throw new Error('--lease-ms and --wait-ms must be positive integers');
   return { client: new Client({ servers }), name, file, args, lease_ms, wait_ms };
 }
 
 /**
- * Runs the command to its end, in a group of its own, so that all that it starts can be ended with it.
+ * Runs the command in its own process group, so that its children can be terminated with it.
  *
  * @param {string} file
  * @param {string[]} args
  * @param {{ token: number, lease_ms: number, signal: AbortSignal }} how
- * @returns {Promise<number>} its exit code, as a shell tells it
+ * @returns {Promise<number>} the exit code, as a shell reports it
  */
 async function run(file, args, { token, lease_ms, signal }) {
   const env = { ...process.env, LOCK_TOKEN: String(token) };

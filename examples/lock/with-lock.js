@@ -1,17 +1,17 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /** @typedef {import('paxosd/client').RequestOptions} RequestOptions */
-/** @typedef {{ token?: number, ahead?: number }} Standing */
-/** @typedef {(request: object, options?: RequestOptions) => Promise<Standing>} Ask */
+/** @typedef {{ token?: number, ahead?: number }} QueuePosition */
+/** @typedef {(request: object, options?: RequestOptions) => Promise<QueuePosition>} Ask */
 
-/** A holder renews so many times in a lease. */
+/** Renewals per lease period. */
 const RENEWALS = 4;
-/** Without a renewal for this part of a lease his work is told to end, for which it has the rest. */
-const PATIENCE = 3 / 4;
+/** The work is aborted after this fraction of the lease without a renewal. It has the remainder to stop. */
+const ABORT_FRACTION = 3 / 4;
 
 /**
- * Waits for a lock, works, and gives the lock back. `work` is given the token, to show wherever it writes, and a signal that
- * aborts when the lock may be lost. With `signal`, waiting can be given up.
+ * Acquires a lock, runs `work` and releases the lock. `work` receives the fencing token, which it must pass
+ * with every write, and a signal that aborts when the lock may be lost. `options.signal` cancels the wait.
  *
  * @template T
  * @param {import('paxosd/client').Client} client
@@ -29,26 +29,26 @@ export async function withLock(client, lock, work, options = {}) {
       throw how?.signal?.aborted ? how.signal.reason : error;
     });
     if (value.startsWith('error: ')) throw new Error(value);
-    return /** @type {Standing} */ (JSON.parse(value));
+    return /** @type {QueuePosition} */ (JSON.parse(value));
   };
   const { token = 0 } = await ask({ op: 'acquire', owner, lease_ms }, { signal });
   try {
-    // However long nobody leads: the place in the queue is kept.
-    const patiently = { signal, timeout_ms: Infinity };
-    for await (const { value } of client.watch(JSON.stringify({ op: 'look', lock, token }), patiently)) {
-      const { ahead = 0 } = /** @type {Standing} */ (JSON.parse(value));
+    // No timeout, because the position in the queue survives any period without a leader.
+    const no_timeout = { signal, timeout_ms: Infinity };
+    for await (const { value } of client.watch(JSON.stringify({ op: 'look', lock, token }), no_timeout)) {
+      const { ahead = 0 } = /** @type {QueuePosition} */ (JSON.parse(value));
       if (ahead === 0) break;
     }
     signal.throwIfAborted();
     return await keep(ask, token, lease_ms, work);
   } finally {
-    // If that can't be said, the lock is free after a lease.
+    // If the release fails, the lock expires with its lease.
     await ask({ op: 'release', token }).catch(() => undefined);
   }
 }
 
 /**
- * Works, and renews meanwhile.
+ * Runs `work` while renewing the lease.
  *
  * @template T
  * @param {Ask} ask
@@ -58,14 +58,14 @@ export async function withLock(client, lock, work, options = {}) {
  */
 async function keep(ask, token, lease_ms, work) {
   const [lost, done] = [new AbortController(), new AbortController()];
-  let end_ms = performance.now() + lease_ms * PATIENCE;
+  let end_ms = performance.now() + lease_ms * ABORT_FRACTION;
   const renew = async () => {
-    // The lease doesn't begin before this is sent.
+    // The new lease cannot start before the request is sent.
     const now_ms = performance.now();
     const options = { timeout_ms: Math.max(0, end_ms - now_ms), signal: done.signal };
     const { ahead } = await ask({ op: 'renew', token }, options);
-    if (ahead !== 0) throw new Error('the lock is lost: it was not renewed for a whole lease');
-    end_ms = now_ms + lease_ms * PATIENCE;
+    if (ahead !== 0) throw new Error('the lock is lost: its lease expired before it was renewed');
+    end_ms = now_ms + lease_ms * ABORT_FRACTION;
   };
   const renewing = async () => {
     for (;;) {

@@ -1,4 +1,7 @@
-"""SQLite that gives the same answers on every node and in every life: what depends on more than the data is refused."""
+"""Deterministic SQLite: statements whose result depends on more than the data are rejected.
+
+The error texts are responses, which are replicated state, and must not change.
+"""
 
 import json
 import sqlite3
@@ -7,62 +10,63 @@ from functools import partial
 from typing import Any, Iterable, List, NoReturn, Optional, Sequence, Tuple
 
 if sys.version_info < (3, 11):
-    raise ImportError("Python 3.11 is needed: earlier ones don't tell a full disk from a wrong statement")
+    raise ImportError("Python 3.11 is required to distinguish a full disk from an invalid statement")
 
-# Functions that SQLite answers from chance, the clock, its version, or what this process has done before.
-ELSEWHERE = (
+# Functions that depend on randomness, the clock, the SQLite version or the history of this process.
+NONDETERMINISTIC = (
     "random randomblob current_date current_time current_timestamp total_changes load_extension sqlite_version "
     "sqlite_source_id sqlite_compileoption_get sqlite_compileoption_used fts3_tokenizer fts5_source_id"
 ).split()
 
-# These read a clock, or the time zone of the machine, only if they are told to.
+# These read the clock or the local time zone only for certain arguments.
 DATES = "date time datetime julianday unixepoch strftime timediff".split()
 CLOCKS = {"now", "subsec", "subsecond", "localtime", "utc"}
 
-# Statements that reach outside of the database, or into the transaction that it is changed in.
+# Statements that affect something outside the database, or the enclosing transaction.
 ACTIONS = {getattr(sqlite3, "SQLITE_" + name): name for name in "ATTACH DETACH PRAGMA TRANSACTION SAVEPOINT".split()}
 HARMLESS_PRAGMAS = {"table_list", "table_info", "table_xinfo", "index_list", "index_info", "foreign_key_list"}
-HARMLESS_PRAGMAS |= {"page_size", "data_version"}  # SQLite's own modules, such as fts5, ask for these
+HARMLESS_PRAGMAS |= {"page_size", "data_version"}  # SQLite's own modules, such as fts5, use these
 
-# Tables that tell of the file or the process.
+# Tables that describe the file or the process.
 INNER_TABLES = {"dbstat", "sqlite_stmt"}
 
-# SQLite's own count of what statements do, so that those which never end are refused everywhere at the same place.
+# A limit on SQLite's virtual machine steps, so that an endless statement fails at the same point on every
+# node.
 MAX_STEPS = 10_000_000  # about a second
 STEPS_AT_A_TIME = MAX_STEPS // 10
 
-# A client is answered with 1 MiB at most. A cell that can't be read for its size would end the program.
+# A response is limited to 1 MiB. A cell that is too large to read would crash the application.
 MAX_ANSWER_BYTES = 1024 * 1024
 MAX_CELL_BYTES = 16 * MAX_ANSWER_BYTES
 
-# Errors that the statement is to blame for. All others, such as a full disk, are this machine's.
-BLAMED = {sqlite3.SQLITE_ERROR, sqlite3.SQLITE_TOOBIG, sqlite3.SQLITE_CONSTRAINT, sqlite3.SQLITE_MISMATCH}
-BLAMED |= {sqlite3.SQLITE_AUTH, sqlite3.SQLITE_RANGE, sqlite3.SQLITE_INTERRUPT, sqlite3.SQLITE_READONLY}
+# Errors caused by the statement. All others, such as a full disk, are local to this node.
+STATEMENT_ERRORS = {sqlite3.SQLITE_ERROR, sqlite3.SQLITE_TOOBIG, sqlite3.SQLITE_CONSTRAINT, sqlite3.SQLITE_MISMATCH}
+STATEMENT_ERRORS |= {sqlite3.SQLITE_AUTH, sqlite3.SQLITE_RANGE, sqlite3.SQLITE_INTERRUPT, sqlite3.SQLITE_READONLY}
 
 
-def is_blamed(error: sqlite3.Error) -> bool:
+def is_statement_error(error: sqlite3.Error) -> bool:
     code = getattr(error, "sqlite_errorcode", sqlite3.SQLITE_ERROR)
-    # Who writes into the tables behind an index of fts5 breaks that, and nothing else.
-    return code & 0xFF in BLAMED or code == sqlite3.SQLITE_CORRUPT_VTAB
+    # Writing to the shadow tables of an fts5 index corrupts only that index.
+    return code & 0xFF in STATEMENT_ERRORS or code == sqlite3.SQLITE_CORRUPT_VTAB
 
 
 class Refused(Exception):
-    """The statement can't be executed, on no node; why stands in it."""
+    """The statement is rejected on every node. The message is the reason."""
 
 
 class Connection(sqlite3.Connection):
-    """`guarded` executes what others have written; `execute` is for the program itself."""
+    """`guarded` executes statements from clients. `execute` is for the application's own statements."""
 
     def __init__(self, path: str, own_table: str) -> None:
         super().__init__(path, isolation_level=None, cached_statements=0)
         self.setlimit(sqlite3.SQLITE_LIMIT_LENGTH, MAX_CELL_BYTES)
         self.closed_tables = {own_table, *INNER_TABLES}
         self.reason: Optional[str] = None
-        self.steps: Optional[int] = None  # None: no guest's statement is being executed
+        self.steps: Optional[int] = None  # None unless a client's statement is running
         self.size = 0
         self.clean = sqlite3.connect(":memory:")
         known = {name for (name,) in self.execute("select name from pragma_function_list")}
-        for name in known.intersection(ELSEWHERE):
+        for name in known.intersection(NONDETERMINISTIC):
             self.create_function(name, -1, partial(self.refuse, "%s isn't the same on every node" % name))
         for name in known.intersection(DATES):
             self.create_function(name, -1, partial(self.date, name), deterministic=True)
@@ -70,12 +74,12 @@ class Connection(sqlite3.Connection):
         self.set_progress_handler(self.count, STEPS_AT_A_TIME)
 
     def guarded(self, statements: Iterable[Tuple[str, Sequence[Any]]]) -> List[Any]:
-        """What each statement with its arguments leads to: rows by their columns' names, or how much it has changed."""
+        """Executes statements and returns, for each, its rows by column name or its number of changes."""
         self.reason, self.steps, self.size = None, 0, 0
         try:
             return [self.find(self.execute(sql, args)) for sql, args in statements]
         except sqlite3.Error as error:
-            if self.reason is None and not is_blamed(error):
+            if self.reason is None and not is_statement_error(error):
                 raise
             raise Refused(self.reason or str(error)) from None
         except (sqlite3.Warning, ValueError, OverflowError, TypeError) as error:
@@ -97,7 +101,7 @@ class Connection(sqlite3.Connection):
 
     def refuse(self, reason: str, *_: Any) -> NoReturn:
         self.reason = self.reason or reason
-        raise Refused(reason)  # SQLite makes an error of its own out of that
+        raise Refused(reason)  # SQLite converts this to its own error
 
     def date(self, name: str, *args: Any) -> Any:
         time = args[1:] if name == "strftime" else args
@@ -114,7 +118,7 @@ class Connection(sqlite3.Connection):
         if closed:
             self.reason = "%s is not for guests" % closed.pop()
         elif database == "temp":
-            self.reason = "temporary tables aren't possible here"  # they end with the process
+            self.reason = "temporary tables aren't possible here"  # they are lost at a restart
         elif action in ACTIONS and first not in HARMLESS_PRAGMAS:
             self.reason = "%s isn't possible here" % ACTIONS[action]
         return sqlite3.SQLITE_OK if self.reason is None else sqlite3.SQLITE_DENY

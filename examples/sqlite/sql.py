@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""Executes SQL on the cluster, and prints what it finds: `sql.py 7101,7102,7103 "select * from t where n > ?" 5`"""
+"""Executes SQL on the cluster and prints the result: `sql.py 7101,7102,7103 "select * from t where n > ?"
+5`
+"""
 
 import argparse
 import json
@@ -11,7 +13,9 @@ from paxosd_client import Answer, Client, RequestError, UnknownOutcomeError
 
 
 def number_or_text(word: str) -> Union[int, str]:
-    """What a number would change stays text: the zeros of 01234, or more digits than SQLite's numbers have."""
+    """Converts an argument to an integer, unless that would drop leading zeros or overflow a SQLite
+    integer.
+    """
     return int(word) if re.fullmatch("0|-?[1-9][0-9]{0,17}", word) else word
 
 
@@ -22,11 +26,11 @@ def ask(client: Client, sql: str, arguments: List[Union[int, str]]) -> Answer:
     try:
         return client.request(value)
     except UnknownOutcomeError as error:
-        return client.outcome(error)  # with the same number, so that it happens once
+        return client.outcome(error)  # retries with the same number, so it is executed at most once
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description="Executes SQL on a cluster that runs store.py.")
+    parser = argparse.ArgumentParser(description="Execute SQL on a cluster that runs store.py.")
     parser.add_argument("servers", help="HOST:PORT or PORT of any nodes, separated by commas")
     parser.add_argument("sql", help="one statement, with ? for each argument")
     parser.add_argument("arguments", nargs="*", type=number_or_text)

@@ -1,7 +1,8 @@
-"""The application: a database of SQLite on each node. Each value is SQL, and all nodes execute the same.
+"""Statement-based replication of SQLite: each value is SQL, which every node executes on its own database
+file.
 
-The file outlives the process, which goes on where it was: what a value changes is committed together with its place
-in the log.
+The changes of a value are committed together with its log position, so a restarted process resumes from
+there. The response texts are replicated state and must not change.
 """
 
 import json
@@ -15,14 +16,14 @@ from deterministic import Connection, Refused
 from paxosd_client import MAX_VALUE_COST, AppError, AppRequest, run_app, value_cost
 
 OWN_TABLE = "paxosd_entries"
-MAX_ANSWERS = 1000  # the latest are given again after a restart, as somebody may still wait for them
+MAX_ANSWERS = 1000  # recent responses are retained across a restart, because clients may still wait for them
 
 path = next((word for word in sys.argv[1:] if not word.startswith("-")), "store.db")
 
 
 def connect(*pragmas: str) -> Connection:
     db = Connection(path, OWN_TABLE)
-    # What a machine forgets when its power fails, the log has, and gives again: no change waits for this disk.
+    # Commits need no fsync, because transactions lost in a power failure are replayed from the log.
     for pragma in ("busy_timeout = 5000", "journal_mode = wal", "synchronous = normal", "foreign_keys = on", *pragmas):
         db.execute("pragma " + pragma)
     return db
@@ -40,7 +41,7 @@ def transaction() -> Iterator[None]:
 
 
 def execute(on: Connection, value: str) -> str:
-    """Executes `SQL`, `["SQL", ARGUMENT, …]` or a list of such, and returns what they find as JSON."""
+    """Executes `SQL`, `["SQL", ARGUMENT, …]` or a list of those, and returns the results as JSON."""
     try:
         given: Any = json.loads(value) if value.lstrip().startswith("[") else [value]
         is_list = isinstance(given[0], list)
@@ -58,7 +59,7 @@ def execute(on: Connection, value: str) -> str:
 
 
 def recall(request: AppRequest, sign: str) -> Optional[str]:
-    """What was answered, if this entry was executed in an earlier life."""
+    """Returns the stored response if this entry was executed before a restart."""
     (last,) = db.execute("select max(entry) from paxosd_entries").fetchone()
     if last is None or request.entry > last:
         return None
@@ -75,7 +76,7 @@ def handle(value: str, request: AppRequest) -> str:
             known = recall(request, sign)
             if known is not None:
                 return known
-            # Before all else, so that last_insert_rowid() begins with the same number in each life.
+            # Insert first, so that last_insert_rowid() starts from the same value after a restart.
             note(request, sign, "")
             answer = execute(db, value)
             note(request, sign, answer)
@@ -100,7 +101,7 @@ def read(value: str, request: AppRequest) -> str:
 
 
 def save(path: str) -> None:
-    # Page by page: rows keep their numbers, which "vacuum into" would change.
+    # The backup API preserves rowids, which "vacuum into" would change.
     with closing(sqlite3.connect(path)) as file:
         db.backup(file)
 

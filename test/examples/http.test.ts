@@ -60,7 +60,7 @@ describe('examples: an HTTP service behind the log', function () {
     expect(await app.read({ method: 'POST', path })).to.match(/^error: /);
     expect(await app.read({ method: 'GET', path })).to.include('4 GET');
     const death = await app.handle({ method: 'POST', path: '/die' }).catch(String);
-    expect(death).to.match(/the service (gave no answer|has ended with 3)/);
+    expect(death).to.match(/the service (did not respond|exited with 3)/);
   });
 
   itIfEvery('hands on all that it knows, answers that were given among them', async () => {
