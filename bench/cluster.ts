@@ -9,38 +9,38 @@ import { freePorts } from './ports.js';
 import { cpu_us, rss_bytes } from './proc.js';
 import { until } from './wait.js';
 
-/** An application that replays a long log is waited for. */
+/** Long enough for an application to replay a long log. */
 const LEADER_TIMEOUT_MS = 120_000;
 
-/** Millions of entries are sent in a minute. */
+/** Replaying millions of entries takes about a minute. */
 const REPLAY_TIMEOUT_MS = 300_000;
 
-/** Under load an application never has all of the log. */
+/** Tolerated lag, because an application under load never has the entire log. */
 const UNDER_WAY_ENTRIES = 1_000;
 
-/** Room for the largest load, 1,000 clients, beside peers. */
+/** Enough for the largest load, 1,000 clients, plus the peers. */
 const MAX_CONNECTIONS = 1_100;
 
 export interface ClusterOptions {
   readonly nodes: number;
-  /** Where the application runs; on the leader only, if absent, as by itself on one machine. */
+  /** Application placement. The default on one machine is leader-only. */
   readonly app_on?: AppPlace;
-  /** The flags by which a node runs another program than the key-value application. `folder`: the cluster's. */
+  /** Flags that replace the key-value application. `folder` is the cluster's directory. */
   readonly runs?: (node: number, folder: string) => readonly string[];
-  /** Whether it is given a key: `BenchCluster.key`. */
+  /** Whether to create a cluster key (`BenchCluster.key`). */
   readonly hasKey?: boolean;
-  /** More for the environment of the nodes, and of their applications. */
+  /** Additional environment variables for the nodes and their applications. */
   readonly env?: Readonly<Record<string, string>>;
-  /** Where the nodes' folders are made. */
+  /** Parent of the data directories. */
   readonly folder: string;
-  /** Where nodes write profiles when they end; nowhere if absent. */
+  /** If set, nodes write CPU profiles here on exit. */
   readonly profile_folder?: string | undefined;
 }
 
-/** CPU time of the processes of a cluster, in microseconds, by what they do. */
+/** CPU time of a cluster's processes by role, in microseconds. */
 export interface ClusterCpu {
   readonly leader: number;
-  /** All followers together. */
+  /** The sum over all followers. */
   readonly followers: number;
   readonly app: number;
 }
@@ -53,7 +53,7 @@ export interface Roles {
 
 let clusters_made = 0;
 
-/** A fresh cluster of real nodes on this machine, usually with the key-value application. */
+/** A new cluster of real nodes on this machine, by default with the key-value application. */
 export class BenchCluster {
   readonly nodes: readonly BenchNode[];
   readonly key: BenchKey | undefined;
@@ -105,13 +105,13 @@ export class BenchCluster {
     return this.nodes.map(({ address }) => address);
   }
 
-  /** Starts those that don't run; resolves when all listen and follow one leader. */
+  /** Starts all stopped nodes and waits until they follow one leader. */
   async startAll(): Promise<void> {
     await Promise.all(this.nodes.filter(({ running }) => !running).map((node) => node.start()));
     await this.roles();
   }
 
-  /** The leader that all running nodes follow, and these. */
+  /** Waits until all running nodes agree on a leader. */
   roles(): Promise<Roles> {
     const running = this.nodes.filter((node) => node.running);
     return until('one leader whom all nodes follow', LEADER_TIMEOUT_MS, async () => {
@@ -124,7 +124,7 @@ export class BenchCluster {
     });
   }
 
-  /** Resolves when all running nodes know the same entries chosen, which are so many. */
+  /** Waits until all running nodes have the same commit index, and returns it. */
   settled(): Promise<number> {
     return until('equal commit indices', LEADER_TIMEOUT_MS, async () => {
       const running = this.nodes.filter((node) => node.running);
@@ -134,7 +134,7 @@ export class BenchCluster {
     });
   }
 
-  /** Resolves when the leader's application has been sent the whole log, to be awaited while nothing is asked. */
+  /** Waits until the leader's application has received the entire log. Call it without load. */
   async replayed(): Promise<void> {
     await until('an application that has replayed the log', REPLAY_TIMEOUT_MS, async () => {
       const { entries } = (await this.roles()).status;
@@ -142,7 +142,7 @@ export class BenchCluster {
     });
   }
 
-  /** Resolves when every node's application has the log, but for what it is being given. */
+  /** Waits until every node's application has caught up, apart from entries in flight. */
   async ready(): Promise<void> {
     await until('applications that have the log', REPLAY_TIMEOUT_MS, async () => {
       const all = await Promise.all(this.nodes.map((node) => node.status()));
@@ -152,14 +152,14 @@ export class BenchCluster {
     });
   }
 
-  /** Stops all nodes and removes their folders. */
+  /** Stops all nodes and deletes their data. */
   async remove(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.end('SIGTERM')));
     await rm(this.folder, { recursive: true, force: true });
   }
 }
 
-/** CPU time used so far. The leader and its application must stay the same between two readings. */
+/** Cumulative CPU time. Two readings are comparable only if the leader and its application are unchanged. */
 export function clusterCpu({ leader, followers, status }: Roles): ClusterCpu {
   return {
     leader: cpu_us(leader.pid),
@@ -176,12 +176,12 @@ export function clusterRss({ leader, followers, status }: Roles): ClusterCpu {
   };
 }
 
-/** The process of the application, if the node has one. */
+/** The pid of the node's application, if it has one. */
 export function appPid({ app }: AgentStatus): number {
   return 'pid' in app && app.pid !== undefined ? app.pid : 0;
 }
 
-/** One that names functions by the files that they stand in. */
+/** Node.js flags for a CPU profile that attributes functions to their unbundled files. */
 function profilingInto(folder: string): string[] {
   return ['--conditions=modules', '--cpu-prof', `--cpu-prof-dir=${folder}`];
 }

@@ -13,24 +13,24 @@ import { cpu_us } from './proc.js';
 import type { Section } from './report.js';
 import type { Scale } from './scale.js';
 
-/** What the measurements share. */
+/** State shared by all measurements. */
 export interface Context {
   readonly scale: Scale;
-  /** Where nodes leave profiles when they end; undefined: they run without the profiler. */
+  /** Directory for CPU profiles. Undefined if profiling is off. */
   readonly profile_folder: string | undefined;
   readonly floor: Floor;
   readonly echo: EchoProcess;
   readonly generator: Generator;
-  /** Says what is done now; called as often as `steps` says. */
+  /** Reports progress. Must be called `Measure.steps` times. */
   readonly step: (text: string) => void;
-  /** To be called when a load begins that is measured. */
+  /** Must be called when a measured load starts. */
   readonly onLoad: () => void;
-  /** A fresh cluster, which the measurement removes. */
+  /** Starts a new cluster, which the caller must remove. */
   readonly freshCluster: (
     nodes?: number,
     options?: Pick<ClusterOptions, 'app_on' | 'env' | 'hasKey' | 'runs'>,
   ) => Promise<BenchCluster>;
-  /** The cluster with the long history, made when it is first asked for, and how it grew. */
+  /** Returns the shared cluster with a long log, and samples of its growth. Created on first use. */
   readonly longHistory: () => Promise<LongHistory>;
 }
 
@@ -39,7 +39,7 @@ export interface LongHistory {
   readonly series: readonly HistoryPoint[];
 }
 
-/** How a cluster was when it had so many entries. */
+/** Resource usage of a cluster at one log length. */
 export interface HistoryPoint {
   readonly at_ms: number;
   readonly entries: number;
@@ -47,21 +47,20 @@ export interface HistoryPoint {
   readonly cpu: ClusterCpu;
 }
 
-/** One line of `--only`. */
+/** A measurement that `--only` can select. */
 export interface Measure {
   readonly name: string;
   readonly title: string;
-  /** How often it calls `step`. */
+  /** The number of calls to `Context.step`. */
   steps(scale: Scale): number;
   run(context: Context): Promise<Section>;
 }
 
 export const VALUE_BYTES = 64;
 
-/** The largest throughput: 10 connections with 50 requests in flight each. */
+/** The load with the highest throughput. */
 export const PIPELINED = { clients: 10, in_flight: 50 };
 
-/** The plan of a closed loop. */
 export function closedLoop(
   context: Context,
   cluster: BenchCluster,
@@ -71,7 +70,7 @@ export function closedLoop(
   return { servers: cluster.servers, value_bytes: VALUE_BYTES, warm_up_ms, measure_ms, ...load };
 }
 
-/** A fresh cluster whose processes have compiled what they need under load. */
+/** Starts a cluster and runs the JIT warm-up. */
 export async function warmCluster(context: Context, nodes?: number): Promise<BenchCluster> {
   const cluster = await context.freshCluster(nodes);
   try {
@@ -83,14 +82,14 @@ export async function warmCluster(context: Context, nodes?: number): Promise<Ben
   }
 }
 
-/** Loads a cluster that has just been started, without measuring. */
+/** Runs an unmeasured load on a newly started cluster. */
 export async function warmUp(context: Context, cluster: BenchCluster, most_ms = Infinity): Promise<void> {
   const measure_ms = Math.min(context.scale.compile_ms, most_ms);
   const plan = { ...closedLoop(context, cluster, PIPELINED), warm_up_ms: 0, measure_ms };
   await context.generator.run(plan);
 }
 
-/** CPU time per answered request, in microseconds, by process. */
+/** CPU time per response by process, in microseconds. */
 export interface RequestCost extends ClusterCpu {
   readonly generator: number;
 }
@@ -100,7 +99,7 @@ export interface Measured {
   readonly cost: RequestCost;
 }
 
-/** Runs a load on a cluster whose leader stays, and counts what it cost. */
+/** Runs a load and measures its CPU cost. The leader must not change meanwhile. */
 export async function measureLoad(
   context: Context,
   cluster: BenchCluster,
@@ -123,7 +122,7 @@ export async function measureLoad(
   return { result, cost };
 }
 
-/** What went wrong for a load's requests, as a cell; a dash if nothing did. */
+/** Formats the errors and reconnects of a load as a table cell, or a dash if there were none. */
 export function troubles(results: readonly LoadResult[]): string {
   const sums = new Map<string, number>();
   for (const { refused, notes, totals } of results) {

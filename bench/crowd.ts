@@ -1,4 +1,7 @@
-/** A process with many of the clients that users have, one request a second each. It says when all are served. */
+/**
+ * Arguments of this process, which runs many library clients at one request per second each. It reports when
+ * all are connected.
+ */
 import { once } from 'node:events';
 import { Client, encodeKvRequest } from '../clients/typescript/index.js';
 import { pause } from './wait.js';
@@ -6,25 +9,25 @@ import { pause } from './wait.js';
 export interface CrowdOrder {
   readonly servers: string;
   readonly clients: number;
-  /** For a cluster with a key; else empty. */
+  /** Credentials file. Empty if the cluster has no key. */
   readonly client_file: string;
 }
 
-/** What it says in the end. */
+/** The final report of this process. */
 export interface Waits {
-  /** The longest that each client has waited for an answer since all were served. */
+  /** Each client's maximum latency since all were connected. */
   readonly longest_ms: readonly number[];
-  /** Requests without one. */
+  /** Requests that got no response. */
   readonly failed: number;
 }
 
-/** Between an answer and the client's next request. */
+/** Delay between a response and the client's next request. */
 const PAUSE_MS = 1_000;
 
-/** Whoever waits for so long has failed. */
+/** A request that takes longer counts as failed. */
 const TIMEOUT_MS = 60_000;
 
-/** Clients that open their sessions at the same time. */
+/** Number of sessions opened concurrently. */
 const OPENING = 32;
 
 const longest_ms: number[] = [];
@@ -42,7 +45,7 @@ async function ask(client: Client, i: number): Promise<void> {
 }
 
 async function goOn(client: Client, i: number): Promise<void> {
-  // Not all at the same time.
+  // Stagger the clients.
   await pause(Math.random() * PAUSE_MS);
   while (!isEnding) {
     await ask(client, i);

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import type { EchoPorts } from './echo.js';
 import { benchProgram } from './paths.js';
 
-/** The process that answers without work, seen from the bench. */
+/** Controls the echo server process. */
 export class EchoProcess {
   readonly pid: number;
   readonly ports: EchoPorts;

@@ -1,6 +1,6 @@
 /**
- * What answers with as little work as can be, as a process of its own: datagrams and bytes sent back as they came, for
- * the floor, and ClientResponses to requests that nobody has logged, for the load generator's own ceiling.
+ * The ports of a minimal server process. It echoes UDP and TCP for the machine's baseline, and responds to
+ * client requests without logging them, which shows the load generator's own limit.
  */
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
@@ -15,7 +15,7 @@ export interface EchoPorts {
 
 const NO_KEY = '"no":';
 
-/** As long as an answer of the key-value application to a put of 64 bytes. */
+/** The same length as the key-value application's response to a 64-byte put. */
 const VALUE = JSON.stringify(JSON.stringify({ ok: true, value: 'v'.repeat(64) }));
 
 async function listen(onConnection: (socket: Socket) => void): Promise<number> {

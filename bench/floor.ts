@@ -8,37 +8,37 @@ import type { EchoPorts } from './echo.js';
 import { LOOPBACK } from './paths.js';
 import { spread } from './stats.js';
 
-/** What the machine allows: no write through a majority of disks and over sockets can be faster. */
+/** The machine's baseline: a lower bound for the latency of any replicated write. */
 export interface Floor {
-  /** One write and fdatasync into a file that was filled before, in microseconds. */
+  /** One write and fdatasync to a preallocated file. */
   readonly fdatasync: LatencySummary;
-  /** A datagram to another process and back. */
+  /** UDP round trip to another process. */
   readonly udp: LatencySummary;
-  /** Bytes over an open connection to another process and back. */
+  /** TCP round trip to another process on an open connection. */
   readonly tcp: LatencySummary;
-  /** Writing a file from front to end and flushing it once, in bytes per second. */
+  /** Throughput of a sequential write with one final flush. */
   readonly write_bytes_per_s: number;
 }
 
 export interface FloorScale {
-  /** Round trips and flushes of each kind. */
+  /** Number of round trips and flushes of each kind. */
   readonly samples: number;
-  /** Size of the file that is written through. */
+  /** Size of the sequentially written file. */
   readonly write_bytes: number;
 }
 
-/** About what a request takes in a journal or a datagram. */
+/** Approximate size of a request in the journal or a datagram. */
 const BLOCK_BYTES = 512;
 const PREALLOCATED_BYTES = 16 * 1024 * 1024;
 const WRITE_BYTES = 1024 * 1024;
 
-/** Round trips before those that count. */
+/** Number of unmeasured round trips. */
 const WARM_UP = 200;
 
-/** A datagram that gets lost is sent again after this. */
+/** Retransmission timeout for a lost datagram. */
 const LOST_MS = 200;
 
-/** The shortest time in which a request of one client can be answered, in microseconds: medians, added up. */
+/** The lower bound for a single client's request: the sum of the medians. */
 export function floorOfOneRequest_us({ fdatasync, udp, tcp }: Floor): number {
   return fdatasync.p50_us + udp.p50_us + 2 * tcp.p50_us;
 }
@@ -51,7 +51,7 @@ export async function measureFloor(folder: string, ports: EchoPorts, scale: Floo
   return { fdatasync, udp, tcp, write_bytes_per_s };
 }
 
-/** The middle of several rounds, figure by figure. */
+/** The median of each figure over several rounds. */
 export function middleFloor(rounds: readonly Floor[]): Floor {
   const middle = (pick: (floor: Floor) => LatencySummary): LatencySummary => {
     const summaries = rounds.map(pick);

@@ -12,14 +12,14 @@ interface Waiting {
   readonly reject: (error: Error) => void;
 }
 
-/** The load generator's process, seen from the bench. */
+/** Controls the load generator process. */
 export class Generator {
   readonly #child: ChildProcess;
   readonly #waiting = new Map<number, Waiting>();
   #calls = 0;
 
   constructor() {
-    // JSON would turn a measuring time without end into null.
+    // JSON would serialize an infinite duration as null.
     this.#child = fork(benchProgram('load'), { serialization: 'advanced' });
     this.#child.on('message', (reply: Reply) => {
       const waiting = this.#waiting.get(reply.call);
@@ -45,7 +45,10 @@ export class Generator {
     return this.#call({ order: 'sample' }) as Promise<LoadSample>;
   }
 
-  /** When, by the shared clock, the first answer came over a connection made after that time. */
+  /**
+   * Resolves with the time of the first response on a connection opened after `at_ms`, on the system's
+   * monotonic clock.
+   */
   firstAnswerAfter(at_ms: number): Promise<number> {
     return this.#call({ order: 'first-answer-after', at_ms }) as Promise<number>;
   }

@@ -5,7 +5,7 @@ import { newKeyLine } from '../src/keys/cluster-key.js';
 import { Credentials } from '../src/keys/credentials.js';
 import { parseKeyring } from '../src/keys/keyring.js';
 
-/** The key of a cluster, and what its clients show. */
+/** A cluster key and client credentials for it. */
 export interface BenchKey {
   /** For `--key`. */
   readonly file: string;

@@ -1,4 +1,4 @@
-/** The load generator, as a process of its own: takes orders over IPC, one load at a time. */
+/** An IPC command for the load generator process, which runs one load at a time. */
 import { Load } from '../src/cli/load/load.js';
 import type { LoadPlan } from '../src/cli/load/plan.js';
 

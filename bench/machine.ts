@@ -6,7 +6,7 @@ import type { Table } from './report.js';
 
 const GIB = 2 ** 30;
 
-/** Where, and with which versions, a run was made. */
+/** Describes the machine and software versions of a run. */
 export function machineTable(folder: string): Table {
   const all = cpus();
   const models = [...new Set(all.map(({ model }) => model.trim()))];
@@ -40,7 +40,7 @@ function fileSystem(folder: string): string {
   return line?.trim() ?? 'unknown';
 }
 
-/** What was measured, by name; with a word if files that count differ from it. */
+/** The measured commit, with a note if relevant files are modified. */
 function commit(): string {
   const name = output('git', ['rev-parse', '--short=12', 'HEAD'])?.trim();
   if (name === undefined) return 'unknown';

@@ -28,7 +28,7 @@ Examples:
   npm run bench -- --quick                                     everything, some seconds each
   npm run bench -- --quick --only closed-100 --profile         where the nodes spend their time`;
 
-/** The systems that `--peer` names, with those of an earlier `--peer`, each once. */
+/** Parses `--peer` and merges it with earlier occurrences, without duplicates. */
 function peersOf(text: string, earlier: readonly PeerName[]): PeerName[] {
   const named = text.split(',').map((name) => {
     if (isPeerName(name)) return name;
@@ -57,10 +57,10 @@ const program = new Command('bench')
   .option('--out <dir>', 'where results.md and plots go', join(PROJECT, 'data', 'bench'))
   .addHelpText('after', EXAMPLES);
 
-/** What a shell reports of a program that a signal ended, less the signal's number. */
+/** A shell reports a process killed by a signal as this number plus the signal's. */
 const SIGNALLED = 128;
 
-// Ending is enough: what the bench has started and written goes with it.
+// Exit handlers kill the child processes and delete their data.
 for (const [signal, number] of [
   ['SIGINT', 2],
   ['SIGTERM', 15],

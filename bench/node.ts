@@ -11,36 +11,35 @@ import { endWithBench } from './children.js';
 import { PAXOSD } from './paths.js';
 import { BenchError } from './wait.js';
 
-/** A node that recovers a long journal takes seconds; one that takes this long hangs. */
+/** Recovering a long journal takes seconds, so a node that takes this long has hung. */
 const START_TIMEOUT_MS = 120_000;
 const STOP_TIMEOUT_MS = 15_000;
 const STATUS_TIMEOUT_MS = 2_000;
 
-/** Lines of the log that a failure is told with. */
+/** Number of log lines included in an error. */
 const MAX_LINES_TOLD = 20;
 
 export interface BenchNodeOptions {
   readonly address: Address;
   readonly http: Address;
-  /** All other members. */
   readonly peers: readonly Address[];
   readonly folder: string;
-  /** Beside what the bench has in its environment. */
+  /** Additional environment variables. */
   readonly env: Readonly<Record<string, string>>;
-  /** Further flags of `paxosd start`. */
+  /** Additional flags for `paxosd start`. */
   readonly flags: readonly string[];
-  /** For a node with a key: what it is asked with. */
+  /** Credentials for status requests, if the node has a key. */
   readonly credentials: Credentials | undefined;
-  /** Flags of node itself, such as those of its profiler. */
+  /** Flags for Node.js, such as the profiler's. */
   readonly node_flags: readonly string[];
 }
 
-/** A node as a process, over several lives. */
+/** A node process that can be restarted. */
 export class BenchNode {
   readonly address: Address;
   readonly name: string;
   readonly directory: string;
-  /** How often it gave up leadership, over all its lives. */
+  /** Number of times that the node stepped down, across restarts. */
   abdications = 0;
   readonly #options: BenchNodeOptions;
   #child: ChildProcess | undefined;
@@ -61,7 +60,7 @@ export class BenchNode {
     return this.#child !== undefined;
   }
 
-  /** `paxosd init`. */
+  /** Runs `paxosd init`. */
   async init(): Promise<void> {
     const { peers } = this.#options;
     const list = peers.map(({ address, port }) => `${address}:${port}`).join(',');
@@ -74,7 +73,7 @@ export class BenchNode {
     if (code !== 0) throw new BenchError(`paxosd init of ${this.name} ended with ${code ?? 'a signal'}`);
   }
 
-  /** `paxosd start`; resolves when it listens, with how long that took from the making of the process on. */
+  /** Runs `paxosd start`. Resolves with the time from spawning until the node listens. */
   start(): Promise<number> {
     const { http, flags, node_flags, env } = this.#options;
     const words = ['start', '--data-dir', this.directory, '--http', `${http.address}:${http.port}`];
@@ -118,18 +117,18 @@ export class BenchNode {
     if (this.#lines.length > MAX_LINES_TOLD) this.#lines.shift();
   }
 
-  /** What it says of itself; undefined while it doesn't answer. */
+  /** Returns undefined while the node does not respond. */
   async status(): Promise<AgentStatus | undefined> {
     const answer = await fetchStatus(this.#options.http, STATUS_TIMEOUT_MS, this.#options.credentials);
     return answer.ok ? answer.status : undefined;
   }
 
-  /** Kills it, as a machine that loses its power would. */
+  /** Sends SIGKILL. */
   kill(): void {
     this.#child?.kill('SIGKILL');
   }
 
-  /** Ends it, and resolves when it is gone. */
+  /** Sends a signal and waits for the exit. */
   async end(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
     const child = this.#child;
     if (child === undefined) return;

@@ -1,13 +1,13 @@
 import { join } from 'node:path';
 import { packageFolder } from '../src/server/common/version.js';
 
-/** The folder of the package. */
+/** The package directory. */
 export const PROJECT = packageFolder();
 
-/** The built command: what is measured is what is shipped. */
+/** The built command, so that the benchmark measures the shipped code. */
 export const PAXOSD = join(PROJECT, 'dist', 'src', 'cli', 'paxosd.js');
 
-/** A built program of the bench, to be run as a process of its own. */
+/** The path of a built benchmark program that runs as a separate process. */
 export function benchProgram(name: string): string {
   return join(PROJECT, 'dist', 'bench', `${name}.js`);
 }

@@ -1,16 +1,16 @@
-/** Line charts as SVG: axes linear or logarithmic, one colour and one shape of line for each series. */
+/** One line of an SVG chart. Each series has its own colour and dash pattern. */
 export interface Series {
   readonly name: string;
   readonly points: readonly (readonly [x: number, y: number])[];
   readonly dashed?: boolean;
-  /** Which colour, by number; the series' own if absent. */
+  /** Index into the palette. Defaults to the index of the series. */
   readonly colour?: number;
 }
 
 export interface Axis {
   readonly label: string;
   readonly log?: boolean;
-  /** Where the axis ends at least; a linear one begins at 0 unless this says otherwise. */
+  /** The axis extends at least to this value. A linear axis starts at 0 by default. */
   readonly min?: number;
 }
 
@@ -19,7 +19,7 @@ export interface Chart {
   readonly x: Axis;
   readonly y: Axis;
   readonly series: readonly Series[];
-  /** Vertical lines with a word each. */
+  /** Labelled vertical lines. */
   readonly marks?: readonly { readonly x: number; readonly text: string }[];
 }
 
@@ -32,7 +32,7 @@ const BOTTOM = 52;
 const LEGEND_LINE = 18;
 const MAX_TICKS = 8;
 
-/** Told apart by people who see colours in any of the usual ways. */
+/** A palette that is safe for common forms of colour blindness. */
 const COLOURS = ['#0072b2', '#d55e00', '#009e73', '#cc79a7', '#e69f00', '#56b4e9'];
 
 interface Scale {
@@ -72,7 +72,7 @@ export function lineChart(chart: Chart): string {
       markText(x.at(mark.x), mark.text),
     ]),
     ...chart.series.map((series, i) => curve(series, i, x, y)),
-    // A single line is named by the axis.
+    // The axis label identifies a single series.
     ...(chart.series.length > 1 ? chart.series.map((series, i) => legend(series, i)) : []),
     '</svg>',
     '',
@@ -108,7 +108,7 @@ function legend({ name, dashed, colour }: Series, i: number): string {
   );
 }
 
-/** Beside its line, on the side where there is more room. */
+/** Places a label on the side of its line that has more space. */
 function markText(x: number, words: string): string {
   return x > WIDTH / 2 ? text(x - 4, TOP + 12, words, 'end') : text(x + 4, TOP + 12, words, 'start');
 }

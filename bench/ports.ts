@@ -2,34 +2,31 @@ import { createSocket } from 'node:dgram';
 import { createServer } from 'node:net';
 import { LOOPBACK } from './paths.js';
 
-/**
- * Ports below those that systems give to outgoing connections: the port of a node that is down must still be free when
- * it comes back, whatever connects to whom meanwhile.
- */
+/** Below the ephemeral range, so that an outgoing connection cannot take the port of a stopped node. */
 const FIRST_PORT = 12_000;
 const LAST_PORT = 31_999;
 
-/** So many ports, one behind the other, are claimed at once. */
+/** Number of consecutive ports claimed together. */
 const BLOCK_PORTS = 64;
 const BLOCKS = Math.floor((LAST_PORT - FIRST_PORT + 1) / BLOCK_PORTS);
 
-/** Far more than it takes while a single block is unclaimed. */
+/** Enough random attempts to find even a single unclaimed block. */
 const MAX_TRIES = 100 * BLOCKS;
 
-/** The first ports of the blocks that this process has claimed. */
+/** The first port of each block that this process has claimed. */
 const claimed = new Set<number>();
 
-/** The call before the next one: they take turns. */
+/** The previous call, for serializing calls. */
 let before: Promise<unknown> = Promise.resolve();
 
-/** What is left of the block that was claimed last. */
+/** The unused part of the most recently claimed block. */
 let next = 0;
 let end = 0;
 
 /**
- * So many ports of the loopback, one behind the other, that were free for UDP and TCP a moment ago. None is handed out
- * twice, nor, on Linux, by two processes while the first of them runs: a port whose node is down is free for anybody,
- * and the clients of that node would take the stranger who listens there for it.
+ * Returns consecutive loopback ports that were just free for UDP and TCP. No port is returned twice, and on
+ * Linux not by another process either while this one runs. Otherwise the clients of a stopped node could
+ * connect to an unrelated process on its port.
  */
 export function freePorts(count: number): Promise<number[]> {
   if (count > BLOCK_PORTS) throw new RangeError(`at most ${BLOCK_PORTS} ports are handed out at once`);
@@ -61,8 +58,8 @@ async function claimBlock(): Promise<void> {
 }
 
 /**
- * Listens under a name of the block for as long as this process runs: no other can meanwhile. False if another does.
- * Systems other than Linux have no such names, which no file stands for; there every block is unclaimed.
+ * Claims a block for the lifetime of this process by listening on an abstract socket. Returns false if
+ * another process holds it. Only Linux has abstract sockets; elsewhere the claim always succeeds.
  */
 function claim(block: number): Promise<boolean> {
   return new Promise((resolve) => {

@@ -8,11 +8,12 @@ const TICKS_PER_S = Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf
 
 const US_PER_S = 1_000_000;
 
-/** CPU time that a process has used, in microseconds; 0 once it is gone. */
+/** Cumulative CPU time of a process, or 0 if it has exited. */
 export function cpu_us(pid: number): number {
   try {
     const text = readFileSync(`/proc/${pid}/stat`, 'latin1');
-    // The name, in parentheses, may hold anything; user and system time are the 12th and 13th field behind it.
+    // The parenthesized name may contain any character. User and system time are the 12th and 13th fields
+    // after it.
     const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
     return ((Number(fields[11]) + Number(fields[12])) * US_PER_S) / TICKS_PER_S;
   } catch {
@@ -20,7 +21,7 @@ export function cpu_us(pid: number): number {
   }
 }
 
-/** Memory of a process that is in RAM, in bytes; 0 once it is gone. */
+/** Resident memory of a process, or 0 if it has exited. */
 export function rss_bytes(pid: number): number {
   try {
     const text = readFileSync(`/proc/${pid}/status`, 'latin1');
@@ -32,7 +33,7 @@ export function rss_bytes(pid: number): number {
 
 const BLOCK_BYTES = 512;
 
-/** What a folder takes on the disk, in bytes. */
+/** Disk usage of a directory. */
 export async function disk_bytes(folder: string): Promise<number> {
   let total = 0;
   for (const entry of await readdir(folder, { recursive: true, withFileTypes: true })) {

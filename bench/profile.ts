@@ -9,9 +9,9 @@ interface CallFrame {
   readonly lineNumber: number;
 }
 
-/** The part of a .cpuprofile that matters here. */
+/** The fields of a .cpuprofile that are used here. */
 interface CpuProfile {
-  /** In microseconds of the clock that all processes share. */
+  /** In microseconds of the system's monotonic clock. */
   readonly startTime: number;
   readonly nodes: readonly {
     readonly id: number;
@@ -25,12 +25,12 @@ interface CpuProfile {
 const HOTTEST = 30;
 const US_PER_MS = 1000;
 
-/** Nodes wait a lot; that isn't work. */
+/** Idle samples are excluded. */
 const IDLE = '(idle)';
 
 /**
- * Where the processes that left profiles in a folder have spent their time: theirs is the function's own, without what it calls. What
- * they did before `from_ms` is left out: there they start, and compile.
+ * Summarizes the self time of functions in the CPU profiles in `folder`. Samples before `from_ms` are
+ * excluded, because they cover startup and JIT warm-up.
  */
 export async function profileSection(folder: string, from_ms = 0): Promise<Section> {
   const names = (await readdir(folder)).filter((name) => name.endsWith('.cpuprofile')).sort();
@@ -52,7 +52,7 @@ export async function profileSection(folder: string, from_ms = 0): Promise<Secti
   };
 }
 
-/** The same without what was sampled before. */
+/** Drops the samples before `from_us`. */
 function since(profile: CpuProfile, from_us: number): CpuProfile {
   const { startTime, samples, timeDeltas } = profile;
   let at_us = startTime;
@@ -61,7 +61,7 @@ function since(profile: CpuProfile, from_us: number): CpuProfile {
   return { ...profile, samples: samples.slice(start), timeDeltas: timeDeltas.slice(start) };
 }
 
-/** Time by the innermost function of ours on the stack: by the room that it is in, and by its file. */
+/** Attributes each sample to the innermost paxosd function on its stack, by module and by file. */
 function byPlace({ nodes, samples, timeDeltas }: CpuProfile): Table[] {
   const parents = new Map(
     nodes.flatMap(({ id, children = [] }) => children.map((child) => [child, id] as const)),
@@ -89,7 +89,7 @@ function hottest(name: string, { nodes, samples, timeDeltas }: CpuProfile): Tabl
   return sharesTable(name, (id) => frames.get(id) ?? '?', samples, timeDeltas);
 }
 
-/** Shares of the busy time, the largest first. */
+/** Shares of the busy time, in descending order. */
 function sharesTable(
   name: string,
   keyOf: (id: number) => string,

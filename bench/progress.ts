@@ -2,12 +2,12 @@ import { Presets, SingleBar } from 'cli-progress';
 
 export interface Progress {
   step(text: string): void;
-  /** A line that stays. */
+  /** Prints a permanent line. */
   say(text: string): void;
   end(): void;
 }
 
-/** A bar on a terminal, lines elsewhere; on standard error. */
+/** Reports progress on standard error: a bar on a terminal, lines otherwise. */
 export function startProgress(steps: number): Progress {
   return process.stderr.isTTY ? bar(steps) : lines(steps);
 }

@@ -7,16 +7,16 @@ export interface Table {
 }
 
 export interface Plot {
-  /** File name without its folder. */
+  /** File name without a directory. */
   readonly file: string;
   readonly title: string;
   readonly svg: string;
 }
 
-/** What one measurement has to say. */
+/** The results of one measurement. */
 export interface Section {
   readonly title: string;
-  /** Paragraphs: what was measured and how. */
+  /** Paragraphs that describe the method. */
   readonly text: readonly string[];
   readonly tables: readonly Table[];
   readonly plots: readonly Plot[];
@@ -38,7 +38,7 @@ export function sectionText({ title, text, tables, plots }: Section): string {
   return [`## ${title}`, ...text, ...tables.map(tableText), ...images].join('\n\n');
 }
 
-/** Writes results.md and the plots into a folder; returns the path of results.md. */
+/** Writes results.md and the plots, and returns the path of results.md. */
 export async function writeReport(
   folder: string,
   head: string,

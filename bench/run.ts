@@ -50,22 +50,22 @@ const OTHERS: readonly Measure[] = [
 
 export interface BenchOptions {
   readonly scale: Scale;
-  /** Names of measurements; empty: all. */
+  /** Names of the measurements to run. Empty selects all. */
   readonly only: readonly string[];
-  /** Other systems that the closed loops are put on as well. */
+  /** Other systems to compare with. */
   readonly peers: readonly PeerName[];
-  /** Where clusters keep their data while it runs. */
+  /** Directory for temporary cluster data. */
   readonly data_folder: string;
-  /** Where results.md and the plots go. */
+  /** Directory for results.md and the plots. */
   readonly out_folder: string;
-  /** Whether nodes are run under the profiler. */
+  /** Whether nodes run with the CPU profiler. */
   readonly profile: boolean;
-  /** What was typed, for the report. */
+  /** The command line, for the report. */
   readonly command: string;
   readonly startProgress: (steps: number) => Progress;
 }
 
-/** A name that `--only` doesn't know. */
+/** An invalid `--only` selection. */
 export class UnknownMeasure extends Error {
   override readonly name = 'RangeError';
 }
@@ -74,7 +74,7 @@ export function measureNames(scale: Scale): string[] {
   return [...shapesOf(scale).map(({ name }) => name), 'reads', 'peers', ...OTHERS.map(({ name }) => name)];
 }
 
-/** Measures, and writes the report; resolves with the path of results.md. */
+/** Runs the measurements and writes the report. Resolves with the path of results.md. */
 export async function runBench(options: BenchOptions): Promise<string> {
   const { scale } = options;
   requireKnown(options);
@@ -86,7 +86,7 @@ export async function runBench(options: BenchOptions): Promise<string> {
   const startAll = async (names: readonly PeerName[], context: Context): Promise<readonly Peer[]> => {
     const peers: Peer[] = [];
     for (const name of names) {
-      // Each measurement starts them afresh.
+      // Each measurement starts its own peers.
       const peer = await startPeer(name, await mkdtemp(join(folder, `${name}-`)), context);
       if (typeof peer !== 'string') peers.push(peer);
       else if (!unavailable.includes(peer)) {
@@ -154,9 +154,9 @@ function needsLongHistory(measure: Measure): boolean {
 
 interface Shared {
   readonly context: Context;
-  /** When the first load began that was measured, by the clock that all processes share; undefined: none has. */
+  /** The start of the first measured load on the system's monotonic clock, if there was one. */
   readonly loaded_ms: () => number | undefined;
-  /** Ends every process that is shared; may be called twice. */
+  /** Stops all shared processes. Idempotent. */
   close(): Promise<void>;
 }
 

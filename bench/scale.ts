@@ -1,37 +1,37 @@
 import type { FloorScale } from './floor.js';
 
-/** How much is measured. Times in milliseconds. */
+/** The durations and sizes of a run. */
 export interface Scale {
   readonly name: 'tiny' | 'quick' | 'usual' | 'full';
   readonly floor: FloorScale;
   readonly rounds: number;
   readonly warm_up_ms: number;
   readonly measure_ms: number;
-  /** A load on processes that have just been started, before the first measurement: they compile what is used much. */
+  /** Duration of the unmeasured load that warms up the JIT compiler of new processes. */
   readonly compile_ms: number;
-  /** Leaders killed. */
+  /** Number of leaders to kill. */
   readonly failovers: number;
-  /** How often two clusters are started whose costs are compared: what the same program costs differs from start to start. */
+  /** Number of restarts when two clusters are compared, because CPU cost varies between starts. */
   readonly starts: number;
-  /** Length of the short and of the long history, in entries. */
+  /** Lengths of the short and the long log, in entries. */
   readonly short_history: number;
   readonly long_history: number;
   /** Entries that a node misses before it catches up. */
   readonly missed: number;
   readonly restarts: number;
-  /** Requests that the core alone handles. */
+  /** Number of requests in the `core` measurement. */
   readonly core_requests: number;
   readonly overload_ms: number;
-  /** Of a kept program's large transaction. */
+  /** Size of the large SQLite transaction. */
   readonly transaction_mb: number;
-  /** Sizes of clusters. */
+  /** Cluster sizes. */
   readonly nodes: readonly number[];
   readonly closed_clients: readonly number[];
 }
 
 const CLOSED_CLIENTS = [1, 10, 100, 1000];
 
-/** For a test: everything once, as small as it gets. */
+/** The smallest possible run, for tests. */
 export const TINY: Scale = {
   name: 'tiny',
   floor: { samples: 20, write_bytes: 2 ** 20 },
@@ -52,7 +52,7 @@ export const TINY: Scale = {
   closed_clients: [1, 10],
 };
 
-/** Some seconds for each measurement: whether it works, and a first impression. */
+/** A few seconds per measurement. */
 export const QUICK: Scale = {
   name: 'quick',
   floor: { samples: 1000, write_bytes: 32 * 2 ** 20 },

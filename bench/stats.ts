@@ -1,4 +1,4 @@
-/** The middle of several rounds, and how far they lie apart. */
+/** The median and range over several rounds. */
 export interface Spread {
   readonly median: number;
   readonly min: number;
@@ -13,25 +13,27 @@ export function spread(values: readonly number[]): Spread {
   return { median: (low + high) / 2, min: sorted[0] ?? 0, max: sorted.at(-1) ?? 0 };
 }
 
-/** The smallest value that at least this share of all doesn't exceed; 0 if there are none. */
+/** The smallest value that at least `share` of the values do not exceed, or 0 if there are none. */
 export function quantile(values: readonly number[], share: number): number {
   const sorted = [...values].sort((a, b) => a - b);
   return sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)] ?? 0;
 }
 
-/** A number with three significant digits or all its whole ones, thousands apart; a whole one stays whole. */
+/**
+ * Formats a number with thousands separators and at least three significant digits. Integers get no decimals.
+ */
 export function figure(value: number): string {
   const size = Math.abs(value);
   const digits = Number.isInteger(value) || size >= 100 ? 0 : size >= 10 ? 1 : size >= 1 ? 2 : 3;
   return value.toLocaleString('en-US', { minimumFractionDigits: digits, maximumFractionDigits: digits });
 }
 
-/** `median (min–max)`; of a single round, only that. */
+/** Formats as `median (min–max)`, or as one number for a single round. */
 export function spreadText({ median, min, max }: Spread): string {
   return min === max ? figure(median) : `${figure(median)} (${figure(min)}–${figure(max)})`;
 }
 
-/** The middle of a figure over rounds, as text. */
+/** Formats the median and range of a figure over the rounds. */
 export function over<T>(rounds: readonly T[], pick: (round: T) => number): string {
   return spreadText(spread(rounds.map(pick)));
 }

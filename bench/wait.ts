@@ -1,4 +1,4 @@
-/** Something that the bench waited for didn't come; the message says what. */
+/** A benchmark step failed or timed out. */
 export class BenchError extends Error {
   override readonly name = 'BenchError';
 }
@@ -7,10 +7,10 @@ export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-/** How often what can't be waited for as an event is looked at. */
+/** Polling interval for conditions that have no event. */
 const POLL_MS = 20;
 
-/** Looks until `look` finds something; rejects with a BenchError after `timeout_ms`. */
+/** Polls until the callback returns a value. Rejects with a `BenchError` after `timeout_ms`. */
 export async function until<T>(
   what: string,
   timeout_ms: number,

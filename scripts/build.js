@@ -1,9 +1,9 @@
 /**
- * Builds `dist`. npm runs this after an install, before a start and before the tests; a step is left out while the files
- * that it reads are as they were when it was done last.
+ * Builds `dist` incrementally: a step is skipped while its inputs are unchanged. npm runs this after an
+ * install, and before starting and testing.
  *
- * `npm ci --omit=dev` brings no compiler: then npm fetches the one that needs no types, for this one run, and what is
- * built is just what runs. Without a network that install is left as it is, and told so.
+ * After `npm ci --omit=dev` there is no compiler. The build then fetches esbuild and preact temporarily and
+ * produces only the runtime files. Without a network, it prints a warning and lets the install succeed.
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -21,12 +21,12 @@ import process from 'node:process';
 const read = (file) => JSON.parse(readFileSync(file, 'utf8'));
 const { scripts, bin } = read('package.json');
 
-/** The fingerprints of what the steps have read. It goes with the folder. */
+/** The fingerprints of each step's inputs. Deleting `dist` resets them. */
 const NOTES = 'dist/.built.json';
 
 const PROGRAM = ['src', 'clients/typescript'];
 
-/** Each step is a script of package.json: what it reads, and a file that is there when it was done. */
+/** The scripts of package.json that form the build, with their inputs and one output. */
 const STEPS = {
   compile: { reads: [...PROGRAM, 'bench', 'test', 'tsconfig.json'], makes: 'dist/src/cli/paxosd.js' },
   checks: { reads: ['schema', 'scripts/compile-schemas.js'], makes: 'dist/checks.cjs' },
@@ -36,7 +36,7 @@ const STEPS = {
   manual: { reads: [...PROGRAM, 'package.json', 'scripts/make-manual.js'], makes: 'dist/paxosd.1' },
 };
 
-/** Tests read much that no step does. */
+/** Other files, such as test data, are not inputs of any step. */
 const IS_READ = /\.(ts|tsx|css|html|wat|json|js)$/;
 
 function filesIn(path) {
@@ -54,7 +54,7 @@ function fingerprint({ reads }, command) {
   return hash.digest('hex');
 }
 
-/** The command of each step where `npm ci --omit=dev` has left out the compilers. */
+/** The command of each step when development dependencies are not installed. */
 function commandsWithoutCompilers() {
   const { packages } = read('package-lock.json');
   const flagFor = (name) => `--package=${name}@${packages[`node_modules/${name}`].version}`;
@@ -72,7 +72,7 @@ function commandsWithoutCompilers() {
   };
 }
 
-/** Does what is to be done, and returns whether all of it went well. */
+/** Runs the outdated steps and returns whether all succeeded. */
 function build(commands) {
   const done = existsSync(NOTES) ? read(NOTES) : {};
   const env = { ...process.env, PATH: `node_modules/.bin:${process.env.PATH}` };
@@ -90,7 +90,7 @@ function build(commands) {
   return true;
 }
 
-/** A package for others has types in it, so it is never made without the compiler that checks them. */
+/** A published package must include type declarations, so it always requires the TypeScript compiler. */
 const is_for_others = ['pack', 'publish'].includes(process.env.npm_command ?? '');
 
 if (existsSync('node_modules/typescript') || is_for_others) {

@@ -1,4 +1,4 @@
-/** A step of a build: compiles the loop over long strings, `src/wire/bytes/scan.wat`, into `dist/scan.cjs`. */
+/** Compiles the string scanner, `src/wire/bytes/scan.wat`, to `dist/scan.cjs`. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import newWabt from 'wabt';
 

@@ -1,14 +1,14 @@
 /**
- * The last step of a build: makes the JSON Schemas in `schema/` into functions that check messages, in `dist/checks.cjs`,
- * each under its schema's title. No node and no command compiles them when it starts.
+ * Compiles the JSON Schemas in `schema/` to validators in `dist/checks.cjs`, exported by schema title, so
+ * that nodes and commands do not compile them at startup.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import standalone from 'ajv/dist/standalone/index.js';
 
 /**
- * `verbose` puts the value and the schema into an error, for the text that the sender gets. No defaults and no coercion: an
- * absent `entry` is not the same as 0 while its two places are compared.
+ * `verbose` adds the value and the schema to errors, for the message to the sender. Defaults and coercion are
+ * off, because an absent `entry` must stay distinct from 0 while its two locations are compared.
  */
 const ajv = new Ajv2020({ verbose: true, code: { source: true } });
 const fileByTitle = {};

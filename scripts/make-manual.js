@@ -1,4 +1,4 @@
-/** Writes the manual page `paxosd(1)`, from the commands as they were built. */
+/** Generates the man page `paxosd(1)` from the built commands. */
 import { writeFileSync } from 'node:fs';
 import { epilogueOf } from '../dist/src/cli/manual/epilogue.js';
 import { outlineOf } from '../dist/src/cli/manual/outline.js';

@@ -1,6 +1,6 @@
 /**
- * Makes each page below `src/pages` one file in `dist/pages` that needs no other: its `page.html` with the style and the
- * script inside, which esbuild has bundled before. The page may run that script and no other, and speak to its own server only.
+ * Inlines the bundled script and style of each page in `src/pages` into one self-contained file in
+ * `dist/pages`. Its Content Security Policy allows only that script, and connections only to its own origin.
  */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

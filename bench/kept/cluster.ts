@@ -15,22 +15,22 @@ const PROGRAM = join(PROJECT, 'bench', 'kept', 'program.py');
 const NODES = 3;
 const START_TIMEOUT_MS = 60_000;
 
-/** A node, and the port at which clients of the program come in there. */
+/** A node and its proxy port. */
 export interface Machine {
   readonly node: BenchNode;
   readonly front: number;
 }
 
-/** Where the program runs. */
+/** The primary and the other nodes. */
 export interface Places {
   readonly epoch: number;
   readonly holder: Machine;
   readonly others: readonly [Machine, ...Machine[]];
 }
 
-/** Three nodes that keep `program.py`, and the same program without paxosd beside them. */
+/** Three nodes that replicate `program.py`, and a standalone instance of the program. */
 export class KeptCluster {
-  /** Where the program without paxosd listens. */
+  /** The port of the standalone program. */
   readonly bare_port: number;
   readonly #cluster: BenchCluster;
   readonly #machines: readonly Machine[];
@@ -55,7 +55,7 @@ export class KeptCluster {
     return new KeptCluster(await context.freshCluster(NODES, { runs }), ports, bare_port);
   }
 
-  /** Resolves when the program runs at the node that leads. */
+  /** Waits until the leader is the primary. */
   places(): Promise<Places> {
     return until('a leader that runs the program', START_TIMEOUT_MS, async () => {
       const { leader, status } = await this.#cluster.roles();
@@ -67,14 +67,14 @@ export class KeptCluster {
     });
   }
 
-  /** The processes that paxosd adds to the program: the nodes, and their copies. */
+  /** The processes that paxosd adds: the nodes and their replica processes. */
   async pids(): Promise<number[]> {
     const { nodes } = this.#cluster;
     const all = await Promise.all(nodes.map((node) => node.status()));
     return [...nodes.map(({ pid }) => pid), ...all.map((status) => (status ? appPid(status) : 0))];
   }
 
-  /** Starts the nodes that don't run, and resolves when all copies have the log. */
+  /** Restarts stopped nodes and waits until all replicas have caught up. */
   async mend(): Promise<void> {
     await this.#cluster.startAll();
     await this.#cluster.ready();

@@ -1,4 +1,6 @@
-"""An ordinary program with a database, for the bench: python3 program.py DATABASE PORT. The path of a request says what it does."""
+"""An ordinary SQLite web application: python3 program.py DATABASE PORT. The request path selects the
+action.
+"""
 
 import os
 import sqlite3
@@ -15,7 +17,7 @@ create index if not exists notes_by_text on notes (text);
 create table if not exists files (id integer primary key, bytes blob);
 """
 
-# Rows of 100,000 bytes, half of which no compression makes smaller.
+# Rows of 100,000 bytes, half of them incompressible.
 FILES = """
 with recursive numbers (n) as (select 1 union all select n + 1 from numbers where n < 10 * ?)
 insert into files (bytes) select randomblob(50000) || zeroblob(50000) from numbers

@@ -3,16 +3,16 @@ import { connect, type Socket } from 'node:net';
 import { LOOPBACK } from '../paths.js';
 import { BenchError, until } from '../wait.js';
 
-/** The program starts within that, also after a takeover. */
+/** Also covers a start after a failover. */
 const START_TIMEOUT_MS = 30_000;
 const RETRY_MS = 5;
 
-/** Nothing that the bench asks for takes so long. */
+/** Far longer than any request of the benchmark. */
 const ANSWER_TIMEOUT_MS = 600_000;
 
 /**
- * A client of `program.py`, with one connection and one request at a time. It shares the processors with what is measured, so it does
- * less than a client of HTTP should: the program says each answer in one piece.
+ * A client of `program.py` with one connection and one request at a time. It shares the CPUs with the system
+ * under test, so it does not parse HTTP and relies on the program writing each response in one piece.
  */
 export class Visitor {
   readonly #socket: Socket;
@@ -26,7 +26,7 @@ export class Visitor {
     socket.on('close', () => this.#waiting?.reject(new BenchError('the connection to the program broke')));
   }
 
-  /** Resolves when the program has answered at this port. */
+  /** Retries until the program responds on this port. */
   static open(port: number): Promise<Visitor> {
     const attempt = async (): Promise<Visitor | undefined> => {
       const socket = connect({ host: LOOPBACK, port, noDelay: true });
@@ -43,7 +43,7 @@ export class Visitor {
     return until(`the program at port ${port}`, START_TIMEOUT_MS, attempt, RETRY_MS);
   }
 
-  /** Resolves to the milliseconds that the answer took. */
+  /** Resolves with the latency in milliseconds. */
   async ask(path: string): Promise<number> {
     if (this.#socket.destroyed) throw new BenchError('the connection to the program broke');
     const from_ms = performance.now();

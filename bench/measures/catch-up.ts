@@ -8,24 +8,24 @@ import { BenchError, pause, until } from '../wait.js';
 const FILL_TIMEOUT_MS = 1_800_000;
 const CATCH_UP_TIMEOUT_MS = 1_800_000;
 
-/** How often the node that catches up is asked how far it is. */
+/** Polling interval for the progress of the catch-up. */
 const POLL_MS = 100;
 
-/** Answers per second of a cluster, and what its node did. */
+/** Throughput in each phase of a round, and the duration of the catch-up. */
 interface Phases {
-  /** With all nodes, before the one was killed. */
+  /** Before the follower is killed. */
   readonly before_per_s: number;
   readonly without_per_s: number;
   readonly during_per_s: number;
-  /** With all nodes again. */
+  /** After it has caught up. */
   readonly after_per_s: number;
-  /** Entries that the node lacked when it listened again. */
+  /** Entries that the node lacked when it restarted. */
   readonly missed: number;
-  /** From when it listened until it knew what had been chosen by then. */
+  /** Time from listening until it reached the commit index of that moment. */
   readonly seconds: number;
 }
 
-/** A node that missed many entries catches up while the load goes on. */
+/** Measures how a node that missed many entries catches up under load. */
 export const catchUp: Measure = {
   name: 'catch-up',
   title: 'Catching up',
@@ -102,7 +102,7 @@ async function runPhases(context: Context, cluster: BenchCluster): Promise<Phase
   return { before_per_s, without_per_s, during_per_s, after_per_s, missed: target - had, seconds };
 }
 
-/** Resolves with when it did. */
+/** Resolves with the time at which the node's commit index reached `target`. */
 function untilItKnows(node: BenchNode, target: number): Promise<number> {
   return until(
     'a node that catches up',
@@ -120,14 +120,14 @@ async function chosenOf(node: BenchNode): Promise<number> {
   return (await node.status())?.entries.chosen ?? 0;
 }
 
-/** Answers per second, once the load goes on as ever. */
+/** Throughput once the load has stabilized. */
 async function rateSoon(context: Context): Promise<number> {
   const { warm_up_ms, measure_ms } = context.scale;
   await pause(warm_up_ms);
   return rateDuring(context, pause(measure_ms));
 }
 
-/** Answers per second while something is waited for. */
+/** Throughput until `waiting` resolves. */
 async function rateDuring({ generator }: Context, waiting: Promise<unknown>): Promise<number> {
   const from = await generator.sample();
   await waiting;

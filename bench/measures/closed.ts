@@ -12,14 +12,14 @@ import type { Plot, Section, Table } from '../report.js';
 import type { Scale } from '../scale.js';
 import { figure, median, over } from '../stats.js';
 
-/** So many clients with so many requests in flight each. */
+/** The number of clients and of requests in flight per client. */
 export interface Shape {
   readonly name: string;
   readonly clients: number;
   readonly in_flight: number;
 }
 
-/** A thousand requests at a time over a hundred connections, which is how etcd's makers load it with a thousand clients. */
+/** 1,000 concurrent requests over 100 connections, as in etcd's own benchmark with 1,000 clients. */
 const SHARED = { clients: 100, in_flight: 10 };
 
 export function shapesOf(scale: Scale): Shape[] {
@@ -31,7 +31,7 @@ export function shapesOf(scale: Scale): Shape[] {
   return [...closed, { name: 'shared', ...SHARED }, { name: 'pipelined', ...PIPELINED }];
 }
 
-/** One shape put on one system once. CPU time in microseconds per request. */
+/** One run of one shape on one system. CPU time is in microseconds per request. */
 interface Round {
   readonly per_second: number;
   readonly latency: LatencySummary;
@@ -45,7 +45,6 @@ interface Round {
   readonly errors?: number;
 }
 
-/** How long a load goes on. */
 type Times = Pick<Scale, 'warm_up_ms' | 'measure_ms'>;
 
 interface System {
@@ -53,14 +52,14 @@ interface System {
   run(shape: Shape, times: Times): Promise<Round>;
 }
 
-/** Rounds of a system under a shape. */
+/** All rounds of one system and shape. */
 interface Row {
   readonly shape: Shape;
   readonly system: string;
   readonly rounds: Round[];
 }
 
-/** The closed loops: all systems and shapes in turn, again in each round. */
+/** Closed-loop loads. Each round runs every shape on every system. */
 export function closedMeasure(shapes: readonly Shape[], peers: PeerStarter): Measure {
   return {
     name: 'closed',
@@ -93,7 +92,7 @@ async function runRounds(
   systems: readonly System[],
 ): Promise<Row[]> {
   const { compile_ms, rounds, warm_up_ms, measure_ms } = context.scale;
-  // What a process compiles depends on the load: few clients run other code than many do, and run it less often.
+  // Each shape needs its own JIT warm-up, because few clients exercise different code than many.
   await runRound(context, shapes, systems, 'unmeasured', { warm_up_ms: 0, measure_ms: compile_ms });
   const rows: Row[] = shapes.flatMap((shape) =>
     systems.map(({ name }) => ({ shape, system: name, rounds: [] })),
@@ -105,7 +104,7 @@ async function runRounds(
   return rows;
 }
 
-/** Each shape on each system once. */
+/** Runs each shape once on each system. */
 async function runRound(
   context: Context,
   shapes: readonly Shape[],
@@ -142,7 +141,7 @@ function another(peer: Peer): System {
   };
 }
 
-/** The same load on a server that answers without doing anything. */
+/** The echo server, which shows the load generator's limit. */
 function ceiling({ echo, generator }: Context): System {
   return {
     name: 'no work',
@@ -234,7 +233,7 @@ function costTable(rows: readonly Row[]): Table {
   };
 }
 
-/** Ours divided by the peer's, and by the peer's best. */
+/** paxosd's figures divided by the peer's, and by the peer's best. */
 function ratioTable(rows: readonly Row[], peer: string): Table {
   const theirs = rows.filter(({ system }) => system === peer);
   const best = Math.max(...theirs.map(({ rounds }) => median(rounds, ({ per_second }) => per_second)));

@@ -23,7 +23,7 @@ import { LOOPBACK } from '../paths.js';
 import { figure, over } from '../stats.js';
 import { BenchError } from '../wait.js';
 
-/** Requests that go from stage to stage together, as in a busy cluster. */
+/** Number of requests per batch, as in a busy cluster. */
 const GROUP = 50;
 
 const LEADER_ADDRESS = { address: LOOPBACK, port: '7001' };
@@ -36,13 +36,13 @@ const CLIENT = connectionId(1);
 const MESSAGES = AGENTS.map((agent) => new MessageWriter(agent));
 const RECORDS = AGENTS.map((_, self) => new RecordWriter({ agents: AGENTS, self: agentIndex(self) }));
 
-/** What the journal writes. */
+/** The journal's encoder. */
 const group = new GroupBuilder();
 
-/** CPU time of one stage, in microseconds per request. */
+/** CPU time by stage, in microseconds per request. */
 type Costs = Map<string, number>;
 
-/** What a request costs in the core, in the codec and in the journal's encoding, with no disk and no socket around them. */
+/** Measures the CPU cost of the core, the codec and the journal encoding, without I/O. */
 export const core: Measure = {
   name: 'core',
   title: 'The core alone',
@@ -87,19 +87,19 @@ class Requests {
       connection: CLIENT,
       message: decoded('{"type":11}') as ClientRequest,
     });
-    // The entry of the very first request is 0, which is left out where it is written: it is read in another way.
+    // Entry 0 is omitted on the wire, so the first batch does not match the fast parser's template.
     this.#group((datagram) => datagram.toString().split('\n').map(decoded) as PeerMessage[]);
   }
 
   run(requests: number): Costs {
-    // What is compiled meanwhile isn't counted.
+    // JIT warm-up.
     for (let done = 0; done < requests / 4; done += GROUP) this.#group(readUsual);
     this.#costs.clear();
     for (let done = 0; done < requests; done += GROUP) this.#group(readUsual);
     return new Map([...this.#costs].map(([name, cpu_us]) => [name, cpu_us / requests]));
   }
 
-  /** `read`: how agents read what they say to each other. */
+  /** Processes one batch. `read` decodes the messages between agents. */
   #group(read: (datagram: Buffer) => PeerMessage[]): void {
     const leader = this.#leader;
     const follower = this.#follower;
@@ -125,7 +125,7 @@ class Requests {
     }
   }
 
-  /** As a connection does with what one read of it brings. */
+  /** Decodes one socket read, as a client connection does. */
   #read(chunk: Buffer): ClientRequest[] {
     const requests: ClientRequest[] = [];
     this.#input.put(chunk);
@@ -136,7 +136,7 @@ class Requests {
     return requests;
   }
 
-  /** A request as clients write it. */
+  /** A request in the format that clients send. */
   #line(): string {
     this.#no++;
     const value = encodeKvRequest({
@@ -188,7 +188,7 @@ function decoded(text: string): Message {
   return result.message;
 }
 
-/** What one datagram brings is one step. */
+/** Handles the messages of one datagram in one step. */
 function hear(agent: AgentState, from: typeof LEADER, messages: readonly PeerMessage[]): Effect[] {
   return step(agent, {
     type: 'several',

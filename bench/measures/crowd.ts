@@ -8,10 +8,10 @@ import { benchProgram } from '../paths.js';
 import { figure, over, quantile } from '../stats.js';
 import { BenchError, pause } from '../wait.js';
 
-/** Before the kill, and after it: whoever can't be served so soon is waited for. */
+/** Duration of the load before and after the kill. Pending requests are awaited afterwards. */
 const SETTLE_MS = 2_000;
 
-/** A leader dies that has a thousand clients, and all of them connect to the next one. */
+/** Measures failover with 1,000 clients, which all reconnect to the new leader. */
 export const crowd: Measure = {
   name: 'crowd',
   title: 'A crowd without a leader',

@@ -9,27 +9,30 @@ import { figure, quantile } from '../stats.js';
 import { BenchError, pause } from '../wait.js';
 import { fill } from './history.js';
 
-/** Load under which leaders are killed: an open loop, so that the log is as long at each kill on every machine. */
+/** An open loop, so that the log length at each kill does not depend on the machine. */
 const LOAD = { clients: 10, in_flight: 100 };
 const RATE_PER_S = 1_000;
 
-/** After a kill everything is let settle for this long, and up to as much again by chance, so that kills meet heartbeats at any phase. */
+/**
+ * Pause after a kill. A random delay of up to the same length is added, so that kills hit any phase of the
+ * heartbeat.
+ */
 const SETTLE_MS = 1_000;
 
 const OUTAGE_TIMEOUT_MS = 60_000;
 
-/** The part of the timeline that is drawn: before the kill, and after the outage. */
+/** The plotted time before the kill and after the outage. */
 const DRAWN_BEFORE_MS = 500;
 const DRAWN_AFTER_MS = 1_000;
 
 interface Kill {
   readonly at_ms: number;
   readonly outage_ms: number;
-  /** Entries that were chosen by then. */
+  /** The commit index at the kill. */
   readonly entries: number;
 }
 
-/** Leaders killed with SIGKILL under load, again and again, behind a long history. */
+/** Measures the outage when leaders with a long log are killed under load. */
 export const failover: Measure = {
   name: 'failover',
   title: 'Failover',
@@ -82,7 +85,7 @@ async function killSome(context: Context): Promise<{ result: LoadResult; kills: 
     await fill(context, cluster, scale.long_history);
     const plan = { ...closedLoop(context, cluster, LOAD), rate_per_s: RATE_PER_S, measure_ms: Infinity };
     const running = generator.run(plan);
-    // Whoever waits for it is told; until then a failure must not count as unhandled.
+    // Awaited later. Until then a rejection must not count as unhandled.
     running.catch(() => undefined);
     const kills: Kill[] = [];
     for (let i = 1; i <= scale.failovers; i++) {
@@ -100,14 +103,14 @@ async function killSome(context: Context): Promise<{ result: LoadResult; kills: 
   }
 }
 
-/** Kills the leader while a load runs; resolves when writes are acknowledged again. */
+/** Kills the leader under load, and resolves when writes are acknowledged again. */
 async function killLeader({ generator }: Context, cluster: BenchCluster): Promise<Kill> {
   const { leader, status } = await cluster.roles();
   const at_ms = sharedNow_ms();
   leader.kill();
   const answered = generator.firstAnswerAfter(at_ms);
   const gone = leader.end('SIGKILL');
-  // The bench doesn't wait for this timer when it is done.
+  // The timer must not keep the process alive.
   const timeout = setTimeout(OUTAGE_TIMEOUT_MS, undefined, { ref: false }).then(() => {
     throw new BenchError(`no answer within ${OUTAGE_TIMEOUT_MS} ms after the leader was killed`);
   });
@@ -117,7 +120,7 @@ async function killLeader({ generator }: Context, cluster: BenchCluster): Promis
   return { at_ms, outage_ms: first_ms - at_ms, entries: status.entries.chosen };
 }
 
-/** Answers per second around the kill whose outage was the middle one. */
+/** Plots the throughput around the kill with the median outage. */
 function timeline(result: LoadResult, kills: readonly Kill[]): Plot[] {
   const sorted = [...kills].sort((a, b) => a.outage_ms - b.outage_ms);
   const kill = sorted[Math.floor(sorted.length / 2)];

@@ -9,10 +9,10 @@ import {
 } from '../context.js';
 import { over } from '../stats.js';
 
-/** Connections of the open loop, each with as many requests in flight as a node allows. */
+/** Each connection may have as many requests in flight as a node allows. */
 const OPEN_LOOP = { clients: 10, in_flight: 128 };
 
-/** Latency under half of the load that the cluster can take at most. */
+/** Measures latency at half of the maximum throughput. */
 export const half: Measure = {
   name: 'half',
   title: 'Half of the maximal load',

@@ -10,15 +10,15 @@ import { pause } from '../wait.js';
 
 const SAMPLE_MS = 250;
 
-/** Points over which the cost of an entry is taken; single ones would show the clock's ticks. */
+/** Number of samples over which the cost is averaged, to smooth the resolution of the CPU clock. */
 const COST_POINTS = 40;
 
-/** A longer one would make of a short history one that isn't. */
+/** A longer warm-up would make the short log long. */
 const MOST_WARM_UP_MS = 3_000;
 
 const MIB = 2 ** 20;
 
-/** Loads a cluster until its log has so many entries; resolves with how it was meanwhile. */
+/** Loads a cluster until its log has the requested length, and samples it meanwhile. */
 export async function fill(
   context: Context,
   cluster: BenchCluster,
@@ -42,7 +42,7 @@ export async function fill(
   return points;
 }
 
-/** The cost of an entry with a short history and with a long one, and what the long one takes in memory and on disk. */
+/** Compares the cost per entry with a short and a long log, and measures memory and disk usage. */
 export const history: Measure = {
   name: 'history',
   title: 'History',
@@ -54,7 +54,7 @@ export const history: Measure = {
     const disk = await Promise.all(long.nodes.map(({ directory }) => disk_bytes(directory)));
     const costs: Costs[] = [];
     for (let start = 1; start <= scale.starts; start++) {
-      // Every load makes its history longer.
+      // A new cluster, because every load lengthens the log.
       const short = await context.freshCluster();
       try {
         await fill(context, short, scale.short_history);
@@ -79,17 +79,17 @@ export const history: Measure = {
 };
 
 interface Cost extends Measured {
-  /** In the log when the load began. */
+  /** Log length at the start of the load. */
   readonly entries: number;
 }
 
-/** What a start of the two clusters cost. */
+/** The costs of both clusters after one restart. */
 interface Costs {
   readonly short: Cost;
   readonly long: Cost;
 }
 
-/** Starts both anew, and loads one right after the other: so near to each other the machine is about the same. */
+/** Restarts both clusters and loads them back to back, so that the machine's speed is about the same. */
 async function compare(
   context: Context,
   clusters: { readonly short: BenchCluster; readonly long: BenchCluster },

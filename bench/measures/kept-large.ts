@@ -5,14 +5,14 @@ import { over } from '../stats.js';
 
 interface Round {
   readonly bare_ms: number;
-  /** Undefined: its connection broke. */
+  /** Undefined if the connection broke. */
   readonly kept_ms: number | undefined;
-  /** Of the write right behind it. */
+  /** Latency of the next write. */
   readonly next_ms: number;
   readonly takeovers: number;
 }
 
-/** How long a large transaction of a kept program takes, and whether the program stays where it is meanwhile. */
+/** Measures the latency of a large SQLite transaction, and whether it causes a failover. */
 export const keptLarge: Measure = {
   name: 'kept-large',
   title: 'Large transactions of a kept program',
@@ -66,7 +66,7 @@ async function measureRound(cluster: KeptCluster, megabytes: number): Promise<Ro
   return { bare_ms, kept_ms, next_ms, takeovers: (await cluster.places()).epoch - epoch };
 }
 
-/** Milliseconds from connecting until the answer. */
+/** Milliseconds from connecting until the response. */
 async function askOnce(port: number, path: string): Promise<number> {
   const from_ms = performance.now();
   const visitor = await Visitor.open(port);

@@ -5,7 +5,10 @@ import { cpu_us } from '../proc.js';
 import type { Table } from '../report.js';
 import { figure, over, quantile } from '../stats.js';
 
-/** The program with paxosd and without it take turns so often in a round: a machine is never as quiet as a second ago. */
+/**
+ * Number of alternations per round between the replicated and the standalone program, to cancel out machine
+ * noise.
+ */
 const TURNS = 10;
 
 interface Load {
@@ -21,15 +24,15 @@ const LOADS: readonly Load[] = [
   { action: 'write', clients: 10, front: 'its own' },
 ];
 
-/** Milliseconds that each answer took. */
+/** The latency of each request, in milliseconds. */
 interface Round {
   readonly bare: readonly number[];
   readonly kept: readonly number[];
-  /** Of all nodes and copies. */
+  /** The sum over all nodes and replica processes. */
   readonly cpu_us: number;
 }
 
-/** What clients of a kept program pay, in turns with the same program without paxosd. */
+/** Measures the overhead of SQLite replication against the same program without paxosd. */
 export const kept: Measure = {
   name: 'kept',
   title: 'A kept program',

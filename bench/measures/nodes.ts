@@ -17,7 +17,7 @@ interface Row {
   readonly rounds: Measured[];
 }
 
-/** Clusters of several sizes, all on this machine. */
+/** Measures clusters of several sizes on this machine. */
 export const nodes: Measure = {
   name: 'nodes',
   title: 'Sizes of clusters',
@@ -29,7 +29,7 @@ export const nodes: Measure = {
     );
     for (let round = 1; round <= scale.rounds; round++) {
       for (const size of scale.nodes) {
-        // One cluster at a time: the nodes of several would take each other's processor.
+        // One cluster at a time, so that they do not compete for CPU.
         const cluster = await warmCluster(context, size);
         try {
           for (const row of rows.filter((each) => each.nodes === size)) {

@@ -4,11 +4,11 @@ import type { Table } from '../report.js';
 import { figure } from '../stats.js';
 import { pause } from '../wait.js';
 
-/** Twenty times as many requests as a leader takes on at a time. */
+/** Twenty times the number of requests that a leader admits. */
 const SHAPE = { clients: 1_000, in_flight: 100 };
 const MIB = 2 ** 20;
 
-/** How often memory is looked at while the log grows. */
+/** Number of memory samples. */
 const SAMPLES = 5;
 
 interface Sample {
@@ -16,7 +16,7 @@ interface Sample {
   readonly rss: ClusterCpu;
 }
 
-/** Far more than the cluster can take, for a long time: is the leader kept, and is everybody told? */
+/** Checks that the leader stays and that every request gets a response under sustained overload. */
 export const overload: Measure = {
   name: 'overload',
   title: 'Overload',
@@ -79,7 +79,7 @@ export const overload: Measure = {
   },
 };
 
-/** Looks at a cluster's memory at equal intervals while it is under load. */
+/** Samples the cluster's memory at equal intervals under load. */
 async function sample(running: Promise<unknown>, roles: Roles, measure_ms: number): Promise<Sample[]> {
   const samples: Sample[] = [];
   while (samples.length < SAMPLES) {

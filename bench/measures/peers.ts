@@ -15,23 +15,23 @@ const SHAPES = [
 ];
 const KIB = 1024;
 
-/** Of the largest values, fewer: 500 of them take longer than a turn. */
+/** The largest values use fewer requests in flight, because 500 would outlast a turn. */
 const LARGE = 60 * KIB;
 const FEWER = { clients: 10, in_flight: 5 };
 
 type Sort = Pick<PeerLoad, 'clients' | 'in_flight' | 'value_bytes' | 'reads'>;
 
-/** Reads follow the writes that left something to be read. */
+/** Each read load follows the write load that creates its keys. */
 const LOADS: readonly Sort[] = [
   ...[...SHAPES, PIPELINED].map((shape) => ({ ...shape, value_bytes: VALUE_BYTES })),
   ...[ONE, PIPELINED].map((shape) => ({ ...shape, value_bytes: KIB })),
   ...[ONE, FEWER].map((shape) => ({ ...shape, value_bytes: LARGE })),
 ].flatMap((load) => [load, { ...load, reads: true }]);
 
-/** Turns are this much shorter than those of other measurements: what disturbs one system then disturbs the next, too. */
+/** Turns are shorter by this factor than in other measurements, so that noise affects all systems alike. */
 const SHORTER = 2;
 
-/** Many loads have most of their code in common: each is given this part of the time in which one alone is compiled. */
+/** The loads share most code, so the JIT warm-up of each is shorter by this factor. */
 const COMPILED_WITHIN = 4;
 
 interface System {
@@ -39,13 +39,13 @@ interface System {
   run(load: PeerLoad): Promise<PeerResult>;
 }
 
-/** What a load gave, by system: ours is the first. */
+/** The results of one load by round and system. paxosd is first. */
 interface Row {
   readonly load: Sort;
   readonly rounds: PeerResult[][];
 }
 
-/** Beside what users could pick instead: writes and linearizable reads, with small and large values. */
+/** Compares writes and linearizable reads of several value sizes with other systems. */
 export function peersMeasure(peers: PeerStarter): Measure {
   return {
     name: 'peers',
@@ -85,7 +85,7 @@ async function runRounds(context: Context, systems: readonly System[]): Promise<
   const { step, scale } = context;
   const title = ({ clients, in_flight, value_bytes, reads }: Sort): string =>
     `${reads ? 'reads' : 'writes'} of ${figure(value_bytes)} bytes, ${clients} × ${in_flight}`;
-  // Ours compiles what is used much, which depends on the load.
+  // JIT warm-up, which depends on the load.
   for (const load of LOADS) {
     step(`paxosd, ${title(load)}, unmeasured`);
     await systems[0]?.run({ ...load, warm_up_ms: 0, measure_ms: scale.compile_ms / COMPILED_WITHIN });
@@ -126,7 +126,7 @@ function loadCells({ clients, in_flight, value_bytes, reads }: Sort): string[] {
   return [`${reads ? 'read' : 'write'}, ${figure(value_bytes)} bytes`, `${clients} × ${in_flight}`];
 }
 
-/** What a figure is for each system, ours first. */
+/** Formats the median of a figure for each system, paxosd first. */
 function ofEach({ rounds }: Row, pick: (result: PeerResult) => number): string {
   const systems = rounds[0]?.length ?? 0;
   const results = Array.from({ length: systems }, (_, i) => rounds.flatMap((all) => all[i] ?? []));

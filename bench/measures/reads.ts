@@ -17,7 +17,7 @@ import { figure, median, over } from '../stats.js';
 
 const SHAPES = [{ clients: 1, in_flight: 1 }, { clients: 100, in_flight: 1 }, PIPELINED];
 
-/** What one shape gave: of the cluster, and of each other system. */
+/** The results of one shape, for paxosd and each other system. */
 interface Row {
   readonly shape: (typeof SHAPES)[number];
   readonly writes: Measured[];
@@ -25,7 +25,7 @@ interface Row {
   readonly others: readonly PeerResult[][];
 }
 
-/** Reads off the log beside writes, and beside what others answer as linearizably. */
+/** Compares linearizable reads with writes, and with the reads of other systems. */
 export function readsMeasure(peers: PeerStarter): Measure {
   return {
     name: 'reads',
@@ -59,7 +59,7 @@ export function readsMeasure(peers: PeerStarter): Measure {
 async function runRounds(context: Context, cluster: BenchCluster, others: readonly Peer[]): Promise<Row[]> {
   const { scale, generator, step } = context;
   await generator.run(oncePerKey(context, cluster));
-  // Until now the cluster has only seen writes, and has compiled what they need.
+  // So far only the write path is warmed up.
   const unmeasured = { reads: true, warm_up_ms: 0, measure_ms: scale.compile_ms };
   for (const shape of SHAPES) await generator.run({ ...closedLoop(context, cluster, shape), ...unmeasured });
   const rows: Row[] = SHAPES.map((shape) => ({
@@ -87,7 +87,7 @@ async function runRounds(context: Context, cluster: BenchCluster, others: readon
   return rows;
 }
 
-/** Something stands under each key that is going to be read. */
+/** A load that writes each key that will be read. */
 function oncePerKey(context: Context, cluster: BenchCluster): LoadPlan {
   const clients = Math.max(...SHAPES.map((shape) => shape.clients));
   const plan = closedLoop(context, cluster, { clients, in_flight: 1 });

@@ -16,7 +16,7 @@ import { BenchError, until } from '../wait.js';
 
 const NOTES_TIMEOUT_MS = 20_000;
 
-/** A lone client's request, process by process. */
+/** Traces the requests of a single client through all processes. */
 export const request: Measure = {
   name: 'request',
   title: "One client's request",
@@ -80,7 +80,7 @@ async function follow({ scale, step }: Context, { folder, roles, client, reads }
   return trace;
 }
 
-/** Has every process write down what it has noted. */
+/** Signals each process to dump its trace events, and reads them. */
 async function gather(folder: string, { leader, followers, status }: Roles): Promise<Notes> {
   const notesOf = async (pid: number): Promise<Note[]> => {
     const path = join(folder, `${pid}.json`);
@@ -101,7 +101,7 @@ function pictureOf(name: string, trace: Trace): string[] {
   return [`${name}:`, `\`\`\`text\n${picture(trace)}\n\`\`\``];
 }
 
-/** Where the time goes; the steps add up to the whole. The floor is what the machine needs at least for such a step. */
+/** Breaks a write's latency down into steps, with the machine's baseline for each. */
 function writeTable(write: Trace, floor: Floor): Table {
   const tcp = floor.tcp.p50_us / 2;
   const udp = floor.udp.p50_us / 2;
@@ -125,7 +125,7 @@ function writeTable(write: Trace, floor: Floor): Table {
   return stepsOf('a write', write, steps);
 }
 
-/** A follower and the application are asked at the same time. */
+/** The follower and the application are queried concurrently. */
 function readTable(read: Trace, floor: Floor): Table {
   const tcp = floor.tcp.p50_us;
   return stepsOf('a read', read, [

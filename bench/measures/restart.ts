@@ -5,7 +5,7 @@ import { until } from '../wait.js';
 
 const READY_TIMEOUT_MS = 120_000;
 
-/** How long a node with the long history takes until it votes again. */
+/** Measures how long a node with a long log takes to restart. */
 export const restart: Measure = {
   name: 'restart',
   title: 'Restart',

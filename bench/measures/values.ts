@@ -13,11 +13,11 @@ import { figure, median, over } from '../stats.js';
 
 const SHAPE = { clients: 10, in_flight: 10 };
 const KEY = `bench-${SHAPE.clients}`;
-/** The last but one is the largest that travels by datagram. */
+/** The second to last size is the largest that fits in a datagram. */
 const SIZES = [VALUE_BYTES, 1024, 16 * 1024, maxValueBytes(KEY, MAX_VALUE_COST), maxValueBytes(KEY)];
 const MB = 1_000_000;
 
-/** Values of several sizes, up to the largest. */
+/** Measures throughput by value size. */
 export const values: Measure = {
   name: 'values',
   title: 'Sizes of values',

@@ -13,7 +13,9 @@ import type { Peer, PeerLoad, PeerResult } from './peer.js';
 
 const FOLLOWERS = 2;
 
-/** A program of the bench: `FILE` follows, `FILE PORT PORT` leads; it sends its port when it listens. */
+/**
+ * Takes `FILE` as a follower and `FILE PORT PORT` as the leader. It sends its port over IPC once it listens.
+ */
 const PROGRAM = benchProgram('peer/bare/node');
 
 interface Processes {
@@ -22,7 +24,7 @@ interface Processes {
   readonly followers: readonly ChildProcess[];
 }
 
-/** Three processes that leave out all that a server can, under our own load generator, to show what the rest costs. */
+/** A minimal three-process replicated log, which shows the cost of everything that paxosd adds. */
 export class BarePeer implements Peer {
   readonly name = 'bare';
   readonly description =
@@ -35,7 +37,7 @@ export class BarePeer implements Peer {
     this.#processes = processes;
   }
 
-  /** Starts it with its files in `folder`, and has it compile what is used much, as ours does (`warmUp`). */
+  /** Starts the processes with their files in `folder`, and runs the same JIT warm-up as `warmUp`. */
   static async start(
     folder: string,
     { generator, scale }: Pick<Context, 'generator' | 'scale'>,
@@ -77,7 +79,7 @@ async function startProcesses(folder: string): Promise<Processes> {
   return { port, leader: child, followers: followers.map((follower) => follower.child) };
 }
 
-/** Starts a process that keeps its log in `file`; resolves with the port that it listens on. */
+/** Starts a process with its log in `file`, and resolves with its port. */
 async function startNode(
   file: string,
   followers: readonly string[] = [],

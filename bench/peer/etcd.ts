@@ -15,13 +15,13 @@ import type { Peer, PeerLoad, PeerResult } from './peer.js';
 
 const run = promisify(execFile);
 
-/** Etcd's own client, in a loop. */
+/** A load generator that uses etcd's own client. */
 const GENERATOR: GoProgram = { module: 'etcd', package: '.', about: ['go.etcd.io/etcd/client/v3'] };
 
 const NODES = 3;
 const START_TIMEOUT_MS = 30_000;
 
-/** What the Go program prints. */
+/** The output of the load generator. */
 interface GoResult {
   readonly per_second: number;
   readonly answered: number;
@@ -32,8 +32,8 @@ interface GoResult {
 }
 
 /**
- * Three etcd nodes on the loopback with their data on the same disk, every write flushed as is its default, loaded by
- * a small Go program with etcd's own client. Resolves with a line that says what is missing if it can't be had here.
+ * Starts three etcd nodes on the loopback, with their data on the same disk and the default flush on every
+ * write. Resolves with an error message if etcd or Go is unavailable.
  */
 export async function startEtcd(folder: string): Promise<Peer | string> {
   const etcd = await findEtcd();
@@ -47,7 +47,7 @@ export async function startEtcd(folder: string): Promise<Peer | string> {
   return new Etcd(cluster, generator.path, `${etcd}, loaded by ${generator.versions}`);
 }
 
-/** The version of the etcd on the PATH; undefined if there is none. */
+/** Returns the version of the etcd on the PATH, if there is one. */
 async function findEtcd(): Promise<string | undefined> {
   try {
     const { stdout } = await run('etcd', ['--version']);

@@ -5,13 +5,13 @@ import { PROJECT } from '../paths.js';
 
 const run = promisify(execFile);
 
-/** A program in Go of the bench. */
+/** A Go program of the benchmark. */
 export interface GoProgram {
-  /** The module's folder below `bench/peer`. */
+  /** The module's directory below `bench/peer`. */
   readonly module: string;
-  /** The package to build, as Go writes it within the module. */
+  /** The package path within the module. */
   readonly package: string;
-  /** The modules that the program is about, whose versions are told. */
+  /** The dependencies whose versions are reported. */
   readonly about: readonly string[];
 }
 
@@ -19,10 +19,10 @@ export type Built =
   | { readonly ok: true; readonly path: string; readonly versions: string }
   | { readonly ok: false; readonly why: string };
 
-/** Builds a program into `path`; Go fetches what it is made of, in the versions that its go.mod pins. */
+/** Builds a program to `path`. Go downloads the dependencies that go.mod pins. */
 export async function buildGo(program: GoProgram, path: string): Promise<Built> {
   const cwd = join(PROJECT, 'bench', 'peer', program.module);
-  // Without cgo no compiler of C is needed; without VCS stamping it doesn't matter who owns the checkout.
+  // Without cgo no C compiler is needed. Without VCS stamping the checkout's owner does not matter.
   const env = { ...process.env, CGO_ENABLED: '0' };
   try {
     const { stdout: go } = await run('go', ['version']);

@@ -4,20 +4,20 @@ import { cpu_us } from '../proc.js';
 import { BenchError } from '../wait.js';
 import type { PeerLoad, PeerResult } from './peer.js';
 
-/** CPU time of a system's processes so far, in microseconds, by what they do. */
+/** Cumulative CPU time of a system's processes by role, in microseconds. */
 export interface PeerCpu {
   readonly leader: number;
   readonly followers: number;
 }
 
-/** A system that speaks the client protocol of paxosd. */
+/** A system that implements paxosd's client protocol. */
 export interface LoadedPeer {
   readonly name: string;
   readonly servers: readonly Address[];
   readonly cpu: () => PeerCpu;
 }
 
-/** Puts a load on another system with the generator that loads paxosd. */
+/** Loads another system with paxosd's load generator. */
 export async function loadPeer(
   generator: Generator,
   { name, servers, cpu }: LoadedPeer,

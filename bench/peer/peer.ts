@@ -1,13 +1,13 @@
 import type { LatencySummary } from '../../src/cli/load/histogram.js';
 import type { Context } from '../context.js';
 
-/** A load on another system, in a closed loop. */
+/** A closed-loop load on another system. */
 export interface PeerLoad {
   readonly clients: number;
-  /** Requests in flight of each client. */
+  /** Requests in flight per client. */
   readonly in_flight: number;
   readonly value_bytes: number;
-  /** Values are got, linearizably, instead of put; only some systems can. */
+  /** Linearizable gets instead of puts. Not all systems support them. */
   readonly reads?: boolean;
   readonly warm_up_ms: number;
   readonly measure_ms: number;
@@ -20,23 +20,23 @@ export interface PeerResult {
   /** CPU time per request, in microseconds. */
   readonly cost: {
     readonly leader: number;
-    /** All together. */
+    /** The sum over all followers. */
     readonly followers: number;
     readonly app?: number;
     readonly generator: number;
   };
 }
 
-/** A cluster of another system on this machine, with a load generator that suits it. */
+/** A local cluster of another system, with a suitable load generator. */
 export interface Peer {
   readonly name: string;
-  /** What it is, and what it is loaded by. */
+  /** Describes the system and its load generator, for the report. */
   readonly description: string;
   run(load: PeerLoad): Promise<PeerResult>;
   stop(): Promise<void>;
 }
 
-/** Starts those that are to be measured beside a cluster. */
+/** Starts the systems that a measurement compares with. */
 export interface PeerStarter {
   readonly count: number;
   start(context: Context): Promise<readonly Peer[]>;

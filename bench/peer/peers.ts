@@ -4,10 +4,10 @@ import { startEtcd } from './etcd.js';
 import type { Peer } from './peer.js';
 import { DRAGONBOAT, HASHICORP, RaftPeer } from './raft.js';
 
-/** What `--peer` knows. */
+/** The valid values of `--peer`. */
 export const PEER_NAMES = ['dragonboat', 'hashicorp', 'etcd', 'bare'] as const;
 
-/** Those that answer reads. */
+/** The peers that support reads. */
 export const READING_PEERS: readonly string[] = ['dragonboat', 'hashicorp', 'etcd'];
 
 export type PeerName = (typeof PEER_NAMES)[number];
@@ -16,7 +16,7 @@ export function isPeerName(name: string): name is PeerName {
   return PEER_NAMES.some((known) => known === name);
 }
 
-/** Starts another system with its data in `folder`; resolves with a line that says what is missing if it can't be had. */
+/** Starts another system with its data in `folder`. Resolves with an error message if it is unavailable. */
 export function startPeer(name: PeerName, folder: string, context: Context): Promise<Peer | string> {
   switch (name) {
     case 'dragonboat':

@@ -17,11 +17,11 @@ import type { Peer, PeerLoad, PeerResult } from './peer.js';
 const NODES = 3;
 const START_TIMEOUT_MS = 30_000;
 
-/** A library for replication in Go, with a small server around it below `bench/peer/raft`. */
+/** A Go Raft library, wrapped by a small server in `bench/peer/raft`. */
 export interface RaftLibrary {
-  /** Of the peer, and of its server's package. */
+  /** The name of the peer and of its server's package. */
   readonly name: string;
-  /** The modules whose versions are told. */
+  /** The dependencies whose versions are reported. */
   readonly modules: readonly string[];
   readonly description: string;
 }
@@ -40,15 +40,15 @@ export const HASHICORP: RaftLibrary = {
 
 interface Node {
   readonly child: ChildProcess;
-  /** For clients. */
+  /** The client port. */
   readonly port: number;
-  /** By what it said last. */
+  /** According to its latest output. */
   leads: boolean;
 }
 
 /**
- * Three processes of such a server, with a map as the application, under our own load generator: the same bytes come
- * from the same process as with paxosd.
+ * Three such servers with a map as the state machine. They receive the same bytes from the same load
+ * generator as paxosd.
  */
 export class RaftPeer implements Peer {
   readonly name: string;
@@ -63,7 +63,9 @@ export class RaftPeer implements Peer {
     this.#nodes = nodes;
   }
 
-  /** Starts it with its files in `folder`; resolves with a line that says what is missing if it can't be had here. */
+  /**
+   * Starts the servers with their files in `folder`. Resolves with an error message if they cannot be built.
+   */
   static async start(
     { name, modules, description }: RaftLibrary,
     folder: string,
@@ -78,7 +80,7 @@ export class RaftPeer implements Peer {
     const about = `${built.versions}, ${description}, and a map as the application`;
     const peer = new RaftPeer(name, about, generator, nodes);
     try {
-      // Its files and its memory grow at first.
+      // Warm-up: files and memory grow at first.
       const load = { ...PIPELINED, value_bytes: VALUE_BYTES, warm_up_ms: 0, measure_ms: scale.compile_ms };
       await peer.run(load);
       return peer;
@@ -96,7 +98,7 @@ export class RaftPeer implements Peer {
     const used = ({ child }: Node): number => cpu_us(child.pid ?? 0);
     const loaded = {
       name: this.name,
-      // Others turn clients away.
+      // Followers reject clients.
       servers: [leader, ...followers].map(({ port }) => ({ address: LOOPBACK, port: String(port) })),
       cpu: () => ({
         leader: used(leader),
@@ -104,7 +106,7 @@ export class RaftPeer implements Peer {
       }),
     };
     if (load.reads === true) {
-      // Something stands under each key that is going to be read.
+      // Write each key that will be read.
       const { clients, value_bytes } = load;
       const once = {
         clients,
@@ -133,7 +135,7 @@ async function startNodes(program: string, folder: string): Promise<Node[]> {
       const own = join(folder, `node-${id}`);
       await mkdir(own);
       const flags = [`-id=${id}`, `-nodes=${addresses}`, `-listen=${at(port)}`, `-folder=${own}`];
-      // Its standard input ends with the bench, and it with that.
+      // The server exits when its standard input closes.
       const child = endWithBench(spawn(program, flags, { stdio: ['pipe', 'pipe', 'inherit'] }));
       const node = { child, port, leads: false };
       createInterface({ input: child.stdout }).on('line', (line) => (node.leads = line === 'leads true'));

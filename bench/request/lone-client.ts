@@ -8,7 +8,7 @@ import type { Asked } from './trace.js';
 
 const KEY = 'bench-0';
 
-/** A client that asks its next request when the last is answered, and remembers when that was. */
+/** A client with one request in flight that records the times of each request and response. */
 export class LoneClient {
   readonly #socket: Socket;
   readonly #value_bytes: number;
@@ -28,7 +28,7 @@ export class LoneClient {
     return new LoneClient(socket, value_bytes);
   }
 
-  /** Asks for so long. */
+  /** Sends requests for `for_ms`. */
   run(reads: boolean, for_ms: number): Promise<Asked[]> {
     const { before, after } = reads ? getTemplate(KEY) : putTemplate(KEY, this.#value_bytes);
     const asked: Asked[] = [];

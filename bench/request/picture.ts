@@ -1,10 +1,10 @@
 import type { Trace } from './trace.js';
 
-/** Characters for the time from the question to the answer. */
+/** Width of the timeline in characters. */
 const WIDTH = 88;
 const LABEL = 13;
 
-/** What a process is seen at. */
+/** The symbols of the timeline. */
 const WORK = '█';
 const FLUSH = '▒';
 const WAKING = '░';
@@ -12,13 +12,13 @@ const WAKING = '░';
 type Point = keyof Trace | 'asked' | 'answerable' | 'app_asked_ahead';
 type Span = readonly [from: Point, to: Point, sign: string];
 
-/** Who is busy when. What is on its way between two processes is mostly the wait until the second has woken up. */
+/** The busy spans of each process. Time in transit is mostly the wake-up latency of the receiver. */
 const ROWS: readonly (readonly [name: string, spans: readonly Span[]])[] = [
   [
     'leader',
     [
       ['leader_reads', 'leader_asks', WORK],
-      // Of a write; a read's application is asked at once.
+      // Writes only: a read goes to the application immediately.
       ['decided', 'app_asked', WORK],
       ['leader_asks', 'app_asked_ahead', WORK],
       ['answerable', 'leader_answers', WORK],
@@ -47,7 +47,7 @@ const ROWS: readonly (readonly [name: string, spans: readonly Span[]])[] = [
   ],
 ];
 
-/** The way of a request as a text: time goes to the right, and each process has a line. */
+/** Draws a request as a text timeline with one row per process. */
 export function picture(trace: Trace): string {
   const isAhead = trace.app_asked < trace.decided;
   const more = {
@@ -60,7 +60,7 @@ export function picture(trace: Trace): string {
   const lines = ROWS.flatMap(([name, spans]) => {
     const cells = Array.from({ length: WIDTH }, () => ' ');
     for (const [from, to, sign] of spans) {
-      // What takes time is seen, however short it is.
+      // Every nonzero span gets at least one cell.
       if (us(to) > us(from)) cells.fill(sign, column(from), Math.max(column(to), column(from) + 1));
     }
     const text = cells.slice(0, WIDTH).join('').trimEnd();

@@ -1,7 +1,6 @@
 /**
- * Loaded before a node's program, and before its application's, which know nothing of it: notes when messages come and
- * go, and when flushes begin and end. At SIGUSR2 the newest notes are written to a file named by the process in the
- * folder BENCH_TAP.
+ * Preloaded into nodes and applications to record when messages are sent and received and when flushes start
+ * and end. On SIGUSR2 it writes the latest events to a file named after the pid, in the directory BENCH_TAP.
  */
 import { Socket as UdpSocket } from 'node:dgram';
 import fs, { renameSync, writeFileSync } from 'node:fs';
@@ -10,10 +9,10 @@ import { Socket } from 'node:net';
 import { join } from 'node:path';
 import { MAX_NOTES, now_us, What, type Note } from './notes.js';
 
-/** Numbers of a note. */
+/** Numbers per event. */
 const SIZE = 4;
 
-/** Rooms for the notes, taken again and again. */
+/** A ring buffer of events. */
 const notes = new Float64Array(MAX_NOTES * SIZE);
 let taken = 0;
 
@@ -21,7 +20,7 @@ function note(what: What, type = 0, key = 0): void {
   notes.set([what, now_us(), type, key], (taken++ % MAX_NOTES) * SIZE);
 }
 
-/** The beginning of a message: its type, and the client's number for the request or, where it has none, the entry. */
+/** Matches a message's type and its request number, or its entry if it has no number. */
 const MESSAGE = /^\{"type":(\d+).*?"(?:no|entry)":(\d+)/;
 const BEGINNING = 240;
 
@@ -38,7 +37,7 @@ function noteMessage(what: What, data: unknown): void {
 
 type Method = (this: unknown, ...words: unknown[]) => unknown;
 
-/** Has `look` see what a method is called with. */
+/** Wraps a method so that `look` receives its arguments. */
 function watch(owner: object, name: string, look: (words: readonly unknown[]) => void): void {
   const methods = owner as Record<string, Method>;
   const original = methods[name];

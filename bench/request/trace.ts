@@ -1,21 +1,21 @@
 import { MessageType } from '../../src/core/types/message.js';
 import { What, type Note } from './notes.js';
 
-/** When a client asked and was answered, by its number for the request. */
+/** The times of a request and its response, by request number. */
 export interface Asked {
   readonly no: number;
   readonly asked_us: number;
   readonly answered_us: number;
 }
 
-/** What the processes of a cluster have noted. */
+/** The trace events of a cluster's processes. */
 export interface Notes {
   readonly leader: readonly Note[];
   readonly followers: readonly (readonly Note[])[];
   readonly app: readonly Note[];
 }
 
-/** What happens on the way of a request. Of the followers, the one that answers first counts. */
+/** The stages of a request. Follower stages refer to the follower that responds first. */
 const POINTS = [
   'leader_reads',
   'leader_asks',
@@ -26,7 +26,7 @@ const POINTS = [
   'follower_flushed',
   'follower_answers',
   'leader_hears',
-  /** There is a majority. */
+  /** A majority has voted. */
   'decided',
   'app_asked',
   'app_reads',
@@ -36,7 +36,10 @@ const POINTS = [
   'answered',
 ] as const;
 
-/** When each happened, in microseconds after the client had asked. A read's flushes take no time: it has none. */
+/**
+ * The time of each stage, in microseconds after the request was sent. The flush stages of a read have zero
+ * duration.
+ */
 export type Trace = Readonly<Record<(typeof POINTS)[number], number>>;
 
 function traceWith(us: (point: keyof Trace) => number): Trace {
@@ -48,7 +51,7 @@ interface Flush {
   readonly over: number;
 }
 
-/** Notes of one process, to be looked up. */
+/** An index of one process's events. */
 class Log {
   readonly #messages = new Map<string, number>();
   readonly #flushes: readonly Note[];
@@ -64,25 +67,25 @@ class Log {
     this.#probes = recent.filter(({ what, type }) => what === What.Out && type === MessageType.Prepare);
   }
 
-  /** When it first had such a message; never, if it hadn't. */
+  /** The time of the first such message, if there was one. */
   first(what: What, type: MessageType, key: number): number {
     return this.#messages.get(`${what} ${type} ${key}`) ?? Infinity;
   }
 
-  /** The flush that began first after a time, and when it was over. */
+  /** The first flush that started after `us`. */
   flushAfter(us: number): Flush {
     const at = firstAfter(this.#flushes, us, What.Flush);
     const begun = this.#flushes[at]?.at_us ?? Infinity;
     return { begun, over: this.#flushes[firstAfter(this.#flushes, begun, What.Flushed)]?.at_us ?? Infinity };
   }
 
-  /** The entry by which the next probe after a time is known. */
+  /** The entry that identifies the first leadership check after `us`. */
   probeAfter(us: number): number {
     return this.#probes[firstAfter(this.#probes, us, What.Out)]?.key ?? Infinity;
   }
 }
 
-/** The place of the first such note at a time or after it; notes are in order. */
+/** The index of the first such event at or after `us`. Events are sorted by time. */
 function firstAfter(notes: readonly Note[], us: number, what: What): number {
   let from = 0;
   for (let to = notes.length; from < to;) {
@@ -94,7 +97,7 @@ function firstAfter(notes: readonly Note[], us: number, what: What): number {
   return from;
 }
 
-/** Follows each request of a lone client through the processes. What can't be followed to its end is left out. */
+/** Follows each request through the processes. Incomplete traces are dropped. */
 export function traces(asked: readonly Asked[], notes: Notes, reads: boolean): Trace[] {
   const from_us = asked[0]?.asked_us ?? 0;
   const leader = new Log(notes.leader, from_us);
@@ -103,7 +106,9 @@ export function traces(asked: readonly Asked[], notes: Notes, reads: boolean): T
   return asked.map((request) => traceOf(request, { leader, followers, app }, reads)).filter(isWhole);
 }
 
-/** Everything has happened, and the majority was that of this request: a read may have found one that had just been asked for. */
+/**
+ * Whether all stages were found and belong to this request. A read may have used an earlier leadership check.
+ */
 function isWhole(trace: Trace): boolean {
   const { decided, leader_hears, leader_answers } = trace;
   const isOwn = decided >= leader_hears && leader_answers >= decided;
@@ -143,7 +148,7 @@ function traceOf(
     follower_flushed: theirs.over,
     follower_answers,
     leader_hears,
-    // The other follower may be faster than the leader's own disk. The application answers a read meanwhile.
+    // The other follower may be faster than the leader's disk. A read is executed concurrently.
     decided: reads ? leader_hears : Math.min(app_asked, Math.max(leader_hears, own.over)),
     app_asked,
     app_reads: app.first(What.In, MessageType.LogResponse, no),
@@ -164,7 +169,7 @@ function firstToAnswer(
   return all.reduce((first, next) => (next.answers < first.answers ? next : first));
 }
 
-/** The mean of the middle half by latency: what it is made of adds up, and stalls don't count. */
+/** The interquartile mean by latency, which excludes stalls and keeps the stages additive. */
 export function typical(all: readonly Trace[]): Trace | undefined {
   const sorted = [...all].sort((a, b) => a.answered - b.answered);
   const middle = sorted.slice(Math.floor(sorted.length / 4), Math.ceil((sorted.length * 3) / 4));

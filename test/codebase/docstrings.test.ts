@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parseSync, type ClassElement, type Comment, type Statement } from 'oxc-parser';
 
-/** What the package exports. */
+/** The package's entry points. */
 const ENTRANCES = ['src/index.ts', 'clients/typescript/index.ts'];
 
 interface Source {
@@ -19,7 +19,7 @@ function parse(file: string): Source {
   return { file, text, statements: program.body, comments };
 }
 
-/** The names that a file exports from elsewhere: the name here, the name there, and the file there. */
+/** A file's re-exports: the exported name, the original name and the source file. */
 function reExports({ file: from, statements }: Source): { name: string; there: string; file: string }[] {
   return statements.flatMap((statement) => {
     if (statement.type === 'ExportAllDeclaration')
@@ -38,7 +38,7 @@ function nameOf(word: { readonly name: string } | { readonly value: string }): s
   return 'name' in word ? word.name : word.value;
 }
 
-/** What a statement declares, exported or not. */
+/** The declaration in a statement, whether exported or not. */
 function declared(statement: Statement): Statement {
   const inner = statement.type === 'ExportNamedDeclaration' ? statement.declaration : null;
   return inner ?? statement;
@@ -60,7 +60,7 @@ function isNamed(statement: Statement, name: string): boolean {
   }
 }
 
-/** Whether a comment for readers of the interface stands right before something. */
+/** Whether a doc comment directly precedes a node. */
 function hasDocstring({ text, comments }: Source, { start }: { readonly start: number }): boolean {
   return comments.some(
     ({ type, value, end }) =>
@@ -68,7 +68,7 @@ function hasDocstring({ text, comments }: Source, { start }: { readonly start: n
   );
 }
 
-/** A class's methods and accessors say what they do; fields may be clear by their names. */
+/** Public methods and getters need a doc comment. Fields do not. */
 function undocumentedMembers(source: Source, statement: Statement, name: string): string[] {
   const one = declared(statement);
   if (one.type !== 'ClassDeclaration') return [];
@@ -82,7 +82,7 @@ function undocumentedMembers(source: Source, statement: Statement, name: string)
     .map(({ start, end }) => `${name}.${source.text.slice(start, end).split('\n')[0] ?? ''}`);
 }
 
-/** What is exported under this name, or belongs to it, without a docstring. */
+/** Lists the export and those of its members that lack a doc comment. */
 function undocumented(name: string, file: string): string[] {
   const source = parse(file);
   const further = reExports(source).find((one) => one.name === name);

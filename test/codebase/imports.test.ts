@@ -3,8 +3,8 @@ import { expect } from 'chai';
 import { filesBelow, importsOf, read, roomOf, type Import } from './source-files.js';
 
 /**
- * Which rooms a room may look into: arrows point down only (docs/explanation/architecture.md). Nobody looks into `cli`, and `top`
- * is the package's entrance, which the commands go through like everybody.
+ * The modules that each module may import (docs/explanation/architecture.md). No module imports `cli`. `top`
+ * is the package's entry point.
  */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   core: [],
@@ -23,7 +23,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   backup: ['core', 'common', 'keys', 'wire', 'journal', 'snapshots', 'net', 'server'],
   conform: ['core', 'wire'],
   top: ['core', 'common', 'wire', 'journal', 'net', 'server'],
-  // For browsers: nothing of Node.
+  // Runs in browsers, so it must not depend on Node.js.
   pages: ['core', 'recording', 'lab'],
   cli: [
     'core',
@@ -44,7 +44,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** The rooms within a room: each may look into those before it. What stands beside them may look into all. */
+/** Each subdirectory may import those before it. Files at the top of the module may import all. */
 const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   'src/core': ['types', 'collections', 'state', 'safety', 'liveness', 'clients'],
   'src/net': ['common', 'agents', 'clients', 'log'],
@@ -67,10 +67,10 @@ const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
   'src/cli': ['arguments', 'terminal', 'manual', 'cluster', 'load', 'commands'],
 };
 
-/** Of these it may know the types: what they answer, or what they ask of it. */
+/** Additional modules that may be imported for types only. */
 const MAY_IMPORT_TYPES: Readonly<Record<string, readonly string[]>> = { pages: ['server'], net: ['driver'] };
 
-/** Imports within a room that look into an inner room behind their own. */
+/** Imports from a later subdirectory of the same module. */
 function innerViolations(file: string, imports: readonly Import[]): string[] {
   return Object.entries(INNER_ROOMS).flatMap(([room, inner]) => {
     const placeOf = (path: string): number => {
@@ -100,12 +100,12 @@ function violations(file: string, imports: readonly Import[]): string[] {
     .map(({ target }) => `${file} imports ${target}`);
 }
 
-/** The package's own description and the schemas are data, not rooms. */
+/** The package manifest and the schemas are data, not modules. */
 function isOwnData(target: string): boolean {
   return target === 'package.json' || target.startsWith('schema/');
 }
 
-/** The first circle found among imports of values, as the files along it. */
+/** Returns the files of the first import cycle found. */
 function findCircle(edges: ReadonlyMap<string, readonly string[]>): string[] | undefined {
   const done = new Set<string>();
   const path: string[] = [];

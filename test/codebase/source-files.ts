@@ -3,13 +3,13 @@ import { dirname, join, relative, resolve, sep } from 'node:path';
 import { parseSync, Visitor, type StringLiteral } from 'oxc-parser';
 import { PROJECT } from '../support/project.js';
 
-/** The project's folder. */
+/** The project directory. */
 export const ROOT = resolve(PROJECT);
 
-/** Folders below the project's own that hold no source of it. */
+/** Directories that contain no source. */
 const SKIPPED = new Set(['node_modules', 'dist', 'data', '__pycache__', 'corpus', 'target']);
 
-/** All files below a folder whose name ends with one of `endings`, as paths from the project's folder. */
+/** All files below `folder` with one of the `endings`, relative to the project directory. */
 export function filesBelow(folder: string, ...endings: string[]): string[] {
   const found: string[] = [];
   for (const item of readdirSync(join(ROOT, folder), { withFileTypes: true })) {
@@ -25,14 +25,14 @@ export function read(file: string): string {
 }
 
 export interface Import {
-  /** A path from the project's folder for the project's own files, else a package's name or `node:…`. */
+  /** A project-relative path for a local file. Otherwise a package name or `node:…`. */
   readonly target: string;
   readonly is_local: boolean;
-  /** Whether nothing of it is left at run time. */
+  /** Whether the import is erased at compile time. */
   readonly is_type_only: boolean;
 }
 
-/** What a TypeScript file imports or hands on, dynamic imports included. */
+/** The imports and re-exports of a TypeScript file, including dynamic imports. */
 export function importsOf(file: string, text = read(file)): Import[] {
   const imports: Import[] = [];
   const add = (specifier: StringLiteral | null, is_type_only: boolean): void => {
@@ -62,7 +62,7 @@ function resolved(file: string, specifier: string, is_type_only: boolean): Impor
   return { target: path.replace(/\.js$/, '.ts'), is_local: true, is_type_only };
 }
 
-/** The room of a source file: the folder right below `src`; `top` for a file that stands in no room. */
+/** The module of a source file: its directory directly below `src`, or `top` for a file in `src` itself. */
 export function roomOf(file: string): string | undefined {
   const [first, second, third] = file.split('/');
   if (first !== 'src' || second === undefined) return undefined;

@@ -4,19 +4,16 @@ import { expect } from 'chai';
 import { VERSION } from '../../src/server/common/version.js';
 import { filesBelow, read, ROOT } from './source-files.js';
 
-/**
- * The version stands in package.json. The clients of other languages and the documents repeat it; with REWRITE=1 in the
- * environment the test writes it there.
- */
+/** Checks that the clients and pages repeat the version in package.json. REWRITE=1 updates them. */
 
-/** What stands in front of the version of this tree, wherever it is repeated. */
+/** The text that precedes each occurrence of the version. */
 const BEFORE = [
   // Files and modules, as in: npm install paxosd-1.2.3.tgz.
   String.raw`\bpaxosd(?:-client)?(?:@v|-|:)`,
   // The column RELEASE of "paxosd members".
   String.raw`\bvoter {2}.+ `,
   String.raw`"release":"`,
-  // Constants and descriptions of packages.
+  // Constants and package manifests.
   String.raw`\b(?:PAXOSD_)?VERSION ?= ?"?`,
   String.raw`\bVersion = "`,
   String.raw`name = "paxosd"\nversion = "`,
@@ -47,7 +44,7 @@ describe('house, the version', () => {
     }
     expect(outdated).to.deep.equal([]);
     expect(count, 'places').to.be.at.least(20);
-    // npm writes it there, as in: npm install --package-lock-only.
+    // To update it: npm install --package-lock-only.
     expect(JSON.parse(read('package-lock.json'))).to.have.property('version', VERSION);
   });
 

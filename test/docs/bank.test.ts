@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { itWith } from '../support/it-with.js';
 import { codeBlocks, readText } from './markdown.js';
 
-/** In the place of the kit: does with the program's functions what the test says. */
+/** A mock SDK that lets the test call the program's functions. */
 const KIT = `
 import os, signal, sqlite3, sys
 

@@ -7,12 +7,12 @@ import { commandsVia } from '../../src/server/members/commands.js';
 import { faultOf } from '../support/command-lines.js';
 import { codeBlocks, codeSpans, markdownFiles, readText, withoutCodeBlocks } from './markdown.js';
 
-/** Whatever stands in the place of a name in a template. */
+/** Sample values for template placeholders. */
 const SAMPLES = ['2', '10.0.0.9:7001'];
 
 const HISTORY = new Set(['CHANGELOG.md']);
 
-/** The lines that a reader types, without the prompt. */
+/** The commands in a page's code blocks, without the prompt. */
 function typedIn(markdown: string): string[] {
   const blocks = ['sh', 'console'].flatMap((language) => codeBlocks(markdown, language));
   return blocks
@@ -21,7 +21,7 @@ function typedIn(markdown: string): string[] {
     .filter((line) => line.startsWith('paxosd '));
 }
 
-/** The examples of a command, without what they are for. */
+/** The examples in a command's help, without their descriptions. */
 function examplesOf(command: Command): string[] {
   let help = '';
   command.configureOutput({ writeOut: (text) => (help += text) }).outputHelp();
@@ -29,7 +29,7 @@ function examplesOf(command: Command): string[] {
   return lines.map((line) => line.trim().replace(/ {2,}.*$/, ''));
 }
 
-/** The commands in the messages of a file, each with all that may stand in the place of its names. */
+/** The commands in a file's messages, each with all combinations of sample values. */
 function saidIn(file: string): string[][] {
   const source = readText(join('src', file));
   const told = [...source.matchAll(/(["'])paxosd ([a-z][^"'`\n]*)\1/g)].map(

@@ -1,11 +1,11 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** The parts of a Markdown text that the tests of the documents look at. */
+/** Markdown parsing for the documentation tests. */
 
 const OUTSIDE = new Set(['node_modules', 'dist', 'data', '.git']);
 
-/** Every Markdown file of the project, by its path from the top. */
+/** All Markdown files, relative to the project directory. */
 export function markdownFiles(folder = '.'): string[] {
   return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
     const path = join(folder, entry.name);
@@ -31,12 +31,12 @@ export function withoutCodeBlocks(text: string): string {
   return text.replaceAll(FENCE, '');
 }
 
-/** What links point to, images included. */
+/** The targets of all links and images. */
 export function linkTargets(text: string): string[] {
   return [...withoutCodeBlocks(text).matchAll(/\]\(([^()\s]+)\)/g)].map((match) => match[1] ?? '');
 }
 
-/** The anchors of a text's headings, as they are made by the usual hosts of Markdown. */
+/** The anchors that common Markdown hosts generate for the headings. */
 export function anchors(text: string): Set<string> {
   const titles = [...withoutCodeBlocks(text).matchAll(/^#+ +(.+?) *$/gm)].map((match) => match[1] ?? '');
   const anchor = (title: string): string =>
@@ -47,7 +47,9 @@ export function anchors(text: string): Set<string> {
   return new Set(titles.map(anchor));
 }
 
-/** The text under a heading, up to the next heading of its depth or above. Throws if there is no such heading. */
+/**
+ * The text from a heading to the next one of the same or a higher level. Throws if the heading is missing.
+ */
 export function section(text: string, heading: string): string {
   const start = text.split('\n').indexOf(heading);
   if (start < 0) throw new Error(`there is no heading "${heading}"`);
@@ -77,7 +79,7 @@ function isRule(line: string): boolean {
   return /^\|[\s:|-]+\|$/.test(line);
 }
 
-/** What stands between backticks in a cell or a text. */
+/** The contents of all inline code spans. */
 export function codeSpans(text: string): string[] {
   return [...text.matchAll(/`([^`\n]+)`/g)].map((match) => match[1] ?? '');
 }

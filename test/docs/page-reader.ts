@@ -3,34 +3,34 @@ import { dirname, join } from 'node:path';
 import { Program } from '../support/process.js';
 import { CTRL_C, LEFT_OUT, lengthOf, OwnNumbers, stepsOf, type Step } from './page.js';
 
-/** A page takes some seconds; on a machine that does much else, they become many. */
+/** Generous, because a page that takes seconds can take much longer on a busy machine. */
 const PATIENCE_MS = 90_000;
 
-/** What a page says in general, and what holds for this one reader, such as the ports that are free on his machine. */
+/** Pairs of text on the page and its replacement for this run, such as free ports. */
 export type Substitutions = readonly (readonly [general: string, own: string])[];
 
 export interface Surroundings {
-  /** Where the reader begins. */
+  /** The working directory. */
   readonly folder: string;
   readonly substitutions: Substitutions;
   readonly env?: NodeJS.ProcessEnv;
-  /** How long commands may take whose output isn't shown: they install and compile. */
+  /** Timeout for commands without shown output, which install and compile. */
   readonly patience_ms: number;
 }
 
-/** What readers have started; whatever ends the tests ends that, too. */
+/** Running processes, killed when the tests exit. */
 const running = new Set<Program>();
 
 process.once('exit', () => {
   for (const program of running) signalAll(program, 'SIGTERM');
 });
 
-/** Somebody who goes through a page, in two terminals: one for what runs on, and one for the rest. */
+/** Executes a page with two terminals: one for the long-running command and one for the others. */
 export class PageReader {
   readonly #steps: readonly Step[];
   readonly #own: OwnNumbers;
   readonly #around: Surroundings;
-  /** What runs on, and how many lines of it have been read. */
+  /** The long-running command, and the number of its lines already matched. */
   #running: Program | undefined;
   #read = 0;
 
@@ -40,7 +40,7 @@ export class PageReader {
     this.#around = around;
   }
 
-  /** Does all that the page says. Throws where something else is printed than it shows. */
+  /** Executes all steps. Throws if the output differs from the page. */
   async readAll(): Promise<void> {
     for (const step of this.#steps) {
       if (step.kind === 'file') await this.#write(step.name, step.text);
@@ -51,7 +51,7 @@ export class PageReader {
     }
   }
 
-  /** Ends what still runs. */
+  /** Stops any remaining process. */
   async leave(): Promise<void> {
     const left = [...running];
     for (const program of left) signalAll(program, 'SIGTERM');
@@ -83,7 +83,7 @@ export class PageReader {
     if (lengthOf(shown, lines, this.#own) !== lines.length) throw differing(command, shown, lines);
   }
 
-  /** Waits until what runs on has shown this. */
+  /** Waits until the long-running command has printed these lines. */
   async #watch(shown: readonly string[]): Promise<void> {
     const program = this.#running;
     if (program === undefined) throw new Error(`nothing runs that could print:\n${shown.join('\n')}`);
@@ -104,7 +104,7 @@ export class PageReader {
 
   #type(command: string): Program {
     const { folder, env } = this.#around;
-    // A terminal shows both outputs, and its Ctrl-C is for all that the command has started.
+    // Like a terminal, merge both output streams and let Ctrl-C reach the entire process group.
     const words = ['setsid', 'bash', '-c', `exec 2>&1\n${this.#adapted(command)}`];
     const program = new Program(command, words, { cwd: folder, ...(env && { env }) });
     running.add(program);
@@ -120,7 +120,7 @@ export class PageReader {
 function linesOf(program: Program): string[] {
   const lines = program.stdout.split('\n');
   const rest = lines.pop() ?? '';
-  // What has no end yet may become longer.
+  // An unterminated line may still grow.
   return program.running || rest === '' ? lines : [...lines, rest];
 }
 
@@ -128,7 +128,7 @@ function signalAll(program: Program, signal: NodeJS.Signals): void {
   try {
     process.kill(-program.pid, signal);
   } catch {
-    // It has just ended.
+    // The process has already exited.
   }
 }
 

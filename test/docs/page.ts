@@ -1,23 +1,22 @@
-/** A page that has its reader write files and type commands, and shows what is printed then. */
+/** Parses a tutorial into files to create, commands to run and expected output. */
 
-/** One thing that the reader does, or sees. */
 export type Step =
   | { readonly kind: 'file'; readonly name: string; readonly text: string }
-  /** Commands whose output isn't shown. */
+  /** Commands whose output is not shown. */
   | { readonly kind: 'commands'; readonly text: string }
-  /** What is typed, if anything is, and what a terminal shows then. */
+  /** An optional command and the expected terminal output. */
   | { readonly kind: 'talk'; readonly typed: string | undefined; readonly shown: readonly string[] };
 
-/** A line that stands for any number of them; at the end, that the command runs on. */
+/** Matches any number of lines. As the last line, it means that the command keeps running. */
 export const LEFT_OUT = '…';
 
-/** How a terminal shows that Ctrl-C was pressed. */
+/** The terminal's echo of Ctrl-C. */
 export const CTRL_C = '^C';
 
 const BLOCK = /^```(\w+)\n(.*?)^```$/gms;
 const PROMPT = '$ ';
 
-/** What a page has its reader do, in its order. A file's name is the last that stands in backticks before its text. */
+/** The steps of a page, in order. A file's name is the last code span before its code block. */
 export function stepsOf(page: string): Step[] {
   let end = 0;
   return [...page.matchAll(BLOCK)].flatMap((block): Step[] => {
@@ -42,10 +41,7 @@ function talkOf(text: string): Step[] {
   });
 }
 
-/**
- * Numbers on a page that are others for every reader, such as that of a process. A comment that begins with `yours:` names
- * them, which no reader sees.
- */
+/** Numbers that vary between runs, such as pids. An HTML comment that begins with `yours:` lists them. */
 export class OwnNumbers {
   readonly #known = new Map<string, string | undefined>();
 
@@ -54,17 +50,17 @@ export class OwnNumbers {
     for (const number of named.match(/\d+/g) ?? []) this.#known.set(number, undefined);
   }
 
-  /** What is started again may get others. */
+  /** Clears the bindings, because a restart changes them. */
   forget(): void {
     for (const number of this.#known.keys()) this.#known.set(number, undefined);
   }
 
-  /** A command as this reader types it. */
+  /** Substitutes the actual numbers into a command. */
   in(command: string): string {
     return command.replaceAll(/\d+/g, (number) => this.#known.get(number) ?? number);
   }
 
-  /** Whether a line is what the page shows. What is a number of its own there is known from then on. */
+  /** Whether a line matches the expected one. Binds any variable numbers in it. */
   fits(shown: string, line: string): boolean {
     const open: string[] = [];
     const pattern = shown.replaceAll(/\d+|[^\w\s]/g, (part) => {
@@ -81,7 +77,7 @@ export class OwnNumbers {
   }
 }
 
-/** How many of the lines, from the first one on, are what a page shows; undefined: they aren't that, or not yet. */
+/** The number of leading lines that match the expected output, or undefined if they do not match yet. */
 export function lengthOf(
   shown: readonly string[],
   lines: readonly string[],

@@ -9,14 +9,14 @@ import { isOnPath, runToEnd } from '../support/process.js';
 import { readText } from './markdown.js';
 import { PageReader } from './page-reader.js';
 
-/** The pages of the first hour, done as they say: their files, their commands, and what is printed. */
+/** Executes the tutorials: creates their files, runs their commands and compares the output. */
 
 interface Page {
   readonly name: string;
-  /** What has to be on the machine. */
+  /** The program that the tutorial requires. */
   readonly tool: string;
   readonly env?: NodeJS.ProcessEnv;
-  /** The version of npm that the reader has; the first page is always read, so it has the newest. */
+  /** The npm version to use. The first tutorial always runs, so it gets the newest. */
   readonly npm: 10 | 11 | 12;
 }
 
@@ -30,7 +30,7 @@ const PAGES: readonly Page[] = [
   { name: 'java', tool: 'javac', npm: 10 },
 ];
 
-/** It installs, compiles, and sells for some seconds. */
+/** Covers installation, compilation and the run. */
 const PAGE_TIMEOUT_MS = 2 * BUILD_TIMEOUT_MS;
 
 const NPM_ENV = { npm_config_prefer_offline: 'true', npm_config_loglevel: 'error' };
@@ -39,7 +39,7 @@ describe('the first hour', function () {
   this.timeout(PAGE_TIMEOUT_MS);
   let folder: string;
   let reader: PageReader | undefined;
-  /** The repository that the package is installed from, and the versions of npm that install it. */
+  /** Contains the repository to install from, and the npm wrappers. */
   let around: string;
 
   before(async () => {
@@ -55,7 +55,7 @@ describe('the first hour', function () {
   });
   after(() => rm(around, { recursive: true }));
 
-  /** Goes through a page. What it says of everybody is put in terms of this machine; all else is as it stands there. */
+  /** Executes a page, substituting only the repository address and the ports. */
   async function read(page: string, env: NodeJS.ProcessEnv = {}): Promise<void> {
     const [base = 0, second, third, http, , , front = 0, , , program] = await freePorts(10);
     reader = new PageReader(page, {
@@ -79,7 +79,7 @@ describe('the first hour', function () {
     (isThere ? it : it.skip)(
       `docs/tutorials/${name}.md, with npm ${npm}${isThere ? '' : ` (${tool} is missing)`}`,
       async () => {
-        // What Rust has compiled for other tests serves here as well.
+        // Reuse the Rust build output of other tests.
         const target = env['CARGO_TARGET_DIR'];
         if (target !== undefined) await symlink(target, join(folder, 'target'));
         const PATH = `${await npmOf(npm, around)}:${process.env['PATH'] ?? ''}`;
@@ -107,8 +107,8 @@ describe('the first hour', function () {
 });
 
 /**
- * Makes a repository `package` in a folder, of the package as it was built here: npm would take minutes to build it once more,
- * as it does where the package has scripts.
+ * Creates a git repository `package` with the already built package. Its scripts are removed, because npm
+ * would otherwise spend minutes rebuilding it.
  */
 async function makeRepository(folder: string): Promise<void> {
   const packed =
@@ -121,7 +121,7 @@ async function makeRepository(folder: string): Promise<void> {
   await succeed(['sh', '-c', commit, join(folder, 'package')]);
 }
 
-/** A folder with a command `npm` of some version, for PATH. */
+/** Creates a directory for PATH with an `npm` of the given version. */
 async function npmOf(version: number, folder: string): Promise<string> {
   const commands = join(folder, `npm-${version}`);
   await mkdir(commands);

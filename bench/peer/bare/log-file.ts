@@ -1,11 +1,11 @@
 import { fdatasync, fsyncSync, openSync, writeSync } from 'node:fs';
 
-/** As a segment of a node's journal; written round and round, since nobody ever reads it. */
+/** The size of a journal segment. The file is overwritten cyclically, because it is never read. */
 const FILE_BYTES = 16 * 1024 * 1024;
 
 const FILL_BYTES = 1024 * 1024;
 
-/** A file of zeros that is written over, each write made durable. */
+/** A preallocated file that is flushed after each write. */
 export class LogFile {
   readonly #file: number;
   #end = 0;

@@ -1,8 +1,8 @@
 /**
- * One of three processes that do of the protocol only what no server can leave out, to show how near any program on
- * Node could come: `node.js FILE` follows, `node.js FILE PORT PORT` leads the followers at these UDP ports. The leader
- * gives each request a number, writes it to its file and to two datagrams, and answers when its own disk and one
- * follower have it. There are no rounds, no checks, no sessions, no application, and no recovery.
+ * A minimal replicated log, as a lower bound for any Node.js implementation. `node.js FILE` runs a follower,
+ * and `node.js FILE PORT PORT` runs the leader of the followers at those UDP ports. The leader numbers each
+ * request, writes it to its file and both followers, and responds once its own disk and one follower have it.
+ * There are no rounds, validation, sessions, application or recovery.
  */
 import { createSocket, type Socket as UdpSocket } from 'node:dgram';
 import { once } from 'node:events';
@@ -10,16 +10,16 @@ import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { LOOPBACK } from '../../paths.js';
 import { LogFile } from './log-file.js';
 
-/** Of lines in a datagram, which carries 65,507 bytes. */
+/** A datagram holds at most 65,507 bytes. */
 const MAX_DATAGRAM_TEXT = 60_000;
 
-/** What isn't answered was dropped by a full buffer; far beyond what a flush takes. */
+/** Far longer than a flush, so an unacknowledged datagram was dropped by a full buffer. */
 const SEND_AGAIN_MS = 200;
 
-/** Some of the largest datagrams; the system gives what it allows. */
+/** Space for several maximum-size datagrams. The kernel may grant less. */
 const RECEIVE_BUFFER_BYTES = 4 * 1024 * 1024;
 
-/** Writes what datagrams hold, those of one flush together, and tells their sender the numbers of the groups. */
+/** Writes the received datagrams in batches and acknowledges their group numbers. */
 function follow(udp: UdpSocket, log: LogFile): void {
   let groups: number[] = [];
   let datagrams: Buffer[] = [];
@@ -48,7 +48,7 @@ function follow(udp: UdpSocket, log: LogFile): void {
 interface Group {
   readonly number: number;
   text: string;
-  /** Who gets an answer, and the answer, in turn. */
+  /** The recipients, in the order of the responses. */
   readonly sockets: Socket[];
   readonly answers: string[];
   bytes: Buffer;
@@ -58,9 +58,9 @@ interface Group {
 }
 
 class Leader {
-  /** Groups to be written; the last one takes requests. */
+  /** Groups to be written. The last one accepts new requests. */
   #queue: Group[] = [];
-  /** Groups that are sent and not answered. */
+  /** Groups that are sent but not yet acknowledged. */
   readonly #open = new Map<number, Group>();
   #groups = 0;
   #entries = 0;
@@ -89,7 +89,7 @@ class Leader {
     else this.#add(socket, id, line);
   }
 
-  /** A request as it came, without its newline: `{"type":7,"request":{"no":NO,"value":VALUE}}`. */
+  /** Adds a request line without its newline: `{"type":7,"request":{"no":NO,"value":VALUE}}`. */
   #add(socket: Socket, id: number, line: string): void {
     const at = line.indexOf('"no":') + '"no":'.length;
     const comma = line.indexOf(',', at);
@@ -98,14 +98,14 @@ class Leader {
     const group = this.#groupFor(line.length);
     group.text += `{"entry":${entry},"id":${id},"asked":${line}}\n`;
     group.sockets.push(socket);
-    // What follows the number is the value and two braces, one of them of `request`.
+    // The number is followed by the value and two closing braces.
     const value = line.slice(comma, -1);
     group.answers.push(
       `{"type":8,"request":{"id":${id},"no":${no},"entry":${entry}},"entry":${entry}${value}\n`,
     );
     if (this.#writing || this.#scheduled) return;
     this.#scheduled = true;
-    // All that one turn of the loop reads shares a group.
+    // All requests of one tick share a group.
     setImmediate(() => {
       this.#scheduled = false;
       this.#writeNext();
@@ -156,7 +156,7 @@ class Leader {
     }
   }
 
-  /** Its own disk and one follower are two of three. */
+  /** The leader's disk and one follower form a majority. */
   #settle(group: Group): void {
     if (!group.durable_here || !group.durable_there) return;
     this.#open.delete(group.number);
@@ -168,7 +168,7 @@ class Leader {
   }
 }
 
-/** Listens for clients; resolves with the port. */
+/** Listens for clients and resolves with the port. */
 async function serve(leader: Leader): Promise<number> {
   let ids = 0;
   const server = createServer({ noDelay: true }, (socket) => {

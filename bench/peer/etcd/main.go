@@ -1,6 +1,5 @@
-// A closed loop of puts, or of linearizable gets, on an etcd cluster, through etcd's own client: each client has one
-// request out at a time.
-// All connections go to the leader, which is where etcd is fastest. The result is one line of JSON.
+// Runs a closed loop of puts or linearizable gets with etcd's own client, one request in flight per client.
+// All connections go to the leader, where etcd is fastest. Prints the result as one line of JSON.
 package main
 
 import (
@@ -31,7 +30,7 @@ type latency struct {
 
 type result struct {
 	PerSecond float64 `json:"per_second"`
-	// Warm-up included: what the CPU time is to be divided by.
+	// Includes the warm-up, because it is the divisor of the CPU time.
 	Answered int64   `json:"answered"`
 	Errors   int64   `json:"errors"`
 	Latency  latency `json:"latency"`
@@ -126,7 +125,7 @@ func open(endpoint string) (*clientv3.Client, error) {
 	return clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, DialTimeout: 5 * time.Second})
 }
 
-// The endpoint whose node is the leader by its own account.
+// findLeader returns the endpoint whose node reports that it is the leader.
 func findLeader(endpoints []string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -164,7 +163,7 @@ func summarise(all []time.Duration) latency {
 	}
 }
 
-// CPU time of this process.
+// cpuUs returns the CPU time of this process.
 func cpuUs() int64 {
 	var usage syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &usage) != nil {

@@ -1,6 +1,6 @@
-// A node of a replicated map on dragonboat (github.com/lni/dragonboat), set up for speed: its log is in "tan", the
-// format that its makers call the faster one and mean to make the default; requests are proposed without waiting for
-// earlier ones, and in no session. Each write is flushed, which is not a setting.
+// A node of a replicated map on dragonboat (github.com/lni/dragonboat), tuned for speed. It uses the "tan"
+// log format, which its authors describe as the faster one, and proposes requests concurrently and without
+// sessions. dragonboat always flushes writes.
 package main
 
 import (
@@ -23,18 +23,18 @@ import (
 
 const (
 	shard = 1
-	// Heartbeats and elections as often as etcd has them.
+	// The same heartbeat and election intervals as etcd.
 	tickMs         = 100
 	heartbeatTicks = 1
 	electionTicks  = 10
-	// Of a request; nothing that is measured takes so long.
+	// Request timeout, far longer than any measured request.
 	timeout = 10 * time.Second
-	// Rare, as the map is small and a snapshot costs more than what it saves.
+	// Snapshots are rare, because they cost more than they save for a small map.
 	snapshotEntries = 1_000_000
 	keptEntries     = 10_000
 )
 
-// What the library calls a state machine.
+// machine implements the library's state machine interface.
 type machine struct{ *serve.Store }
 
 func (m machine) Update(entry statemachine.Entry) (statemachine.Result, error) {
@@ -87,7 +87,7 @@ func (r *replica) Confirm() error {
 	return err
 }
 
-// Tells the server who leads.
+// listener notifies the server of leadership changes.
 type listener func(leads bool)
 
 func (l listener) LeaderUpdated(info raftio.LeaderInfo) { l(info.LeaderID == info.ReplicaID) }

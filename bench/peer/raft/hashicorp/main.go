@@ -1,6 +1,6 @@
-// A node of a replicated map on hashicorp/raft (github.com/hashicorp/raft), set up for speed: its log is in raft-wal,
-// which its makers wrote to take the place of raft-boltdb, and which flushes once for each batch instead of twice. Recent
-// entries are cached, as Consul has it, and taken and applied in batches. Each write is flushed.
+// A node of a replicated map on hashicorp/raft (github.com/hashicorp/raft), tuned for speed. It uses
+// raft-wal, the successor of raft-boltdb, which flushes once per batch instead of twice. Recent entries are
+// cached, as in Consul, and are appended and applied in batches. Every write is flushed.
 package main
 
 import (
@@ -21,16 +21,16 @@ import (
 
 const (
 	cachedEntries = 512
-	// Half as many writes again as with the default of 64; 1,024 are no faster.
+	// 50% more writes than with the default of 64. 1,024 is no faster.
 	batchEntries = 256
-	// Connections to each other node that are kept open.
+	// Pooled connections per peer.
 	pooled  = 3
 	timeout = 10 * time.Second
-	// Snapshots that are kept.
+	// Retained snapshots.
 	snapshots = 1
 )
 
-// What the library calls a finite state machine.
+// machine implements the library's FSM interface.
 type machine struct{ *serve.Store }
 
 type outcome struct {
@@ -88,7 +88,7 @@ func (r *replica) Propose(command []byte) (serve.Pending, error) {
 	return pending{r.Apply(bytes.Clone(command), timeout)}, nil
 }
 
-// A leader that has led since its first barrier has applied whatever it has answered.
+// After its first barrier, a leader has applied every write that it has acknowledged.
 func (r *replica) Confirm() error { return r.VerifyLeader().Error() }
 
 func main() {

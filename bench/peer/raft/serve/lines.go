@@ -7,8 +7,8 @@ import (
 	"strconv"
 )
 
-// What the load generator writes, in the order in which it writes it: a JSON object in a string of another one. It is
-// cut, not parsed, so that reading requests costs these servers next to nothing.
+// The fixed parts of the load generator's requests, in order. Requests are sliced instead of parsed, so that
+// reading them costs these servers almost nothing.
 var (
 	hello       = []byte(`{"type":11`)
 	beforeNo    = []byte(`"no":`)
@@ -18,12 +18,12 @@ var (
 	afterGet    = []byte(`\"}"},"read":true}`)
 )
 
-// A request of a client. Its parts point into the line that it came in.
+// request is a client request. Its slices point into the input line.
 type request struct {
 	no uint64
-	// Of a get.
+	// Set for a get.
 	key []byte
-	// Of a put: what is to be logged, the key and the value with the quotes between them.
+	// Set for a put: the key and the value, with the quotes between them.
 	command []byte
 }
 
@@ -49,7 +49,8 @@ func readRequest(line []byte) (request, error) {
 	return request{}, errUnreadable
 }
 
-// What the key-value application of paxosd answers to a put and to a get; without a value, there is none.
+// appendAnswer appends the response of paxosd's key-value application to a put or a get. A nil value means
+// "not found".
 func appendAnswer(to []byte, no uint64, value []byte) []byte {
 	to = append(to, `{"type":8,"request":{"no":`...)
 	to = strconv.AppendUint(to, no, 10)
@@ -61,7 +62,7 @@ func appendAnswer(to []byte, no uint64, value []byte) []byte {
 	return append(to, `\"}"}`+"\n"...)
 }
 
-// The answer to the line that opens a session.
+// appendSession appends the response to a connect request.
 func appendSession(to []byte, id int64) []byte {
 	return fmt.Appendf(to, `{"type":10,"request":{"id":%d,"no":1}}`+"\n", id)
 }

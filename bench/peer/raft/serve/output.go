@@ -5,10 +5,10 @@ import (
 	"sync"
 )
 
-// Joins the answers that are there while earlier ones are written.
+// output coalesces the responses that arrive while earlier ones are being written.
 type output struct {
 	to net.Conn
-	// Says that there is something to be written; closed at the end.
+	// Signals pending output. Closed on shutdown.
 	changed chan struct{}
 
 	mutex sync.Mutex
@@ -39,7 +39,7 @@ func (o *output) flush() {
 	o.bytes = o.spare[:0]
 	o.mutex.Unlock()
 	if len(full) > 0 {
-		// If it fails, reading from the connection does, too.
+		// A write error also fails the connection's reader.
 		o.to.Write(full)
 	}
 	o.spare = full

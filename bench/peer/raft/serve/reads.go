@@ -5,11 +5,11 @@ import (
 	"sync/atomic"
 )
 
-// Reads that wait at the same time are made linearizable together, by one round trip to a majority: the cheapest way
-// that these libraries have, and cheaper than asking them once for each.
+// reads confirms all concurrent reads with one quorum round trip, which is the cheapest linearizable read in
+// these libraries.
 type reads struct {
 	confirm func() error
-	// One round after the other, lest each have few reads.
+	// Serializes rounds, so that each covers many reads.
 	running sync.Mutex
 	mutex   sync.Mutex
 	next    *round
@@ -29,14 +29,14 @@ func newRound() *round {
 	return &round{done: make(chan struct{})}
 }
 
-// The round that begins after this call. Whoever joins it has to wait for it.
+// join returns the next round to start. The caller must wait for it.
 func (r *reads) join() *round {
 	r.mutex.Lock()
 	defer r.mutex.Unlock()
 	return r.next
 }
 
-// Returns when everything that was answered before `join` can be read here. Who is first to wait does the work.
+// wait returns once the store reflects every write acknowledged before join. The first waiter runs the round.
 func (r *reads) wait(joined *round) error {
 	if !joined.isTaken.CompareAndSwap(false, true) {
 		<-joined.done

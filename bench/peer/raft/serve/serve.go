@@ -1,6 +1,6 @@
-// Package serve is what the servers around other makers' libraries have in common: the way of a request from the load
-// generator to the library and back. They speak as much of paxosd's client protocol as the generator does, so that all
-// systems are loaded by the same process with the same bytes.
+// Package serve is the request path shared by the Raft library servers. It implements the part of paxosd's
+// client protocol that the load generator uses, so that all systems receive the same bytes from the same
+// process.
 package serve
 
 import (
@@ -17,39 +17,40 @@ import (
 )
 
 const (
-	// More than the largest value, escaped.
+	// Larger than the largest escaped value.
 	maxLineBytes = 1 << 20
-	// As many as a client of the generator keeps in flight at most.
+	// The load generator's maximum per client.
 	maxInFlight = 128
 )
 
-// Pending is a write that the library has taken.
+// Pending is a write that the library has accepted.
 type Pending interface {
-	// Wait returns what Store.Apply has returned, after a majority has flushed the write.
+	// Wait returns the result of Store.Apply once a majority has flushed the write.
 	Wait() ([]byte, error)
 }
 
 // Replica is a library's node.
 type Replica interface {
-	// Propose writes a command, of which it keeps no byte.
+	// Propose replicates a command. It does not retain the slice.
 	Propose(command []byte) (Pending, error)
-	// Confirm returns when everything that was answered before this call can be read from the store, if nobody else leads.
+	// Confirm verifies leadership, and returns once the store reflects every write acknowledged before the
+	// call.
 	Confirm() error
 }
 
-// Place is where a node finds itself, as the bench has said.
+// Place is the configuration of a node.
 type Place struct {
-	// The place among Nodes.
+	// The index into Nodes.
 	ID int
-	// The addresses at which the nodes speak with each other.
+	// The Raft addresses of all nodes.
 	Nodes []string
-	// For clients.
+	// The client address.
 	Listen string
-	// For the log.
+	// The log directory.
 	Folder string
 }
 
-// Arguments reads the command line. The process ends with the one that holds its standard input.
+// Arguments parses the command line, and makes the process exit when its standard input closes.
 func Arguments() Place {
 	var place Place
 	flag.IntVar(&place.ID, "id", 0, "which of the nodes this is, from 0")
@@ -69,7 +70,7 @@ func Arguments() Place {
 	return place
 }
 
-// Server answers clients while its replica leads.
+// Server serves clients while its replica is the leader.
 type Server struct {
 	store   *Store
 	replica Replica
@@ -78,19 +79,19 @@ type Server struct {
 	clients atomic.Int64
 }
 
-// New returns one that doesn't lead yet.
+// New returns a Server that is not yet the leader.
 func New(store *Store, replica Replica) *Server {
 	return &Server{store: store, replica: replica, reads: newReads(replica.Confirm)}
 }
 
-// Lead says that the replica leads from now on, or no longer does; the bench is told.
+// Lead records a leadership change and reports it to the benchmark.
 func (s *Server) Lead(leads bool) {
 	if s.leads.Swap(leads) != leads {
 		fmt.Printf("leads %v\n", leads)
 	}
 }
 
-// Run listens for clients, for good.
+// Run accepts clients indefinitely.
 func (s *Server) Run(address string) error {
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
@@ -105,7 +106,7 @@ func (s *Server) Run(address string) error {
 	}
 }
 
-// A request that waits for its answer: a write, or a read that has joined a round.
+// waiting is a pending write, or a read that has joined a round.
 type waiting struct {
 	no    uint64
 	write Pending
@@ -113,8 +114,8 @@ type waiting struct {
 	key   string
 }
 
-// Takes requests as they come and has them answered in this order. Whatever goes wrong ends the connection; the client
-// then looks for the leader, and asks again.
+// serve responds to the requests of a connection in order. Any error closes the connection, and the client
+// then finds the leader and retries.
 func (s *Server) serve(connection net.Conn) {
 	defer connection.Close()
 	if !s.leads.Load() {
@@ -162,13 +163,13 @@ func (s *Server) answer(queue <-chan waiting, out *output, connection net.Conn) 
 		if err != nil {
 			log.Printf("a request: %v", err)
 			connection.Close()
-			// What is still queued is waited for by nobody.
+			// Discard the remaining requests.
 			for range queue {
 			}
 			return
 		}
 		out.add(func(bytes []byte) []byte { return appendAnswer(bytes, asked.no, value) })
-		// The next one may have to wait. With none behind it, an answer needn't wake anybody who writes it.
+		// The next request may block. If there is none, write directly instead of waking the writer.
 		if len(queue) == 0 {
 			out.flush()
 		} else {

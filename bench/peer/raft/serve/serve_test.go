@@ -9,10 +9,10 @@ import (
 	"testing"
 )
 
-// A replica that is alone, and has each write at once.
+// lone is a single replica that commits each write immediately.
 type lone struct {
 	store *Store
-	// Asked for each round of reads, if there is one.
+	// If set, called for each round of reads.
 	confirm func() error
 }
 
@@ -114,7 +114,7 @@ func TestReadsShareRoundsThatBeginAfterThem(t *testing.T) {
 	first := reads.join()
 	go wait(first)
 	<-begun
-	// The first round may have looked before these were asked.
+	// The first round may have started before these reads arrived.
 	second := reads.join()
 	if second == first || reads.join() != second {
 		t.Fatal("reads that come while a round is under way have the next one")

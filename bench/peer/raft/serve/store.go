@@ -15,18 +15,18 @@ type Store struct {
 	values map[string][]byte
 }
 
-// NewStore returns an empty one.
+// NewStore returns an empty Store.
 func NewStore() *Store {
 	return &Store{values: map[string][]byte{}}
 }
 
-// Apply carries out a command of the log, and returns the value that stands under the key then.
+// Apply executes a logged command and returns the key's new value.
 func (s *Store) Apply(command []byte) ([]byte, error) {
 	key, value, ok := bytes.Cut(command, beforeValue)
 	if !ok {
 		return nil, fmt.Errorf("no command: %.40q", command)
 	}
-	// The log's bytes are its own.
+	// The library owns the command's bytes.
 	value = bytes.Clone(value)
 	s.mutex.Lock()
 	s.values[string(key)] = value
@@ -40,19 +40,19 @@ func (s *Store) get(key []byte) []byte {
 	return s.values[string(key)]
 }
 
-// Copy returns the state as it is now, for a snapshot. Values are never written over, so they needn't be copied.
+// Copy returns the current state, for a snapshot. Values are immutable and therefore shared.
 func (s *Store) Copy() *Store {
 	s.mutex.RLock()
 	defer s.mutex.RUnlock()
 	return &Store{values: maps.Clone(s.values)}
 }
 
-// Save writes a state that doesn't change meanwhile.
+// Save serializes the store, which must not change meanwhile.
 func (s *Store) Save(to io.Writer) error {
 	return gob.NewEncoder(to).Encode(s.values)
 }
 
-// Load takes a saved state in the place of this one.
+// Load replaces the state with a saved one.
 func (s *Store) Load(from io.Reader) error {
 	values := map[string][]byte{}
 	if err := gob.NewDecoder(from).Decode(&values); err != nil {
