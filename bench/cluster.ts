@@ -16,7 +16,7 @@ const LEADER_TIMEOUT_MS = 120_000;
 const REPLAY_TIMEOUT_MS = 300_000;
 
 /** Tolerated lag, because an application under load never has the entire log. */
-const UNDER_WAY_ENTRIES = 1_000;
+const MAX_LAG_ENTRIES = 1_000;
 
 /** Enough for the largest load, 1,000 clients, plus the peers. */
 const MAX_CONNECTIONS = 1_100;
@@ -147,7 +147,7 @@ export class BenchCluster {
     await until('applications that have the log', REPLAY_TIMEOUT_MS, async () => {
       const all = await Promise.all(this.nodes.map((node) => node.status()));
       const isReady = (status: AgentStatus | undefined): boolean =>
-        status !== undefined && status.entries.chosen - (status.entries.applied ?? 0) < UNDER_WAY_ENTRIES;
+        status !== undefined && status.entries.chosen - (status.entries.applied ?? 0) < MAX_LAG_ENTRIES;
       return all.every(isReady) ? true : undefined;
     });
   }

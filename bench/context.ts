@@ -7,7 +7,7 @@ import {
   type Roles,
 } from './cluster.js';
 import type { EchoProcess } from './echo-process.js';
-import type { Floor } from './floor.js';
+import type { Baseline } from './baseline.js';
 import type { Generator } from './generator.js';
 import { cpu_us } from './proc.js';
 import type { Section } from './report.js';
@@ -18,7 +18,7 @@ export interface Context {
   readonly scale: Scale;
   /** Directory for CPU profiles. Undefined if profiling is off. */
   readonly profile_folder: string | undefined;
-  readonly floor: Floor;
+  readonly baseline: Baseline;
   readonly echo: EchoProcess;
   readonly generator: Generator;
   /** Reports progress. Must be called `Measure.steps` times. */
@@ -123,7 +123,7 @@ export async function measureLoad(
 }
 
 /** Formats the errors and reconnects of a load as a table cell, or a dash if there were none. */
-export function troubles(results: readonly LoadResult[]): string {
+export function errorSummary(results: readonly LoadResult[]): string {
   const sums = new Map<string, number>();
   for (const { refused, notes, totals } of results) {
     const { unanswered } = totals;

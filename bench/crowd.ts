@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { Client, encodeKvRequest } from '../clients/typescript/index.js';
 import { pause } from './wait.js';
 
-export interface CrowdOrder {
+export interface CrowdArgs {
   readonly servers: string;
   readonly clients: number;
   /** Credentials file. Empty if the cluster has no key. */
@@ -54,7 +54,7 @@ async function goOn(client: Client, i: number): Promise<void> {
   client.close();
 }
 
-const [{ servers, clients, client_file }] = (await once(process, 'message')) as [CrowdOrder];
+const [{ servers, clients, client_file }] = (await once(process, 'message')) as [CrowdArgs];
 const options = { servers, credentials: client_file, timeout_ms: TIMEOUT_MS };
 const all = Array.from({ length: clients }, () => new Client(options));
 for (let i = 0; i < clients; i += OPENING)

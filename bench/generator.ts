@@ -1,7 +1,7 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import type { LoadPlan, LoadResult, LoadSample } from '../src/cli/load/plan.js';
-import type { Order, Reply } from './load.js';
+import type { GeneratorCommand, Reply } from './load.js';
 import { benchProgram } from './paths.js';
 import { BenchError } from './wait.js';
 
@@ -64,7 +64,7 @@ export class Generator {
     await gone;
   }
 
-  #call(order: WithoutCall<Order>): Promise<unknown> {
+  #call(order: WithoutCall<GeneratorCommand>): Promise<unknown> {
     const call = ++this.#calls;
     return new Promise((resolve, reject) => {
       this.#waiting.set(call, { resolve, reject });

@@ -2,7 +2,7 @@
 import { Load } from '../src/cli/load/load.js';
 import type { LoadPlan } from '../src/cli/load/plan.js';
 
-export type Order =
+export type GeneratorCommand =
   | { readonly order: 'run'; readonly call: number; readonly plan: LoadPlan }
   | { readonly order: 'sample'; readonly call: number }
   | { readonly order: 'first-answer-after'; readonly call: number; readonly at_ms: number }
@@ -14,7 +14,7 @@ export type Reply =
 
 let load: Load | undefined;
 
-async function carryOut(order: Order): Promise<unknown> {
+async function carryOut(order: GeneratorCommand): Promise<unknown> {
   switch (order.order) {
     case 'run':
       load = new Load(order.plan);
@@ -28,7 +28,7 @@ async function carryOut(order: Order): Promise<unknown> {
   }
 }
 
-process.on('message', (order: Order) => {
+process.on('message', (order: GeneratorCommand) => {
   const { call } = order;
   const reply = (answer: Reply): void => void process.send?.(answer);
   carryOut(order).then(

@@ -17,7 +17,7 @@ const STOP_TIMEOUT_MS = 15_000;
 const STATUS_TIMEOUT_MS = 2_000;
 
 /** Number of log lines included in an error. */
-const MAX_LINES_TOLD = 20;
+const MAX_ERROR_LINES = 20;
 
 export interface BenchNodeOptions {
   readonly address: Address;
@@ -114,7 +114,7 @@ export class BenchNode {
   #keep(line: string): void {
     if (line.includes('"code":"abdicated"')) this.abdications++;
     this.#lines.push(line);
-    if (this.#lines.length > MAX_LINES_TOLD) this.#lines.shift();
+    if (this.#lines.length > MAX_ERROR_LINES) this.#lines.shift();
   }
 
   /** Returns undefined while the node does not respond. */

@@ -108,7 +108,7 @@ function legend({ name, dashed, colour }: Series, i: number): string {
   );
 }
 
-/** Places a label on the side of its line that has more space. */
+/** Placement a label on the side of its line that has more space. */
 function markText(x: number, words: string): string {
   return x > WIDTH / 2 ? text(x - 4, TOP + 12, words, 'end') : text(x + 4, TOP + 12, words, 'start');
 }

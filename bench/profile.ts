@@ -77,9 +77,9 @@ function byPlace({ nodes, samples, timeDeltas }: CpuProfile): Table[] {
   };
   const files = new Map(nodes.map(({ id }) => [id, fileOf(id)]));
   const byFile = (id: number): string => files.get(id) ?? '?';
-  const byRoom = (id: number): string => /^src\/\w+/.exec(byFile(id))?.[0] ?? byFile(id);
+  const byModule = (id: number): string => /^src\/\w+/.exec(byFile(id))?.[0] ?? byFile(id);
   return [
-    sharesTable('by room', byRoom, samples, timeDeltas),
+    sharesTable('by room', byModule, samples, timeDeltas),
     sharesTable('by file', byFile, samples, timeDeltas),
   ];
 }

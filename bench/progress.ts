@@ -3,7 +3,7 @@ import { Presets, SingleBar } from 'cli-progress';
 export interface Progress {
   step(text: string): void;
   /** Prints a permanent line. */
-  say(text: string): void;
+  print(text: string): void;
   end(): void;
 }
 
@@ -25,7 +25,7 @@ function bar(steps: number): Progress {
   shown.start(steps, 0, { text: '' });
   return {
     step: (text) => shown.update(Math.min(done++, steps), { text }),
-    say: (text) => {
+    print: (text) => {
       shown.stop();
       process.stderr.write(`${text}\n`);
       shown.start(steps, done, { text });
@@ -37,7 +37,7 @@ function bar(steps: number): Progress {
 function lines(steps: number): Progress {
   let done = 0;
   const say = (text: string): void => void process.stderr.write(`${text}\n`);
-  return { step: (text) => say(`[${++done}/${steps}] ${text}`), say, end: () => undefined };
+  return { step: (text) => print(`[${++done}/${steps}] ${text}`), say, end: () => undefined };
 }
 
-export const SILENT: Progress = { step: () => undefined, say: () => undefined, end: () => undefined };
+export const SILENT: Progress = { step: () => undefined, print: () => undefined, end: () => undefined };

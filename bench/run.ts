@@ -5,7 +5,7 @@ import { sharedNow_ms } from '../src/cli/load/load.js';
 import { BenchCluster } from './cluster.js';
 import type { Context, LongHistory, Measure } from './context.js';
 import { EchoProcess } from './echo-process.js';
-import { floorOfOneRequest_us, measureFloor, middleFloor, type Floor } from './floor.js';
+import { baselineOfOneRequest_us, measureBaseline, middleBaseline, type Baseline } from './baseline.js';
 import { Generator } from './generator.js';
 import { machineTable } from './machine.js';
 import { catchUp } from './measures/catch-up.js';
@@ -91,7 +91,7 @@ export async function runBench(options: BenchOptions): Promise<string> {
       if (typeof peer !== 'string') peers.push(peer);
       else if (!unavailable.includes(peer)) {
         unavailable.push(peer);
-        progress.say(peer);
+        progress.print(peer);
       }
     }
     return peers;
@@ -111,7 +111,7 @@ export async function runBench(options: BenchOptions): Promise<string> {
     if (shared.context.profile_folder !== undefined) {
       sections.push(await profileSection(shared.context.profile_folder, shared.loaded_ms()));
     }
-    const head = headText(options, shared.context.floor, folder, unavailable);
+    const head = headText(options, shared.context.baseline, folder, unavailable);
     return await writeReport(options.out_folder, head, sections);
   } finally {
     await shared.close();
@@ -179,7 +179,7 @@ async function open(options: BenchOptions, folder: string, progress: Progress): 
     const made = await long?.catch(() => undefined);
     await made?.cluster.remove();
   };
-  const floor = await floorInRounds(folder, echo, scale, step).catch(async (error: unknown) => {
+  const baseline = await floorInRounds(folder, echo, scale, step).catch(async (error: unknown) => {
     await close();
     throw error;
   });
@@ -187,7 +187,7 @@ async function open(options: BenchOptions, folder: string, progress: Progress): 
   const context: Context = {
     scale,
     profile_folder,
-    floor,
+    baseline,
     echo,
     generator,
     step,
@@ -208,18 +208,18 @@ async function floorInRounds(
   echo: EchoProcess,
   scale: Scale,
   step: (text: string) => void,
-): Promise<Floor> {
-  const rounds: Floor[] = [];
+): Promise<Baseline> {
+  const rounds: Baseline[] = [];
   for (let round = 1; round <= scale.rounds; round++) {
-    step(`the machine's floor, round ${round}`);
-    rounds.push(await measureFloor(folder, echo.ports, scale.floor));
+    step(`the machine's baseline, round ${round}`);
+    rounds.push(await measureBaseline(folder, echo.ports, scale.baseline));
   }
-  return middleFloor(rounds);
+  return middleBaseline(rounds);
 }
 
 function headText(
   { scale, command }: BenchOptions,
-  floor: Floor,
+  baseline: Baseline,
   folder: string,
   unavailable: readonly string[],
 ): string {
@@ -230,12 +230,12 @@ function headText(
     figure(p99_us),
   ];
   const table = {
-    headings: ['the floor', 'p50 µs', 'p99 µs'],
+    headings: ['the baseline', 'p50 µs', 'p99 µs'],
     rows: [
-      row('512 bytes written and fdatasync, into a preallocated file', floor.fdatasync),
-      row('UDP round trip between two processes', floor.udp),
-      row('TCP round trip between two processes', floor.tcp),
-      ['one request: fdatasync + UDP + 2 × TCP', figure(floorOfOneRequest_us(floor)), ''],
+      row('512 bytes written and fdatasync, into a preallocated file', baseline.fdatasync),
+      row('UDP round trip between two processes', baseline.udp),
+      row('TCP round trip between two processes', baseline.tcp),
+      ['one request: fdatasync + UDP + 2 × TCP', figure(baselineOfOneRequest_us(baseline)), ''],
     ],
   };
   return [
@@ -245,6 +245,6 @@ function headText(
     ...unavailable,
     tableText(machineTable(folder)),
     tableText(table),
-    `Sequential write: ${figure(floor.write_bytes_per_s / 1e6)} MB/s.`,
+    `Sequential write: ${figure(baseline.write_bytes_per_s / 1e6)} MB/s.`,
   ].join('\n\n');
 }

@@ -1,9 +1,9 @@
-import type { FloorScale } from './floor.js';
+import type { BaselineScale } from './baseline.js';
 
 /** The durations and sizes of a run. */
 export interface Scale {
   readonly name: 'tiny' | 'quick' | 'usual' | 'full';
-  readonly floor: FloorScale;
+  readonly baseline: BaselineScale;
   readonly rounds: number;
   readonly warm_up_ms: number;
   readonly measure_ms: number;
@@ -34,7 +34,7 @@ const CLOSED_CLIENTS = [1, 10, 100, 1000];
 /** The smallest possible run, for tests. */
 export const TINY: Scale = {
   name: 'tiny',
-  floor: { samples: 20, write_bytes: 2 ** 20 },
+  baseline: { samples: 20, write_bytes: 2 ** 20 },
   rounds: 1,
   warm_up_ms: 50,
   measure_ms: 300,
@@ -55,7 +55,7 @@ export const TINY: Scale = {
 /** A few seconds per measurement. */
 export const QUICK: Scale = {
   name: 'quick',
-  floor: { samples: 1000, write_bytes: 32 * 2 ** 20 },
+  baseline: { samples: 1000, write_bytes: 32 * 2 ** 20 },
   rounds: 1,
   warm_up_ms: 500,
   measure_ms: 1_500,
@@ -75,7 +75,7 @@ export const QUICK: Scale = {
 
 export const USUAL: Scale = {
   name: 'usual',
-  floor: { samples: 5000, write_bytes: 256 * 2 ** 20 },
+  baseline: { samples: 5000, write_bytes: 256 * 2 ** 20 },
   rounds: 3,
   warm_up_ms: 2_000,
   measure_ms: 5_000,
@@ -95,7 +95,7 @@ export const USUAL: Scale = {
 
 export const FULL: Scale = {
   name: 'full',
-  floor: { samples: 10_000, write_bytes: 512 * 2 ** 20 },
+  baseline: { samples: 10_000, write_bytes: 512 * 2 ** 20 },
   rounds: 5,
   warm_up_ms: 3_000,
   measure_ms: 10_000,

@@ -22,9 +22,9 @@ export interface Machine {
 }
 
 /** The primary and the other nodes. */
-export interface Places {
+export interface Placement {
   readonly epoch: number;
-  readonly holder: Machine;
+  readonly primary: Machine;
   readonly others: readonly [Machine, ...Machine[]];
 }
 
@@ -56,14 +56,14 @@ export class KeptCluster {
   }
 
   /** Waits until the leader is the primary. */
-  places(): Promise<Places> {
+  placement(): Promise<Placement> {
     return until('a leader that runs the program', START_TIMEOUT_MS, async () => {
       const { leader, status } = await this.#cluster.roles();
-      const holder = this.#machines.find(({ node }) => node === leader);
-      const [other, ...more] = this.#machines.filter((machine) => machine !== holder);
-      if (status.kept?.runs_on !== leader.name || holder === undefined || other === undefined)
+      const primary = this.#machines.find(({ node }) => node === leader);
+      const [other, ...more] = this.#machines.filter((machine) => machine !== primary);
+      if (status.kept?.runs_on !== leader.name || primary === undefined || other === undefined)
         return undefined;
-      return { epoch: status.kept.epoch, holder, others: [other, ...more] };
+      return { epoch: status.kept.epoch, primary, others: [other, ...more] };
     });
   }
 
@@ -75,7 +75,7 @@ export class KeptCluster {
   }
 
   /** Restarts stopped nodes and waits until all replicas have caught up. */
-  async mend(): Promise<void> {
+  async restartStopped(): Promise<void> {
     await this.#cluster.startAll();
     await this.#cluster.ready();
   }

@@ -1,9 +1,9 @@
 import type { LatencySummary } from '../../src/cli/load/histogram.js';
 import type { LoadResult } from '../../src/cli/load/plan.js';
 import type { BenchCluster } from '../cluster.js';
-import { closedLoop, measureLoad, PIPELINED, troubles, VALUE_BYTES, warmCluster } from '../context.js';
+import { closedLoop, measureLoad, PIPELINED, errorSummary, VALUE_BYTES, warmCluster } from '../context.js';
 import type { Context, Measure } from '../context.js';
-import { floorOfOneRequest_us } from '../floor.js';
+import { baselineOfOneRequest_us } from '../baseline.js';
 import { LOOPBACK } from '../paths.js';
 import type { Peer, PeerStarter } from '../peer/peer.js';
 import { lineChart, type Series } from '../plot.js';
@@ -181,8 +181,8 @@ function report(context: Context, rows: readonly Row[], peers: readonly Peer[]):
   };
 }
 
-function latencyTable({ floor }: Context, rows: readonly Row[]): Table {
-  const floor_us = floorOfOneRequest_us(floor);
+function latencyTable({ baseline }: Context, rows: readonly Row[]): Table {
+  const baseline_us = baselineOfOneRequest_us(baseline);
   return {
     headings: [
       'clients × in flight',
@@ -190,7 +190,7 @@ function latencyTable({ floor }: Context, rows: readonly Row[]): Table {
       'answers/s',
       'p50 ms',
       'p99 ms',
-      'p50 ÷ floor',
+      'p50 ÷ baseline',
       'errors and reconnects',
     ],
     rows: rows.map(({ shape, system, rounds }) => [
@@ -199,7 +199,7 @@ function latencyTable({ floor }: Context, rows: readonly Row[]): Table {
       over(rounds, ({ per_second }) => per_second),
       over(rounds, ({ latency }) => latency.p50_us / 1000),
       over(rounds, ({ latency }) => latency.p99_us / 1000),
-      shape.clients === 1 ? over(rounds, ({ latency }) => latency.p50_us / floor_us) : '',
+      shape.clients === 1 ? over(rounds, ({ latency }) => latency.p50_us / baseline_us) : '',
       errorsOf(rounds),
     ]),
   };
@@ -207,7 +207,7 @@ function latencyTable({ floor }: Context, rows: readonly Row[]): Table {
 
 function errorsOf(rounds: readonly Round[]): string {
   const errors = rounds.reduce((sum, round) => sum + (round.errors ?? 0), 0);
-  return errors > 0 ? String(errors) : troubles(rounds.flatMap(({ result }) => result ?? []));
+  return errors > 0 ? String(errors) : errorSummary(rounds.flatMap(({ result }) => result ?? []));
 }
 
 function costTable(rows: readonly Row[]): Table {

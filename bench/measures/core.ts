@@ -111,14 +111,14 @@ class Requests {
     const proposal = this.#time('its AcceptRequest is written', () => datagramOf(proposed, LEADER, FOLLOWER));
     this.#time('and its record', () => recorded(proposed, LEADER));
     const asked = this.#time('the AcceptRequest is read', () => read(proposal));
-    const accepted = this.#time('and handled by a follower', () => hear(follower, LEADER, asked));
+    const accepted = this.#time('and handled by a follower', () => deliver(follower, LEADER, asked));
     this.#time('its record is written', () => recorded(accepted, FOLLOWER));
     const vote = this.#time('and its Accepted', () => datagramOf(accepted, FOLLOWER, LEADER));
     step(follower, { type: 'durable', position: follower.journal.appended });
     step(leader, { type: 'durable', position: leader.journal.appended });
     const heard = this.#time('the Accepted is read', () => read(vote));
     const answered = this.#time('and handled by the leader, with the answer', () =>
-      hear(leader, FOLLOWER, heard),
+      deliver(leader, FOLLOWER, heard),
     );
     if (answered.filter(({ type }) => type === 'reply').length !== GROUP) {
       throw new BenchError('the core did not answer every request of a group');
@@ -189,7 +189,7 @@ function decoded(text: string): Message {
 }
 
 /** Handles the messages of one datagram in one step. */
-function hear(agent: AgentState, from: typeof LEADER, messages: readonly PeerMessage[]): Effect[] {
+function deliver(agent: AgentState, from: typeof LEADER, messages: readonly PeerMessage[]): Effect[] {
   return step(agent, {
     type: 'several',
     events: messages.map((message): Event => ({ type: 'message', from, message })),

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { addressName } from '../../src/cli/load/plan.js';
 import { endWithBench } from '../children.js';
 import type { Context, Measure } from '../context.js';
-import type { CrowdOrder, Waits } from '../crowd.js';
+import type { CrowdArgs, Waits } from '../crowd.js';
 import { benchProgram } from '../paths.js';
 import { figure, over, quantile } from '../stats.js';
 import { BenchError, pause } from '../wait.js';
@@ -59,7 +59,7 @@ async function loseLeader(context: Context, clients: number, hasKey: boolean): P
   const next = (): Promise<unknown[]> => Promise.race([once(child, 'message'), gone]);
   try {
     const servers = cluster.servers.map(addressName).join(',');
-    child.send({ servers, clients, client_file: cluster.key?.client_file ?? '' } satisfies CrowdOrder);
+    child.send({ servers, clients, client_file: cluster.key?.client_file ?? '' } satisfies CrowdArgs);
     await next();
     await pause(SETTLE_MS);
     await (await cluster.roles()).leader.end('SIGKILL');

@@ -2,7 +2,7 @@ import { setTimeout } from 'node:timers/promises';
 import { sharedNow_ms, TIMELINE_BUCKET_MS } from '../../src/cli/load/load.js';
 import type { LoadResult } from '../../src/cli/load/plan.js';
 import type { BenchCluster } from '../cluster.js';
-import { closedLoop, troubles, type Context, type Measure } from '../context.js';
+import { closedLoop, errorSummary, type Context, type Measure } from '../context.js';
 import { lineChart } from '../plot.js';
 import type { Plot } from '../report.js';
 import { figure, quantile } from '../stats.js';
@@ -67,7 +67,7 @@ export const failover: Measure = {
               ...[0.5, 0.9, 0.99, 0, 1].map((share) => figure(quantile(outages, share))),
               figure(Math.min(...kills.map(({ entries }) => entries))),
               String(result.totals.unanswered),
-              troubles([result]),
+              errorSummary([result]),
             ],
           ],
         },

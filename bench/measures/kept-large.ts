@@ -1,6 +1,6 @@
 import type { Measure } from '../context.js';
 import { KeptCluster } from '../kept/cluster.js';
-import { Visitor } from '../kept/visitor.js';
+import { ProgramClient } from '../kept/program-client.js';
 import { over } from '../stats.js';
 
 interface Round {
@@ -60,16 +60,16 @@ export const keptLarge: Measure = {
 async function measureRound(cluster: KeptCluster, megabytes: number): Promise<Round> {
   const path = `megabytes/${megabytes}`;
   const bare_ms = await askOnce(cluster.bare_port, path);
-  const { holder, epoch } = await cluster.places();
-  const kept_ms = await askOnce(holder.front, path).catch(() => undefined);
-  const next_ms = await askOnce(holder.front, 'write');
-  return { bare_ms, kept_ms, next_ms, takeovers: (await cluster.places()).epoch - epoch };
+  const { primary, epoch } = await cluster.placement();
+  const kept_ms = await askOnce(primary.front, path).catch(() => undefined);
+  const next_ms = await askOnce(primary.front, 'write');
+  return { bare_ms, kept_ms, next_ms, takeovers: (await cluster.placement()).epoch - epoch };
 }
 
 /** Milliseconds from connecting until the response. */
 async function askOnce(port: number, path: string): Promise<number> {
   const from_ms = performance.now();
-  const visitor = await Visitor.open(port);
+  const visitor = await ProgramClient.open(port);
   await visitor.ask(path).finally(() => visitor.close());
   return performance.now() - from_ms;
 }

@@ -1,6 +1,6 @@
 import type { Context, Measure } from '../context.js';
 import { KeptCluster } from '../kept/cluster.js';
-import { Visitor } from '../kept/visitor.js';
+import { ProgramClient } from '../kept/program-client.js';
 import { cpu_us } from '../proc.js';
 import type { Table } from '../report.js';
 import { figure, over, quantile } from '../stats.js';
@@ -48,7 +48,7 @@ export const kept: Measure = {
             'Processor time is that of all nodes and copies.',
           'Then the node that runs the program is killed. The time until another front answers includes the start of the program.',
         ],
-        tables: [await costs(context, cluster), await takeovers(context, cluster)],
+        tables: [await costs(context, cluster), await failovers(context, cluster)],
         plots: [],
       };
     } finally {
@@ -60,7 +60,7 @@ export const kept: Measure = {
 async function costs(context: Context, cluster: KeptCluster): Promise<Table> {
   const { rounds, compile_ms, measure_ms } = context.scale;
   const rows = LOADS.map((load) => ({ load, rounds: [] as Round[] }));
-  await timesAt((await cluster.places()).holder.front, { action: 'write', clients: 1 }, compile_ms);
+  await timesAt((await cluster.placement()).primary.front, { action: 'write', clients: 1 }, compile_ms);
   context.onLoad();
   for (let round = 1; round <= rounds; round++) {
     for (const row of rows) {
@@ -89,8 +89,8 @@ async function costs(context: Context, cluster: KeptCluster): Promise<Table> {
 }
 
 async function measureRound(cluster: KeptCluster, load: Load, measure_ms: number): Promise<Round> {
-  const { holder, others } = await cluster.places();
-  const { front } = load.front === 'its own' ? holder : others[0];
+  const { primary, others } = await cluster.placement();
+  const { front } = load.front === 'its own' ? primary : others[0];
   const pids = await cluster.pids();
   const used_us = (): number => pids.reduce((sum, pid) => sum + cpu_us(pid), 0);
   const round = { bare: [] as number[], kept: [] as number[], cpu_us: 0 };
@@ -108,10 +108,10 @@ async function timesAt(
   { action, clients }: Omit<Load, 'front'>,
   for_ms: number,
 ): Promise<number[]> {
-  const visitors = await Promise.all(Array.from({ length: clients }, () => Visitor.open(port)));
+  const visitors = await Promise.all(Array.from({ length: clients }, () => ProgramClient.open(port)));
   const until_ms = performance.now() + for_ms;
   const times: number[] = [];
-  const visit = async (visitor: Visitor): Promise<void> => {
+  const visit = async (visitor: ProgramClient): Promise<void> => {
     do times.push(await visitor.ask(action));
     while (performance.now() < until_ms);
     visitor.close();
@@ -120,15 +120,15 @@ async function timesAt(
   return times;
 }
 
-async function takeovers(context: Context, cluster: KeptCluster): Promise<Table> {
+async function failovers(context: Context, cluster: KeptCluster): Promise<Table> {
   const waits_ms: number[] = [];
   for (let i = 1; i <= context.scale.failovers; i++) {
     context.step(`a kept program, takeover ${i}`);
-    await cluster.mend();
-    const { holder, others } = await cluster.places();
+    await cluster.restartStopped();
+    const { primary, others } = await cluster.placement();
     const from_ms = performance.now();
-    await holder.node.end('SIGKILL');
-    (await Visitor.open(others[0].front)).close();
+    await primary.node.end('SIGKILL');
+    (await ProgramClient.open(others[0].front)).close();
     waits_ms.push(performance.now() - from_ms);
   }
   return {

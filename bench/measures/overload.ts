@@ -1,5 +1,5 @@
 import { clusterRss, type ClusterCpu, type Roles } from '../cluster.js';
-import { closedLoop, measureLoad, troubles, type Measure, warmCluster } from '../context.js';
+import { closedLoop, measureLoad, errorSummary, type Measure, warmCluster } from '../context.js';
 import type { Table } from '../report.js';
 import { figure } from '../stats.js';
 import { pause } from '../wait.js';
@@ -65,7 +65,7 @@ export const overload: Measure = {
                 String(abdications),
                 String(rounds),
                 String(result.totals.unanswered),
-                troubles([result]),
+                errorSummary([result]),
               ],
             ],
           },

@@ -4,7 +4,7 @@ import {
   closedLoop,
   measureLoad,
   PIPELINED,
-  troubles,
+  errorSummary,
   VALUE_BYTES,
   warmCluster,
   type Context,
@@ -118,7 +118,7 @@ function tableOf(rows: readonly Row[], others: readonly Peer[]): Table {
       over(reads, ({ result }) => result.latency.p99_us / 1000),
       over(reads, ({ cost }) => cost.leader),
       over(reads, ({ cost }) => cost.app),
-      troubles(reads.map(({ result }) => result)),
+      errorSummary(reads.map(({ result }) => result)),
       ...results.flatMap((rounds) => [
         over(rounds, ({ per_second }) => per_second),
         over(rounds, ({ latency }) => latency.p50_us / 1000),

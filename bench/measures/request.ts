@@ -4,12 +4,12 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { VALUE_BYTES, warmUp, type Context, type Measure } from '../context.js';
 import { appPid, type Roles } from '../cluster.js';
-import { floorOfOneRequest_us, type Floor } from '../floor.js';
+import { baselineOfOneRequest_us, type Baseline } from '../baseline.js';
 import { benchProgram } from '../paths.js';
-import { LoneClient } from '../request/lone-client.js';
-import type { Note } from '../request/notes.js';
-import { picture } from '../request/picture.js';
-import { traces, typical, type Notes, type Trace } from '../request/trace.js';
+import { SingleClient } from '../request/single-client.js';
+import type { TraceEvent } from '../request/trace-events.js';
+import { drawTimeline } from '../request/timeline.js';
+import { traces, typical, type ClusterEvents, type Trace } from '../request/trace.js';
 import type { Table } from '../report.js';
 import { figure } from '../stats.js';
 import { BenchError, until } from '../wait.js';
@@ -35,7 +35,7 @@ export const request: Measure = {
           ...pictureOf('A write', write),
           ...pictureOf('A read', read),
         ],
-        tables: [writeTable(write, context.floor), readTable(read, context.floor)],
+        tables: [writeTable(write, context.baseline), readTable(read, context.baseline)],
         plots: [],
       };
     } finally {
@@ -52,7 +52,7 @@ async function followBoth(context: Context, folder: string): Promise<{ write: Tr
   try {
     await warmUp(context, cluster);
     const roles = await cluster.roles();
-    const client = await LoneClient.connect(roles.leader.address, VALUE_BYTES);
+    const client = await SingleClient.connect(roles.leader.address, VALUE_BYTES);
     try {
       const write = await follow(context, { folder, roles, client, reads: false });
       return { write, read: await follow(context, { folder, roles, client, reads: true }) };
@@ -67,7 +67,7 @@ async function followBoth(context: Context, folder: string): Promise<{ write: Tr
 interface Followed {
   readonly folder: string;
   readonly roles: Roles;
-  readonly client: LoneClient;
+  readonly client: SingleClient;
   readonly reads: boolean;
 }
 
@@ -81,15 +81,15 @@ async function follow({ scale, step }: Context, { folder, roles, client, reads }
 }
 
 /** Signals each process to dump its trace events, and reads them. */
-async function gather(folder: string, { leader, followers, status }: Roles): Promise<Notes> {
-  const notesOf = async (pid: number): Promise<Note[]> => {
+async function gather(folder: string, { leader, followers, status }: Roles): Promise<ClusterEvents> {
+  const notesOf = async (pid: number): Promise<TraceEvent[]> => {
     const path = join(folder, `${pid}.json`);
     process.kill(pid, 'SIGUSR2');
     const text = await until(`the notes of process ${pid}`, NOTES_TIMEOUT_MS, () =>
       readFile(path, 'utf8').catch(() => undefined),
     );
     await rm(path);
-    return JSON.parse(text) as Note[];
+    return JSON.parse(text) as TraceEvent[];
   };
   const [ofLeader = [], ofApp = [], ...ofFollowers] = await Promise.all(
     [leader.pid, appPid(status), ...followers.map(({ pid }) => pid)].map(notesOf),
@@ -98,56 +98,56 @@ async function gather(folder: string, { leader, followers, status }: Roles): Pro
 }
 
 function pictureOf(name: string, trace: Trace): string[] {
-  return [`${name}:`, `\`\`\`text\n${picture(trace)}\n\`\`\``];
+  return [`${name}:`, `\`\`\`text\n${drawTimeline(trace)}\n\`\`\``];
 }
 
 /** Breaks a write's latency down into steps, with the machine's baseline for each. */
-function writeTable(write: Trace, floor: Floor): Table {
-  const tcp = floor.tcp.p50_us / 2;
-  const udp = floor.udp.p50_us / 2;
+function writeTable(write: Trace, baseline: Baseline): Table {
+  const tcp = baseline.tcp.p50_us / 2;
+  const udp = baseline.udp.p50_us / 2;
   const steps: readonly Step[] = [
     ['the request wakes the leader', (t) => t.leader_reads, tcp],
     ['the leader reads it, and asks the others', (t) => t.leader_asks - t.leader_reads],
     ['that wakes a follower', (t) => t.follower_reads - t.leader_asks, udp],
     ['the follower reads and decides', (t) => t.follower_flush - t.follower_reads],
-    ['it flushes', (t) => t.follower_flushed - t.follower_flush, floor.fdatasync.p50_us],
+    ['it flushes', (t) => t.follower_flushed - t.follower_flush, baseline.fdatasync.p50_us],
     ['it answers', (t) => t.follower_answers - t.follower_flushed],
-    ['that wakes the leader', (t) => t.leader_hears - t.follower_answers, udp],
-    ["the leader's own flush, or the other follower's, takes longer", (t) => t.decided - t.leader_hears],
+    ['that wakes the leader', (t) => t.leader_receives - t.follower_answers, udp],
+    ["the leader's own flush, or the other follower's, takes longer", (t) => t.decided - t.leader_receives],
     ['the leader counts, and asks the application', (t) => t.app_asked - t.decided],
     ['that wakes the application', (t) => t.app_reads - t.app_asked, tcp],
     ['the application answers', (t) => t.app_answers - t.app_reads],
-    ['that wakes the leader', (t) => t.leader_hears_app - t.app_answers, tcp],
-    ['the leader answers', (t) => t.leader_answers - t.leader_hears_app],
+    ['that wakes the leader', (t) => t.leader_receives_app - t.app_answers, tcp],
+    ['the leader answers', (t) => t.leader_answers - t.leader_receives_app],
     ['that wakes the client', (t) => t.answered - t.leader_answers, tcp],
-    ['all', (t) => t.answered, floorOfOneRequest_us(floor)],
+    ['all', (t) => t.answered, baselineOfOneRequest_us(baseline)],
   ];
   return stepsOf('a write', write, steps);
 }
 
 /** The follower and the application are queried concurrently. */
-function readTable(read: Trace, floor: Floor): Table {
-  const tcp = floor.tcp.p50_us;
+function readTable(read: Trace, baseline: Baseline): Table {
+  const tcp = baseline.tcp.p50_us;
   return stepsOf('a read', read, [
     ['the request wakes the leader', (t) => t.leader_reads, tcp / 2],
     ['the leader reads it, and asks a follower and the application', (t) => t.app_asked - t.leader_reads],
-    ['the follower is heard, after', (t) => t.leader_hears - t.leader_asks, floor.udp.p50_us],
-    ['the application is heard, after', (t) => t.leader_hears_app - t.app_asked, tcp],
-    ['the leader answers', (t) => t.leader_answers - Math.max(t.leader_hears, t.leader_hears_app)],
+    ['the follower is heard, after', (t) => t.leader_receives - t.leader_asks, baseline.udp.p50_us],
+    ['the application is heard, after', (t) => t.leader_receives_app - t.app_asked, tcp],
+    ['the leader answers', (t) => t.leader_answers - Math.max(t.leader_receives, t.leader_receives_app)],
     ['that wakes the client', (t) => t.answered - t.leader_answers, tcp / 2],
     ['all', (t) => t.answered],
   ]);
 }
 
-type Step = readonly [name: string, us: (trace: Trace) => number, floor_us?: number];
+type Step = readonly [name: string, us: (trace: Trace) => number, baseline_us?: number];
 
 function stepsOf(what: string, trace: Trace, steps: readonly Step[]): Table {
   return {
-    headings: ['µs', what, 'floor'],
-    rows: steps.map(([name, us, floor_us]) => [
+    headings: ['µs', what, 'baseline'],
+    rows: steps.map(([name, us, baseline_us]) => [
       name,
       figure(us(trace)),
-      floor_us === undefined ? '' : figure(floor_us),
+      baseline_us === undefined ? '' : figure(baseline_us),
     ]),
   };
 }

@@ -3,7 +3,7 @@ import { MAX_VALUE_COST } from '../../src/core/types/limits.js';
 import {
   closedLoop,
   measureLoad,
-  troubles,
+  errorSummary,
   VALUE_BYTES,
   type Measure,
   type Measured,
@@ -36,7 +36,7 @@ export const values: Measure = {
     } finally {
       await cluster.remove();
     }
-    const disk = context.floor.write_bytes_per_s;
+    const disk = context.baseline.write_bytes_per_s;
     return {
       title: 'Sizes of values',
       text: [
@@ -61,7 +61,7 @@ export const values: Measure = {
             figure((cluster.nodes.length * median(rounds, ({ result }) => result.per_second) * size) / disk),
             over(rounds, ({ result }) => result.latency.p50_us / 1000),
             over(rounds, ({ result }) => result.latency.p99_us / 1000),
-            troubles(rounds.map(({ result }) => result)),
+            errorSummary(rounds.map(({ result }) => result)),
           ]),
         },
       ],

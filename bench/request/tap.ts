@@ -7,24 +7,24 @@ import fs, { renameSync, writeFileSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { Socket } from 'node:net';
 import { join } from 'node:path';
-import { MAX_NOTES, now_us, What, type Note } from './notes.js';
+import { MAX_EVENTS, now_us, EventKind, type TraceEvent } from './trace-events.js';
 
 /** Numbers per event. */
 const SIZE = 4;
 
 /** A ring buffer of events. */
-const notes = new Float64Array(MAX_NOTES * SIZE);
+const notes = new Float64Array(MAX_EVENTS * SIZE);
 let taken = 0;
 
-function note(what: What, type = 0, key = 0): void {
-  notes.set([what, now_us(), type, key], (taken++ % MAX_NOTES) * SIZE);
+function note(what: EventKind, type = 0, key = 0): void {
+  notes.set([what, now_us(), type, key], (taken++ % MAX_EVENTS) * SIZE);
 }
 
 /** Matches a message's type and its request number, or its entry if it has no number. */
 const MESSAGE = /^\{"type":(\d+).*?"(?:no|entry)":(\d+)/;
 const BEGINNING = 240;
 
-function noteMessage(what: What, data: unknown): void {
+function noteMessage(what: EventKind, data: unknown): void {
   const first: unknown = Array.isArray(data) ? data[0] : data;
   const text = Buffer.isBuffer(first)
     ? first.toString('latin1', 0, BEGINNING)
@@ -47,27 +47,27 @@ function watch(owner: object, name: string, look: (words: readonly unknown[]) =>
   };
 }
 
-watch(Socket.prototype, 'push', ([bytes]) => noteMessage(What.In, bytes));
-watch(Socket.prototype, 'write', ([bytes]) => noteMessage(What.Out, bytes));
-watch(UdpSocket.prototype, 'send', ([bytes]) => noteMessage(What.Out, bytes));
+watch(Socket.prototype, 'push', ([bytes]) => noteMessage(EventKind.In, bytes));
+watch(Socket.prototype, 'write', ([bytes]) => noteMessage(EventKind.Out, bytes));
+watch(UdpSocket.prototype, 'send', ([bytes]) => noteMessage(EventKind.Out, bytes));
 watch(UdpSocket.prototype, 'emit', ([event, bytes]) => {
-  if (event === 'message') noteMessage(What.In, bytes);
+  if (event === 'message') noteMessage(EventKind.In, bytes);
 });
 
 const { fdatasync } = fs;
 fs.fdatasync = Object.assign((file: number, done: fs.NoParamCallback): void => {
-  note(What.Flush);
+  note(EventKind.Flush);
   fdatasync(file, (error) => {
-    note(What.Flushed);
+    note(EventKind.Flushed);
     done(error);
   });
 }, fdatasync);
 syncBuiltinESMExports();
 
 process.on('SIGUSR2', () => {
-  const all: Note[] = [];
-  for (let i = Math.max(0, taken - MAX_NOTES); i < taken; i++) {
-    const at = (i % MAX_NOTES) * SIZE;
+  const all: TraceEvent[] = [];
+  for (let i = Math.max(0, taken - MAX_EVENTS); i < taken; i++) {
+    const at = (i % MAX_EVENTS) * SIZE;
     const [what = 0, at_us = 0, type = 0, key = 0] = notes.subarray(at, at + SIZE);
     all.push({ what, at_us, type, key });
   }

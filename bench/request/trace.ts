@@ -1,18 +1,18 @@
 import { MessageType } from '../../src/core/types/message.js';
-import { What, type Note } from './notes.js';
+import { EventKind, type TraceEvent } from './trace-events.js';
 
 /** The times of a request and its response, by request number. */
-export interface Asked {
+export interface TimedRequest {
   readonly no: number;
   readonly asked_us: number;
   readonly answered_us: number;
 }
 
 /** The trace events of a cluster's processes. */
-export interface Notes {
-  readonly leader: readonly Note[];
-  readonly followers: readonly (readonly Note[])[];
-  readonly app: readonly Note[];
+export interface ClusterEvents {
+  readonly leader: readonly TraceEvent[];
+  readonly followers: readonly (readonly TraceEvent[])[];
+  readonly app: readonly TraceEvent[];
 }
 
 /** The stages of a request. Follower stages refer to the follower that responds first. */
@@ -25,13 +25,13 @@ const POINTS = [
   'follower_flush',
   'follower_flushed',
   'follower_answers',
-  'leader_hears',
+  'leader_receives',
   /** A majority has voted. */
   'decided',
   'app_asked',
   'app_reads',
   'app_answers',
-  'leader_hears_app',
+  'leader_receives_app',
   'leader_answers',
   'answered',
 ] as const;
@@ -54,39 +54,42 @@ interface Flush {
 /** An index of one process's events. */
 class Log {
   readonly #messages = new Map<string, number>();
-  readonly #flushes: readonly Note[];
-  readonly #probes: readonly Note[];
+  readonly #flushes: readonly TraceEvent[];
+  readonly #probes: readonly TraceEvent[];
 
-  constructor(notes: readonly Note[], from_us: number) {
+  constructor(notes: readonly TraceEvent[], from_us: number) {
     const recent = notes.filter(({ at_us }) => at_us >= from_us);
     for (const { what, type, key, at_us } of recent) {
       const name = `${what} ${type} ${key}`;
       if (!this.#messages.has(name)) this.#messages.set(name, at_us);
     }
-    this.#flushes = recent.filter(({ what }) => what === What.Flush || what === What.Flushed);
-    this.#probes = recent.filter(({ what, type }) => what === What.Out && type === MessageType.Prepare);
+    this.#flushes = recent.filter(({ what }) => what === EventKind.Flush || what === EventKind.Flushed);
+    this.#probes = recent.filter(({ what, type }) => what === EventKind.Out && type === MessageType.Prepare);
   }
 
   /** The time of the first such message, if there was one. */
-  first(what: What, type: MessageType, key: number): number {
+  first(what: EventKind, type: MessageType, key: number): number {
     return this.#messages.get(`${what} ${type} ${key}`) ?? Infinity;
   }
 
   /** The first flush that started after `us`. */
   flushAfter(us: number): Flush {
-    const at = firstAfter(this.#flushes, us, What.Flush);
+    const at = firstAfter(this.#flushes, us, EventKind.Flush);
     const begun = this.#flushes[at]?.at_us ?? Infinity;
-    return { begun, over: this.#flushes[firstAfter(this.#flushes, begun, What.Flushed)]?.at_us ?? Infinity };
+    return {
+      begun,
+      over: this.#flushes[firstAfter(this.#flushes, begun, EventKind.Flushed)]?.at_us ?? Infinity,
+    };
   }
 
   /** The entry that identifies the first leadership check after `us`. */
   probeAfter(us: number): number {
-    return this.#probes[firstAfter(this.#probes, us, What.Out)]?.key ?? Infinity;
+    return this.#probes[firstAfter(this.#probes, us, EventKind.Out)]?.key ?? Infinity;
   }
 }
 
 /** The index of the first such event at or after `us`. Events are sorted by time. */
-function firstAfter(notes: readonly Note[], us: number, what: What): number {
+function firstAfter(notes: readonly TraceEvent[], us: number, what: EventKind): number {
   let from = 0;
   for (let to = notes.length; from < to;) {
     const middle = (from + to) >>> 1;
@@ -98,20 +101,20 @@ function firstAfter(notes: readonly Note[], us: number, what: What): number {
 }
 
 /** Follows each request through the processes. Incomplete traces are dropped. */
-export function traces(asked: readonly Asked[], notes: Notes, reads: boolean): Trace[] {
+export function traces(asked: readonly TimedRequest[], notes: ClusterEvents, reads: boolean): Trace[] {
   const from_us = asked[0]?.asked_us ?? 0;
   const leader = new Log(notes.leader, from_us);
   const followers = notes.followers.map((each) => new Log(each, from_us));
   const app = new Log(notes.app, from_us);
-  return asked.map((request) => traceOf(request, { leader, followers, app }, reads)).filter(isWhole);
+  return asked.map((request) => traceOf(request, { leader, followers, app }, reads)).filter(isComplete);
 }
 
 /**
  * Whether all stages were found and belong to this request. A read may have used an earlier leadership check.
  */
-function isWhole(trace: Trace): boolean {
-  const { decided, leader_hears, leader_answers } = trace;
-  const isOwn = decided >= leader_hears && leader_answers >= decided;
+function isComplete(trace: Trace): boolean {
+  const { decided, leader_receives, leader_answers } = trace;
+  const isOwn = decided >= leader_receives && leader_answers >= decided;
   return isOwn && Object.values(trace).every((us) => us >= 0 && us < Infinity);
 }
 
@@ -122,22 +125,22 @@ interface Logs {
 }
 
 function traceOf(
-  { no, asked_us, answered_us }: Asked,
+  { no, asked_us, answered_us }: TimedRequest,
   { leader, followers, app }: Logs,
   reads: boolean,
 ): Trace {
-  const leader_reads = leader.first(What.In, MessageType.ClientRequest, no);
+  const leader_reads = leader.first(EventKind.In, MessageType.ClientRequest, no);
   const question = reads ? MessageType.Prepare : MessageType.AcceptRequest;
   const vote = reads ? MessageType.Promise : MessageType.Accepted;
   const key = reads ? leader.probeAfter(leader_reads) : no;
-  const leader_asks = leader.first(What.Out, question, key);
+  const leader_asks = leader.first(EventKind.Out, question, key);
   const { log, answers: follower_answers } = firstToAnswer(followers, vote, key);
-  const follower_reads = log.first(What.In, question, key);
+  const follower_reads = log.first(EventKind.In, question, key);
   const none = (us: number): Flush => ({ begun: us, over: us });
   const own = reads ? none(leader_asks) : leader.flushAfter(leader_reads);
   const theirs = reads ? none(follower_answers) : log.flushAfter(follower_reads);
-  const leader_hears = leader.first(What.In, vote, key);
-  const app_asked = leader.first(What.Out, MessageType.LogResponse, no);
+  const leader_receives = leader.first(EventKind.In, vote, key);
+  const app_asked = leader.first(EventKind.Out, MessageType.LogResponse, no);
   const at: Trace = {
     leader_reads,
     leader_asks,
@@ -147,14 +150,14 @@ function traceOf(
     follower_flush: theirs.begun,
     follower_flushed: theirs.over,
     follower_answers,
-    leader_hears,
+    leader_receives,
     // The other follower may be faster than the leader's disk. A read is executed concurrently.
-    decided: reads ? leader_hears : Math.min(app_asked, Math.max(leader_hears, own.over)),
+    decided: reads ? leader_receives : Math.min(app_asked, Math.max(leader_receives, own.over)),
     app_asked,
-    app_reads: app.first(What.In, MessageType.LogResponse, no),
-    app_answers: app.first(What.Out, MessageType.AppResponse, no),
-    leader_hears_app: leader.first(What.In, MessageType.AppResponse, no),
-    leader_answers: leader.first(What.Out, MessageType.ClientResponse, no),
+    app_reads: app.first(EventKind.In, MessageType.LogResponse, no),
+    app_answers: app.first(EventKind.Out, MessageType.AppResponse, no),
+    leader_receives_app: leader.first(EventKind.In, MessageType.AppResponse, no),
+    leader_answers: leader.first(EventKind.Out, MessageType.ClientResponse, no),
     answered: answered_us,
   };
   return traceWith((point) => at[point] - asked_us);
@@ -165,7 +168,7 @@ function firstToAnswer(
   vote: MessageType,
   key: number,
 ): { log: Log; answers: number } {
-  const all = followers.map((log) => ({ log, answers: log.first(What.Out, vote, key) }));
+  const all = followers.map((log) => ({ log, answers: log.first(EventKind.Out, vote, key) }));
   return all.reduce((first, next) => (next.answers < first.answers ? next : first));
 }
 

@@ -1,12 +1,12 @@
 import { expect } from 'chai';
-import { What, type Note } from '../../bench/request/notes.js';
-import { picture } from '../../bench/request/picture.js';
+import { EventKind, type TraceEvent } from '../../bench/request/trace-events.js';
+import { drawTimeline } from '../../bench/request/timeline.js';
 import { traces, typical, type Trace } from '../../bench/request/trace.js';
 import { MessageType } from '../../src/core/types/message.js';
 
 /** What the processes note becomes the way of each request. */
 
-const note = (what: What, at_us: number, type: number = MessageType.Empty, key = 0): Note => ({
+const note = (what: EventKind, at_us: number, type: number = MessageType.Empty, key = 0): TraceEvent => ({
   what,
   at_us,
   type,
@@ -14,29 +14,32 @@ const note = (what: What, at_us: number, type: number = MessageType.Empty, key =
 });
 
 /** Request `no`, asked at `us`, with every step a multiple of ten later; the first follower answers first. */
-function noted(no: number, us: number): { leader: Note[]; followers: Note[][]; app: Note[] } {
+function noted(
+  no: number,
+  us: number,
+): { leader: TraceEvent[]; followers: TraceEvent[][]; app: TraceEvent[] } {
   return {
     leader: [
-      note(What.In, us + 10, MessageType.ClientRequest, no),
-      note(What.Out, us + 20, MessageType.AcceptRequest, no),
-      note(What.Out, us + 21, MessageType.AcceptRequest, no),
-      note(What.Flush, us + 25),
-      note(What.In, us + 80, MessageType.Accepted, no),
-      note(What.Flushed, us + 90),
-      note(What.Out, us + 100, MessageType.LogResponse, no),
-      note(What.In, us + 105, MessageType.Accepted, no),
-      note(What.In, us + 130, MessageType.AppResponse, no),
-      note(What.Out, us + 140, MessageType.ClientResponse, no),
+      note(EventKind.In, us + 10, MessageType.ClientRequest, no),
+      note(EventKind.Out, us + 20, MessageType.AcceptRequest, no),
+      note(EventKind.Out, us + 21, MessageType.AcceptRequest, no),
+      note(EventKind.Flush, us + 25),
+      note(EventKind.In, us + 80, MessageType.Accepted, no),
+      note(EventKind.Flushed, us + 90),
+      note(EventKind.Out, us + 100, MessageType.LogResponse, no),
+      note(EventKind.In, us + 105, MessageType.Accepted, no),
+      note(EventKind.In, us + 130, MessageType.AppResponse, no),
+      note(EventKind.Out, us + 140, MessageType.ClientResponse, no),
     ],
     followers: [0, 22].map((later) => [
-      note(What.In, us + later + 30, MessageType.AcceptRequest, no),
-      note(What.Flush, us + later + 40),
-      note(What.Flushed, us + later + 60),
-      note(What.Out, us + later + 70, MessageType.Accepted, no),
+      note(EventKind.In, us + later + 30, MessageType.AcceptRequest, no),
+      note(EventKind.Flush, us + later + 40),
+      note(EventKind.Flushed, us + later + 60),
+      note(EventKind.Out, us + later + 70, MessageType.Accepted, no),
     ]),
     app: [
-      note(What.In, us + 110, MessageType.LogResponse, no),
-      note(What.Out, us + 120, MessageType.AppResponse, no),
+      note(EventKind.In, us + 110, MessageType.LogResponse, no),
+      note(EventKind.Out, us + 120, MessageType.AppResponse, no),
     ],
   };
 }
@@ -50,12 +53,12 @@ const WAY: Trace = {
   follower_flush: 40,
   follower_flushed: 60,
   follower_answers: 70,
-  leader_hears: 80,
+  leader_receives: 80,
   decided: 90,
   app_asked: 100,
   app_reads: 110,
   app_answers: 120,
-  leader_hears_app: 130,
+  leader_receives_app: 130,
   leader_answers: 140,
   answered: 150,
 };
@@ -75,7 +78,7 @@ describe('the way of a request', () => {
 
   it('goes through a probe for a read, and through no flush', () => {
     const { leader, followers, app } = noted(7, 1000);
-    const probe = (notes: readonly Note[]): Note[] =>
+    const probe = (notes: readonly TraceEvent[]): TraceEvent[] =>
       notes
         .filter(({ type }) => type !== MessageType.Empty)
         .map((each) => {
@@ -93,9 +96,15 @@ describe('the way of a request', () => {
   });
 
   it('of a read is drawn with the application beside the follower', () => {
-    const ahead = { app_asked: 25, app_reads: 35, app_answers: 45, leader_hears_app: 55, leader_answers: 90 };
+    const ahead = {
+      app_asked: 25,
+      app_reads: 35,
+      app_answers: 45,
+      leader_receives_app: 55,
+      leader_answers: 90,
+    };
     const none = { own_flush: 20, own_flushed: 20, follower_flush: 70, follower_flushed: 70, decided: 80 };
-    expect(`\n${picture({ ...WAY, ...none, ...ahead, answered: 100 })}\n`).to.equal(`
+    expect(`\n${drawTimeline({ ...WAY, ...none, ...ahead, answered: 100 })}\n`).to.equal(`
              0                                                                                 100 µs
 leader                █████████████                                                █████████
 follower                               ████████████████████████████████████
@@ -111,7 +120,7 @@ on the way   ░░░░░░░░░         ░░░░░░░░░░�
   });
 
   it('can be drawn', () => {
-    expect(`\n${picture({ ...WAY, app_answers: 110.1, answered: 176 })}\n`).to.equal(`
+    expect(`\n${drawTimeline({ ...WAY, app_answers: 110.1, answered: 176 })}\n`).to.equal(`
              0                                                                                 176 µs
 leader            █████                                   █████               █████
 its disk                  ▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒▒

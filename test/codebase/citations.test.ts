@@ -17,7 +17,7 @@ function citations(text: string): string[] {
   );
 }
 
-describe('house, citations', () => {
+describe('code base, citations', () => {
   it('are read over line ends, several at a time', () => {
     const text = ` * It is so (spec.md,\n   * "Learning\n   * and catch-up" and "Rounds"), and so (spec.md, "Limits").`;
     expect(citations(text)).to.deep.equal(['Learning and catch-up', 'Rounds', 'Limits']);

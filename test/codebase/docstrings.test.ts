@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { parseSync, type ClassElement, type Comment, type Statement } from 'oxc-parser';
 
 /** The package's entry points. */
-const ENTRANCES = ['src/index.ts', 'clients/typescript/index.ts'];
+const ENTRY_POINTS = ['src/index.ts', 'clients/typescript/index.ts'];
 
 interface Source {
   readonly file: string;
@@ -95,10 +95,10 @@ function undocumented(name: string, file: string): string[] {
   ];
 }
 
-describe('house, docstrings', () => {
-  for (const entrance of ENTRANCES) {
-    it(`are on all that ${entrance} exports`, () => {
-      const exported = reExports(parse(entrance));
+describe('code base, docstrings', () => {
+  for (const entry_point of ENTRY_POINTS) {
+    it(`are on all that ${entry_point} exports`, () => {
+      const exported = reExports(parse(entry_point));
       expect(exported).to.have.length.above(10);
       expect(exported.flatMap(({ there, file }) => undocumented(there, file))).to.eql([]);
     });

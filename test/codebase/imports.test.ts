@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 
-import { filesBelow, importsOf, read, roomOf, type Import } from './source-files.js';
+import { filesBelow, importsOf, read, moduleOf, type Import } from './source-files.js';
 
 /**
  * The modules that each module may import (docs/explanation/architecture.md). No module imports `cli`. `top`
@@ -45,7 +45,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Each subdirectory may import those before it. Files at the top of the module may import all. */
-const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
+const SUBDIRECTORIES: Readonly<Record<string, readonly string[]>> = {
   'src/core': ['types', 'collections', 'state', 'safety', 'liveness', 'clients'],
   'src/net': ['common', 'agents', 'clients', 'log'],
   'src/keep': ['common', 'sqlite', 'replica', 'proxy', 'program', 'primary'],
@@ -72,30 +72,30 @@ const MAY_IMPORT_TYPES: Readonly<Record<string, readonly string[]>> = { pages: [
 
 /** Imports from a later subdirectory of the same module. */
 function innerViolations(file: string, imports: readonly Import[]): string[] {
-  return Object.entries(INNER_ROOMS).flatMap(([room, inner]) => {
+  return Object.entries(SUBDIRECTORIES).flatMap(([module, inner]) => {
     const placeOf = (path: string): number => {
-      const [first = '', ...rest] = path.slice(room.length + 1).split('/');
+      const [first = '', ...rest] = path.slice(module.length + 1).split('/');
       return rest.length === 0 ? inner.length : inner.indexOf(first);
     };
-    if (!file.startsWith(`${room}/`)) return [];
-    if (placeOf(file) < 0) return [`${file} stands in no known room`];
+    if (!file.startsWith(`${module}/`)) return [];
+    if (placeOf(file) < 0) return [`${file} is in no known module`];
     return imports
-      .filter(({ target }) => target.startsWith(`${room}/`) && placeOf(target) > placeOf(file))
+      .filter(({ target }) => target.startsWith(`${module}/`) && placeOf(target) > placeOf(file))
       .map(({ target }) => `${file} imports ${target}`);
   });
 }
 
 function violations(file: string, imports: readonly Import[]): string[] {
-  const room = roomOf(file);
-  const allowed = room === undefined ? undefined : MAY_IMPORT[room];
-  if (room === undefined || allowed === undefined) return [`${file} stands in no known room`];
+  const module = moduleOf(file);
+  const allowed = module === undefined ? undefined : MAY_IMPORT[module];
+  if (module === undefined || allowed === undefined) return [`${file} is in no known module`];
   return imports
     .filter(({ target, is_local, is_type_only }) => {
-      if (!is_local) return room === 'core';
-      const other = roomOf(target);
+      if (!is_local) return module === 'core';
+      const other = moduleOf(target);
       if (other === undefined) return !isOwnData(target);
-      const known = is_type_only ? [...allowed, ...(MAY_IMPORT_TYPES[room] ?? [])] : allowed;
-      return other !== room && !known.includes(other);
+      const known = is_type_only ? [...allowed, ...(MAY_IMPORT_TYPES[module] ?? [])] : allowed;
+      return other !== module && !known.includes(other);
     })
     .map(({ target }) => `${file} imports ${target}`);
 }
@@ -106,7 +106,7 @@ function isOwnData(target: string): boolean {
 }
 
 /** Returns the files of the first import cycle found. */
-function findCircle(edges: ReadonlyMap<string, readonly string[]>): string[] | undefined {
+function findCycle(edges: ReadonlyMap<string, readonly string[]>): string[] | undefined {
   const done = new Set<string>();
   const path: string[] = [];
   const visit = (file: string): string[] | undefined => {
@@ -114,16 +114,16 @@ function findCircle(edges: ReadonlyMap<string, readonly string[]>): string[] | u
     if (done.has(file)) return undefined;
     path.push(file);
     for (const next of edges.get(file) ?? []) {
-      const circle = visit(next);
-      if (circle !== undefined) return circle;
+      const cycle = visit(next);
+      if (cycle !== undefined) return cycle;
     }
     path.pop();
     done.add(file);
     return undefined;
   };
   for (const file of edges.keys()) {
-    const circle = visit(file);
-    if (circle !== undefined) return circle;
+    const cycle = visit(file);
+    if (cycle !== undefined) return cycle;
   }
   return undefined;
 }
@@ -140,7 +140,7 @@ function valueEdges(files: readonly string[]): Map<string, string[]> {
   );
 }
 
-describe('house, imports (docs/explanation/architecture.md)', () => {
+describe('code base, imports (docs/explanation/architecture.md)', () => {
   const sources = filesBelow('src', '.ts', '.tsx');
 
   it('are read as they are written', () => {
@@ -176,7 +176,7 @@ describe('house, imports (docs/explanation/architecture.md)', () => {
     expect(violations('src/wire/x.ts', up)).to.deep.equal(['src/wire/x.ts imports src/journal/journal.ts']);
     const out = importsOf('src/core/x.ts', `import { readFileSync } from 'node:fs';`);
     expect(violations('src/core/x.ts', out)).to.deep.equal(['src/core/x.ts imports node:fs']);
-    expect(violations('src/attic/x.ts', [])).to.deep.equal(['src/attic/x.ts stands in no known room']);
+    expect(violations('src/attic/x.ts', [])).to.deep.equal(['src/attic/x.ts is in no known module']);
   });
 
   it('go down only, and the core imports nothing but itself', () => {
@@ -191,45 +191,45 @@ describe('house, imports (docs/explanation/architecture.md)', () => {
     expect(seen.filter((target) => /^src\/core\/(?!types\/)/.test(target))).to.deep.equal([]);
   });
 
-  it('stand in the table of rooms as they are', () => {
+  it('stand in the table of modules as they are', () => {
     const rows = [
       ...read('docs/explanation/architecture.md').matchAll(/^\| `src\/(\w+)` *\|[^|]*\| ([^|;]*?) *[|;]/gm),
     ];
-    const rooms = rows.map(([, room = '', may = '']) => [room, may.split(', ')] as const);
-    const said = { core: ['nothing'], conform: ['core types', 'wire'] };
-    const all = { ...MAY_IMPORT, ...said, cli: ['any module'] };
-    expect({ top: MAY_IMPORT['top'], ...Object.fromEntries(rooms) }).to.deep.equal(all);
+    const modules = rows.map(([, module = '', may = '']) => [module, may.split(', ')] as const);
+    const documented = { core: ['nothing'], conform: ['core types', 'wire'] };
+    const all = { ...MAY_IMPORT, ...documented, cli: ['any module'] };
+    expect({ top: MAY_IMPORT['top'], ...Object.fromEntries(modules) }).to.deep.equal(all);
     const inner = [
       ...read('docs/explanation/architecture.md').matchAll(/^\| `(src\/\w+)` \| `([^|]+)` \|$/gm),
     ];
     expect(
-      Object.fromEntries(inner.map(([, room, names = '']) => [room, names.split('`, `')])),
-    ).to.deep.equal(INNER_ROOMS);
+      Object.fromEntries(inner.map(([, module, names = '']) => [module, names.split('`, `')])),
+    ).to.deep.equal(SUBDIRECTORIES);
   });
 
-  it('go one way within a room, too', () => {
+  it('go one way within a module, too', () => {
     const back = importsOf('src/core/types/x.ts', `import type { A } from '../state/state.js';`);
     expect(innerViolations('src/core/types/x.ts', back)).to.deep.equal([
       'src/core/types/x.ts imports src/core/state/state.ts',
     ]);
     expect(innerViolations('src/core/attic/x.ts', [])).to.deep.equal([
-      'src/core/attic/x.ts stands in no known room',
+      'src/core/attic/x.ts is in no known module',
     ]);
     expect(sources.flatMap((file) => innerViolations(file, importsOf(file)))).to.deep.equal([]);
   });
 
-  it('that run in a circle are found', () => {
-    const circle = new Map([
+  it('that run in a cycle are found', () => {
+    const cycle = new Map([
       ['a', ['b']],
       ['b', ['c', 'd']],
       ['c', []],
       ['d', ['b']],
     ]);
-    expect(findCircle(circle)).to.deep.equal(['b', 'd', 'b']);
+    expect(findCycle(cycle)).to.deep.equal(['b', 'd', 'b']);
   });
 
-  it('of values never run in a circle', () => {
-    expect(findCircle(valueEdges(sources))).to.equal(undefined);
+  it('of values never run in a cycle', () => {
+    expect(findCycle(valueEdges(sources))).to.equal(undefined);
   });
 
   it('of the TypeScript client stay out of src', () => {

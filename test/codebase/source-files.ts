@@ -63,7 +63,7 @@ function resolved(file: string, specifier: string, is_type_only: boolean): Impor
 }
 
 /** The module of a source file: its directory directly below `src`, or `top` for a file in `src` itself. */
-export function roomOf(file: string): string | undefined {
+export function moduleOf(file: string): string | undefined {
   const [first, second, third] = file.split('/');
   if (first !== 'src' || second === undefined) return undefined;
   return third === undefined ? 'top' : second;

@@ -29,7 +29,7 @@ const FILES = [
   ...filesBelow('clients', '.md', '.py', '.sh', '.go', '.java', '.xml', '.toml', '.lock'),
 ];
 
-describe('house, the version', () => {
+describe('code base, the version', () => {
   it('is the same wherever it is repeated', () => {
     const outdated: string[] = [];
     let count = 0;

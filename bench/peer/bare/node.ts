@@ -84,7 +84,7 @@ class Leader {
     setInterval(() => this.#sendAgain(), SEND_AGAIN_MS);
   }
 
-  hear(socket: Socket, id: number, line: string): void {
+  deliver(socket: Socket, id: number, line: string): void {
     if (line.startsWith('{"type":11')) socket.write(`{"type":10,"request":{"id":${id},"no":1}}\n`);
     else this.#add(socket, id, line);
   }
@@ -178,7 +178,7 @@ async function serve(leader: Leader): Promise<number> {
     socket.setEncoding('latin1').on('data', (chunk: string) => {
       const lines = (rest + chunk).split('\n');
       rest = lines.pop() ?? '';
-      for (const line of lines) leader.hear(socket, id, line);
+      for (const line of lines) leader.deliver(socket, id, line);
     });
   });
   server.listen({ port: 0, host: LOOPBACK, backlog: 1024 });

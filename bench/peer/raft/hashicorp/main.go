@@ -97,9 +97,9 @@ func main() {
 	}
 }
 
-func run(place serve.Place) error {
+func run(config serve.Config) error {
 	store := serve.NewStore()
-	node, err := start(place, machine{store})
+	node, err := start(config, machine{store})
 	if err != nil {
 		return err
 	}
@@ -109,12 +109,12 @@ func run(place serve.Place) error {
 			server.Lead(leads && node.Barrier(timeout).Error() == nil)
 		}
 	}()
-	return server.Run(place.Listen)
+	return server.Run(config.Listen)
 }
 
-func start(place serve.Place, machine raft.FSM) (*raft.Raft, error) {
+func start(config serve.Config, machine raft.FSM) (*raft.Raft, error) {
 	logger := hclog.New(&hclog.LoggerOptions{Level: hclog.Error, Output: os.Stderr})
-	folder := filepath.Join(place.Folder, "wal")
+	folder := filepath.Join(config.Folder, "wal")
 	if err := os.MkdirAll(folder, 0o700); err != nil {
 		return nil, err
 	}
@@ -126,17 +126,17 @@ func start(place serve.Place, machine raft.FSM) (*raft.Raft, error) {
 	if err != nil {
 		return nil, err
 	}
-	kept, err := raft.NewFileSnapshotStoreWithLogger(place.Folder, snapshots, logger)
+	kept, err := raft.NewFileSnapshotStoreWithLogger(config.Folder, snapshots, logger)
 	if err != nil {
 		return nil, err
 	}
-	own := place.Nodes[place.ID]
+	own := config.Nodes[config.ID]
 	transport, err := raft.NewTCPTransportWithLogger(own, nil, pooled, timeout, logger)
 	if err != nil {
 		return nil, err
 	}
 	settings := raft.DefaultConfig()
-	settings.LocalID = raft.ServerID(strconv.Itoa(place.ID))
+	settings.LocalID = raft.ServerID(strconv.Itoa(config.ID))
 	settings.Logger = logger
 	settings.BatchApplyCh = true
 	settings.MaxAppendEntries = batchEntries
@@ -145,7 +145,7 @@ func start(place serve.Place, machine raft.FSM) (*raft.Raft, error) {
 		return nil, err
 	}
 	var members raft.Configuration
-	for i, address := range place.Nodes {
+	for i, address := range config.Nodes {
 		id := raft.ServerID(strconv.Itoa(i))
 		members.Servers = append(members.Servers, raft.Server{ID: id, Address: raft.ServerAddress(address)})
 	}

@@ -38,8 +38,8 @@ type Replica interface {
 	Confirm() error
 }
 
-// Place is the configuration of a node.
-type Place struct {
+// Config is the configuration of a node.
+type Config struct {
 	// The index into Nodes.
 	ID int
 	// The Raft addresses of all nodes.
@@ -51,15 +51,15 @@ type Place struct {
 }
 
 // Arguments parses the command line, and makes the process exit when its standard input closes.
-func Arguments() Place {
-	var place Place
-	flag.IntVar(&place.ID, "id", 0, "which of the nodes this is, from 0")
+func Arguments() Config {
+	var config Config
+	flag.IntVar(&config.ID, "id", 0, "which of the nodes this is, from 0")
 	nodes := flag.String("nodes", "", "addresses of all nodes, separated by commas")
-	flag.StringVar(&place.Listen, "listen", "", "address for clients")
-	flag.StringVar(&place.Folder, "folder", "", "where the log is")
+	flag.StringVar(&config.Listen, "listen", "", "address for clients")
+	flag.StringVar(&config.Folder, "folder", "", "where the log is")
 	flag.Parse()
-	place.Nodes = strings.Split(*nodes, ",")
-	if place.ID < 0 || place.ID >= len(place.Nodes) || place.Listen == "" || place.Folder == "" {
+	config.Nodes = strings.Split(*nodes, ",")
+	if config.ID < 0 || config.ID >= len(config.Nodes) || config.Listen == "" || config.Folder == "" {
 		flag.Usage()
 		os.Exit(2)
 	}
@@ -67,7 +67,7 @@ func Arguments() Place {
 		io.Copy(io.Discard, os.Stdin)
 		os.Exit(0)
 	}()
-	return place
+	return config
 }
 
 // Server serves clients while its replica is the leader.

@@ -1,8 +1,8 @@
 /** The kinds of trace events. */
-export const What = { In: 1, Out: 2, Flush: 3, Flushed: 4 } as const;
-export type What = (typeof What)[keyof typeof What];
+export const EventKind = { In: 1, Out: 2, Flush: 3, Flushed: 4 } as const;
+export type EventKind = (typeof EventKind)[keyof typeof What];
 
-export interface Note {
+export interface TraceEvent {
   readonly what: number;
   /** On the system's monotonic clock. */
   readonly at_us: number;
@@ -13,7 +13,7 @@ export interface Note {
 }
 
 /** Capacity per process: ten events each for several thousand requests. */
-export const MAX_NOTES = 2 ** 17;
+export const MAX_EVENTS = 2 ** 17;
 
 const NS_PER_US = 1000;
 

@@ -14,7 +14,7 @@ const ANSWER_TIMEOUT_MS = 600_000;
  * A client of `program.py` with one connection and one request at a time. It shares the CPUs with the system
  * under test, so it does not parse HTTP and relies on the program writing each response in one piece.
  */
-export class Visitor {
+export class ProgramClient {
   readonly #socket: Socket;
   #waiting: { readonly resolve: () => void; readonly reject: (error: Error) => void } | undefined;
 
@@ -27,10 +27,10 @@ export class Visitor {
   }
 
   /** Retries until the program responds on this port. */
-  static open(port: number): Promise<Visitor> {
-    const attempt = async (): Promise<Visitor | undefined> => {
+  static open(port: number): Promise<ProgramClient> {
+    const attempt = async (): Promise<ProgramClient | undefined> => {
       const socket = connect({ host: LOOPBACK, port, noDelay: true });
-      const visitor = new Visitor(socket);
+      const visitor = new ProgramClient(socket);
       try {
         await once(socket, 'connect');
         await visitor.ask('read');

@@ -9,7 +9,7 @@ import { LOOPBACK } from './paths.js';
 import { spread } from './stats.js';
 
 /** The machine's baseline: a lower bound for the latency of any replicated write. */
-export interface Floor {
+export interface Baseline {
   /** One write and fdatasync to a preallocated file. */
   readonly fdatasync: LatencySummary;
   /** UDP round trip to another process. */
@@ -20,7 +20,7 @@ export interface Floor {
   readonly write_bytes_per_s: number;
 }
 
-export interface FloorScale {
+export interface BaselineScale {
   /** Number of round trips and flushes of each kind. */
   readonly samples: number;
   /** Size of the sequentially written file. */
@@ -39,11 +39,15 @@ const WARM_UP = 200;
 const LOST_MS = 200;
 
 /** The lower bound for a single client's request: the sum of the medians. */
-export function floorOfOneRequest_us({ fdatasync, udp, tcp }: Floor): number {
+export function baselineOfOneRequest_us({ fdatasync, udp, tcp }: Baseline): number {
   return fdatasync.p50_us + udp.p50_us + 2 * tcp.p50_us;
 }
 
-export async function measureFloor(folder: string, ports: EchoPorts, scale: FloorScale): Promise<Floor> {
+export async function measureBaseline(
+  folder: string,
+  ports: EchoPorts,
+  scale: BaselineScale,
+): Promise<Baseline> {
   const write_bytes_per_s = sequentialWrite(folder, scale.write_bytes);
   const fdatasync = flushes(folder, scale.samples);
   const udp = await udpRoundTrips(ports.udp, scale.samples);
@@ -52,8 +56,8 @@ export async function measureFloor(folder: string, ports: EchoPorts, scale: Floo
 }
 
 /** The median of each figure over several rounds. */
-export function middleFloor(rounds: readonly Floor[]): Floor {
-  const middle = (pick: (floor: Floor) => LatencySummary): LatencySummary => {
+export function middleBaseline(rounds: readonly Baseline[]): Baseline {
+  const middle = (pick: (baseline: Baseline) => LatencySummary): LatencySummary => {
     const summaries = rounds.map(pick);
     const of = (key: keyof LatencySummary): number => spread(summaries.map((summary) => summary[key])).median;
     return {

@@ -3,13 +3,13 @@ import { connect, type Socket } from 'node:net';
 import { getTemplate, helloLine, putTemplate } from '../../src/cli/load/lines.js';
 import type { Address } from '../../src/index.js';
 import { BenchError } from '../wait.js';
-import { now_us } from './notes.js';
-import type { Asked } from './trace.js';
+import { now_us } from './trace-events.js';
+import type { TimedRequest } from './trace.js';
 
 const KEY = 'bench-0';
 
 /** A client with one request in flight that records the times of each request and response. */
-export class LoneClient {
+export class SingleClient {
   readonly #socket: Socket;
   readonly #value_bytes: number;
   #no = 0;
@@ -20,18 +20,18 @@ export class LoneClient {
   }
 
   /** Opens a session at the leader. */
-  static async connect({ address, port }: Address, value_bytes: number): Promise<LoneClient> {
+  static async connect({ address, port }: Address, value_bytes: number): Promise<SingleClient> {
     const socket = connect({ host: address, port: Number(port), noDelay: true });
     await once(socket, 'connect');
     socket.write(helloLine(0));
     await once(socket, 'data');
-    return new LoneClient(socket, value_bytes);
+    return new SingleClient(socket, value_bytes);
   }
 
   /** Sends requests for `for_ms`. */
-  run(reads: boolean, for_ms: number): Promise<Asked[]> {
+  run(reads: boolean, for_ms: number): Promise<TimedRequest[]> {
     const { before, after } = reads ? getTemplate(KEY) : putTemplate(KEY, this.#value_bytes);
-    const asked: Asked[] = [];
+    const asked: TimedRequest[] = [];
     const end_us = now_us() + for_ms * 1000;
     const socket = this.#socket;
     let asked_us = 0;

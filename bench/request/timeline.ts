@@ -39,20 +39,20 @@ const ROWS: readonly (readonly [name: string, spans: readonly Span[]])[] = [
     [
       ['asked', 'leader_reads', WAKING],
       ['leader_asks', 'follower_reads', WAKING],
-      ['follower_answers', 'leader_hears', WAKING],
+      ['follower_answers', 'leader_receives', WAKING],
       ['app_asked', 'app_reads', WAKING],
-      ['app_answers', 'leader_hears_app', WAKING],
+      ['app_answers', 'leader_receives_app', WAKING],
       ['leader_answers', 'answered', WAKING],
     ],
   ],
 ];
 
 /** Draws a request as a text timeline with one row per process. */
-export function picture(trace: Trace): string {
+export function drawTimeline(trace: Trace): string {
   const isAhead = trace.app_asked < trace.decided;
   const more = {
     asked: 0,
-    answerable: Math.max(trace.leader_hears_app, trace.decided),
+    answerable: Math.max(trace.leader_receives_app, trace.decided),
     app_asked_ahead: isAhead ? trace.app_asked : 0,
   };
   const us = (point: Point): number => ({ ...trace, ...more })[point];
