@@ -114,7 +114,7 @@ export class BenchCluster {
   /** Waits until all running nodes agree on a leader. */
   roles(): Promise<Roles> {
     const running = this.nodes.filter((node) => node.running);
-    return until('one leader whom all nodes follow', LEADER_TIMEOUT_MS, async () => {
+    return until('all nodes to follow one leader', LEADER_TIMEOUT_MS, async () => {
       const all = await Promise.all(running.map((node) => node.status()));
       const at = all.findIndex((status) => status?.role === 'leader');
       const [leader, status] = [running[at], all[at]];

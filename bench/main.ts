@@ -1,4 +1,4 @@
-/** `npm run bench`: measures a cluster of real nodes on this machine, and writes results.md and plots. */
+/** `npm run bench`: benchmarks a local cluster of real nodes, and writes results.md and plots. */
 import { join } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { PROJECT } from './paths.js';
@@ -11,6 +11,7 @@ interface Flags {
   readonly only: readonly string[];
   readonly quick?: true;
   readonly full?: true;
+  readonly rounds?: number;
   readonly peer: readonly PeerName[];
   readonly profile?: true;
   readonly dataDir: string;
@@ -21,40 +22,42 @@ const EXAMPLES = `
 Measurements: closed (the next six together), ${measureNames(USUAL).join(', ')}.
 
 Examples:
-  npm run bench                                                everything, twenty minutes or so
-  npm run bench -- --only closed --peer etcd                   closed loops, beside an etcd
-  npm run bench -- --only closed --peer etcd,bare              and beside the least that a Node program can do
-  npm run bench -- --only peers --peer dragonboat,hashicorp,etcd   writes, reads and sizes beside other systems
-  npm run bench -- --quick                                     everything, some seconds each
-  npm run bench -- --quick --only closed-100 --profile         where the nodes spend their time`;
+  npm run bench                                                everything, in about twenty minutes
+  npm run bench -- --only closed --peer etcd                   closed loops, compared with etcd
+  npm run bench -- --only closed --peer etcd,bare              also compared with a minimal Node.js server
+  npm run bench -- --only peers --peer dragonboat,hashicorp,etcd   writes and reads, compared with other systems
+  npm run bench -- --quick                                     everything, a few seconds each
+  npm run bench -- --quick --only closed-100 --profile         with a CPU profile`;
 
 /** Parses `--peer` and merges it with earlier occurrences, without duplicates. */
 function peersOf(text: string, earlier: readonly PeerName[]): PeerName[] {
   const named = text.split(',').map((name) => {
     if (isPeerName(name)) return name;
-    throw new InvalidArgumentError(`There is no peer "${name}"; there are ${PEER_NAMES.join(', ')}.`);
+    throw new InvalidArgumentError(`Unknown peer "${name}"; valid peers are ${PEER_NAMES.join(', ')}.`);
   });
   return [...new Set([...earlier, ...named])];
 }
 
+function roundsOf(text: string): number {
+  if (/^[1-9]\d*$/.test(text)) return Number(text);
+  throw new InvalidArgumentError('Expected a positive integer.');
+}
+
 const program = new Command('bench')
-  .description('Measures a cluster of real nodes on this machine, and writes results.md and plots.')
+  .description('Benchmark a local cluster of real nodes, and write results.md and plots.')
   .option('--only <names>', 'measurements, separated by commas', (text) => text.split(','), [])
-  .addOption(new Option('--quick', 'seconds for each: whether it works').conflicts('full'))
+  .addOption(new Option('--quick', 'a few seconds per measurement').conflicts('full'))
   .option('--full', 'more and longer rounds, 50 failovers, 5 minutes of overload')
+  .option('--rounds <number>', 'rounds per measurement, overriding --quick and --full', roundsOf)
   .option(
     '--peer <names>',
-    `measure other systems beside it, separated by commas: ${PEER_NAMES.join(', ')}`,
+    `other systems to compare with, separated by commas: ${PEER_NAMES.join(', ')}`,
     peersOf,
     [],
   )
-  .option('--profile', 'run the nodes under the profiler; the hottest functions are in the report')
-  .option(
-    '--data-dir <dir>',
-    'where the clusters keep their data meanwhile',
-    join(PROJECT, 'data', 'bench-run'),
-  )
-  .option('--out <dir>', 'where results.md and plots go', join(PROJECT, 'data', 'bench'))
+  .option('--profile', 'profile the nodes and report the hottest functions')
+  .option('--data-dir <dir>', 'directory for temporary cluster data', join(PROJECT, 'data', 'bench-run'))
+  .option('--out <dir>', 'directory for results.md and the plots', join(PROJECT, 'data', 'bench'))
   .addHelpText('after', EXAMPLES);
 
 /** A shell reports a process killed by a signal as this number plus the signal's. */
@@ -70,9 +73,11 @@ for (const [signal, number] of [
 
 const flags = program.parse().opts<Flags>();
 
+const scale = flags.quick ? QUICK : flags.full ? FULL : USUAL;
+
 try {
   const path = await runBench({
-    scale: flags.quick ? QUICK : flags.full ? FULL : USUAL,
+    scale: { ...scale, rounds: flags.rounds ?? scale.rounds },
     only: flags.only,
     peers: flags.peer,
     profile: flags.profile === true,

@@ -70,7 +70,7 @@ export class BenchNode {
     });
     endWithBench(child);
     const [code] = (await once(child, 'exit')) as [number | null];
-    if (code !== 0) throw new BenchError(`paxosd init of ${this.name} ended with ${code ?? 'a signal'}`);
+    if (code !== 0) throw new BenchError(`paxosd init of ${this.name} exited with ${code ?? 'a signal'}`);
   }
 
   /** Runs `paxosd start`. Resolves with the time from spawning until the node listens. */
@@ -106,7 +106,7 @@ export class BenchNode {
         .on('close', () => {
           clearTimeout(timer);
           file.end();
-          fail('ended before it had started');
+          fail('exited during startup');
         });
     });
   }

@@ -43,9 +43,8 @@ export async function profileSection(folder: string, from_ms = 0): Promise<Secti
   return {
     title: 'Profiles',
     text: [
-      'For each process the functions in which it spent its time, without what they call, and then the rooms and files of src for ' +
-        'which it was spent: what the system and libraries do counts for the file that has called them. Shares of the ' +
-        'time that the process was at work. The files can be opened in the developer tools of a browser.',
+      'Self time per function for each process, then time per module and file of src, as shares of the busy time. ' +
+        'Time in Node.js and libraries is attributed to the calling file. Browser developer tools can open the profiles.',
     ],
     tables,
     plots: [],
@@ -73,13 +72,13 @@ function byPlace({ nodes, samples, timeDeltas }: CpuProfile): Table[] {
       if (file !== undefined) return `src/${file}.ts`;
     }
     const name = frames.get(id)?.functionName ?? '';
-    return name.startsWith('(') ? name : 'nobody of ours: start-up, event loop, streams';
+    return name.startsWith('(') ? name : 'outside paxosd: startup, event loop, streams';
   };
   const files = new Map(nodes.map(({ id }) => [id, fileOf(id)]));
   const byFile = (id: number): string => files.get(id) ?? '?';
   const byModule = (id: number): string => /^src\/\w+/.exec(byFile(id))?.[0] ?? byFile(id);
   return [
-    sharesTable('by room', byModule, samples, timeDeltas),
+    sharesTable('by module', byModule, samples, timeDeltas),
     sharesTable('by file', byFile, samples, timeDeltas),
   ];
 }
@@ -107,7 +106,7 @@ function sharesTable(
     .sort(([, a], [, b]) => b - a)
     .slice(0, HOTTEST)
     .map(([key, us]) => [key, `${((100 * us) / busy_us).toFixed(1)} %`, (us / US_PER_MS).toFixed(0)]);
-  return { headings: [`${name}: ${(busy_us / US_PER_MS).toFixed(0)} ms at work`, 'share', 'ms'], rows };
+  return { headings: [`${name}: ${(busy_us / US_PER_MS).toFixed(0)} ms busy`, 'share', 'ms'], rows };
 }
 
 function frameName({ functionName, url, lineNumber }: CallFrame): string {

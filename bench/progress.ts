@@ -36,8 +36,8 @@ function bar(steps: number): Progress {
 
 function lines(steps: number): Progress {
   let done = 0;
-  const say = (text: string): void => void process.stderr.write(`${text}\n`);
-  return { step: (text) => print(`[${++done}/${steps}] ${text}`), say, end: () => undefined };
+  const print = (text: string): void => void process.stderr.write(`${text}\n`);
+  return { step: (text) => print(`[${++done}/${steps}] ${text}`), print, end: () => undefined };
 }
 
 export const SILENT: Progress = { step: () => undefined, print: () => undefined, end: () => undefined };

@@ -126,12 +126,12 @@ function requireKnown({ only, scale, peers }: BenchOptions): void {
   const unknown = only.find((name) => name !== 'closed' && !names.includes(name));
   if (only.includes('peers') && !peers.some((name) => READING_PEERS.includes(name))) {
     throw new UnknownMeasure(
-      `--only peers: beside whom? Say --peer with some of ${READING_PEERS.join(', ')}, separated by commas`,
+      `--only peers: requires --peer with some of ${READING_PEERS.join(', ')}, separated by commas`,
     );
   }
   if (unknown === undefined) return;
   throw new UnknownMeasure(
-    `--only: there is no measurement "${unknown}"; there are ${['closed', ...names].join(', ')}`,
+    `--only: unknown measurement "${unknown}"; valid names are ${['closed', ...names].join(', ')}`,
   );
 }
 
@@ -196,7 +196,7 @@ async function open(options: BenchOptions, folder: string, progress: Progress): 
     longHistory: () => (long ??= makeLong()),
   };
   const makeLong = async (): Promise<LongHistory> => {
-    step(`fills a log with ${figure(scale.long_history)} entries`);
+    step(`filling a log with ${figure(scale.long_history)} entries`);
     const cluster = await freshCluster();
     return { cluster, series: await fill(context, cluster, scale.long_history) };
   };
@@ -239,9 +239,9 @@ function headText(
     ],
   };
   return [
-    '# Results of the bench',
-    `Made ${new Date().toISOString().slice(0, 16)}Z by \`${command}\`: ${rounds}. What is measured, and how: docs/explanation/performance.md. ` +
-      'Only figures of one run can be compared with each other.',
+    '# Benchmark results',
+    `Measured ${new Date().toISOString().slice(0, 16)}Z by \`${command}\`: ${rounds}. Method: docs/explanation/performance.md. ` +
+      'Compare figures only within one run.',
     ...unavailable,
     tableText(machineTable(folder)),
     tableText(table),

@@ -21,7 +21,8 @@ export async function until<T>(
   for (;;) {
     const found = await look();
     if (found !== undefined) return found;
-    if (performance.now() > end_ms) throw new BenchError(`waited ${timeout_ms} ms in vain for ${what}`);
+    if (performance.now() > end_ms)
+      throw new BenchError(`timed out after ${timeout_ms} ms waiting for ${what}`);
     await pause(poll_ms);
   }
 }

@@ -22,7 +22,7 @@ const read = (file) => JSON.parse(readFileSync(file, 'utf8'));
 const { scripts, bin } = read('package.json');
 
 /** The fingerprints of each step's inputs. Deleting `dist` resets them. */
-const NOTES = 'dist/.built.json';
+const FINGERPRINTS = 'dist/.built.json';
 
 const PROGRAM = ['src', 'clients/typescript'];
 
@@ -74,7 +74,7 @@ function commandsWithoutCompilers() {
 
 /** Runs the outdated steps and returns whether all succeeded. */
 function build(commands) {
-  const done = existsSync(NOTES) ? read(NOTES) : {};
+  const done = existsSync(FINGERPRINTS) ? read(FINGERPRINTS) : {};
   const env = { ...process.env, PATH: `node_modules/.bin:${process.env.PATH}` };
   for (const [name, step] of Object.entries(STEPS)) {
     const command = commands[name];
@@ -84,23 +84,23 @@ function build(commands) {
     if (spawnSync(command, { shell: true, stdio: 'inherit', env }).status !== 0) return false;
     done[name] = found;
     mkdirSync('dist', { recursive: true });
-    writeFileSync(NOTES, JSON.stringify(done));
+    writeFileSync(FINGERPRINTS, JSON.stringify(done));
   }
   for (const file of Object.values(bin)) chmodSync(file, 0o755);
   return true;
 }
 
 /** A published package must include type declarations, so it always requires the TypeScript compiler. */
-const is_for_others = ['pack', 'publish'].includes(process.env.npm_command ?? '');
+const is_packaging = ['pack', 'publish'].includes(process.env.npm_command ?? '');
 
-if (existsSync('node_modules/typescript') || is_for_others) {
+if (existsSync('node_modules/typescript') || is_packaging) {
   process.exitCode = build(scripts) ? 0 : 1;
 } else if (!build(commandsWithoutCompilers())) {
   const state = existsSync(STEPS.bundle.makes)
-    ? 'What was built before is still there'
-    : 'There is no command to run yet';
+    ? 'The previous build is unchanged'
+    : 'The commands are not available yet';
   process.stderr.write(
-    `paxosd: could not be built, as there is no compiler. ${state}; "npm run build" tries again.\n`,
+    `paxosd: the build failed because no compiler is available. ${state}; run "npm run build" to retry.\n`,
   );
   process.exitCode = process.env.npm_lifecycle_event === 'postprepare' ? 0 : 1;
 }

@@ -44,9 +44,8 @@ export const catchUp: Measure = {
       title: 'Catching up',
       text: [
         `Under a load of ${PIPELINED.clients} × ${PIPELINED.in_flight}, a follower of a fresh cluster is killed, and started again when ` +
-          'the others have gone on for so many entries. It has caught up when it knows all that was chosen when it began to listen. ' +
-          'What the cluster answers meanwhile is divided by the mean of what it answers with all nodes before and after, as the ' +
-          'machine may be faster or slower a minute later.',
+          'it has missed the given number of entries. It has caught up when it reaches the commit index of its restart. ' +
+          'Throughput during the catch-up is divided by the mean throughput before and after, because machine speed varies.',
       ],
       tables: [phasesTable(rounds)],
       plots: [],
@@ -59,7 +58,7 @@ function phasesTable(rounds: readonly Phases[]): Table {
     ['entries missed', ({ missed }) => missed],
     ['s', ({ seconds }) => seconds],
     ['entries/s', ({ missed, seconds }) => missed / seconds],
-    ['answers/s with all nodes, before', ({ before_per_s }) => before_per_s],
+    ['responses/s with all nodes, before', ({ before_per_s }) => before_per_s],
     ['without the node', ({ without_per_s }) => without_per_s],
     ['while it catches up', ({ during_per_s }) => during_per_s],
     ['with all nodes, after', ({ after_per_s }) => after_per_s],
@@ -77,7 +76,7 @@ async function runPhases(context: Context, cluster: BenchCluster): Promise<Phase
   running.catch(() => undefined);
   const roles = await cluster.roles();
   const node = roles.followers[0];
-  if (node === undefined) throw new BenchError('a cluster of one has nobody to catch up');
+  if (node === undefined) throw new BenchError('catch-up requires a follower');
   context.step('with all nodes');
   const before_per_s = await rateSoon(context);
   context.step('without the node');

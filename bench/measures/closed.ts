@@ -165,11 +165,10 @@ function report(context: Context, rows: readonly Row[], peers: readonly Peer[]):
   return {
     title: 'Closed loops',
     text: [
-      `Clients put values of ${VALUE_BYTES} bytes; each has a connection of its own and keeps so many requests in flight. ` +
+      `Clients put values of ${VALUE_BYTES} bytes; each has its own connection. ` +
         'Every system gets every load in turn, in each round, and once before the first without being measured. Medians ' +
         'over the rounds, with the least and the greatest.',
-      '"no work" is the same load on a process that answers every line without doing anything: what the load ' +
-        'generator itself can do.',
+      '"no work" is the same load on a process that responds immediately, which shows the limit of the load generator.',
       ...peers.map(({ name, description }) => `${name}: ${description}.`),
     ],
     tables: [
@@ -187,7 +186,7 @@ function latencyTable({ baseline }: Context, rows: readonly Row[]): Table {
     headings: [
       'clients × in flight',
       'system',
-      'answers/s',
+      'responses/s',
       'p50 ms',
       'p99 ms',
       'p50 ÷ baseline',
@@ -239,7 +238,7 @@ function ratioTable(rows: readonly Row[], peer: string): Table {
   const best = Math.max(...theirs.map(({ rounds }) => median(rounds, ({ per_second }) => per_second)));
   const own = rows.filter(({ system }) => system === 'paxosd');
   return {
-    headings: [`paxosd ÷ ${peer}`, 'answers/s', `answers/s ÷ ${peer}'s best`, 'p50', 'p99'],
+    headings: [`paxosd ÷ ${peer}`, 'responses/s', `responses/s ÷ ${peer}'s best`, 'p50', 'p99'],
     rows: own.map(({ shape, rounds }) => {
       const other = theirs.find((row) => row.shape === shape)?.rounds ?? [];
       const ratio = (pick: (round: Round) => number): string =>
@@ -290,7 +289,7 @@ function plots(rows: readonly Row[]): Plot[] {
     svg: lineChart({ title, x, y: { label, log: true }, series: lines }),
   });
   return [
-    chart('throughput.svg', 'Throughput against load', 'answers per second', throughput),
+    chart('throughput.svg', 'Throughput against load', 'responses per second', throughput),
     chart('latency.svg', 'Latency against load', 'milliseconds', latency),
   ];
 }

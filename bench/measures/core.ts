@@ -60,7 +60,7 @@ export const core: Measure = {
       title: 'The core alone',
       text: [
         `Requests pass a leader and a follower in one process, ${GROUP} at a time, with no disk, no socket and no application. ` +
-          'Sockets, system calls, groups and the garbage of all that come on top.',
+          'System calls, batching and their garbage collection are not included.',
       ],
       tables: [
         {
@@ -121,7 +121,7 @@ class Requests {
       deliver(leader, FOLLOWER, heard),
     );
     if (answered.filter(({ type }) => type === 'reply').length !== GROUP) {
-      throw new BenchError('the core did not answer every request of a group');
+      throw new BenchError('the core did not respond to every request of a batch');
     }
   }
 
@@ -164,7 +164,7 @@ function elect(agent: AgentState): void {
   step(agent, { type: 'start' });
   step(agent, { type: 'timer', timer: 'leader' });
   const sent = step(agent, { type: 'timer', timer: 'election' }).find((effect) => effect.type === 'send');
-  if (sent?.message.type !== MessageType.Prepare) throw new BenchError('the core did not ask for promises');
+  if (sent?.message.type !== MessageType.Prepare) throw new BenchError('the core did not send a Prepare');
   const { request, entry, round } = sent.message;
   const roundvalue = '"roundvalue":{"round":-1}';
   const text = `{"type":2,"fromaddress":"${LOOPBACK}","fromport":"7002","request":{},${roundvalue}}`;
@@ -178,13 +178,14 @@ const votes = new RawReader(templateOf(MessageType.Accepted, FOLLOWER_ADDRESS));
 
 function readUsual(datagram: Buffer): PeerMessage[] {
   const lines = proposals.readAll(datagram) ?? votes.readAll(datagram);
-  if (lines === undefined) throw new BenchError(`a datagram is not as usual: ${datagram.toString()}`);
+  if (lines === undefined)
+    throw new BenchError(`a datagram does not match its template: ${datagram.toString()}`);
   return lines;
 }
 
 function decoded(text: string): Message {
   const result = decodeMessage(text);
-  if (!result.ok) throw new BenchError(`the codec refuses ${text}: ${result.text}`);
+  if (!result.ok) throw new BenchError(`the codec rejected ${text}: ${result.text}`);
   return result.message;
 }
 

@@ -14,7 +14,7 @@ const SETTLE_MS = 2_000;
 /** Measures failover with 1,000 clients, which all reconnect to the new leader. */
 export const crowd: Measure = {
   name: 'crowd',
-  title: 'A crowd without a leader',
+  title: 'Failover with many clients',
   steps: ({ rounds }) => 2 * rounds,
   async run(context) {
     const clients = Math.max(...context.scale.closed_clients);
@@ -29,14 +29,14 @@ export const crowd: Measure = {
       }
     }
     return {
-      title: 'A crowd without a leader',
+      title: 'Failover with many clients',
       text: [
         `The leader is killed with SIGKILL while ${figure(clients)} clients, each on a connection of its own and all in one process, ` +
-          'ask for a write each second. How long they waited for the slowest of their answers: the middle one of them, and others.',
+          'each send one write per second. The table gives percentiles of the maximum latency per client.',
       ],
       tables: [
         {
-          headings: ['', 'p50 ms', 'p99 ms', 'the last, ms', 'requests without an answer'],
+          headings: ['', 'p50 ms', 'p99 ms', 'max ms', 'requests without a response'],
           rows: rows.map(({ name, waits }) => [
             name,
             ...[0.5, 0.99, 1].map((share) => over(waits, ({ longest_ms }) => quantile(longest_ms, share))),
@@ -53,7 +53,7 @@ async function loseLeader(context: Context, clients: number, hasKey: boolean): P
   const cluster = await context.freshCluster(3, { hasKey });
   const child = endWithBench(fork(benchProgram('crowd')));
   const gone = once(child, 'exit').then(() => {
-    throw new BenchError('the process with the clients has ended');
+    throw new BenchError('the client process has exited');
   });
   gone.catch(() => undefined);
   const next = (): Promise<unknown[]> => Promise.race([once(child, 'message'), gone]);

@@ -44,9 +44,8 @@ export const failover: Measure = {
       title: 'Failover',
       text: [
         `${kills.length} leaders are killed with SIGKILL, one after the other, under ${figure(RATE_PER_S)} requests per second ` +
-          `over ${LOAD.clients} connections; default timers. An outage lasts from the kill until the first answer over a ` +
-          'connection that was made after it. The application runs on every node, and the next kill comes when that of the ' +
-          'killed one, which is started again, has the log.',
+          `over ${LOAD.clients} connections; default timers. An outage lasts from the kill until the first response on a ` +
+          'connection that was made after it. The application runs on every node, and the next kill waits until the restarted node has caught up.',
       ],
       tables: [
         {
@@ -81,7 +80,7 @@ async function killSome(context: Context): Promise<{ result: LoadResult; kills: 
   const { generator, scale } = context;
   const cluster = await context.freshCluster(3, { app_on: 'all' });
   try {
-    context.step(`fills a log with ${figure(scale.long_history)} entries`);
+    context.step(`filling a log with ${figure(scale.long_history)} entries`);
     await fill(context, cluster, scale.long_history);
     const plan = { ...closedLoop(context, cluster, LOAD), rate_per_s: RATE_PER_S, measure_ms: Infinity };
     const running = generator.run(plan);
@@ -112,7 +111,7 @@ async function killLeader({ generator }: Context, cluster: BenchCluster): Promis
   const gone = leader.end('SIGKILL');
   // The timer must not keep the process alive.
   const timeout = setTimeout(OUTAGE_TIMEOUT_MS, undefined, { ref: false }).then(() => {
-    throw new BenchError(`no answer within ${OUTAGE_TIMEOUT_MS} ms after the leader was killed`);
+    throw new BenchError(`no response within ${OUTAGE_TIMEOUT_MS} ms after the leader was killed`);
   });
   timeout.catch(() => undefined);
   const first_ms = await Promise.race([answered, timeout]);
@@ -133,15 +132,15 @@ function timeline(result: LoadResult, kills: readonly Kill[]): Plot[] {
     const count = result.timeline[bucket] ?? 0;
     points.push([(bucket - kill_bucket) * TIMELINE_BUCKET_MS, (count * 1000) / TIMELINE_BUCKET_MS]);
   }
-  const title = `A failover: answers around a leader's death`;
+  const title = `Throughput during a failover`;
   const chart = lineChart({
     title,
     x: { label: 'milliseconds since the kill', min: -DRAWN_BEFORE_MS },
-    y: { label: `answers per second, in steps of ${TIMELINE_BUCKET_MS} ms` },
+    y: { label: `responses per second, in steps of ${TIMELINE_BUCKET_MS} ms` },
     series: [{ name: 'answers', points }],
     marks: [
       { x: 0, text: 'killed' },
-      { x: kill.outage_ms, text: `first answer, ${Math.round(kill.outage_ms)} ms` },
+      { x: kill.outage_ms, text: `first response, ${Math.round(kill.outage_ms)} ms` },
     ],
   });
   return [{ file: 'failover.svg', title, svg: chart }];

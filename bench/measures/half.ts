@@ -38,15 +38,14 @@ export const half: Measure = {
       title: 'Latency under half of the maximal load',
       text: [
         `The maximal load is that of ${PIPELINED.clients} connections with ${PIPELINED.in_flight} requests in flight each. ` +
-          'Then requests are due at half of that rate, whether earlier ones were answered or not; one that is held up is ' +
-          'counted from when it was due.',
+          'Then requests are due at half of that rate, regardless of earlier responses. A delayed request is timed from when it was due.',
       ],
       tables: [
         {
           headings: [
-            'maximal answers/s',
+            'maximal responses/s',
             'due per s',
-            'answers/s',
+            'responses/s',
             'p50 ms',
             'p99 ms',
             'max ms',

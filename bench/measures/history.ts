@@ -68,9 +68,9 @@ export const history: Measure = {
       title: 'History',
       text: [
         `Cost: the nodes of a fresh cluster with ${figure(scale.short_history)} entries and of one with ${figure(entries)} and ` +
-          `more are started anew, so that their processes are of the same age, and get the same load ` +
-          `(${PIPELINED.clients} × ${PIPELINED.in_flight}) in turn, now the one and now the other first; ${scale.starts} times. ` +
-          `What compiles them first, and the load itself, make both histories longer.`,
+          `more are restarted, so that their processes are of the same age, and get the same load ` +
+          `(${PIPELINED.clients} × ${PIPELINED.in_flight}) in alternating order, ${scale.starts} times. ` +
+          `The warm-up and the load lengthen both logs.`,
       ],
       tables: [costTable(costs), sizeTable(entries, disk, last)],
       plots: plots(series),
@@ -128,7 +128,7 @@ function costTable(costs: readonly Costs[]): Table {
   return {
     headings: [
       'entries before',
-      'answers/s',
+      'responses/s',
       'leader, CPU µs per entry',
       'followers',
       'nodes ÷ those of the short history, start by start',

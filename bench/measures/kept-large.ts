@@ -15,7 +15,7 @@ interface Round {
 /** Measures the latency of a large SQLite transaction, and whether it causes a failover. */
 export const keptLarge: Measure = {
   name: 'kept-large',
-  title: 'Large transactions of a kept program',
+  title: 'Large SQLite transactions',
   steps: ({ rounds }) => rounds,
   async run(context) {
     const { rounds: count, transaction_mb } = context.scale;
@@ -32,14 +32,21 @@ export const keptLarge: Measure = {
     }
     const answered_ms = rounds.flatMap(({ kept_ms }) => kept_ms ?? []);
     return {
-      title: 'Large transactions of a kept program',
+      title: 'Large SQLite transactions',
       text: [
-        'One transaction of bench/kept/program.py inserts rows of 100 kB, half of which no compression makes smaller. ' +
-          'Seconds until its answer, and until that of a small write behind it.',
+        'One transaction of bench/kept/program.py inserts rows of 100 kB, half of them incompressible. ' +
+          'The table gives its latency and that of the next small write.',
       ],
       tables: [
         {
-          headings: ['MB', 'answered', 's without paxosd', 's kept', 's of the next write', 'takeovers'],
+          headings: [
+            'transaction, MB',
+            'completed',
+            's alone',
+            's replicated',
+            's for the next write',
+            'failovers',
+          ],
           rows: [
             [
               String(transaction_mb),

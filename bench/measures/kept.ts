@@ -14,14 +14,14 @@ const TURNS = 10;
 interface Load {
   readonly action: 'write' | 'read';
   readonly clients: number;
-  readonly front: 'its own' | 'another';
+  readonly front: 'primary' | 'other node';
 }
 
 const LOADS: readonly Load[] = [
-  { action: 'write', clients: 1, front: 'its own' },
-  { action: 'write', clients: 1, front: 'another' },
-  { action: 'read', clients: 1, front: 'its own' },
-  { action: 'write', clients: 10, front: 'its own' },
+  { action: 'write', clients: 1, front: 'primary' },
+  { action: 'write', clients: 1, front: 'other node' },
+  { action: 'read', clients: 1, front: 'primary' },
+  { action: 'write', clients: 10, front: 'primary' },
 ];
 
 /** The latency of each request, in milliseconds. */
@@ -35,18 +35,18 @@ interface Round {
 /** Measures the overhead of SQLite replication against the same program without paxosd. */
 export const kept: Measure = {
   name: 'kept',
-  title: 'A kept program',
+  title: 'SQLite replication',
   steps: ({ rounds, failovers }) => rounds * LOADS.length + failovers,
   async run(context) {
     const cluster = await KeptCluster.start(context);
     try {
       return {
-        title: 'A kept program',
+        title: 'SQLite replication',
         text: [
-          'Three nodes keep bench/kept/program.py, a web page in Python. A write inserts a row into a table with an index. ' +
-            'Each client asks one request after the other, in turns of the kept program and of the same program without paxosd. ' +
-            'Processor time is that of all nodes and copies.',
-          'Then the node that runs the program is killed. The time until another front answers includes the start of the program.',
+          'Three nodes replicate bench/kept/program.py, a Python web application. A write inserts a row into a table with an index. ' +
+            'Each client has one request in flight. The replicated and the standalone program are measured alternately. ' +
+            'CPU time covers all nodes and replica processes.',
+          'The primary is then killed. The time until another proxy responds includes the startup of the program.',
         ],
         tables: [await costs(context, cluster), await failovers(context, cluster)],
         plots: [],
@@ -64,18 +64,29 @@ async function costs(context: Context, cluster: KeptCluster): Promise<Table> {
   context.onLoad();
   for (let round = 1; round <= rounds; round++) {
     for (const row of rows) {
-      context.step(`a kept program, ${row.load.clients} × ${row.load.action}, round ${round}`);
+      context.step(`SQLite replication, ${row.load.clients} × ${row.load.action}, round ${round}`);
       row.rounds.push(await measureRound(cluster, row.load, measure_ms));
     }
   }
   const p50 = (times: readonly number[]): number => quantile(times, 0.5);
   return {
     headings: [
-      ...['load', 'clients', 'front', 'p50 ms without', 'p50 ms kept', 'ms more'],
-      ...['p99 ms without', 'p99 ms kept', 'answers/s kept', '÷ without', 'CPU µs per answer'],
+      'load',
+      'clients',
+      'proxy',
+      'p50 ms alone',
+      'p50 ms replicated',
+      'added ms',
+      'p99 ms alone',
+      'p99 ms replicated',
+      'responses/s replicated',
+      '÷ alone',
+      'CPU µs per response',
     ],
     rows: rows.map(({ load, rounds }) => [
-      ...[load.action, String(load.clients), load.front],
+      load.action,
+      String(load.clients),
+      load.front,
       over(rounds, ({ bare }) => p50(bare)),
       over(rounds, ({ kept }) => p50(kept)),
       over(rounds, ({ kept, bare }) => p50(kept) - p50(bare)),
@@ -90,7 +101,7 @@ async function costs(context: Context, cluster: KeptCluster): Promise<Table> {
 
 async function measureRound(cluster: KeptCluster, load: Load, measure_ms: number): Promise<Round> {
   const { primary, others } = await cluster.placement();
-  const { front } = load.front === 'its own' ? primary : others[0];
+  const { front } = load.front === 'primary' ? primary : others[0];
   const pids = await cluster.pids();
   const used_us = (): number => pids.reduce((sum, pid) => sum + cpu_us(pid), 0);
   const round = { bare: [] as number[], kept: [] as number[], cpu_us: 0 };
@@ -123,7 +134,7 @@ async function timesAt(
 async function failovers(context: Context, cluster: KeptCluster): Promise<Table> {
   const waits_ms: number[] = [];
   for (let i = 1; i <= context.scale.failovers; i++) {
-    context.step(`a kept program, takeover ${i}`);
+    context.step(`SQLite replication, failover ${i}`);
     await cluster.restartStopped();
     const { primary, others } = await cluster.placement();
     const from_ms = performance.now();
@@ -132,7 +143,7 @@ async function failovers(context: Context, cluster: KeptCluster): Promise<Table>
     waits_ms.push(performance.now() - from_ms);
   }
   return {
-    headings: ['nodes killed', 'ms until another front answers'],
+    headings: ['primaries killed', 'ms until another proxy responds'],
     rows: [[figure(waits_ms.length), over(waits_ms, (ms) => ms)]],
   };
 }

@@ -20,7 +20,7 @@ interface Row {
 /** Measures clusters of several sizes on this machine. */
 export const nodes: Measure = {
   name: 'nodes',
-  title: 'Sizes of clusters',
+  title: 'Cluster sizes',
   steps: ({ nodes: sizes, rounds }) => sizes.length * rounds * SHAPES.length,
   async run(context) {
     const { scale } = context;
@@ -42,7 +42,7 @@ export const nodes: Measure = {
       }
     }
     return {
-      title: 'Sizes of clusters',
+      title: 'Cluster sizes',
       text: [
         'A fresh cluster of each size in each round. All nodes share this machine, its processors and its disk.',
       ],
@@ -51,7 +51,7 @@ export const nodes: Measure = {
           headings: [
             'nodes',
             'clients × in flight',
-            'answers/s',
+            'responses/s',
             'p50 ms',
             'p99 ms',
             'leader, CPU µs per request',

@@ -38,12 +38,12 @@ export const overload: Measure = {
         title: 'Overload',
         text: [
           `${SHAPE.clients} connections keep ${SHAPE.in_flight} requests each in flight for ${figure(context.scale.overload_ms / 1000)} s. ` +
-            'Who is refused asks again after 10 ms.',
+            'A rejected request is retried after 10 ms.',
         ],
         tables: [
           {
             headings: [
-              'answers/s',
+              'responses/s',
               'p50 ms',
               'p99 ms',
               'refused/s',

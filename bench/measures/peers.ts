@@ -49,7 +49,7 @@ interface Row {
 export function peersMeasure(peers: PeerStarter): Measure {
   return {
     name: 'peers',
-    title: 'Beside other systems',
+    title: 'Comparison with other systems',
     steps: ({ rounds }) => LOADS.length * (1 + rounds * (1 + peers.count)),
     run: async (context) => {
       const others = await peers.start(context);
@@ -110,11 +110,11 @@ function timesOf({ warm_up_ms, measure_ms }: Scale): Pick<PeerLoad, 'warm_up_ms'
 
 function report(rows: readonly Row[], others: readonly Peer[]): Section {
   return {
-    title: 'Beside other systems',
+    title: 'Comparison with other systems',
     text: [
-      'Three nodes each, every write on a majority of disks before it is answered, reads linearizable. All systems get ' +
+      'Three nodes each, every write on a majority of disks before it is acknowledged, reads linearizable. All systems get ' +
         'each load in turn, in each round. A ratio is that of two turns of one round: the median over the rounds, with ' +
-        'the least and the greatest; above 1, paxosd answers more.',
+        'the least and the greatest; above 1, paxosd is faster.',
       ...others.map(({ name, description }) => `${name}: ${description}.`),
     ],
     tables: [ratioTable(rows, others), detailTable(rows, others)],
@@ -139,9 +139,9 @@ function ratioTable(rows: readonly Row[], others: readonly Peer[]): Table {
     headings: [
       'load',
       'clients × in flight',
-      'answers/s',
+      'responses/s',
       ...others.map(({ name }) => `÷ ${name}`),
-      `CPU µs per answer, all nodes: ${namesOf(others)}`,
+      `CPU µs per response, all nodes: ${namesOf(others)}`,
     ],
     rows: rows.map((row) => [
       ...loadCells(row.load),

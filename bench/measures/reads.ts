@@ -39,7 +39,7 @@ export function readsMeasure(peers: PeerStarter): Measure {
           return {
             title: 'Reads',
             text: [
-              `Closed loops that get values of ${VALUE_BYTES} bytes, off the log and linearizable, beside others that put them; all in ` +
+              `Closed loops that get values of ${VALUE_BYTES} bytes, linearizably and without a log entry, and closed loops that put them, all in ` +
                 'turn, in each round.',
               ...others.map(({ name, description }) => `${name}: ${description}.`),
             ],

@@ -28,10 +28,10 @@ export const request: Measure = {
       return {
         title: "One client's request",
         text: [
-          `A lone client puts values of ${VALUE_BYTES} bytes, then gets them, each when the last was answered. The processes note when ` +
-            'messages come and go and when flushes begin and end, which makes requests a little slower. Means of the ' +
+          `A single client puts values of ${VALUE_BYTES} bytes, then gets them, one at a time. The processes record when ` +
+            'messages are sent and received and when flushes start and end, which makes requests a little slower. Means of the ' +
             'middle half of all requests by latency.',
-          '█ at work, ▒ a flush with the wait for its thread, ░ until the next process has woken up and reads.',
+          '█ busy, ▒ a flush with the wait for its thread, ░ until the next process has woken up and reads.',
           ...pictureOf('A write', write),
           ...pictureOf('A read', read),
         ],
@@ -72,11 +72,11 @@ interface Followed {
 }
 
 async function follow({ scale, step }: Context, { folder, roles, client, reads }: Followed): Promise<Trace> {
-  step(`${reads ? 'reads' : 'writes'} of a lone client`);
+  step(`${reads ? 'reads' : 'writes'} of a single client`);
   await client.run(reads, scale.warm_up_ms);
   const asked = await client.run(reads, scale.measure_ms);
   const trace = typical(traces(asked, await gather(folder, roles), reads));
-  if (trace === undefined) throw new BenchError('no request of a lone client could be followed to its end');
+  if (trace === undefined) throw new BenchError('no request could be traced completely');
   return trace;
 }
 
@@ -85,7 +85,7 @@ async function gather(folder: string, { leader, followers, status }: Roles): Pro
   const notesOf = async (pid: number): Promise<TraceEvent[]> => {
     const path = join(folder, `${pid}.json`);
     process.kill(pid, 'SIGUSR2');
-    const text = await until(`the notes of process ${pid}`, NOTES_TIMEOUT_MS, () =>
+    const text = await until(`the trace events of process ${pid}`, NOTES_TIMEOUT_MS, () =>
       readFile(path, 'utf8').catch(() => undefined),
     );
     await rm(path);
@@ -107,18 +107,18 @@ function writeTable(write: Trace, baseline: Baseline): Table {
   const udp = baseline.udp.p50_us / 2;
   const steps: readonly Step[] = [
     ['the request wakes the leader', (t) => t.leader_reads, tcp],
-    ['the leader reads it, and asks the others', (t) => t.leader_asks - t.leader_reads],
+    ['the leader reads it and sends AcceptRequests', (t) => t.leader_asks - t.leader_reads],
     ['that wakes a follower', (t) => t.follower_reads - t.leader_asks, udp],
     ['the follower reads and decides', (t) => t.follower_flush - t.follower_reads],
     ['it flushes', (t) => t.follower_flushed - t.follower_flush, baseline.fdatasync.p50_us],
-    ['it answers', (t) => t.follower_answers - t.follower_flushed],
+    ['it votes', (t) => t.follower_answers - t.follower_flushed],
     ['that wakes the leader', (t) => t.leader_receives - t.follower_answers, udp],
     ["the leader's own flush, or the other follower's, takes longer", (t) => t.decided - t.leader_receives],
-    ['the leader counts, and asks the application', (t) => t.app_asked - t.decided],
+    ['the leader counts the votes and sends the entry to the application', (t) => t.app_asked - t.decided],
     ['that wakes the application', (t) => t.app_reads - t.app_asked, tcp],
-    ['the application answers', (t) => t.app_answers - t.app_reads],
+    ['the application responds', (t) => t.app_answers - t.app_reads],
     ['that wakes the leader', (t) => t.leader_receives_app - t.app_answers, tcp],
-    ['the leader answers', (t) => t.leader_answers - t.leader_receives_app],
+    ['the leader responds', (t) => t.leader_answers - t.leader_receives_app],
     ['that wakes the client', (t) => t.answered - t.leader_answers, tcp],
     ['all', (t) => t.answered, baselineOfOneRequest_us(baseline)],
   ];
@@ -130,10 +130,10 @@ function readTable(read: Trace, baseline: Baseline): Table {
   const tcp = baseline.tcp.p50_us;
   return stepsOf('a read', read, [
     ['the request wakes the leader', (t) => t.leader_reads, tcp / 2],
-    ['the leader reads it, and asks a follower and the application', (t) => t.app_asked - t.leader_reads],
-    ['the follower is heard, after', (t) => t.leader_receives - t.leader_asks, baseline.udp.p50_us],
-    ['the application is heard, after', (t) => t.leader_receives_app - t.app_asked, tcp],
-    ['the leader answers', (t) => t.leader_answers - Math.max(t.leader_receives, t.leader_receives_app)],
+    ['the leader reads it, and queries a follower and the application', (t) => t.app_asked - t.leader_reads],
+    ['the follower responds after', (t) => t.leader_receives - t.leader_asks, baseline.udp.p50_us],
+    ['the application responds after', (t) => t.leader_receives_app - t.app_asked, tcp],
+    ['the leader responds', (t) => t.leader_answers - Math.max(t.leader_receives, t.leader_receives_app)],
     ['that wakes the client', (t) => t.answered - t.leader_answers, tcp / 2],
     ['all', (t) => t.answered],
   ]);

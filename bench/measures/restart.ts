@@ -31,7 +31,7 @@ export const restart: Measure = {
       title: 'Restart with a long journal',
       text: [
         'A follower is killed and started again. It votes from when it listens, and is ready when it knows the leader ' +
-          'and every entry that it has heard of. Seconds from the making of the process on.',
+          'and has caught up. Times start when the process is spawned.',
       ],
       tables: [
         {

@@ -20,7 +20,7 @@ const MB = 1_000_000;
 /** Measures throughput by value size. */
 export const values: Measure = {
   name: 'values',
-  title: 'Sizes of values',
+  title: 'Value sizes',
   steps: ({ rounds }) => rounds * SIZES.length,
   async run(context) {
     const cluster = await warmCluster(context);
@@ -38,16 +38,16 @@ export const values: Measure = {
     }
     const disk = context.baseline.write_bytes_per_s;
     return {
-      title: 'Sizes of values',
+      title: 'Value sizes',
       text: [
         `${SHAPE.clients} connections with ${SHAPE.in_flight} requests in flight each; the last size is the largest that a node takes, the one before it the largest that travels by datagram. ` +
-          `A file written from front to end gets ${figure(disk / MB)} MB/s on this disk, which three journals share.`,
+          `A sequential write reaches ${figure(disk / MB)} MB/s on this disk, which three journals share.`,
       ],
       tables: [
         {
           headings: [
             'value bytes',
-            'answers/s',
+            'responses/s',
             'MB/s of values',
             '÷ disk, three journals',
             'p50 ms',

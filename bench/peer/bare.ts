@@ -28,7 +28,7 @@ interface Processes {
 export class BarePeer implements Peer {
   readonly name = 'bare';
   readonly description =
-    'a file flushed by groups, one datagram to each of two followers, an answer; nothing is checked, kept or recovered';
+    'a file flushed in batches, one datagram to each of two followers, a response; no validation, state or recovery';
   readonly #generator: Generator;
   readonly #processes: Processes;
 

@@ -38,11 +38,11 @@ interface GoResult {
 export async function startEtcd(folder: string): Promise<Peer | string> {
   const etcd = await findEtcd();
   if (etcd === undefined) {
-    return '--peer etcd: no etcd is on the PATH; install it (Debian: apt-get install etcd-server). It is left out.';
+    return '--peer etcd: no etcd is on the PATH; install it (Debian: apt-get install etcd-server). Skipping it.';
   }
   const generator = await buildGo(GENERATOR, join(folder, 'etcd-load'));
   if (!generator.ok)
-    return `--peer etcd: its load generator can't be built: ${generator.why}. etcd is left out.`;
+    return `--peer etcd: its load generator cannot be built: ${generator.why}. Skipping etcd.`;
   const cluster = await EtcdCluster.start(join(folder, 'etcd'));
   return new Etcd(cluster, generator.path, `${etcd}, loaded by ${generator.versions}`);
 }
@@ -157,7 +157,7 @@ class Etcd implements Peer {
     const { stdout } = await running;
     const used = pids.map((pid, i) => cpu_us(pid) - (before[i] ?? 0));
     const result = JSON.parse(stdout) as GoResult;
-    if (result.answered === 0) throw new BenchError(`etcd answered nothing: ${result.errors} errors`);
+    if (result.answered === 0) throw new BenchError(`etcd returned no responses: ${result.errors} errors`);
     const leader = [...nodes.keys()].indexOf(result.leader);
     const each = 1 / result.answered;
     const total = used.reduce((sum, one) => sum + one, 0);

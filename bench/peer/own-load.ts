@@ -28,7 +28,7 @@ export async function loadPeer(
   const { per_second, latency, totals } = await generator.run({ ...load, servers });
   const after = all();
   const { answered, sent } = totals;
-  if (answered === 0) throw new BenchError(`${name} answered nothing`);
+  if (answered === 0) throw new BenchError(`${name} returned no responses`);
   const each = (what: keyof typeof after): number => (after[what] - before[what]) / answered;
   const cost = { leader: each('leader'), followers: each('followers'), generator: each('generator') };
   return { per_second, latency, errors: sent - answered, cost };

@@ -75,7 +75,7 @@ export class RaftPeer implements Peer {
     await mkdir(own, { recursive: true });
     const program = join(own, 'server');
     const built = await buildGo({ module: 'raft', package: `./${name}`, about: modules }, program);
-    if (!built.ok) return `--peer ${name}: its server can't be built: ${built.why}. It is left out.`;
+    if (!built.ok) return `--peer ${name}: its server cannot be built: ${built.why}. Skipping it.`;
     const nodes = await startNodes(program, own);
     const about = `${built.versions}, ${description}, and a map as the application`;
     const peer = new RaftPeer(name, about, generator, nodes);

@@ -41,7 +41,7 @@ export class SingleClient {
       socket.write(line, 'latin1');
     };
     return new Promise((resolve, reject) => {
-      const fail = (): void => reject(new BenchError('the leader closed the connection of a lone client'));
+      const fail = (): void => reject(new BenchError('the leader closed the connection of a single client'));
       const onData = (bytes: Buffer): void => {
         const answered_us = now_us();
         if (bytes.at(-1) !== NEWLINE) return;

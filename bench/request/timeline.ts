@@ -35,7 +35,7 @@ const ROWS: readonly (readonly [name: string, spans: readonly Span[]])[] = [
   ['its disk', [['follower_flush', 'follower_flushed', FLUSH]]],
   ['application', [['app_reads', 'app_answers', WORK]]],
   [
-    'on the way',
+    'in transit',
     [
       ['asked', 'leader_reads', WAKING],
       ['leader_asks', 'follower_reads', WAKING],

@@ -1,6 +1,6 @@
 /** The kinds of trace events. */
 export const EventKind = { In: 1, Out: 2, Flush: 3, Flushed: 4 } as const;
-export type EventKind = (typeof EventKind)[keyof typeof What];
+export type EventKind = (typeof EventKind)[keyof typeof EventKind];
 
 export interface TraceEvent {
   readonly what: number;

@@ -198,9 +198,9 @@ describe('bench', function () {
     expect(text).to.match(/one request: fdatasync \+ UDP \+ 2 × TCP \| [\d,.]*[1-9]/);
     expect(text).to.match(/\| 1 \| [\d,.]*[1-9].* \| 0 \| reconnect \d+/);
     // Two clusters of three nodes had seven lives; the one that was killed left no profile.
-    expect(text.match(/\.cpuprofile: \d+ ms at work/g)).to.have.length(6);
+    expect(text.match(/\.cpuprofile: \d+ ms busy/g)).to.have.length(6);
     expect(text).to.match(/dist\/src\/\w+\/[\w-]+\.js:\d+ \| \d/);
-    expect(text).to.match(/\| by room: \d+ ms at work .*\n.*\n(\|.*\n)*\| src\/core \| \d/);
+    expect(text).to.match(/\| by module: \d+ ms busy .*\n.*\n(\|.*\n)*\| src\/core \| \d/);
   });
 
   itIfEvery('reports reads beside writes, what a history costs, and how a node comes back', async () => {
@@ -226,9 +226,9 @@ describe('bench', function () {
     for (const [, , , last] of rows) expect(Number(last?.replaceAll(',', ''))).to.be.above(50);
   });
 
-  itIfEvery("follows a lone client's requests through the processes", async () => {
+  itIfEvery("follows a single client's requests through the processes", async () => {
     const { text } = await report({ only: ['request'] });
-    expect(text.match(/^(?:leader|follower|application|on the way) +[█▒░ ]+$/gm)).to.have.length(8);
+    expect(text.match(/^(?:leader|follower|application|in transit) +[█▒░ ]+$/gm)).to.have.length(8);
     const steps = [...text.matchAll(/^\| ([a-z]\D+) \| ([\d,.]+) \| [\d,.]* \|$/gm)];
     const times = steps.map((step) => Number(step[2]?.replaceAll(',', '')));
     expect(times).to.have.length(15 + 7);
@@ -238,10 +238,10 @@ describe('bench', function () {
 
   itIfEvery('reports what a kept program pays, for small writes and for a large one', async () => {
     const { text } = await report({ only: ['kept', 'kept-large'] });
-    expect(text.match(/^\| (write|read) \| 10? \| (its own|another) (\| -?[\d,.]+ ){8}\|$/gm)).to.have.length(
-      4,
-    );
-    expect(text).to.match(/ms until another front answers .*\n.*\n\| 1 \| [1-9]/);
+    expect(
+      text.match(/^\| (write|read) \| 10? \| (primary|other node) (\| -?[\d,.]+ ){8}\|$/gm),
+    ).to.have.length(4);
+    expect(text).to.match(/ms until another proxy responds .*\n.*\n\| 1 \| [1-9]/);
     expect(text).to.match(/^\| 3 \| 1 of 1 (\| [\d.]+ ){3}\| 0 \|$/m);
   });
 
@@ -250,7 +250,7 @@ describe('bench', function () {
     expect(error)
       .to.be.an('error')
       .with.property('message')
-      .that.matches(/"fast"; there are closed, closed-1, /);
+      .that.matches(/"fast"; valid names are closed, closed-1, /);
   });
 
   it('compares with a bare path that has each answered request on two of three disks', async () => {

@@ -68,7 +68,7 @@ describe('other systems beside paxosd', function () {
     try {
       await withPeer(DRAGONBOAT, (missing) => {
         expect(missing).to.match(
-          /^--peer dragonboat: .* no "go" is on the PATH; install Go\. It is left out\.$/,
+          /^--peer dragonboat: .* no "go" is on the PATH; install Go\. Skipping it\.$/,
         );
       });
     } finally {
@@ -91,7 +91,7 @@ describe('other systems beside paxosd', function () {
 
   it('asks for somebody to be measured beside', async () => {
     const error = await bench(['peers'], 'bare').catch((reason: unknown) => reason);
-    expect(String(error)).to.match(/--only peers: beside whom\? Say --peer with some of dragonboat, /);
+    expect(String(error)).to.match(/--only peers: requires --peer with some of dragonboat, /);
   });
 
   (HAS_GO ? describe : describe.skip)(`in Go${HAS_GO ? '' : ' (no go)'}`, () => {
@@ -117,7 +117,7 @@ describe('other systems beside paxosd', function () {
       );
       const [ratios, details] = [loads.slice(0, LOADS), loads.slice(LOADS)];
       for (const cells of ratios) {
-        // On a busy machine a load may have no answer within so short a time.
+        // On a busy machine a load may have no response within so short a time.
         expect(cells.join(' | ')).to.match(/^[\d,.]+ \| (?:[\d,.]+|∞|NaN) \| [\d,.]+, [\d,.]+$/);
       }
       expect(details.map((cells) => cells.at(-1))).to.deep.equal(Array.from({ length: LOADS }, () => '0, 0'));

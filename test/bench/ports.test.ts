@@ -53,7 +53,7 @@ describe('free ports', () => {
       Math.random = () => draws.shift() ?? random();
       for (let i = 0; i < ${CALLS}; i++) for (const port of await freePorts(${PORTS})) console.log(port);
     `;
-    const other = new Program('another', [process.execPath, '--input-type=module', '--eval', script]);
+    const other = new Program('other node', [process.execPath, '--input-type=module', '--eval', script]);
     expect(await other.over('its ports')).to.include({ code: 0 });
     const theirs = other.stdout.trim().split('\n').map(Number);
     expect(theirs).to.have.length(CALLS * PORTS);

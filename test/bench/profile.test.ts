@@ -29,7 +29,7 @@ describe('profileSection', () => {
 
   it('shares out the time that a process was at work', async () => {
     const { tables } = await profileSection(folder);
-    expect(tables[0]?.headings[0]).to.equal('node.cpuprofile: 5 ms at work');
+    expect(tables[0]?.headings[0]).to.equal('node.cpuprofile: 5 ms busy');
     expect(tables[0]?.rows).to.deep.equal([
       ['work', '60.0 %', '3'],
       ['start', '40.0 %', '2'],

@@ -130,7 +130,7 @@ describe('a build from the sources without a compiler', () => {
   it('does not fail an install where there is none to be had, and says so', async () => {
     const { code, stderr } = await build(1);
     expect(code).to.equal(0);
-    expect(stderr).to.match(/^paxosd: could not be built, as there is no compiler\. [^\n]*\n$/);
+    expect(stderr).to.match(/^paxosd: the build failed because no compiler is available\. [^\n]*\n$/);
   });
 });
 

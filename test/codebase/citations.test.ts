@@ -18,7 +18,7 @@ function citations(text: string): string[] {
 }
 
 describe('code base, citations', () => {
-  it('are read over line ends, several at a time', () => {
+  it('are parsed across lines and in lists', () => {
     const text = ` * It is so (spec.md,\n   * "Learning\n   * and catch-up" and "Rounds"), and so (spec.md, "Limits").`;
     expect(citations(text)).to.deep.equal(['Learning and catch-up', 'Rounds', 'Limits']);
     expect([...headings('# The title\n\n## 7 Rounds \ntext\n### On Prepare(e, r)\n')]).to.deep.equal([
@@ -28,7 +28,7 @@ describe('code base, citations', () => {
     ]);
   });
 
-  it('of spec.md name headings that are there', () => {
+  it('of spec.md name existing headings', () => {
     const known = headings(read('spec.md'));
     const files = ['src', 'test', 'clients', 'examples'].flatMap((folder) =>
       filesBelow(folder, '.ts', '.py', '.go', '.rs', '.txt', '.md'),
@@ -40,7 +40,7 @@ describe('code base, citations', () => {
     expect(wrong).to.deep.equal([]);
   });
 
-  it('are many: the branch that implements a clause says so', () => {
+  it('cover the main sections', () => {
     const cited = new Set(filesBelow('src', '.ts').flatMap((file) => citations(read(file))));
     expect([...cited]).to.include.members([
       'Rounds',

@@ -97,7 +97,7 @@ function undocumented(name: string, file: string): string[] {
 
 describe('code base, docstrings', () => {
   for (const entry_point of ENTRY_POINTS) {
-    it(`are on all that ${entry_point} exports`, () => {
+    it(`are on every export of ${entry_point}`, () => {
       const exported = reExports(parse(entry_point));
       expect(exported).to.have.length.above(10);
       expect(exported.flatMap(({ there, file }) => undocumented(there, file))).to.eql([]);

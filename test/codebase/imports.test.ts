@@ -143,7 +143,7 @@ function valueEdges(files: readonly string[]): Map<string, string[]> {
 describe('code base, imports (docs/explanation/architecture.md)', () => {
   const sources = filesBelow('src', '.ts', '.tsx');
 
-  it('are read as they are written', () => {
+  it('are parsed in every form', () => {
     const text = `
       import '../house/a.js';
       import type { B } from '../house/b.js';
@@ -171,7 +171,7 @@ describe('code base, imports (docs/explanation/architecture.md)', () => {
     ]);
   });
 
-  it('that go back are found', () => {
+  it('of a forbidden module are detected', () => {
     const up = importsOf('src/wire/x.ts', `import type { A } from '../journal/journal.js';`);
     expect(violations('src/wire/x.ts', up)).to.deep.equal(['src/wire/x.ts imports src/journal/journal.ts']);
     const out = importsOf('src/core/x.ts', `import { readFileSync } from 'node:fs';`);
@@ -179,19 +179,19 @@ describe('code base, imports (docs/explanation/architecture.md)', () => {
     expect(violations('src/attic/x.ts', [])).to.deep.equal(['src/attic/x.ts is in no known module']);
   });
 
-  it('go down only, and the core imports nothing but itself', () => {
+  it('follow the allowed direction, and the core imports nothing but itself', () => {
     expect(sources).to.include('src/core/agent.ts');
     expect(sources.flatMap((file) => violations(file, importsOf(file)))).to.deep.equal([]);
   });
 
-  it('let the kit for other people’s programs see types of the core, and none of its decisions', () => {
+  it('of the conformance suite use only the types of the core', () => {
     const files = sources.filter((file) => file.startsWith('src/conform/'));
     expect(files).to.not.be.empty;
     const seen = files.flatMap((file) => importsOf(file).map(({ target }) => target));
     expect(seen.filter((target) => /^src\/core\/(?!types\/)/.test(target))).to.deep.equal([]);
   });
 
-  it('stand in the table of modules as they are', () => {
+  it('match the tables in the architecture page', () => {
     const rows = [
       ...read('docs/explanation/architecture.md').matchAll(/^\| `src\/(\w+)` *\|[^|]*\| ([^|;]*?) *[|;]/gm),
     ];
@@ -207,7 +207,7 @@ describe('code base, imports (docs/explanation/architecture.md)', () => {
     ).to.deep.equal(SUBDIRECTORIES);
   });
 
-  it('go one way within a module, too', () => {
+  it('follow the order of subdirectories within a module', () => {
     const back = importsOf('src/core/types/x.ts', `import type { A } from '../state/state.js';`);
     expect(innerViolations('src/core/types/x.ts', back)).to.deep.equal([
       'src/core/types/x.ts imports src/core/state/state.ts',
@@ -218,7 +218,7 @@ describe('code base, imports (docs/explanation/architecture.md)', () => {
     expect(sources.flatMap((file) => innerViolations(file, importsOf(file)))).to.deep.equal([]);
   });
 
-  it('that run in a cycle are found', () => {
+  it('that form a cycle are detected', () => {
     const cycle = new Map([
       ['a', ['b']],
       ['b', ['c', 'd']],
@@ -228,7 +228,7 @@ describe('code base, imports (docs/explanation/architecture.md)', () => {
     expect(findCycle(cycle)).to.deep.equal(['b', 'd', 'b']);
   });
 
-  it('of values never run in a cycle', () => {
+  it('of values form no cycle', () => {
     expect(findCycle(valueEdges(sources))).to.equal(undefined);
   });
 

@@ -48,7 +48,7 @@ describe('code base, the version', () => {
     expect(JSON.parse(read('package-lock.json'))).to.have.property('version', VERSION);
   });
 
-  it('is none of a release that has less', () => {
+  it('is newer than the last release exactly if there are unreleased changes', () => {
     const [, unreleased = '', newest = ''] = /^([^]*?)^## \[(\d[^\]]+)\]/m.exec(read('CHANGELOG.md')) ?? [];
     const is_newer = VERSION.localeCompare(newest, 'en', { numeric: true }) > 0;
     expect(is_newer, `${VERSION} after ${newest}`).to.equal(unreleased.includes('\n- '));

@@ -47,7 +47,7 @@ describe('docs, the database of docs/how-to/write-an-application.md', () => {
   beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'paxosd-'))));
   afterEach(() => rmSync(folder, { recursive: true }));
 
-  itWith('python3')('is whole whenever loading a state is interrupted', () => {
+  itWith('python3')('stays intact when loading a snapshot is interrupted', () => {
     const program = codeBlocks(readText('docs/how-to/write-an-application.md'), 'python').find((text) =>
       text.includes('bank.db'),
     );

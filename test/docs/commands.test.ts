@@ -30,7 +30,7 @@ function examplesOf(command: Command): string[] {
 }
 
 /** The commands in a file's messages, each with all combinations of sample values. */
-function saidIn(file: string): string[][] {
+function commandsInMessages(file: string): string[][] {
   const source = readText(join('src', file));
   const told = [...source.matchAll(/(["'])paxosd ([a-z][^"'`\n]*)\1/g)].map(
     ([, , words = '']) => `paxosd ${words}`,
@@ -50,34 +50,34 @@ async function faults(lines: readonly string[], isWhole: boolean): Promise<strin
   return found.filter((fault) => fault !== undefined);
 }
 
-describe('the commands that we tell people to type', () => {
+describe('documented commands', () => {
   const texts = markdownFiles().filter((file) => !HISTORY.has(file));
 
-  it('are taken as they stand in the documents', async () => {
+  it('in code blocks are valid', async () => {
     const lines = texts.flatMap((file) => typedIn(readText(file)));
     expect(lines.length).to.be.above(40);
     expect(await faults(lines, true)).to.eql([]);
   });
 
-  it('are there, with the flags that sentences name', async () => {
+  it('in prose exist, with their flags', async () => {
     const spans = texts.flatMap((file) => codeSpans(withoutCodeBlocks(readText(file))));
     const lines = spans.filter((span) => /^paxosd [a-z]/.test(span));
     expect(lines.length).to.be.above(40);
     expect(await faults(lines, false)).to.eql([]);
   });
 
-  it('are taken as they stand in the help', async () => {
+  it('in the help are valid', async () => {
     const program = createProgram();
     const lines = [program, ...program.commands].flatMap(examplesOf);
     expect(lines.length).to.be.above(40);
     expect(await faults(lines, true)).to.eql([]);
   });
 
-  it('are there in the messages of the program', async () => {
+  it('in messages exist', async () => {
     const files = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter((file) =>
       file.endsWith('.ts'),
     );
-    const said = files.flatMap(saidIn);
+    const said = files.flatMap(commandsInMessages);
     expect(said.length).to.be.above(40);
     for (const lines of said) {
       const found = await faults(lines, false);

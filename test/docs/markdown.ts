@@ -18,7 +18,7 @@ export function readText(path: string): string {
   return readFileSync(path, 'utf8');
 }
 
-const FENCE = /^ *```([\w,]*)\n(.*?)^ *```$/gms;
+const FENCE = /^ *```([\w,]*)[^\n`]*\n(.*?)^ *```$/gms;
 
 /** The code blocks of a language, without the indentation that they have in a list item. */
 export function codeBlocks(text: string, language: string): string[] {

@@ -35,7 +35,7 @@ const PAGE_TIMEOUT_MS = 2 * BUILD_TIMEOUT_MS;
 
 const NPM_ENV = { npm_config_prefer_offline: 'true', npm_config_loglevel: 'error' };
 
-describe('the first hour', function () {
+describe('the tutorials', function () {
   this.timeout(PAGE_TIMEOUT_MS);
   let folder: string;
   let reader: PageReader | undefined;
@@ -47,7 +47,7 @@ describe('the first hour', function () {
     await makeRepository(around);
   });
   beforeEach(async () => {
-    folder = await mkdtemp(join(tmpdir(), 'paxosd-first-hour-'));
+    folder = await mkdtemp(join(tmpdir(), 'paxosd-tutorial-'));
   });
   afterEach(async () => {
     await reader?.leave();
@@ -88,7 +88,7 @@ describe('the first hour', function () {
     );
   }
 
-  it('would be noticed if it showed something else', async () => {
+  it('fail when the output differs', async () => {
     const block = (...lines: string[]): string => ['```console', ...lines, '```', ''].join('\n');
     await read('<!-- yours: 5 -->\n' + block('$ seq 7 9', '5', '…', '9', '$ echo 5', '5'));
     const wrong = [

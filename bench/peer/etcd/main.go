@@ -43,9 +43,9 @@ func main() {
 	connections := flag.Int("connections", 1, "connections, which the clients share")
 	clients := flag.Int("clients", 1, "requests in flight")
 	valueBytes := flag.Int("value-bytes", 64, "size of a value")
-	warmUp := flag.Duration("warm-up", time.Second, "answers during this time don't count")
+	warmUp := flag.Duration("warm-up", time.Second, "duration of the unmeasured warm-up")
 	measure := flag.Duration("measure", 5*time.Second, "how long to measure")
-	reads := flag.Bool("reads", false, "get what was put once, instead of putting")
+	reads := flag.Bool("reads", false, "send gets instead of puts")
 	flag.Parse()
 	all := strings.Split(*endpoints, ",")
 	if err := run(all, *connections, *clients, *valueBytes, *warmUp, *measure, *reads); err != nil {

@@ -43,7 +43,7 @@ func (m machine) Update(entry statemachine.Entry) (statemachine.Result, error) {
 }
 
 func (m machine) Lookup(any) (any, error) {
-	return nil, errors.New("the store is read by itself")
+	return nil, errors.New("reads go directly to the store")
 }
 
 func (m machine) SaveSnapshot(to io.Writer, _ statemachine.ISnapshotFileCollection, _ <-chan struct{}) error {
@@ -66,7 +66,7 @@ type pending struct{ state *dragonboat.RequestState }
 func (p pending) Wait() ([]byte, error) {
 	result := <-p.state.ResultC()
 	if !result.Completed() {
-		return nil, fmt.Errorf("it ended without being carried out: %+v", result)
+		return nil, fmt.Errorf("the request was not completed: %+v", result)
 	}
 	value := result.GetResult().Data
 	p.state.Release()

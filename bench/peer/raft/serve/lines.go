@@ -27,7 +27,7 @@ type request struct {
 	command []byte
 }
 
-var errUnreadable = errors.New("this is no request of the load generator")
+var errUnreadable = errors.New("not a request of the load generator")
 
 func readRequest(line []byte) (request, error) {
 	_, rest, hasNo := bytes.Cut(line, beforeNo)

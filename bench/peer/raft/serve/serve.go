@@ -56,7 +56,7 @@ func Arguments() Config {
 	flag.IntVar(&config.ID, "id", 0, "which of the nodes this is, from 0")
 	nodes := flag.String("nodes", "", "addresses of all nodes, separated by commas")
 	flag.StringVar(&config.Listen, "listen", "", "address for clients")
-	flag.StringVar(&config.Folder, "folder", "", "where the log is")
+	flag.StringVar(&config.Folder, "folder", "", "log directory")
 	flag.Parse()
 	config.Nodes = strings.Split(*nodes, ",")
 	if config.ID < 0 || config.ID >= len(config.Nodes) || config.Listen == "" || config.Folder == "" {

@@ -24,7 +24,7 @@ func NewStore() *Store {
 func (s *Store) Apply(command []byte) ([]byte, error) {
 	key, value, ok := bytes.Cut(command, beforeValue)
 	if !ok {
-		return nil, fmt.Errorf("no command: %.40q", command)
+		return nil, fmt.Errorf("invalid command: %.40q", command)
 	}
 	// The library owns the command's bytes.
 	value = bytes.Clone(value)
