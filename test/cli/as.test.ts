@@ -68,7 +68,7 @@ describe('paxosd --as', function () {
   it('is enough to see, load, copy, change and stop a cluster with a key', async () => {
     await start(1);
     const as = ['--as', await fileOf('operate')];
-    expect(await done('members', base, ...as)).to.include('1 of 1 voters answer');
+    expect(await done('members', base, ...as)).to.include('1 of 1 voters is reachable');
     expect(await done('status', base + 3, ...as)).to.include('leader');
     expect(await done('bench', base, '--seconds', 1, '--reads', ...as)).to.match(/^answers +[1-9]/m);
     expect(await done('backup', path('copy'), '--ask', base, ...as)).to.include('contains all entries below');

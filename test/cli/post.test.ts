@@ -68,7 +68,7 @@ describe('paxosd post', () => {
       runWith({ NODE_TLS_REJECT_UNAUTHORIZED: '0' }, 'post', to),
       runWith({ NODE_EXTRA_CA_CERTS: path('authority.pem') }, 'post', to),
     ]);
-    expect(blind.stderr).to.match(/^paxosd: .*certificate.*NODE_EXTRA_CA_CERTS$/m);
+    expect(blind.stderr).to.match(/^paxosd: .*certificate.*NODE_EXTRA_CA_CERTS to its certificate file$/m);
     expect([blind.code, known.code]).to.eql([1, 0]);
     secure.close();
   });

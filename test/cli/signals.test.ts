@@ -95,6 +95,6 @@ describe('cli: signals', function () {
       return seen;
     };
     expect(heard(true)).to.eql(['stops at SIGHUP']);
-    expect(heard(false)).to.eql(['SIGHUP: goes on']);
+    expect(heard(false)).to.eql(['SIGHUP: ignored']);
   });
 });

@@ -140,7 +140,7 @@ describe('values of the command line', () => {
     );
     expect(() => reachableMembers(parseAddress('[::]:1', ''), [], '--address')).to.throw(
       OptionError,
-      /^--address: :: is no address .* its name/,
+      /^--address: :: is not an address .* a host name/,
     );
     expect(() => reachableMembers(parseAddress('[::1]:1', ''), [at('10.0.0.1:1')])).to.throw(
       OptionError,

@@ -75,7 +75,7 @@ describe('integration: handing over', function () {
     expect(lines[all.nodes.indexOf(successor) + 1])
       .to.match(/ voter +leads.* now +/)
       .and.satisfy((line: string) => line.endsWith(` ${VERSION}`));
-    expect(lines.at(-1)).to.match(/^[23] of 3 voters answer: /);
+    expect(lines.at(-1)).to.match(/^[23] of 3 voters are reachable: /);
     const unknown = await all.command('transfer-leader', '7', '--ask', other.name);
     expect(unknown.code).to.equal(1);
     expect(unknown.stderr).to.equal(

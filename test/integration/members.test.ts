@@ -126,11 +126,15 @@ describe('integration: members that come and go', function () {
     await next.start();
     const { value } = await all.client().request('x');
     expect(value).to.equal('x');
-    expect((await all.command('members', '--wait', first.name)).stdout).to.include('1 of 1 voters answers');
+    expect((await all.command('members', '--wait', first.name)).stdout).to.include(
+      '1 of 1 voters is reachable',
+    );
     expect((await all.command(...add)).stdout).to.equal(
       'member 2 is already a learner and becomes a voter once it has caught up\n',
     );
-    expect((await all.command('members', '--wait', first.name)).stdout).to.include('2 of 2 voters answer');
+    expect((await all.command('members', '--wait', first.name)).stdout).to.include(
+      '2 of 2 voters are reachable',
+    );
   });
 
   it('a new disk takes the place of the old one at the same address, and an empty one without a word does not', async () => {
@@ -176,6 +180,6 @@ describe('integration: members that come and go', function () {
     const waiting = all.command('members', follower.name, '--wait');
     await leader.kill();
     leader.launch('--listen', place.name);
-    expect((await waiting).stdout).to.include('3 of 3 voters answer');
+    expect((await waiting).stdout).to.include('3 of 3 voters are reachable');
   });
 });

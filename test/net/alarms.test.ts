@@ -276,7 +276,7 @@ describe('net, an application that is told the time and hears later (spec.md, "A
     expect(program.told).to.deep.equal(['0  0']);
     program.readers.stop();
     program = new Program(new MemoryLog().add('x'), { entry: entry(1) });
-    expect(program.refusals[0]).to.include('begin with entry 0');
+    expect(program.refusals[0]).to.include('start at entry 0');
     expect(program.readers.app).to.equal(undefined);
   });
 });

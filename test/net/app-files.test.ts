@@ -45,7 +45,7 @@ describe('net, the files of an application’s state (spec.md, "Snapshots")', ()
     const gone = new AppFiles();
     const lost = outcome(gone.save(entry(7), '/s'));
     gone.end();
-    expect(await lost).to.include('ended');
+    expect(await lost).to.include('disconnected');
 
     const late = new AppFiles();
     const missed = outcome(late.save(entry(7), '/s'));

@@ -184,7 +184,7 @@ describe('a port with a key', () => {
     expect(await client.ask({ ...QUERY, token: tokenFor(guard, 'operate') })).to.include({ value: 'heard' });
     expect(await client.ask({ ticket: 'x' }))
       .to.have.property('error')
-      .that.matches(/^not-allowed: only agents/);
+      .that.matches(/^not-allowed: only authenticated agents/);
     const late = await call.tls(listener.address, guard);
     expect(await late.ask({ ...QUERY, token: tokenFor(guard, 'read') }))
       .to.have.property('error')
@@ -340,7 +340,7 @@ describe('a port with a key', () => {
       const asked = { ...QUERY, token: tokenFor(guard, 'read') };
       expect(await far.ask(asked))
         .to.have.property('error')
-        .that.matches(/^not-allowed: from other machines .* TLS$/);
+        .that.matches(/^not-allowed: this node requires TLS .* other machines$/);
       await far.closed;
       expect(heard).to.eql([]);
       const secure = await call.tls(listener.address, guard);

@@ -113,7 +113,7 @@ describe('trust between agents', () => {
   it('says which of the two has the wrong file as soon as others show it', () => {
     const refusal = { self: agentIndex(0), peer: agentIndex(1), key_name: 'ab', knowing: [], lacking: [] };
     expect(unknownKey({ ...refusal, knowing: [agentIndex(2)] })).to.match(
-      /which member 3 knows: copy the key file of this node \(member 1\) to member 2$/,
+      /which member 3 has: copy the key file of this node \(member 1\) to member 2$/,
     );
     expect(unknownKey({ ...refusal, lacking: [agentIndex(2), agentIndex(3)] })).to.match(
       /and neither do member 3 and member 4: copy their key file to this node \(member 1\)$/,
