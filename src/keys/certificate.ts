@@ -109,7 +109,13 @@ function certify({ serial, issuer, subject, valid, key, signer, extensions }: Ce
   const number = integer(Buffer.concat([Buffer.from([1]), serial.subarray(0, 16)]));
   const owner = key.export({ type: 'spki', format: 'der' });
   const body = sequence(
-    ...[version, number, ECDSA_WITH_SHA256, issuer, valid, subject, owner],
+    version,
+    number,
+    ECDSA_WITH_SHA256,
+    issuer,
+    valid,
+    subject,
+    owner,
     around(3, sequence(...extensions)),
   );
   const all = sequence(body, ECDSA_WITH_SHA256, bits(sign('sha256', body, signer)));

@@ -89,7 +89,7 @@ describe('integration: a cluster that gets a key', function () {
     await taken(1, renewed);
     const late = all.client({ credentials: old, timeout_ms: 2_000 });
     const refused: unknown = await late.request('{}').catch((error: unknown) => error);
-    expect(String(refused)).to.match(/request a new token|does not match|doesn't fit/);
+    expect(String(refused)).to.match(/request a new token|doesn't fit/);
     await renewed.stop();
     for (const node of all.nodes) expect(node.output).to.not.match(/px[kt]1\.\w{8}/);
   });

@@ -57,12 +57,9 @@ describe('keys, tokens', () => {
       tokenRejectionReason(shown.token, { ...ring, revoked: new Set(['billing']) }, 0),
       tokenRejectionReason(shown.token, newKeyring(), 0),
     ];
-    expect(objections.map((text) => /expired|revoked|request a new token/.exec(text ?? 'fine')?.[0])).to.deep.equal([
-      undefined,
-      'expired',
-      'revoked',
-      'request a new token',
-    ]);
+    expect(
+      objections.map((text) => /expired|revoked|request a new token/.exec(text ?? 'fine')?.[0]),
+    ).to.deep.equal([undefined, 'expired', 'revoked', 'request a new token']);
   });
 
   it('are refused without a word of what was shown', () => {

@@ -8,8 +8,22 @@ import type { AgentHarness } from './harness.js';
 
 /** System calls to trace. Not every architecture has all of them. */
 const CALLS = [
-  ...['open', 'openat', 'openat2', 'read', 'write', 'writev', 'pwrite64', 'pwritev', 'pwritev2'],
-  ...['fsync', 'fdatasync', 'msync', 'sync', 'syncfs', 'io_uring_setup', 'io_uring_enter'],
+  'open',
+  'openat',
+  'openat2',
+  'read',
+  'write',
+  'writev',
+  'pwrite64',
+  'pwritev',
+  'pwritev2',
+  'fsync',
+  'fdatasync',
+  'msync',
+  'sync',
+  'syncfs',
+  'io_uring_setup',
+  'io_uring_enter',
 ];
 
 /** Traces file and network calls. The string limit is large enough for complete messages. */
