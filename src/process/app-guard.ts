@@ -50,7 +50,7 @@ export class AppGuard {
       const text = `cannot start /bin/sh to guard the application (${errorCode(error)}); the application may keep running if this node is killed`;
       log('warn', 'app-unguarded', text);
     });
-    this.#shell.stdin?.on('error', () => undefined); // the shell is gone: either that was told of, or it was dismissed
+    this.#shell.stdin?.on('error', () => undefined); // The shell failed, which is logged above, or was dismissed.
   }
 
   /**

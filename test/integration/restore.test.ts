@@ -2,11 +2,21 @@ import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { Notes, primaryAmong } from '../faults/releases/notes.js';
 import { itIfEvery } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters, useSharedCluster } from '../support/cluster-hooks.js';
 import type { Cluster, ClusterOptions, TestNode } from '../support/cluster.js';
 import { eventually } from '../support/process.js';
-import { addVoter, backUp, expectFaultTolerance, put, rebuildAt, succeed } from '../support/restoring.js';
+import { needsPython } from '../support/python.js';
+import {
+  addMember,
+  addVoter,
+  backUp,
+  expectFaultTolerance,
+  put,
+  rebuildAt,
+  succeed,
+} from '../support/restoring.js';
 
 const SINGLE: ClusterOptions = { nodes: 1, app: 'kvapp' };
 
@@ -71,6 +81,40 @@ describe('integration: a rebuilt cluster grows to three voters, and survives a l
     await Promise.all(old.map((node) => node.kill()));
     const node = await rebuildAt(await all.another(), 'recover', ...old.map(({ directory }) => directory));
     await expectGrowth(all, node, 'original');
+  });
+
+  describe('with a replicated SQLite database', () => {
+    needsPython();
+
+    itIfEvery('after restore', async () => {
+      const all = await cluster({ nodes: 1, starting: [] });
+      const source = all.nodes[0]!;
+      const nodes = [await all.another(), await all.another(), await all.another()] as const;
+      const programs = new Map<TestNode, Notes>();
+      for (const node of all.nodes) programs.set(node, await Notes.install(`${node.directory}-program`));
+      const start = (node: TestNode): Promise<void> => node.start(...programs.get(node)!.flags);
+      const notesAt = async (node: TestNode): Promise<Notes> => {
+        await primaryAmong(all.running, node);
+        return programs.get(node)!;
+      };
+      await start(source);
+      await (await notesAt(source)).write('original');
+      const backup = await backUp(all, source);
+      await source.kill();
+      const [first, ...others] = nodes;
+      await succeed(first, 'restore', backup, '--listen', first.name, '--data-dir', first.directory);
+      await start(first);
+      await notesAt(first);
+      for (const node of others) {
+        await addMember(first, node, ...programs.get(node)!.flags);
+        await succeed(first, 'members', '--wait', first.name);
+      }
+      await first.kill();
+      await (await notesAt(others[0])).write('first voter lost');
+      await Promise.all(others.map((node) => node.kill()));
+      await Promise.all(nodes.map(start));
+      expect(await (await notesAt(first)).read()).to.deep.equal(['original', 'first voter lost']);
+    });
   });
 
   itIfEvery('after restore with a cluster key', async () => {

@@ -31,10 +31,14 @@ export async function rebuildAt(node: TestNode, ...words: readonly string[]): Pr
 }
 
 /** Adds `node` to the cluster of `member` and starts it, without waiting for its promotion. */
-export async function addMember(member: TestNode, node: TestNode): Promise<TestNode> {
+export async function addMember(
+  member: TestNode,
+  node: TestNode,
+  ...flags: readonly string[]
+): Promise<TestNode> {
   await succeed(member, 'add', node.name, '--ask', member.name);
   await succeed(node, 'init', '--listen', node.name, '--join', member.name, '--data-dir', node.directory);
-  await node.start();
+  await node.start(...flags);
   return node;
 }
 

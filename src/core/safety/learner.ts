@@ -184,7 +184,7 @@ function applyConfiguration(learner: LearnerState, entry: Entry, decree: Decree)
 
 /**
  * Whether a configuration entry takes effect (spec.md, "Membership changes"). A leader proposes number n only when its membership has
- * number n - 1, so the numbers in a log are consecutive, except that each rebuild assigns a number without an entry. Such a gap lies at
+ * number n - 1, so the numbers in a log are consecutive, except that each rebuild assigns a number without an entry. Such a gap is at
  * or below the number of the membership that a member of the rebuilt cluster starts with. Entries up to that number never change its
  * membership; above it, no number may be skipped.
  */
