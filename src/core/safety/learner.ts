@@ -188,8 +188,11 @@ function applyConfiguration(learner: LearnerState, entry: Entry, decree: Decree)
  * or below the number of the membership that a member of the rebuilt cluster starts with. Entries up to that number never change its
  * membership; above it, no number may be skipped.
  */
-function isNext({ configured, membership }: LearnerState, no: number): boolean {
-  return no > configured && no <= membership.no + 1;
+function isNext(learner: LearnerState, no: number): boolean {
+  const { configured, membership, is_membership_ahead, is_rebuilt } = learner;
+  if (is_rebuilt === true) return no > configured && no <= membership.no + 1;
+  // The second case is for recordings of earlier releases, whose states lack `is_rebuilt`.
+  return no === configured + 1 || (no === membership.no + 1 && !is_membership_ahead);
 }
 
 /**

@@ -53,6 +53,8 @@ export interface LearnerState {
    * membership as of its addition.
    */
   is_membership_ahead: boolean;
+  /** Set if the cluster was rebuilt, so that the configuration numbers in its log have gaps. */
+  readonly is_rebuilt?: true;
 }
 
 /** In milliseconds since 1970, UTC (spec.md, "Time"). */
@@ -100,5 +102,6 @@ export function newLearner(
     configured: 0,
     membership,
     is_membership_ahead,
+    ...(cluster !== undefined && { is_rebuilt: true }),
   };
 }
