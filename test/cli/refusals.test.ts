@@ -233,7 +233,12 @@ describe('paxosd start refuses', function () {
       2,
       '--run: there is no no/notes.py here',
     );
-    expectRefusal(await start(...kept, 'cat a | cat'), 2, '--run: no shell', `--run "sh -c 'cat a | cat'"`);
+    expectRefusal(
+      await start(...kept, 'cat a | cat'),
+      2,
+      '--run: the command is not run by a shell',
+      `--run "sh -c 'cat a | cat'"`,
+    );
   });
 
   it('to make a member of a directory that holds anything', async () => {
