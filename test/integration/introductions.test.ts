@@ -34,7 +34,7 @@ describe('integration: members who introduce themselves (spec.md, "Greetings")',
     await cp(follower.directory, `${follower.directory}.saved`, { recursive: true });
     await replaceDisk(cluster, follower);
     await follower.start();
-    await reason(follower, /its disk was replaced/);
+    await reason(follower, /this node's disk was replaced/);
     const { peers } = (await leader.status())!;
     const refused = peers.find(({ address }) => address === follower.name)?.refused;
     expect(refused).to.contain(follower.name).and.contain('its disk was replaced');
@@ -95,9 +95,9 @@ describe('integration: members who introduce themselves (spec.md, "Greetings")',
     const cluster = await clusters({ nodes: 3 });
     const { leader, followers } = await cluster.roles();
     await Promise.all(followers.map((node) => node.kill()));
-    await reason(leader, /only 1 of 3 members is there/);
+    await reason(leader, /only 1 of 3 members is reachable/);
     const raw = await cluster.connect(leader);
-    expect((await raw.hello()).error).to.match(/^no-leader: only 1 of 3 members is there/);
+    expect((await raw.hello()).error).to.match(/^no-leader: only 1 of 3 members is reachable/);
     await cluster.start();
     expect((await cluster.client().request('again')).value).to.equal('again');
   });

@@ -65,6 +65,6 @@ describe('what --call names', () => {
       expect(refusal, text).to.be.instanceOf(OptionError);
       expect(String(refusal)).to.include(expected);
     }
-    expect(await read('a=/bin/true', 'a=/bin/false').catch(String)).to.include('--call: a is named twice');
+    expect(await read('a=/bin/true', 'a=/bin/false').catch(String)).to.include('--call: a is defined twice');
   });
 });
