@@ -180,9 +180,9 @@ export class Node implements StatusSource {
       log_bytes: options.snapshot_log_bytes ?? SNAPSHOT_LOG_BYTES,
       allKnow: (format) => this.#peers.whyNotAll(format) === undefined,
     });
-    const lend = limitSnapshotTransfers((name, entry) => snapshots.lend(name, entry));
+    const openForPeer = limitSnapshotTransfers((name, entry) => snapshots.openForPeer(name, entry));
     application.attach(
-      { ...logSource(state, journal, lend), time: this.#scheduler.time },
+      { ...logSource(state, journal, openForPeer), time: this.#scheduler.time },
       this.#driver,
       () => (isBehind(state) ? target(state) : state.learner.committed),
       state.learner,
@@ -339,7 +339,7 @@ export class Node implements StatusSource {
       onAbdicate: (reason) => {
         const level = this.#members.handover.is_under_way ? 'info' : 'warn';
         log(level, 'abdicated', `stepped down as leader: ${reason}`);
-        this.#monitor.giveWay(reason);
+        this.#monitor.steppedDown(reason);
         this.#recovered.unanswered_index.follow();
         application.follow();
       },

@@ -55,7 +55,7 @@ export class Scheduler {
         // The idempotency key of a call includes the cluster name, so that must be logged first.
         return calls === undefined || calls.size === 0 || name.isLogged() ? calls : undefined;
       },
-      say: (said) => this.due.say(said),
+      propose: (said) => this.due.propose(said),
       keyOf: (call) => callKey(call, state.learner.configuration?.cluster ?? '', identity.before),
     });
   }

@@ -32,7 +32,7 @@ export interface ApplicationOptions extends AppProgramOptions {
   /** Application metadata that persists across restarts of the node. */
   readonly note?: Pick<ApplicationMetadata, 'is_foreign' | 'keep'>;
   /** Exchanges snapshot files with an application that runs as another user. */
-  readonly exchange?: Pick<AppExchange, 'receive' | 'takeBack' | 'close'> | undefined;
+  readonly exchange?: Pick<AppExchange, 'receive' | 'removeCopy' | 'close'> | undefined;
   /** Replacements for the process runner and the timers, for the simulator. */
   readonly run?: (options: AppProcessOptions) => AppRunner;
   readonly after?: After;

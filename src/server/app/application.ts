@@ -248,7 +248,7 @@ export class Application {
       onLoadFailed: (state) => states?.failed(state),
       onBusy: (busy) => {
         driver.dispatch({ type: 'app-busy', busy });
-        if (!busy) void exchange?.takeBack();
+        if (!busy) void exchange?.removeCopy();
       },
       onAnswer: (entry, value, wishes) => {
         this.#failures.gotPast(entry);
@@ -296,7 +296,7 @@ export class Application {
     return done === undefined || done < known ? undefined : done;
   }
 
-  get lives(): number {
+  get runs(): number {
     return this.#runs;
   }
 

@@ -32,7 +32,7 @@ export async function openApplication(
     user,
     place: appPlace(identity, options),
     hang_ms: timesFrom(options).request_timeout_ms,
-    states: exchange?.lending(states) ?? states,
+    states: exchange?.withCopies(states) ?? states,
     exchange,
     told: record,
     note,

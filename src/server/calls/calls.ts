@@ -34,7 +34,7 @@ export interface CallsOptions {
   /** The pending calls, by key; undefined while the application is replaying the log. */
   readonly open: () => ReadonlyMap<string, PendingCall> | undefined;
   /** Proposes an entry about a call. The proposal may be lost. */
-  readonly say: (proposed: CallEntry) => void;
+  readonly propose: (proposed: CallEntry) => void;
   /** The round in which this node leads; undefined if it does not. */
   readonly round: () => number | undefined;
   /** Returns the idempotency key of a call. */
@@ -303,7 +303,7 @@ export class Calls {
   /** Proposes the entry repeatedly until it is logged. */
   #propose(attempt: Attempt, proposed: CallEntry): void {
     attempt.proposed = proposed;
-    this.#options.say(proposed);
+    this.#options.propose(proposed);
     this.#options.after(REPEAT_MS, () => {
       if (attempt.state === 'busy' && attempt.proposed === proposed) this.#propose(attempt, proposed);
     });

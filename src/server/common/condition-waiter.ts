@@ -12,7 +12,7 @@ export class ConditionWaiter {
   constructor(private readonly after: After) {}
 
   /** Resolves to whether `isOver` became true before the timeout. */
-  holds(isOver: () => boolean, timeout_ms: number): Promise<boolean> {
+  waitFor(isOver: () => boolean, timeout_ms: number): Promise<boolean> {
     if (isOver()) return Promise.resolve(true);
     return new Promise((resolve) => {
       const end = (over: boolean): void => {

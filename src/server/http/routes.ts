@@ -16,7 +16,7 @@ export interface Answer {
   /** A long body is an iterable, whose next chunk is produced after the previous one has been sent. */
   readonly body: string | Iterable<string> | AsyncIterable<string>;
   /** How long the client may stop reading before the connection is closed. */
-  readonly patience_ms?: number;
+  readonly send_timeout_ms?: number;
   readonly headers?: Readonly<Record<string, string>>;
 }
 

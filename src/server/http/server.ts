@@ -149,10 +149,10 @@ function notFound(path: string, known: readonly string[]): Answer {
 }
 
 function send(response: ServerResponse, answer: Answer): void {
-  const { code, type, body, patience_ms = SEND_TIMEOUT_MS } = answer;
+  const { code, type, body, send_timeout_ms = SEND_TIMEOUT_MS } = answer;
   // Responses are short-lived and specific to one client.
   const headers = { 'cache-control': 'no-store', ...answer.headers, 'content-type': type };
-  response.setTimeout(patience_ms, () => response.destroy());
+  response.setTimeout(send_timeout_ms, () => response.destroy());
   if (typeof body !== 'string') {
     response.writeHead(code, headers);
     // The client may have disconnected.

@@ -205,7 +205,7 @@ export class MembershipChanges {
     isOver: () => boolean,
     timeout_ms = this.#options.state.config.request_timeout_ms,
   ): Promise<boolean> {
-    return this.#waiter.holds(isOver, timeout_ms);
+    return this.#waiter.waitFor(isOver, timeout_ms);
   }
 
   /**

@@ -67,7 +67,7 @@ export class ForeignNodes {
    * Why this node must stop participating: nodes with a different member list form a quorum of that list and
    * are at least as many as the `own` nodes that share this node's list. Undefined otherwise.
    */
-  whyAside(own: number): string | undefined {
+  whyExcluded(own: number): string | undefined {
     if (this.#seen.size === 0) return undefined;
     const { members: ours, now_ms } = this.#options;
     for (const [name, { at_ms }] of this.#seen)

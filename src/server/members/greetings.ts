@@ -46,7 +46,7 @@ export interface GreetingsOptions extends Omit<GreetingContext, 'notes'> {
   readonly notes: MemberMetadataMap;
   readonly heartbeat_ms: number;
   /** How long to wait for a peer to record this incarnation before assuming that it cannot. */
-  readonly patience_ms: number;
+  readonly timeout_ms: number;
   /**
    * The initial `count`. Random, so that a reply to an earlier incarnation is not mistaken for a current one.
    */
@@ -74,7 +74,7 @@ interface Peer {
   /** The last verified incarnation of the peer; empty if there is none. */
   life: string;
   /** An unverified incarnation, and the lowest `count` that it must echo to be verified. */
-  doubt: { readonly life: string; readonly since: number } | undefined;
+  unverified: { readonly life: string; readonly since: number } | undefined;
   /** The `count` of its last greeting. */
   count: number;
   greeted_ms: number | undefined;
@@ -143,7 +143,7 @@ export class Greetings {
     return {
       index,
       life: '',
-      doubt: undefined,
+      unverified: undefined,
       count: 0,
       greeted_ms: undefined,
       knows_us: false,
@@ -184,7 +184,7 @@ export class Greetings {
     this.greetAll();
     const now_ms = this.#options.now_ms();
     if (this.#grown && now_ms - this.#persisted_ms >= PERSIST_INTERVAL_MS) this.#persist();
-    const hurries = now_ms - this.#started_ms < this.#options.patience_ms && !this.#isKnownToAll();
+    const hurries = now_ms - this.#started_ms < this.#options.timeout_ms && !this.#isKnownToAll();
     const beat_ms = Math.min(this.#options.heartbeat_ms, hurries ? STARTUP_BEAT_MS : MAX_BEAT_MS);
     this.#cancel = this.#options.after(beat_ms, () => this.#beat());
     this.#updatePermissions();
@@ -207,18 +207,18 @@ export class Greetings {
 
   /** Recomputes `#obstacle`, and `may_hear` and `may_address` for every peer. */
   #updatePermissions(): void {
-    const { now_ms, patience_ms, began, cluster } = this.#options;
-    this.#obstacle = this.#conflict() ?? this.#foreign.whyAside(this.#agreeingCount);
-    const isOver = now_ms() - this.#started_ms >= patience_ms;
+    const { now_ms, timeout_ms, began, cluster } = this.#options;
+    this.#obstacle = this.#conflict() ?? this.#foreign.whyExcluded(this.#agreeingCount);
+    const isOver = now_ms() - this.#started_ms >= timeout_ms;
     // A node with an empty journal may be a voter whose disk was replaced, so all peers must check it first.
     const isKnown = began > 0 || this.#isKnownToAll();
     for (const peer of this.#peers) {
-      const { refusal, doubt, knows_us, life } = peer;
+      const { refusal, unverified, knows_us, life } = peer;
       // All members of a rebuilt cluster send greetings. A peer that has sent none may belong to the old
       // cluster, which has the same IDs and addresses.
       const isMet = cluster === undefined || life !== '';
       const isWanted = this.#obstacle === undefined && refusal === undefined && isMet;
-      peer.may_hear = isWanted && doubt === undefined;
+      peer.may_hear = isWanted && unverified === undefined;
       peer.may_address = isWanted && (isOver || (isKnown && knows_us));
     }
   }
@@ -327,7 +327,7 @@ export class Greetings {
   }
 
   /** Returns the greeting with which this node identifies itself over TCP. */
-  card({ count }: Pick<Greeting, 'count'>): Greeting {
+  identify({ count }: Pick<Greeting, 'count'>): Greeting {
     return this.#greeting({ kept_life: '', kept_reached: 0, count });
   }
 
@@ -363,7 +363,7 @@ export class Greetings {
 
   #accept(peer: Peer, greeting: Greeting): void {
     const { index: from } = peer;
-    peer.doubt = undefined;
+    peer.unverified = undefined;
     peer.life = greeting.life;
     peer.obstacle = greeting.obstacle;
     peer.format = greeting.format;
@@ -383,11 +383,11 @@ export class Greetings {
    * appeared.
    */
   #isProven(peer: Peer, { life, heard }: Greeting): boolean {
-    if (peer.doubt?.life !== life) {
-      peer.doubt = { life, since: this.#count + 1 };
+    if (peer.unverified?.life !== life) {
+      peer.unverified = { life, since: this.#count + 1 };
       return false;
     }
-    return heard >= peer.doubt.since && heard <= this.#count;
+    return heard >= peer.unverified.since && heard <= this.#count;
   }
 
   #recordPeer(peer: Peer, greeting: Greeting): void {

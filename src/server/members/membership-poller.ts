@@ -31,7 +31,7 @@ export interface MembershipPollerOptions {
   /** The unreachable members and their last known addresses. */
   readonly silent: () => readonly { readonly index: AgentIndex; readonly address: Address }[];
   /** Returns this node's greeting. */
-  readonly card: () => Greeting;
+  readonly identify: () => Greeting;
   /** Whether the greeting's sender has applied more membership changes than this node. */
   readonly isAhead: (greeting: Greeting) => boolean;
   /** Called when an unreachable member returns a greeting over TCP. */
@@ -71,8 +71,8 @@ export class MembershipPoller {
   }
 
   #ask(index: AgentIndex, address: Address): void {
-    const { here, card, isAhead, onGreeting } = this.#options;
-    const end = queryGreeting(here, address, card(), (greeting) => {
+    const { here, identify, isAhead, onGreeting } = this.#options;
+    const end = queryGreeting(here, address, identify(), (greeting) => {
       // No greeting arrives if another member now has that address, because a node authenticates to one
       // specific member.
       if (greeting === undefined || isAhead(greeting)) return this.#askMembership(index, address);

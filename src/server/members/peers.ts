@@ -144,7 +144,7 @@ export class Peers {
       began,
       notes,
       heartbeat_ms,
-      patience_ms:
+      timeout_ms:
         options.trust === undefined
           ? Math.min(leader_timeout_ms, MAX_GREETING_TIMEOUT_MS)
           : KEYED_GREETING_TIMEOUT_MS,
@@ -178,7 +178,7 @@ export class Peers {
       origin: state.config,
       keyring: () => options.trust?.keyring,
       silent: () => this.#unreachable,
-      card: () => this.#greetings.card({ count: 0 }),
+      identify: () => this.#greetings.identify({ count: 0 }),
       isAhead: (greeting) => this.#isAhead(greeting),
       onGreeting: (from, greeting) => this.#greetings.answered(from, greeting),
       onNews: (news) => this.#learn(news),
@@ -348,7 +348,7 @@ export class Peers {
 
   /** Returns the reply to a greeting received over TCP. */
   answerTo(greeting: Greeting): Greeting {
-    return this.#greetings.card(greeting);
+    return this.#greetings.identify(greeting);
   }
 
   /**

@@ -119,7 +119,7 @@ export class Monitor {
   }
 
   /** Records that this node stepped down. */
-  giveWay(reason: string): void {
+  steppedDown(reason: string): void {
     this.#leads = false;
     this.#event_log.note({ kind: 'gave-way', text: reason });
   }

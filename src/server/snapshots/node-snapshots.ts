@@ -174,7 +174,7 @@ export class NodeSnapshots {
    * Opens a snapshot for a peer. The peer needs the following entries next, so they are retained during the
    * transfer and for a while after it.
    */
-  async lend(name: string, entry: Entry): Promise<OpenSnapshot | undefined> {
+  async openForPeer(name: string, entry: Entry): Promise<OpenSnapshot | undefined> {
     const opened = await this.snapshots.open(name, entry);
     if (opened === undefined || name === NEWEST_SNAPSHOT) return opened;
     const hold = (): void => this.#scheduler?.hold(opened.entry);

@@ -108,7 +108,7 @@ export class AlarmScheduler {
   }
 
   /** Proposes a system entry about a scheduled action. The proposal may be lost. */
-  say(own: Omit<SystemEntry, 'time_ms'>): void {
+  propose(own: Omit<SystemEntry, 'time_ms'>): void {
     this.#options.dispatch(this.#eventOf(own));
   }
 

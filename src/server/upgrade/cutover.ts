@@ -314,7 +314,7 @@ export class Cutover {
     const leads = (): boolean =>
       !this.#is_stopped && round !== undefined && state.proposer.reign?.round === round;
     return async (isOver, failure) => {
-      await this.#waiter.holds(() => isOver() || !leads(), Math.max(0, end_ms - now_ms()));
+      await this.#waiter.waitFor(() => isOver() || !leads(), Math.max(0, end_ms - now_ms()));
       if (!leads()) throw new Error('this node is no longer the leader');
       if (!isOver()) throw new Error(failure);
     };
@@ -379,14 +379,14 @@ export class Cutover {
     this.#begin(step.version);
     await this.#attempt;
     if (!runsActiveVersion(state))
-      await this.#waiter.holds(() => state.proposer.reign === undefined, state.config.leader_timeout_ms);
+      await this.#waiter.waitFor(() => state.proposer.reign === undefined, state.config.leader_timeout_ms);
   }
 
   /** Pauses new proposals. Resolves when all accepted requests have a response, or on timeout. */
   async rest(timeout_ms: number): Promise<void> {
     const { state, driver } = this.#options;
     driver.dispatch({ type: 'hand-over' });
-    await this.#waiter.holds(() => state.proposer.reign === undefined || isQuiesced(state), timeout_ms);
+    await this.#waiter.waitFor(() => state.proposer.reign === undefined || isQuiesced(state), timeout_ms);
   }
 
   /** Aborts the cutover in progress and prevents new ones. */

@@ -25,7 +25,7 @@ class Leader {
     this.calls = new Calls({
       programs: new Map(Object.entries(names).map(([name, more]) => [name, { ...program, name, ...more }])),
       open: () => (this.hasCaughtUp ? this.open : undefined),
-      say: (said) => this.said.push(said),
+      propose: (said) => this.said.push(said),
       round: () => this.round,
       keyOf: ({ key }) => `c1.${key}`,
       now_ms: () => this.#now_ms,

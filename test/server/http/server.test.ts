@@ -100,7 +100,7 @@ describe('server: status over HTTP', () => {
         end();
       }
     }
-    const answer = { code: 200, type: 'text/plain', patience_ms: 50 };
+    const answer = { code: 200, type: 'text/plain', send_timeout_ms: 50 };
     const route: Route = { methods: ['GET'], open_to: 'read', answer: () => ({ ...answer, body: much() }) };
     server = await serveHttp({ address: LOOPBACK, port: String(port) }, { '/much': route });
     // Who listens for an answer and never reads it holds it up.

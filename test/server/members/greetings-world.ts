@@ -103,7 +103,7 @@ export class Member {
       began: disk.groups,
       notes: disk.notes,
       heartbeat_ms: 200,
-      patience_ms: PATIENCE_MS,
+      timeout_ms: PATIENCE_MS,
       first_count: Number(life.slice(4)) * 1_000_000,
       reached: () => this.groups,
       memberOf: (agent) => {

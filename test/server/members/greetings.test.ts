@@ -234,12 +234,12 @@ describe('greetings (spec.md, "Greetings")', () => {
       const alone = world.start(7001, fresh('aa'), ADDRESSES.slice(0, 1));
       const b = world.start(7002, fresh('bb'));
       await world.pass(100);
-      b.greetings.answered(agentIndex(0), alone.greetings.card({ count: 0 }));
+      b.greetings.answered(agentIndex(0), alone.greetings.identify({ count: 0 }));
       expect(b.refusal(7001)).to.match(
         /127\.0\.0\.1:7002 and 127\.0\.0\.1:7003 are missing at 127\.0\.0\.1:7001$/,
       );
       const c = world.start(7003, fresh('cc'));
-      b.greetings.answered(agentIndex(2), c.greetings.card({ count: 0 }));
+      b.greetings.answered(agentIndex(2), c.greetings.identify({ count: 0 }));
       expect(b.log).to.deep.equal(['member-refused', 'no-datagrams']);
     });
 
@@ -302,7 +302,7 @@ describe('greetings (spec.md, "Greetings")', () => {
       const [, b] = await threeOf(world);
       world.cut = (from) => from.port === '7001';
       const restored = new World().start(7001, fresh('dd'), ADDRESSES.slice(0, 3), x);
-      b!.greetings.answered(agentIndex(0), restored.greetings.card({ count: 0 }));
+      b!.greetings.answered(agentIndex(0), restored.greetings.identify({ count: 0 }));
       expect(b!.refusal(7001)).to.match(/^127\.0\.0\.1:7001 belongs to a cluster that .*"paxosd remove 1"$/);
       restored.greetings.meet(b!.self, sample(b!));
       expect(restored.greetings.neighbours).to.eql([

@@ -23,7 +23,7 @@ function answerOf(changes: object = {}): string {
   return JSON.stringify({ member: 4, leader: null, agents: names, membership, committed: 9_000, ...changes });
 }
 
-const card: Greeting = {
+const identify: Greeting = {
   ...{ members: listOf({ agents }), journal: 'j', life: 'l', began: 1, reached: 1, journals: '', known: '' },
   ...{ noted: 0, count: 1, heard: 0, obstacle: '', format: 2, committed: entry(0), changes: 0 },
   ...{
@@ -67,7 +67,7 @@ describe('questions to members that are silent', () => {
         origin: { agents },
         keyring: () => undefined,
         silent: () => [{ index: agentIndex(0), address: { address: '127.0.0.1', port: String(port) } }],
-        card: () => card,
+        identify: () => identify,
         isAhead: ({ changes }) => changes > 0,
         onGreeting: (_from, greeting) => resolve(greeting),
         onNews: resolve,
@@ -80,11 +80,11 @@ describe('questions to members that are silent', () => {
   }
 
   it('are answered with the members of today, where others have taken the place of those that it knows', async () => {
-    for (const greeting of [{ ...card, changes: 5 }, undefined]) {
+    for (const greeting of [{ ...identify, changes: 5 }, undefined]) {
       const news = await asking(await stranger(greeting));
       expect(news).to.deep.include({ from: 3, committed: 9_000 });
     }
-    expect(await asking(await stranger({ ...card, life: 'other' }))).to.have.property('life', 'other');
+    expect(await asking(await stranger({ ...identify, life: 'other' }))).to.have.property('life', 'other');
   });
 
   it('are answered by nobody of another cluster, and by nothing that is no answer', () => {

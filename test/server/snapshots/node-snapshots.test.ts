@@ -114,7 +114,7 @@ describe('server, the snapshots of a node (spec.md, "Snapshots")', () => {
     const node = await (await follower(clock)).attach();
     await node.grow(2 * DUE);
     expect(node.first).to.equal(DUE);
-    const lent = (await node.snapshots.lend(ANY_SNAPSHOT, entry(0)))!;
+    const lent = (await node.snapshots.openForPeer(ANY_SNAPSHOT, entry(0)))!;
     expect(lent.entry).to.equal(2 * DUE);
     for (let part = 0; part < 6; part++) {
       clock.ms += 9 * 60_000;

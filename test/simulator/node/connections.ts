@@ -69,7 +69,7 @@ export class Connections {
       case MessageType.ClientApp: {
         const isGone = message.entry < this.core.state.learner.first;
         if (!isGone && message.snapshot !== NEWEST_SNAPSHOT) return this.#serve(end, message.entry);
-        return this.snapshots?.lend(end, message, (entry) => this.#serve(end, entry));
+        return this.snapshots?.openForPeer(end, message, (entry) => this.#serve(end, entry));
       }
       case MessageType.ClientConnectRequest:
       case MessageType.ClientRequest:

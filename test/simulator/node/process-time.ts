@@ -61,9 +61,9 @@ export class ProcessTime {
     const { world } = this.process;
     const { wishes } = this.#due;
     if (wishes === undefined || world.calm) return;
-    for (const of of wishes.open.keys()) if (world.random.chance(MISTAKES)) this.#due.say({ of });
+    for (const of of wishes.open.keys()) if (world.random.chance(MISTAKES)) this.#due.propose({ of });
     this.#last.push(...wishes.open.keys());
-    for (const of of this.#last.splice(0, this.#last.length - REMEMBERED)) this.#due.say({ of });
+    for (const of of this.#last.splice(0, this.#last.length - REMEMBERED)) this.#due.propose({ of });
   }
 
   /** Called after each batch of events. */

@@ -99,7 +99,7 @@ export class ProcessSnapshots {
   }
 
   /** Sends a snapshot to a peer that is missing compacted entries, or that requests only a snapshot. */
-  lend(
+  openForPeer(
     end: StreamEnd,
     { snapshot: name, entry, offset = 0 }: ClientApp,
     onSent: (entry: Entry) => void,
@@ -107,7 +107,7 @@ export class ProcessSnapshots {
     const { world } = this.process;
     if (name === undefined) return this.#refuse(end);
     world.stir();
-    this.snapshots.lend(name, entry).then(
+    this.snapshots.openForPeer(name, entry).then(
       (opened) =>
         world.enter(() =>
           this.process.arrive(() => {

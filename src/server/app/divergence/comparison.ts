@@ -28,7 +28,7 @@ const BUSY_PAUSE_MS = 1_000;
 /** The local application. */
 export interface ComparedApp {
   /** Number of runs so far. */
-  readonly lives: number;
+  readonly runs: number;
   /** Whether this run has replayed the log as it was when it connected. */
   readonly has_begun: boolean;
   /**
@@ -86,7 +86,7 @@ export class Comparison {
 
   /** Whether the initial replay of the current run has been compared. */
   get is_over(): boolean {
-    return this.#compared_run === this.#options.app.lives;
+    return this.#compared_run === this.#options.app.runs;
   }
 
   /** Starts periodic comparisons. */
@@ -121,7 +121,7 @@ export class Comparison {
   async poll(): Promise<boolean> {
     const { state, app, check } = this.#options;
     const { leader } = state.election;
-    if (state.proposer.reign !== undefined) this.#compared_run = app.lives;
+    if (state.proposer.reign !== undefined) this.#compared_run = app.runs;
     if (state.proposer.reign !== undefined && app.unknown !== undefined)
       return this.#learnFromAll(app.unknown);
     if (leader === undefined || state.proposer.reign !== undefined || !state.config.has_app) return false;
@@ -134,12 +134,12 @@ export class Comparison {
   async #compare(leader: AgentIndex): Promise<boolean> {
     const { state, app } = this.#options;
     const { answers } = state.clients;
-    const { lives: life, has_begun } = app;
+    const { runs: life, has_begun } = app;
     this.#skip(answers.answered);
     const first = this.#next;
     const own = readDigests(digestsOf(answers, first, MAX_DIGESTS));
     const theirs = own.length === 0 ? [] : await this.#ask(leader, first, own.length);
-    if (life !== app.lives || answers.app !== 'attached') return false;
+    if (life !== app.runs || answers.app !== 'attached') return false;
     const length = Math.min(own.length, theirs.length);
     const at = theirs.findIndex(
       (digest, i) => i < length && digest !== 0 && own[i] !== 0 && digest !== own[i],

@@ -97,12 +97,12 @@ export class AppExchange {
   }
 
   /** Wraps `states` so that each snapshot is provided as a copy that the application can read. */
-  lending(states: States): States {
+  withCopies(states: States): States {
     let chosen: LoadFile | undefined;
     return {
       choose: async () => {
         await this.#open();
-        await this.takeBack();
+        await this.removeCopy();
         const state = await states.choose();
         chosen = state;
         return state && { ...state, file: await this.#share(state.file) };
@@ -120,7 +120,7 @@ export class AppExchange {
   }
 
   /** Removes the copy once the application no longer needs it. */
-  async takeBack(): Promise<void> {
+  async removeCopy(): Promise<void> {
     const lent = this.#shared;
     this.#shared = undefined;
     if (lent !== undefined) await drop(lent);

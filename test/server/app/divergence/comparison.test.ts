@@ -25,7 +25,7 @@ class World {
   readonly record = new MemoryRecord();
   readonly check = new ResponseCheck(this.record);
   readonly app = {
-    lives: 1,
+    runs: 1,
     has_begun: true,
     reloads: 0,
     unknown: undefined as Entry | undefined,

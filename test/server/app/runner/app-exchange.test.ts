@@ -55,7 +55,7 @@ describe('server, files of an application that runs as another user', () => {
       const [state, other] = ['state', 'other'].map((name) => join(folder, 'snapshots', name));
       const exchange = await AppExchange.for(folder, 'nobody');
       const failed: string[] = [];
-      const states = exchange!.lending({
+      const states = exchange!.withCopies({
         choose: () => Promise.resolve({ entry: entry(1), file: state!, bytes: 5, answers: [] }),
         failed: ({ file }) => failed.push(file),
       });
