@@ -6,7 +6,7 @@ import { freePorts } from '../support/cluster-ports.js';
 import { itIfEvery } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { eventually } from '../support/process.js';
-import { useLives } from './app-life.js';
+import { useRuns } from './app-run.js';
 import { Example } from './readme.js';
 
 /** A service that tells what it was asked, and how often; `/die` ends it. */
@@ -30,7 +30,7 @@ interface Answer {
 
 describe('examples: an HTTP service behind the log', function () {
   this.timeout(TEST_TIMEOUT_MS);
-  const begin = useLives();
+  const begin = useRuns();
 
   it('is asked once for each key, and only what is a request', async () => {
     const app = await begin('node', 'examples/http/adapter.js', 'node', '-e', SERVICE);

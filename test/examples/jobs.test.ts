@@ -5,7 +5,7 @@ import { expect } from 'chai';
 import { itIfEvery } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { eventually, type Program } from '../support/process.js';
-import { useLives, type AppLife } from './app-life.js';
+import { useRuns, type AppRun } from './app-run.js';
 import { Example } from './readme.js';
 
 interface Job {
@@ -17,7 +17,7 @@ describe('examples: the job queue', function () {
   this.timeout(TEST_TIMEOUT_MS);
 
   describe('the application', () => {
-    let app: AppLife;
+    let app: AppRun;
     const ask = async (op: string, more: object = {}): Promise<unknown> => {
       const answer = await app.handle({ op, ...more });
       return answer.startsWith('error: ') ? answer : JSON.parse(answer);
@@ -26,7 +26,7 @@ describe('examples: the job queue', function () {
     const file = join(tmpdir(), `paxosd-jobs-${process.pid}`);
     afterEach(() => rm(file, { force: true }));
 
-    const begin = useLives();
+    const begin = useRuns();
     beforeEach(async () => {
       app = await begin('python3', 'examples/jobs/app.py');
     });

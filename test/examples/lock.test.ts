@@ -2,7 +2,7 @@ import { rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { useLives, type AppLife } from './app-life.js';
+import { useRuns, type AppRun } from './app-run.js';
 import { Example } from './readme.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { type Program } from '../support/process.js';
@@ -17,14 +17,14 @@ describe('examples: locks', function () {
   this.timeout(TEST_TIMEOUT_MS);
 
   describe('the application', () => {
-    let app: AppLife;
+    let app: AppRun;
     const ask = async (op: string, more: object = {}): Promise<Standing> =>
       JSON.parse(await app.handle({ op, lock: 'a', ...more })) as Standing;
 
     const file = join(tmpdir(), `paxosd-lock-${process.pid}`);
     afterEach(() => rm(file, { force: true }));
 
-    const begin = useLives();
+    const begin = useRuns();
     beforeEach(async () => {
       app = await begin('node', 'examples/lock/app.js');
     });

@@ -7,7 +7,7 @@ import { codeBlocks, readText } from '../docs/markdown.js';
 import { EVERY, itIfEvery } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import { PROJECT } from '../support/process.js';
-import { useLives, type AppLife } from './app-life.js';
+import { useRuns, type AppRun } from './app-run.js';
 import { Example } from './readme.js';
 
 /** Without an end. */
@@ -18,8 +18,8 @@ const IS_NEW_PYTHON = spawnSync('python3', ['-c', 'from sqlite3 import SQLITE_TO
 (IS_NEW_PYTHON ? describe : describe.skip)('examples: the store on SQLite (with Python 3.11)', function () {
   this.timeout(TEST_TIMEOUT_MS);
   let folder: string;
-  const life = useLives();
-  const begin = (file = 'store.db'): Promise<AppLife> =>
+  const life = useRuns();
+  const begin = (file = 'store.db'): Promise<AppRun> =>
     life('python3', 'examples/sqlite/store.py', join(folder, file));
 
   beforeEach(async () => {

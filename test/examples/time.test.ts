@@ -10,7 +10,7 @@ import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import type { Cluster } from '../support/cluster.js';
 import { itWith } from '../support/it-with.js';
 import { eventually, PROJECT } from '../support/process.js';
-import { useLives, type AppLife } from './app-life.js';
+import { useRuns, type AppRun } from './app-run.js';
 
 const PAGE = readText('docs/how-to/write-an-application.md');
 
@@ -26,8 +26,8 @@ describe('examples: programs that go by the time of the log (docs/how-to/write-a
   const folder = mkdtempSync(join(tmpdir(), 'paxosd-time-'));
   after(() => rmSync(folder, { recursive: true }));
 
-  const life = useLives();
-  const begin = (program: string): Promise<AppLife> => {
+  const life = useRuns();
+  const begin = (program: string): Promise<AppRun> => {
     const file = join(folder, 'program');
     writeFileSync(file, program);
     chmodSync(file, 0o755);

@@ -22,8 +22,8 @@ function sum(faults: ReadonlyMap<string, number>): number {
 
 /** One line that says what a period brought. It is only printed when all checks have passed. */
 export function periodLine(period: Period): string {
-  const { number, faults, acknowledged, abandoned, refused, leader_ms, answer_ms, entries, vitals } = period;
-  const { elections, tries, rounds, rss_bytes, peak_rss_bytes, descriptors, journal_bytes } = vitals;
+  const { number, faults, acknowledged, abandoned, refused, leader_ms, answer_ms, entries, health } = period;
+  const { elections, tries, rounds, rss_bytes, peak_rss_bytes, descriptors, journal_bytes } = health;
   return [
     `${number}: ${sum(faults)} faults (${listed(faults)})`,
     `${acknowledged} acknowledged, ${abandoned} abandoned, ${refused} refused`,
@@ -58,12 +58,12 @@ export class Totals {
       `${total((p) => p.acknowledged)} requests acknowledged, ${total((p) => p.abandoned)} abandoned with unknown ` +
         `outcome, ${total((p) => p.refused)} refused for certain, ${total((p) => p.lost_sessions)} lost with their session`,
       `${last?.entries ?? 0} entries, of them ${last?.no_ops ?? 0} no-ops and ${last?.duplicates ?? 0} repeated requests`,
-      `${total((p) => p.vitals.elections)} elections in ${total((p) => p.vitals.tries)} tries, rounds grew by ` +
-        `${total((p) => p.vitals.rounds)}`,
+      `${total((p) => p.health.elections)} elections in ${total((p) => p.health.tries)} tries, rounds grew by ` +
+        `${total((p) => p.health.rounds)}`,
       `after healing a leader within ${seconds(most((p) => p.leader_ms))} and an answer within ` +
         seconds(most((p) => p.answer_ms)),
-      `at most ${mib(most((p) => p.vitals.peak_rss_bytes))} resident, ${most((p) => p.vitals.descriptors)} ` +
-        `descriptors, a journal of ${mib(most((p) => p.vitals.journal_bytes))} per node`,
+      `at most ${mib(most((p) => p.health.peak_rss_bytes))} resident, ${most((p) => p.health.descriptors)} ` +
+        `descriptors, a journal of ${mib(most((p) => p.health.journal_bytes))} per node`,
     ];
   }
 }

@@ -15,7 +15,7 @@ import { must, type SoakOptions } from './options.js';
 import { PROCESS_FAULTS } from './process-faults.js';
 import { now_ns } from './record.js';
 import { periodLine, Totals } from './report.js';
-import { Doctor, type Vitals } from './vitals.js';
+import { Doctor, type Health } from './health.js';
 
 /** The key-value application that comes with the program. */
 const KV_APP = `'${process.execPath}' '${PROJECT}dist/clients/typescript/kvapp.js'`;
@@ -40,7 +40,7 @@ export interface Period {
   /** From the end of all faults to a leader whom all follow, and to the first answer. */
   readonly leader_ms: number;
   readonly answer_ms: number;
-  readonly vitals: Vitals;
+  readonly health: Health;
   /** Entries chosen since the beginning, and among them no-ops and requests that had been executed before. */
   readonly entries: number;
   readonly no_ops: number;
@@ -94,13 +94,13 @@ class Soak {
     const recorded = await this.#check();
     const count = [...faults.values()].reduce((sum, each) => sum + each, 0);
     const { checked: entries, no_ops, duplicates, value_length } = this.#audit;
-    const vitals = await this.#doctor.look(count, entries, value_length);
+    const health = await this.#doctor.look(count, entries, value_length);
     await this.#readAll();
     const { abandoned, refused, lost_sessions } = recorded;
     const acknowledged = recorded.acknowledged.length;
     return {
       ...{ number, faults, acknowledged, abandoned, refused, lost_sessions, leader_ms, answer_ms },
-      ...{ vitals, entries, no_ops, duplicates },
+      ...{ health, entries, no_ops, duplicates },
     };
   }
 

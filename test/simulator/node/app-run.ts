@@ -7,7 +7,7 @@ import {
   type AppStatus,
 } from '../../../src/server/app/runner/app-process.js';
 import type { Application } from '../../../src/server/app/application.js';
-import type { AppRunner } from '../../../src/server/app/application-options.js';
+import type { AppRunner } from '../../../src/server/app/application.js';
 import { isPoison, type Rules } from '../checkers/program.js';
 import { AppProcess, type AppHost } from './app-process.js';
 import type { Core, Process } from './process.js';

@@ -19,7 +19,7 @@ const SPARE_JOURNAL_BYTES = 8 * 1024 * 1024;
 const TRIES_PER_FAULT = 12;
 
 /** What one check saw of the nodes. */
-export interface Vitals {
+export interface Health {
   readonly rss_bytes: number;
   readonly peak_rss_bytes: number;
   readonly descriptors: number;
@@ -78,10 +78,10 @@ export class Doctor {
   }
 
   /** Throws a Violation if anything has grown past its bound after `faults` faults. */
-  async look(faults: number, entries: number, value_length: number): Promise<Vitals> {
+  async look(faults: number, entries: number, value_length: number): Promise<Health> {
     await this.#expectFewDescriptors();
-    const vitals = await this.#examine();
-    const { peak_rss_bytes, journal_bytes, tries, rounds } = vitals;
+    const health = await this.#examine();
+    const { peak_rss_bytes, journal_bytes, tries, rounds } = health;
     must(peak_rss_bytes <= MAX_RSS_BYTES, `a node took ${peak_rss_bytes} bytes, more than ${MAX_RSS_BYTES}`);
     const max_journal_bytes = SPARE_JOURNAL_BYTES + value_length * 2 + entries * MAX_ENTRY_BYTES;
     must(
@@ -92,7 +92,7 @@ export class Doctor {
     must(tries <= max_tries, `${tries} tries to lead after ${faults} faults, more than ${max_tries}`);
     const max_rounds = 2 * this.cluster.nodes.length * tries;
     must(rounds <= max_rounds, `rounds grew by ${rounds} in ${tries} tries, more than ${max_rounds}`);
-    return vitals;
+    return health;
   }
 
   async #expectFewDescriptors(): Promise<void> {
@@ -102,7 +102,7 @@ export class Doctor {
     await eventually(`at most ${max} descriptors per node`, areFew, { seen });
   }
 
-  async #examine(): Promise<Vitals> {
+  async #examine(): Promise<Health> {
     const { nodes } = this.cluster;
     const statuses = await Promise.all(nodes.map((node) => node.until('its status', () => true)));
     const round = Math.max(...statuses.map(({ promised_round }) => promised_round));

@@ -29,7 +29,7 @@ interface Hello {
  * One life of an application, as its node sees it: values go in, one after the other, and answers come out. To one that says things
  * to itself it is a node in small: time passes when a test says so, and what has to be heard by then is heard.
  */
-export class AppLife {
+export class AppRun {
   readonly #program: RunningProgram;
   readonly #connection: FakeConnection;
   /** The entry from which on it wants the log. */
@@ -53,7 +53,7 @@ export class AppLife {
   }
 
   /** Starts it by the words that stand behind `--app`, with paths from the project's folder. */
-  static async begin(node: FakeNode, words: readonly [string, ...string[]]): Promise<AppLife> {
+  static async begin(node: FakeNode, words: readonly [string, ...string[]]): Promise<AppRun> {
     const language = { name: 'an example', command: () => words, missing: undefined };
     const place = { PAXOS_ADDR: '127.0.0.1', PAXOS_PORT: String(node.port) };
     const python = { PYTHONPATH: 'clients/python', PYTHONDONTWRITEBYTECODE: '1' };
@@ -61,7 +61,7 @@ export class AppLife {
     const connection = await Promise.race([node.accept(PATIENCE_MS), program.hasEnded.then(() => undefined)]);
     if (connection === undefined) throw new Error(`it ended, and said: ${program.stderr}`);
     await connection.hear(PATIENCE_MS);
-    return new AppLife(program, connection, (await connection.hear(PATIENCE_MS)) as Hello);
+    return new AppRun(program, connection, (await connection.hear(PATIENCE_MS)) as Hello);
   }
 
   /** What its clock shows. */
@@ -149,8 +149,8 @@ export class AppLife {
 }
 
 /** Begins lives of applications, which end with their test. */
-export function useLives(): (...words: [string, ...string[]]) => Promise<AppLife> {
-  const lives: AppLife[] = [];
+export function useRuns(): (...words: [string, ...string[]]) => Promise<AppRun> {
+  const lives: AppRun[] = [];
   const nodes: FakeNode[] = [];
   afterEach(async () => {
     await Promise.all(lives.splice(0).map((life) => life.end()));
@@ -159,7 +159,7 @@ export function useLives(): (...words: [string, ...string[]]) => Promise<AppLife
   return async (...words) => {
     const node = await FakeNode.start();
     nodes.push(node);
-    const life = await AppLife.begin(node, words);
+    const life = await AppRun.begin(node, words);
     lives.push(life);
     return life;
   };
