@@ -78,14 +78,14 @@ export class Clients {
     client.asked = [];
   }
 
-  asks(client: LabClient, no: number, value: string): void {
+  onRequest(client: LabClient, no: number, value: string): void {
     client.no = Math.max(client.no, no);
     const again = client.asked.find((one) => one.no === no);
     if (again === undefined) client.asked.push({ no, value, sent: true });
     else again.sent = true;
   }
 
-  hears(agent: number, connection: number, message: ClientReply): void {
+  onReply(agent: number, connection: number, message: ClientReply): void {
     const client = this.on(agent, connection);
     if (client === undefined) return;
     switch (message.type) {

@@ -40,7 +40,7 @@ export class CoreNode {
   #held: SendEffect[] = [];
   constructor(
     readonly config: AgentConfig,
-    private readonly watch: SafetyChecker,
+    private readonly checker: SafetyChecker,
     private readonly onLeft: (sent: Sent) => void,
   ) {
     this.state = newAgent(config);
@@ -68,27 +68,27 @@ export class CoreNode {
     this.#noteRead(event);
     const effects = step(this.state, event);
     for (const effect of effects) this.#carryOut(effect);
-    this.watch.stepped(this);
+    this.checker.stepped(this);
     return effects;
   }
 
   #noteRead(event: Event): void {
-    if (event.type === 'read-answered') this.watch.readSaid(this.self, event.ticket);
+    if (event.type === 'read-answered') this.checker.readResult(this.self, event.ticket);
     if (event.type !== 'client' || event.message.type !== MessageType.ClientRequest) return;
     const { request, read } = event.message;
     const id = this.state.clients.connections.get(event.connection)?.session ?? request.id;
-    if (read === true) this.watch.readAsked(this.self, { ...request, id });
+    if (read === true) this.checker.readAsked(this.self, { ...request, id });
   }
 
   #carryOut(effect: Effect): void {
     switch (effect.type) {
       case 'reply':
         if (effect.message.type !== MessageType.ClientResponse) return;
-        if (effect.message.read === true) this.watch.readAnswered(this.self, effect.message.request);
-        else this.watch.answered(effect.message.entry, effect.message.request);
+        if (effect.message.read === true) this.checker.readAnswered(this.self, effect.message.request);
+        else this.checker.answered(effect.message.entry, effect.message.request);
         return;
       case 'read':
-        for (const read of effect.reads) this.watch.readHanded(this.self, read, effect.index);
+        for (const read of effect.reads) this.checker.readHanded(this.self, read, effect.index);
         return;
       case 'persist':
         this.#pending.push(effect.record);
@@ -110,7 +110,7 @@ export class CoreNode {
 
   #leave({ to, message }: SendEffect): void {
     const sent: Sent = { from: this.self, to, message };
-    this.watch.left(sent);
+    this.checker.left(sent);
     this.onLeft(sent);
   }
 
@@ -126,7 +126,7 @@ export class CoreNode {
   flush(count = this.#pending.length): Effect[] {
     for (const record of this.#pending.splice(0, count)) {
       this.disk.push(record);
-      this.watch.durable(this.self, record);
+      this.checker.durable(this.self, record);
     }
     const durable = position(this.state.journal.appended - this.#pending.length);
     const waiting = this.#held;
@@ -154,7 +154,7 @@ export class CoreNode {
     this.flush();
     if (learner.recorded < learner.committed) return false;
     const taken = snapshotOf(this.state, { cluster: 'bag', format: 2 }, []);
-    this.watch.saved(this.self, taken);
+    this.checker.saved(this.self, taken);
     this.snapshots = [...this.snapshots.slice(-1), { ...taken, sessions: [...taken.sessions] }];
     return true;
   }
@@ -178,7 +178,7 @@ export class CoreNode {
   install(snapshot: Snapshot): Effect[] {
     this.#cut(snapshot.entry);
     this.snapshots = [snapshot];
-    this.watch.forget(this.self);
+    this.checker.forget(this.self);
     return this.step({ type: 'installed', snapshot });
   }
 
@@ -196,7 +196,7 @@ export class CoreNode {
     if (first !== undefined && this.compacted) restore(this.state, this.base, first);
     for (const record of this.disk) recover(this.state, record);
     this.up = true;
-    this.watch.recovered(this);
+    this.checker.recovered(this);
     return this.step({ type: 'start' });
   }
 }

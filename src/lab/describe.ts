@@ -95,7 +95,7 @@ export function describeEffects(
   now: readonly NodeView[],
   names: Names = AGENTS,
 ): string[] {
-  const heard = passed.flatMap((one) => {
+  const received = passed.flatMap((one) => {
     if (one.kind !== 'arrived')
       return one.kind === 'asked'
         ? [`The client sends to node ${names.of(one.agent)}: ${clientMessageLabel(one.message, names)}.`]
@@ -103,13 +103,13 @@ export function describeEffects(
     const { from, to, message } = one.sent;
     return [`Node ${names.of(to)} receives from node ${names.of(from)}: ${messageLabel(message)}.`];
   });
-  const told = passed.flatMap((one) =>
+  const replies = passed.flatMap((one) =>
     one.kind === 'told'
       ? [`Node ${names.of(one.agent)} replies to the client: ${clientMessageLabel(one.message, names)}.`]
       : [],
   );
   const changed = now.flatMap((agent, i) => changesOf(before[i], agent, names));
-  return [...heard, ...changed, ...told];
+  return [...received, ...changed, ...replies];
 }
 
 function changesOf(before: NodeView | undefined, now: NodeView, names: Names): string[] {
@@ -193,13 +193,13 @@ export function describeAction(verb: string): string[] {
 }
 
 /** A safety violation and its location. */
-export interface Verdict {
+export interface Violation {
   readonly text: string;
   readonly agent?: number;
   readonly entry?: number;
 }
 
-export function explain(error: UnsafeError | InvariantError): Verdict {
+export function explain(error: UnsafeError | InvariantError): Violation {
   if (error instanceof InvariantError)
     return { text: `A node violated an invariant and stopped: ${error.invariant}.` };
   const { agent, from, self, entry, round, before, key, decree, chosen } = error.details;

@@ -5,11 +5,11 @@ import type { Scenario } from './scenario.js';
 import type { LabClient } from './clients.js';
 
 /** Simulated latencies, typical of machines in one city. */
-const WAY_MS = 10;
+const LINK_LATENCY_MS = 10;
 const STREAM_MS = 20;
 /** A client's reconnect delay and request timeout. */
 const RETRY_MS = 100;
-const PATIENCE_MS = 1_500;
+const CLIENT_TIMEOUT_MS = 1_500;
 
 /** An automatic command and its time. */
 export interface Due {
@@ -23,7 +23,7 @@ export interface Due {
  */
 export class EventQueue {
   #now_ms = 0;
-  #draws = 1;
+  #seed = 1;
   readonly #timers = new WeakMap<object, number>();
   /** When each pending event other than a timer started waiting, by name. */
   readonly #since = new Map<string, number>();
@@ -60,37 +60,38 @@ export class EventQueue {
 
   /** Computes a message's shortest selector only when it is about to be delivered. */
   #named(scenario: Scenario, command: string): string {
-    const no = /^letter (\d+)$/.exec(command)?.[1];
-    const letter = scenario.network.transit.find((one) => one.no === Number(no));
-    return letter === undefined ? command : `deliver ${scenario.network.wordsFor(letter)}`;
+    const no = /^packet (\d+)$/.exec(command)?.[1];
+    const packet = scenario.network.transit.find((one) => one.no === Number(no));
+    return packet === undefined ? command : `deliver ${scenario.network.selectorFor(packet)}`;
   }
 
   #dueOf(timer: { min_ms: number; max_ms: number }): number {
     const known = this.#timers.get(timer);
     if (known !== undefined) return known;
-    const due_ms = this.#now_ms + timer.min_ms + this.#draw() * (timer.max_ms - timer.min_ms);
+    const due_ms = this.#now_ms + timer.min_ms + this.#random() * (timer.max_ms - timer.min_ms);
     this.#timers.set(timer, due_ms);
     return due_ms;
   }
 
   /** A pseudo-random generator with a fixed seed. */
-  #draw(): number {
-    this.#draws = (this.#draws * 48_271) % 2_147_483_647;
-    return this.#draws / 2_147_483_647;
+  #random(): number {
+    this.#seed = (this.#seed * 48_271) % 2_147_483_647;
+    return this.#seed / 2_147_483_647;
   }
 
   /** Yields the name, delay and command of each pending event other than a timer. */
   *#waiting(scenario: Scenario): Generator<[string, { after_ms: number; command: string }]> {
     const { nodes, network, clients } = scenario;
     for (const { no, to } of network.transit) {
-      if (nodes[to]?.paused !== true) yield [`letter ${no}`, { after_ms: WAY_MS, command: `letter ${no}` }];
+      if (nodes[to]?.paused !== true)
+        yield [`packet ${no}`, { after_ms: LINK_LATENCY_MS, command: `packet ${no}` }];
     }
     for (const node of nodes) {
       const command = streamOf(scenario, node);
       if (command !== undefined) yield [command, { after_ms: STREAM_MS, command }];
     }
     for (const client of clients.all) {
-      const next = habitOf(client, nodes);
+      const next = nextClientAction(client, nodes);
       if (next !== undefined) yield [`${client.name} ${client.connection} ${next.command}`, next];
     }
   }
@@ -113,7 +114,7 @@ function streamOf({ nodes, network }: Scenario, { self, up, paused, state }: Cor
 /**
  * Returns the next action of a client with pending requests: follow a redirect, resend, or try another node.
  */
-function habitOf(
+function nextClientAction(
   { name, at, last, id, asked, elsewhere }: LabClient,
   nodes: readonly CoreNode[],
 ): { after_ms: number; command: string } | undefined {
@@ -124,13 +125,13 @@ function habitOf(
   const other = awake.find((agent) => agent > last) ?? awake.find((agent) => agent !== last);
   if (elsewhere !== undefined) {
     const leader = Number(elsewhere) - FIRST_PORT;
-    if (awake.includes(leader)) return { after_ms: WAY_MS, command: connect(leader) };
+    if (awake.includes(leader)) return { after_ms: LINK_LATENCY_MS, command: connect(leader) };
   }
   if (at === undefined)
     return awake.length === 0 ? undefined : { after_ms: RETRY_MS, command: connect(other ?? last) };
   if (next !== undefined && awake.includes(at)) {
     const command = `client ${name} request no=${next.no} value=${quoted(next.value)}`;
-    return { after_ms: WAY_MS, command };
+    return { after_ms: LINK_LATENCY_MS, command };
   }
-  return other === undefined ? undefined : { after_ms: PATIENCE_MS, command: connect(other) };
+  return other === undefined ? undefined : { after_ms: CLIENT_TIMEOUT_MS, command: connect(other) };
 }

@@ -17,7 +17,7 @@ export class Generations {
   #next = 0;
   #no = 1;
   /** The application parts of valid configuration entries. */
-  readonly #said = new Map<number, ApplicationEntry>();
+  readonly #application_entries = new Map<number, ApplicationEntry>();
 
   constructor(agents: AgentIndex[]) {
     this.#all = [agents];
@@ -34,7 +34,7 @@ export class Generations {
 
   /** Returns the application part of this entry, if any. */
   applicationAt(entry: number): ApplicationEntry | undefined {
-    return this.#said.get(entry);
+    return this.#application_entries.get(entry);
   }
 
   is(generation: number, voters: readonly AgentIndex[]): boolean {
@@ -59,7 +59,7 @@ export class Generations {
         ?.filter(({ role }) => role === 'voter')
         .map((member) => (member.id - 1) as AgentIndex);
       if (voters !== undefined && !this.#change(voters)) continue;
-      if (app !== undefined) this.#said.set(this.#next, app);
+      if (app !== undefined) this.#application_entries.set(this.#next, app);
       this.#no++;
     }
   }

@@ -7,7 +7,7 @@ import { AGENTS } from './names.js';
 import type { Packet } from './network.js';
 import { showDecree } from './scenario-text.js';
 import { Scenario, type Passed } from './scenario.js';
-import { explain, describeEffects, describeAction, type Verdict } from './describe.js';
+import { explain, describeEffects, describeAction, type Violation } from './describe.js';
 import { parseScenarioFile, formatScenarioFile, type Step, type ScenarioFile } from './scenario-file.js';
 import { EventQueue } from './event-queue.js';
 import type { View } from './view.js';
@@ -16,13 +16,13 @@ import type { View } from './view.js';
 export const MAX_TEXT_LENGTH = 1_000_000;
 
 /** Commands that select messages in transit. */
-const ON_LETTERS: ReadonlySet<string> = new Set(['deliver', 'drop', 'duplicate', 'hold', 'copy']);
+const PACKET_COMMANDS: ReadonlySet<string> = new Set(['deliver', 'drop', 'duplicate', 'hold', 'copy']);
 
 /** Maximum number of timers without a visible effect that one step skips. */
 const MAX_SILENT = 50;
 
 /** Commands that only print. The laboratory omits them because it displays all state. */
-const TELLING: ReadonlySet<string> = new Set(['state', 'chosen', 'network', 'timers']);
+const PRINT_COMMANDS: ReadonlySet<string> = new Set(['state', 'chosen', 'network', 'timers']);
 
 /**
  * A scenario that can be stepped in both directions and branched. Its state derives entirely from its
@@ -30,27 +30,27 @@ const TELLING: ReadonlySet<string> = new Set(['state', 'chosen', 'network', 'tim
  */
 export class Laboratory implements View {
   readonly names = AGENTS;
-  #story: ScenarioFile;
+  #script: ScenarioFile;
   #at = 0;
   #scenario = new Scenario();
-  #timetable = new EventQueue();
+  #events = new EventQueue();
   #shown: string[][] = [];
   /** The agents and the number of violations before the last command. */
   #before: { agents: readonly NodeView[]; broken: number } = { agents: [], broken: 0 };
   /** The original script and the position at which the user branched off. */
-  #left: { story: ScenarioFile; at: number } | undefined;
+  #branch_point: { script: ScenarioFile; at: number } | undefined;
 
   constructor(text: string) {
     if (text.length > MAX_TEXT_LENGTH)
       throw new ScenarioError(`the scenario is longer than ${MAX_TEXT_LENGTH} characters`);
-    this.#story = withoutDescriptions(parseScenarioFile(text));
-    const verbs = this.#story.steps.map(({ command }) => tokenize(command)[0]);
+    this.#script = withoutPrintCommands(parseScenarioFile(text));
+    const verbs = this.#script.steps.map(({ command }) => tokenize(command)[0]);
     if (verbs.find((verb) => verb !== 'mistake') !== 'cluster')
       throw new ScenarioError('a scenario must begin with a cluster command, such as "> cluster 3"');
   }
 
-  get story(): ScenarioFile {
-    return this.#story;
+  get script(): ScenarioFile {
+    return this.#script;
   }
 
   /** Number of executed commands. */
@@ -72,7 +72,7 @@ export class Laboratory implements View {
   }
 
   /** The violations caused by the last command. */
-  get justBroken(): readonly Verdict[] {
+  get violations(): readonly Violation[] {
     return this.#scenario.broken.slice(this.#before.broken).map(explain);
   }
 
@@ -85,7 +85,7 @@ export class Laboratory implements View {
   /** The effects of the last command, as sentences. */
   get news(): readonly string[] {
     const lines = describeEffects(this.#scenario.passed, this.#before.agents, this.agents);
-    const verb = tokenize(this.#story.steps[this.#at - 1]?.command ?? '')[0] ?? '';
+    const verb = tokenize(this.#script.steps[this.#at - 1]?.command ?? '')[0] ?? '';
     return lines.length === 0 ? describeAction(verb) : lines;
   }
 
@@ -95,14 +95,14 @@ export class Laboratory implements View {
   }
 
   get length(): number {
-    return this.#story.steps.length;
+    return this.#script.steps.length;
   }
 
   get now_ms(): number {
-    return this.#timetable.now_ms;
+    return this.#events.now_ms;
   }
 
-  get letters(): readonly Packet[] {
+  get packets(): readonly Packet[] {
     return this.#scenario.network.transit;
   }
 
@@ -126,7 +126,7 @@ export class Laboratory implements View {
 
   /** The entire script, including commands not yet executed. */
   get text(): string {
-    return formatScenarioFile(this.#story);
+    return formatScenarioFile(this.#script);
   }
 
   /** Whether the cluster is idle except for heartbeats. */
@@ -144,24 +144,24 @@ export class Laboratory implements View {
   }
 
   /** Whether the user has branched off the opened script. */
-  get isAstray(): boolean {
-    return this.#left !== undefined;
+  get hasBranched(): boolean {
+    return this.#branch_point !== undefined;
   }
 
   /** Whether the opened script was completed, regardless of later commands. */
   get isOver(): boolean {
-    const { story, at } = this.#left ?? { story: this.#story, at: this.#at };
-    return at === story.steps.length;
+    const { script, at } = this.#branch_point ?? { script: this.#script, at: this.#at };
+    return at === script.steps.length;
   }
 
   /** The next scripted step, if any. */
   get ahead(): Step | undefined {
-    return this.#story.steps[this.#at];
+    return this.#script.steps[this.#at];
   }
 
   /** The most recent prose at this position. */
   get prose(): string {
-    const { steps, end } = this.#story;
+    const { steps, end } = this.#script;
     if (this.ahead === undefined && end !== '') return end;
     return steps.slice(0, this.#at + 1).findLast(({ prose }) => prose !== '')?.prose ?? '';
   }
@@ -179,14 +179,14 @@ export class Laboratory implements View {
     const step = isOwn ? { ...told, command } : told;
     this.#run(step);
     const at = this.#at - 1;
-    const { steps, end } = this.#story;
+    const { steps, end } = this.#script;
     if (isNext) {
-      this.#story = { steps: steps.with(at, step), end };
+      this.#script = { steps: steps.with(at, step), end };
       return;
     }
     if (end !== '' || steps.slice(at).some(({ prose }) => prose !== ''))
-      this.#left ??= { story: this.#story, at };
-    this.#story = { steps: [...steps.slice(0, at), step], end: '' };
+      this.#branch_point ??= { script: this.#script, at };
+    this.#script = { steps: [...steps.slice(0, at), step], end: '' };
   }
 
   /**
@@ -195,14 +195,14 @@ export class Laboratory implements View {
    */
   forward(): boolean {
     if (this.ahead !== undefined) {
-      const goesOn = (): boolean =>
+      const shouldContinue = (): boolean =>
         this.#isSilent(this.#at - 1) && this.ahead?.prose === '' && !this.ahead.yours;
       do this.#run(this.ahead);
-      while (goesOn());
+      while (shouldContinue());
       return true;
     }
     for (let i = 0; i < MAX_SILENT; i++) {
-      const due = this.#timetable.next(this.#scenario);
+      const due = this.#events.next(this.#scenario);
       if (due === undefined) return i > 0;
       this.do(due.command);
       if (!this.#isSilent(this.#at - 1)) return true;
@@ -213,52 +213,52 @@ export class Laboratory implements View {
   /** Steps back to the previous visible change. */
   back(): void {
     let at = this.#at - 1;
-    while (at > 0 && this.#isSilent(at - 1) && this.#story.steps[at]?.prose === '') at--;
+    while (at > 0 && this.#isSilent(at - 1) && this.#script.steps[at]?.prose === '') at--;
     this.goTo(at);
   }
 
   /** Most timers expire without any effect. */
   #isSilent(at: number): boolean {
-    return this.#shown[at]?.length === 0 && this.#story.steps[at]?.command.startsWith('timer') === true;
+    return this.#shown[at]?.length === 0 && this.#script.steps[at]?.command.startsWith('timer') === true;
   }
 
   /** Moves to the state after `at` commands. */
   goTo(at: number): void {
-    const wanted = Math.max(0, Math.min(at, this.#story.steps.length));
+    const wanted = Math.max(0, Math.min(at, this.#script.steps.length));
     if (wanted < this.#at) {
-      this.#beginAnew();
+      this.#reset();
     }
-    for (const step of this.#story.steps.slice(this.#at, wanted)) this.#run(step, this.#at === wanted - 1);
+    for (const step of this.#script.steps.slice(this.#at, wanted)) this.#run(step, this.#at === wanted - 1);
   }
 
-  #beginAnew(): void {
+  #reset(): void {
     this.#at = 0;
     this.#scenario = new Scenario();
-    this.#timetable = new EventQueue();
+    this.#events = new EventQueue();
     this.#shown = [];
     this.#before = { agents: [], broken: 0 };
   }
 
   /** Returns to the script at the position where the user branched off. */
-  comeBack(): void {
-    if (this.#left === undefined) return;
-    const { story, at } = this.#left;
-    this.#left = undefined;
+  returnToScript(): void {
+    if (this.#branch_point === undefined) return;
+    const { script, at } = this.#branch_point;
+    this.#branch_point = undefined;
     this.goTo(0);
-    this.#story = story;
+    this.#script = script;
     this.goTo(at);
   }
 
   /** Formats the executed commands and their transcripts as a scenario. */
   write(): string {
-    const steps = this.#story.steps.slice(0, this.#at);
-    const end = this.#at === this.#story.steps.length ? this.#story.end : '';
+    const steps = this.#script.steps.slice(0, this.#at);
+    const end = this.#at === this.#script.steps.length ? this.#script.end : '';
     return formatScenarioFile({ steps, end }, (_step, i) => this.#shown[i] ?? []);
   }
 
   /** `is_seen` is false for intermediate steps, whose previous state need not be captured. */
   #run(step: Step, is_seen = true): void {
-    const due = this.#timetable.next(this.#scenario);
+    const due = this.#events.next(this.#scenario);
     const isDue =
       due !== undefined &&
       (due.command === step.command || this.#meaning(due.command) === this.#meaning(step.command));
@@ -271,7 +271,7 @@ export class Laboratory implements View {
       if (!(error instanceof UnsafeError || error instanceof InvariantError)) throw this.#undo(step, error);
       shown = [`BROKEN: ${error.message}`];
     }
-    this.#timetable.follow(this.#scenario, isDue ? due : undefined);
+    this.#events.follow(this.#scenario, isDue ? due : undefined);
     this.#shown.push(shown);
     this.#at++;
   }
@@ -279,7 +279,7 @@ export class Laboratory implements View {
   /** Restores the previous state, because an invalid command may have been partly executed. */
   #undo({ command }: Step, error: unknown): ScenarioError {
     const { at } = this;
-    this.#beginAnew();
+    this.#reset();
     this.goTo(at);
     const what = error instanceof Error ? error.message : String(error);
     return new ScenarioError(`"> ${command}": ${what}`, { cause: error });
@@ -290,11 +290,11 @@ export class Laboratory implements View {
     const [verb = '', ...words] = tokenize(command);
     // The reader may choose the value of a client request.
     if (verb === 'client') return [verb, ...words.filter((word) => !word.startsWith('value='))].join(' ');
-    if (!ON_LETTERS.has(verb) || words[0] === 'all') return [verb, ...words].join(' ');
+    if (!PACKET_COMMANDS.has(verb) || words[0] === 'all') return [verb, ...words].join(' ');
     try {
       const end = words.indexOf('as');
-      const letters = this.#scenario.network.matching(words.slice(0, end < 0 ? undefined : end));
-      return `${verb} ${letters.map(({ no }) => no).join()}`;
+      const packets = this.#scenario.network.matching(words.slice(0, end < 0 ? undefined : end));
+      return `${verb} ${packets.map(({ no }) => no).join()}`;
     } catch {
       return command;
     }
@@ -302,12 +302,12 @@ export class Laboratory implements View {
 }
 
 /** Removes the commands that only print, keeping their prose. */
-function withoutDescriptions({ steps, end }: ScenarioFile): ScenarioFile {
+function withoutPrintCommands({ steps, end }: ScenarioFile): ScenarioFile {
   const doing: Step[] = [];
   let prose: string[] = [];
   for (const step of steps) {
     if (step.prose !== '') prose.push(step.prose);
-    if (TELLING.has(tokenize(step.command)[0] ?? '')) continue;
+    if (PRINT_COMMANDS.has(tokenize(step.command)[0] ?? '')) continue;
     doing.push({ ...step, prose: prose.join('\n') });
     prose = [];
   }

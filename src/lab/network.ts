@@ -10,7 +10,7 @@ export interface Packet extends Sent {
 }
 
 /** Fields that distinguish messages of the same link and type. */
-const TELLING = ['entry', 'round', 'committed', 'question'] as const;
+const SELECTOR_FIELDS = ['entry', 'round', 'committed', 'question'] as const;
 
 /** Holds messages in transit. They are delivered or lost only by command. */
 export class Network {
@@ -46,7 +46,7 @@ export class Network {
 
   cut(links: Tokens): void {
     for (const link of links) this.#cut.add(link);
-    this.#transit = this.#transit.filter((letter) => !this.#isCut(letter));
+    this.#transit = this.#transit.filter((packet) => !this.#isCut(packet));
   }
 
   heal(): void {
@@ -64,11 +64,11 @@ export class Network {
       throw new ScenarioError(`"${words[0] ?? ''}" is not FROM->TO`);
     const type = words.slice(1).find((word) => MESSAGE_NAMES.includes(word as never));
     const found = this.#transit.filter(
-      (letter) =>
-        (from === '*' || Number(from) === letter.from) &&
-        (to === '*' || Number(to) === letter.to) &&
-        (type === undefined || type === nameOf(letter.message)) &&
-        Object.entries(wanted).every(([key, value]) => fieldOf(letter, key) === value),
+      (packet) =>
+        (from === '*' || Number(from) === packet.from) &&
+        (to === '*' || Number(to) === packet.to) &&
+        (type === undefined || type === nameOf(packet.message)) &&
+        Object.entries(wanted).every(([key, value]) => fieldOf(packet, key) === value),
     );
     const picked = nth === undefined ? found : found.slice(Number(nth) - 1, Number(nth));
     if (picked.length === 0) throw new ScenarioError(`no message in transit matches "${words.join(' ')}"`);
@@ -76,39 +76,39 @@ export class Network {
   }
 
   /** Returns the shortest selector that matches only this message. */
-  wordsFor(letter: Packet): string {
-    let words = [`${letter.from}->${letter.to}`, nameOf(letter.message)];
+  selectorFor(packet: Packet): string {
+    let words = [`${packet.from}->${packet.to}`, nameOf(packet.message)];
     let rivals = this.matching(words);
-    for (const key of TELLING) {
-      const more = [...words, `${key}=${fieldOf(letter, key)}`];
-      const left = rivals.filter((rival) => fieldOf(rival, key) === fieldOf(letter, key));
+    for (const key of SELECTOR_FIELDS) {
+      const more = [...words, `${key}=${fieldOf(packet, key)}`];
+      const left = rivals.filter((rival) => fieldOf(rival, key) === fieldOf(packet, key));
       if (left.length === rivals.length) continue;
       [words, rivals] = [more, left];
     }
-    const nth = rivals.findIndex(({ no }) => no === letter.no);
+    const nth = rivals.findIndex(({ no }) => no === packet.no);
     return [...words, ...(rivals.length > 1 ? [`nth=${nth + 1}`] : [])].join(' ');
   }
 
-  remove(letter: Packet): void {
-    this.#transit = this.#transit.filter((other) => other !== letter);
+  remove(packet: Packet): void {
+    this.#transit = this.#transit.filter((other) => other !== packet);
   }
 
   drop(words: Tokens): void {
     const lost = words[0] === 'all' ? this.#transit : this.matching(words);
-    this.#transit = this.#transit.filter((letter) => !lost.includes(letter));
+    this.#transit = this.#transit.filter((packet) => !lost.includes(packet));
   }
 
   duplicate(words: Tokens): void {
-    for (const letter of this.matching(words)) this.#transit.push({ ...letter, no: ++this.#sent });
+    for (const packet of this.matching(words)) this.#transit.push({ ...packet, no: ++this.#sent });
   }
 
   /** Sets a message aside. `hold 0->1 Type as NAME` removes it from the network; `copy` does not. */
   keep(words: Tokens, takes: boolean): void {
     const name = words[words.indexOf('as') + 1];
-    const [letter] = this.matching(words.slice(0, words.indexOf('as')));
-    if (name === undefined || letter === undefined) throw new ScenarioError('expected "… as NAME"');
-    this.#aside.set(name, letter);
-    if (takes) this.remove(letter);
+    const [packet] = this.matching(words.slice(0, words.indexOf('as')));
+    if (name === undefined || packet === undefined) throw new ScenarioError('expected "… as NAME"');
+    this.#aside.set(name, packet);
+    if (takes) this.remove(packet);
   }
 }
 

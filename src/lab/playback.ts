@@ -15,15 +15,15 @@ import { memberNames, type Names } from './names.js';
 import type { Packet } from './network.js';
 import { nodeViewOf, unrecorded, type NodeView } from './node-view.js';
 import type { Passed } from './scenario.js';
-import { describeEffects, type Verdict } from './describe.js';
+import { describeEffects, type Violation } from './describe.js';
 import type { View } from './view.js';
 
 /** Minimum interval and maximum number of checkpoints for stepping back. The state of a long log is large. */
-const MIN_KEPT_EVERY = 2_000;
-const MAX_KEPT = 16;
+const MIN_CHECKPOINT_INTERVAL = 2_000;
+const MAX_CHECKPOINTS = 16;
 
 /** Number of steps searched at a time for the previous visible one. */
-const LOOKED_BACK = 50;
+const SEARCH_BACK_STEPS = 50;
 
 /** A message that has not arrived after this time is considered lost. */
 const LOST_AFTER_MS = 500;
@@ -45,7 +45,7 @@ interface InFlight extends Packet {
 interface Checkpoint {
   readonly states: readonly Packed[];
   readonly writing: ReadonlyMap<number, readonly PendingWrite[]>;
-  readonly letters: readonly InFlight[];
+  readonly packets: readonly InFlight[];
 }
 
 /** Replays a recording of real or simulated nodes, with stepping in both directions. */
@@ -58,21 +58,24 @@ export class Playback implements View {
   /** The step at which `#replay` starts. */
   #skipped = 0;
   #last: Replayed | undefined;
-  readonly #kept_every: number;
-  readonly #kept = new Map<number, Checkpoint>();
+  readonly #checkpoint_interval: number;
+  readonly #checkpoints = new Map<number, Checkpoint>();
   #writing = new Map<number, readonly PendingWrite[]>();
-  #letters: InFlight[] = [];
+  #packets: InFlight[] = [];
   #sent = 0;
   readonly #breaks = new Set<number>();
 
-  readonly names: Names = memberNames(() => this.#places());
+  readonly names: Names = memberNames(() => this.#memberAddresses());
 
   /** The address of each recorded agent, by index. */
   readonly addresses: ReadonlyMap<number, string>;
 
   constructor(readonly recording: Recording) {
     this.#replay = new Replay(recording);
-    this.#kept_every = Math.max(MIN_KEPT_EVERY, Math.ceil(recording.steps.length / MAX_KEPT));
+    this.#checkpoint_interval = Math.max(
+      MIN_CHECKPOINT_INTERVAL,
+      Math.ceil(recording.steps.length / MAX_CHECKPOINTS),
+    );
     const named = recording.nodes.map(({ address }, i) => [this.#selfOf(i), address] as const);
     this.addresses = new Map(named.sort(([a], [b]) => a - b));
   }
@@ -85,14 +88,14 @@ export class Playback implements View {
     return this.recording.steps.length;
   }
 
-  get letters(): readonly Packet[] {
-    return this.#letters;
+  get packets(): readonly Packet[] {
+    return this.#packets;
   }
 
   /** All members by index. Unrecorded ones have an empty view. */
   get agents(): readonly NodeView[] {
     const { states } = this.#replay;
-    const members = this.#places().keys();
+    const members = this.#memberAddresses().keys();
     return Array.from({ length: Math.max(...members) + 1 }, (_unused, self) => {
       const state = states.find(({ config }) => Number(config.self) === self);
       if (state === undefined) return unrecorded(self);
@@ -111,7 +114,7 @@ export class Playback implements View {
     return lines.length > 0 ? lines : [`${who}: ${step.event.type}.`];
   }
 
-  get justBroken(): readonly Verdict[] {
+  get violations(): readonly Violation[] {
     const { step, failure, difference } = this.#last ?? {};
     if (step === undefined) return [];
     const agent = this.#selfOf(step.node);
@@ -141,7 +144,7 @@ export class Playback implements View {
   back(): void {
     const end = this.at - 1;
     // Whether a step is visible is known only after running it.
-    for (let from = Math.max(0, end); ; from = Math.max(0, from - LOOKED_BACK)) {
+    for (let from = Math.max(0, end); ; from = Math.max(0, from - SEARCH_BACK_STEPS)) {
       this.goTo(from);
       let last = from > 0 && this.#isWorthSeeing() ? from : 0;
       while (this.at < end && this.#step()) if (this.#isWorthSeeing()) last = this.at;
@@ -151,13 +154,13 @@ export class Playback implements View {
 
   goTo(at: number): void {
     const wanted = Math.max(0, Math.min(at, this.length));
-    const kept = Math.floor(Math.max(0, wanted - 1) / this.#kept_every) * this.#kept_every;
-    if (wanted < this.at) this.#restore(this.#kept.has(kept) ? kept : 0);
+    const kept = Math.floor(Math.max(0, wanted - 1) / this.#checkpoint_interval) * this.#checkpoint_interval;
+    if (wanted < this.at) this.#restore(this.#checkpoints.has(kept) ? kept : 0);
     while (this.at < wanted && this.#step(this.at === wanted - 1));
   }
 
   /** Returns the member addresses known to the recorded nodes. */
-  #places(): ReadonlyMap<number, Address> {
+  #memberAddresses(): ReadonlyMap<number, Address> {
     const { states } = this.#replay;
     return new Map([
       ...states.flatMap(({ config }) => [...config.agents.entries()]),
@@ -173,14 +176,14 @@ export class Playback implements View {
 
   #isWorthSeeing(): boolean {
     const { step, effects = [] } = this.#last ?? {};
-    if (step === undefined || !isEvent(step) || this.justBroken.length > 0 || this.passed.length > 0)
+    if (step === undefined || !isEvent(step) || this.violations.length > 0 || this.passed.length > 0)
       return true;
     return effects.some(({ type }) => !['set-timer', 'clear-timer', 'note'].includes(type));
   }
 
   /** `is_seen` is false for intermediate steps, whose previous state need not be captured. */
   #step(is_seen = true): boolean {
-    if (this.at % this.#kept_every === 0 && !this.#kept.has(this.at)) this.#keep();
+    if (this.at % this.#checkpoint_interval === 0 && !this.#checkpoints.has(this.at)) this.#checkpoint();
     const next = this.recording.steps[this.at];
     if (next === undefined) return false;
     this.before = is_seen ? this.agents : [];
@@ -193,14 +196,14 @@ export class Playback implements View {
     this.passed = [];
     if (isEvent(next)) this.#take(self, next.event, taken.effects);
     else this.#writing.set(self, []);
-    this.#letters = this.#letters.filter(
+    this.#packets = this.#packets.filter(
       ({ to, sent_ms }) => this.now_ms - sent_ms < (this.addresses.has(to) ? LOST_AFTER_MS : PASSING_MS),
     );
     return true;
   }
 
   #take(self: number, event: Event, effects: readonly Effect[]): void {
-    const passed = [...this.#heard(self, event)];
+    const passed = [...this.#received(self, event)];
     let writing = this.#writing.get(self) ?? [];
     if (event.type === 'durable') writing = writing.filter(({ position }) => position > event.position);
     for (const effect of effects) {
@@ -215,32 +218,32 @@ export class Playback implements View {
 
   #send(self: number, to: AgentIndex, message: PeerMessage): void {
     const from = self as AgentIndex;
-    this.#letters.push({ from, to, message, no: ++this.#sent, sent_ms: this.now_ms });
+    this.#packets.push({ from, to, message, no: ++this.#sent, sent_ms: this.now_ms });
   }
 
-  *#heard(self: number, event: Event): Generator<Passed> {
-    if (event.type === 'several') for (const one of event.events) yield* this.#heard(self, one);
+  *#received(self: number, event: Event): Generator<Passed> {
+    if (event.type === 'several') for (const one of event.events) yield* this.#received(self, one);
     else if (event.type === 'client') {
       const { connection, message } = event;
       yield { kind: 'asked', client: `#${connection}`, agent: self, message };
     } else if (event.type === 'message') {
       const { from, message } = event;
       const key = keyOf(message);
-      const letter = this.#letters.find(
+      const packet = this.#packets.find(
         (one) => one.from === from && Number(one.to) === self && keyOf(one.message) === key,
       );
-      this.#letters = this.#letters.filter((one) => one !== letter);
+      this.#packets = this.#packets.filter((one) => one !== packet);
       yield { kind: 'arrived', sent: { from, to: self as AgentIndex, message } };
     }
   }
 
-  #keep(): void {
+  #checkpoint(): void {
     const states = this.#replay.states.map((state) => pack(state));
-    this.#kept.set(this.at, { states, writing: new Map(this.#writing), letters: [...this.#letters] });
+    this.#checkpoints.set(this.at, { states, writing: new Map(this.#writing), packets: [...this.#packets] });
   }
 
   #restore(at: number): void {
-    const kept = this.#kept.get(at);
+    const kept = this.#checkpoints.get(at);
     const { nodes, steps } = this.recording;
     const begin = ({ states }: Checkpoint, i: number): AgentState => unpack(states[i] ?? null) as AgentState;
     this.#replay = new Replay({
@@ -250,7 +253,7 @@ export class Playback implements View {
     });
     this.#skipped = at;
     this.#writing = new Map(kept?.writing);
-    this.#letters = [...(kept?.letters ?? [])];
+    this.#packets = [...(kept?.packets ?? [])];
     this.#last = undefined;
     this.passed = [];
     this.before = [];

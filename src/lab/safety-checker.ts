@@ -89,7 +89,7 @@ export class SafetyChecker {
   }
 
   /** Records the application's result, which may reach the client much later. */
-  readSaid(agent: AgentIndex, ticket: ReadTicket): void {
+  readResult(agent: AgentIndex, ticket: ReadTicket): void {
     const asked = this.#tickets.get(`${agent}: ${ticket}`);
     if (asked !== undefined) asked.read.index = Math.max(asked.read.index, asked.index);
   }

@@ -37,14 +37,14 @@ export type Passed =
  * test/scenarios/README.md). Each command returns its transcript lines.
  */
 export class Scenario {
-  #watch = new SafetyChecker(0);
+  #checker = new SafetyChecker(0);
   #nodes: CoreNode[] = [];
   #network = new Network();
   #clients = new Clients();
   #departed: Sent[] = [];
   readonly #transfers = new Transfers(this.#forTransfers());
   readonly #slow = new Set<number>();
-  readonly #mistakes = new Set<Mutant>();
+  readonly #mutants = new Set<Mutant>();
   #broken: (UnsafeError | InvariantError)[] = [];
   #passed: Passed[] = [];
   #timers_shown = false;
@@ -68,12 +68,12 @@ export class Scenario {
   }
 
   get mistakes(): ReadonlySet<Mutant> {
-    return this.#mistakes;
+    return this.#mutants;
   }
 
   /** The values actually chosen, whether or not any agent knows it. */
   get chosen(): SafetyChecker['chosen'] {
-    return this.#watch.chosen;
+    return this.#checker.chosen;
   }
 
   /** The safety violations so far. */
@@ -127,18 +127,18 @@ export class Scenario {
       install: (w) => this.#transfers.install(this.#node(w[0])),
       send: (w) => this.#forge(w),
       state: (w) =>
-        this.#forNodes(w[0] ?? 'all', (node) => this.#say(showState(node.self, node.state, node.up))),
+        this.#forNodes(w[0] ?? 'all', (node) => this.#print(showState(node.self, node.state, node.up))),
       chosen: () => this.#showChosen(),
     };
     const command = Object.hasOwn(commands, verb) ? commands[verb] : undefined;
     if (command === undefined) throw new ScenarioError(`there is no command "${verb}"`);
-    withMutants(this.#mistakes, () => command(words));
+    withMutants(this.#mutants, () => command(words));
     return this.#out;
   }
 
   #forTransfers(): ScenarioPart {
     const nodes = (): readonly CoreNode[] => this.#nodes;
-    const chosen = (): SafetyChecker['chosen'] => this.#watch.chosen;
+    const chosen = (): SafetyChecker['chosen'] => this.#checker.chosen;
     return {
       get nodes() {
         return nodes();
@@ -149,11 +149,11 @@ export class Scenario {
       node: (word) => this.#node(word),
       event: (node, event) => this.#event(node, event),
       step: (node, act) => this.#step(node, act),
-      say: (line) => this.#say(line),
+      print: (line) => this.#print(line),
     };
   }
 
-  #say(line: string): void {
+  #print(line: string): void {
     this.#out.push(line);
   }
 
@@ -174,8 +174,8 @@ export class Scenario {
     const has_app = words.includes('app');
     const voters = settings(words)['voters']?.split(',').map(Number);
     const joined = voters && beginWith(make.addresses(agents), voters);
-    this.#watch = new SafetyChecker(agents, joined?.voters);
-    this.#watch.onUnsafe = (error) => this.#break(error);
+    this.#checker = new SafetyChecker(agents, joined?.voters);
+    this.#checker.onUnsafe = (error) => this.#break(error);
     this.#network = new Network();
     this.#clients = new Clients();
     this.#slow.clear();
@@ -183,7 +183,7 @@ export class Scenario {
     this.#nodes = Array.from(
       { length: agents },
       (_unused, i) =>
-        new CoreNode(make.config(i, agents, { has_app, ...(joined && { joined }) }), this.#watch, (sent) =>
+        new CoreNode(make.config(i, agents, { has_app, ...(joined && { joined }) }), this.#checker, (sent) =>
           this.#left(sent),
         ),
     );
@@ -195,16 +195,16 @@ export class Scenario {
   #mistake([name, off]: Tokens): void {
     const mistake = MUTANTS.find((one) => one === name);
     if (mistake === undefined) throw new ScenarioError(`there is no mistake "${name ?? ''}"`);
-    if (off === 'off') this.#mistakes.delete(mistake);
-    else this.#mistakes.add(mistake);
+    if (off === 'off') this.#mutants.delete(mistake);
+    else this.#mutants.add(mistake);
   }
 
   #break(error: UnsafeError | InvariantError): void {
     if (!this.#broken.some(({ message }) => message === error.message)) {
       this.#broken.push(error);
-      this.#say(`BROKEN: ${error.message}`);
+      this.#print(`BROKEN: ${error.message}`);
     }
-    if (this.#mistakes.size === 0) throw error;
+    if (this.#mutants.size === 0) throw error;
   }
 
   #configure(node: CoreNode, roles: Parameters<typeof listFrom>[1]): void {
@@ -222,7 +222,7 @@ export class Scenario {
   #join({ state, config }: CoreNode): void {
     const joined = state.learner.membership;
     const added = make.config(joined.next - 2, config.agents.length, { joined });
-    const node = new CoreNode(added, this.#watch, (sent) => this.#left(sent));
+    const node = new CoreNode(added, this.#checker, (sent) => this.#left(sent));
     this.#nodes[node.self] = node;
     this.#event(node, { type: 'start' });
   }
@@ -277,7 +277,7 @@ export class Scenario {
       if (line === undefined) continue;
       this.#showSends(node, group);
       group = [];
-      this.#say(line);
+      this.#print(line);
       if (effect.type === 'reply') this.#reply(node.self, effect);
     }
     this.#showSends(node, group);
@@ -286,7 +286,7 @@ export class Scenario {
   #showHeld(node: CoreNode, { to, message, after }: Effect & { type: 'send' }): void {
     const records = after - node.state.journal.durable;
     const text = showMessage(message, node.config.agents);
-    this.#say(
+    this.#print(
       `${node.self} delays a message to ${to} until ${records} more record${records === 1 ? ' is' : 's are'} durable: ${text}`,
     );
   }
@@ -298,7 +298,7 @@ export class Scenario {
       const text = showMessage(message, node.config.agents);
       lines.set(text, [...(lines.get(text) ?? []), to]);
     }
-    for (const [text, to] of lines) this.#say(`${node.self} -> ${to.join(', ')}: ${text}`);
+    for (const [text, to] of lines) this.#print(`${node.self} -> ${to.join(', ')}: ${text}`);
   }
 
   #left(sent: Sent): void {
@@ -308,7 +308,7 @@ export class Scenario {
   #reply(agent: number, { connection, message }: Effect & { type: 'reply' }): void {
     const client = this.#clientName(agent, connection);
     this.#passed.push({ kind: 'told', client, agent, message });
-    this.#clients.hears(agent, connection, message);
+    this.#clients.onReply(agent, connection, message);
   }
 
   #timer(words: Tokens): void {
@@ -336,7 +336,7 @@ export class Scenario {
     const others = this.#nodes
       .filter(({ state }) => state.election.leader === node.self)
       .map(({ self }) => self);
-    this.#say(`${node.self} LEADS, at round ${reign.round}; followed by ${others.join(', ')}`);
+    this.#print(`${node.self} LEADS, at round ${reign.round}; followed by ${others.join(', ')}`);
   }
 
   /* --- the network --- */
@@ -344,15 +344,15 @@ export class Scenario {
   #deliver(words: Tokens): void {
     if (words[0] === 'all') {
       const next = (): Packet | undefined => this.#network.transit.find(({ to }) => this.#isAwake(to));
-      for (let letter = next(); letter !== undefined; letter = next()) this.#receive(letter);
+      for (let packet = next(); packet !== undefined; packet = next()) this.#receive(packet);
       return;
     }
     const aside = this.#network.aside.get(words[0] ?? '');
     if (aside !== undefined) return this.#hand(aside);
-    const letters = this.#network.matching(words);
-    const found = letters.filter(({ to }) => this.#isAwake(to));
-    if (found.length === 0) throw new ScenarioError(`agent ${letters[0]?.to} is paused`);
-    for (const letter of found) this.#receive(letter);
+    const packets = this.#network.matching(words);
+    const found = packets.filter(({ to }) => this.#isAwake(to));
+    if (found.length === 0) throw new ScenarioError(`agent ${packets[0]?.to} is paused`);
+    for (const packet of found) this.#receive(packet);
   }
 
   /** Messages to a paused process stay in transit. */
@@ -360,9 +360,9 @@ export class Scenario {
     return this.#nodes[agent]?.paused !== true;
   }
 
-  #receive(letter: Packet): void {
-    this.#network.remove(letter);
-    this.#hand(letter);
+  #receive(packet: Packet): void {
+    this.#network.remove(packet);
+    this.#hand(packet);
   }
 
   #hand(sent: Sent): void {
@@ -371,15 +371,15 @@ export class Scenario {
     // The agent may be down or not have joined yet.
     if (node?.up !== true) return;
     this.#passed.push({ kind: 'arrived', sent });
-    this.#say(`${to} <- ${from}: ${showMessage(message, node.config.agents)}`);
+    this.#print(`${to} <- ${from}: ${showMessage(message, node.config.agents)}`);
     this.#event(node, { type: 'message', from, message });
   }
 
   #showNetwork(): void {
     for (const { from, to, message } of this.#network.transit) {
-      this.#say(`${from} -> ${to}: ${showMessage(message, this.#node('0').config.agents)}`);
+      this.#print(`${from} -> ${to}: ${showMessage(message, this.#node('0').config.agents)}`);
     }
-    if (this.#network.transit.length === 0) this.#say('nothing is in transit');
+    if (this.#network.transit.length === 0) this.#print('nothing is in transit');
   }
 
   /** `send 2->0 Type key=value…` delivers a forged message. */
@@ -419,7 +419,7 @@ export class Scenario {
   #crash(node: CoreNode): void {
     const lost = node.crash();
     if (lost > 0)
-      this.#say(
+      this.#print(
         `${node.self} loses ${lost === 1 ? '1 record that was' : `${lost} records that were`} not durable`,
       );
     this.#clients.lose(node.self);
@@ -446,7 +446,7 @@ export class Scenario {
       this.#event(node, { type: 'client', connection, message });
     };
     const verb = words.find((word) => ['connect', 'request', 'read', 'query', 'end', 'close'].includes(word));
-    if (verb === 'request') this.#clients.asks(client, Number(no), value);
+    if (verb === 'request') this.#clients.onRequest(client, Number(no), value);
     if (verb === 'connect') tell(make.hello(Number(id)));
     else if (verb === 'request') tell(make.ask(Number(no), value, Number(id)));
     else if (verb === 'read') tell({ ...make.ask(Number(no), value, Number(id)), read: true });
@@ -480,9 +480,9 @@ export class Scenario {
   }
 
   #showChosen(): void {
-    const chosen = [...this.#watch.chosen].sort(([a], [b]) => a - b);
+    const chosen = [...this.#checker.chosen].sort(([a], [b]) => a - b);
     for (const [e, { round, decree }] of chosen)
-      this.#say(`entry ${e}: ${showDecree(decree)}, by a majority at round ${round}`);
-    if (chosen.length === 0) this.#say('nothing is chosen');
+      this.#print(`entry ${e}: ${showDecree(decree)}, by a majority at round ${round}`);
+    if (chosen.length === 0) this.#print('nothing is chosen');
   }
 }

@@ -14,7 +14,7 @@ export interface ScenarioPart {
   node(word: string | undefined): CoreNode;
   event(node: CoreNode, event: Event): void;
   step(node: CoreNode, act: () => Effect[]): void;
-  say(line: string): void;
+  print(line: string): void;
 }
 
 /** Scenario commands for catch-up streams, compaction and snapshots. */
@@ -29,7 +29,7 @@ export class Transfers {
     const decree = peer.state.learner.chosen.get(e) ?? this.scenario.chosen.get(e)?.decree;
     if (decree === undefined) throw new ScenarioError(`agent ${peer.self} does not have entry ${e}`);
     node.state.catchup.source = peer.self;
-    this.scenario.say(`${node.self} receives entry ${e} from ${peer.self}: ${showDecree(decree)}`);
+    this.scenario.print(`${node.self} receives entry ${e} from ${peer.self}: ${showDecree(decree)}`);
     this.scenario.event(node, { type: 'fetched', peer: peer.self, entry: e, decrees: [decree] });
   }
 
@@ -37,16 +37,16 @@ export class Transfers {
   compact(node: CoreNode): void {
     if (!node.save()) throw new ScenarioError(`agent ${node.self} has no new durable entries to snapshot`);
     this.scenario.step(node, () => node.compact(node.snapshots.at(-1)));
-    this.scenario.say(`${node.self} has a snapshot; its log starts at entry ${node.state.learner.first}`);
+    this.scenario.print(`${node.self} has a snapshot; its log starts at entry ${node.state.learner.first}`);
   }
 
   /** Delivers a snapshot, because the peer has compacted the missing entries. */
   #streamSnapshot(node: CoreNode, peer: CoreNode): void {
     const snapshot = peer.snapshots.at(-1);
     if (snapshot === undefined) throw new ScenarioError(`agent ${peer.self} has no snapshot`);
-    this.scenario.say(`${node.self} is offered a snapshot by ${peer.self}`);
+    this.scenario.print(`${node.self} is offered a snapshot by ${peer.self}`);
     this.scenario.event(node, { type: 'snapshot-offered', peer: peer.self });
-    this.scenario.say(`${node.self} installs the snapshot at entry ${snapshot.entry}`);
+    this.scenario.print(`${node.self} installs the snapshot at entry ${snapshot.entry}`);
     this.scenario.step(node, () => node.install(snapshot));
   }
 
@@ -67,7 +67,7 @@ export class Transfers {
     const snapshot = all.find(({ entry: e }) => e === wanted);
     if (snapshot === undefined) throw new ScenarioError(`no agent has a snapshot at entry ${wanted}`);
     this.scenario.step(node, () => node.adopt(snapshot));
-    this.scenario.say(`${node.self} has the snapshot at entry ${wanted} on its disk`);
+    this.scenario.print(`${node.self} has the snapshot at entry ${wanted} on its disk`);
   }
 
   /**
@@ -94,7 +94,7 @@ export class Transfers {
     for (let e = node.state.learner.committed; e < peer.state.learner.committed && left > 0; left--) {
       const decree = peer.state.learner.chosen.get(e);
       if (decree === undefined) throw new ScenarioError(`agent ${source} does not have entry ${e}`);
-      this.scenario.say(`${node.self} receives entry ${e} from ${source}: ${showDecree(decree)}`);
+      this.scenario.print(`${node.self} receives entry ${e} from ${source}: ${showDecree(decree)}`);
       const fetched = { type: 'fetched', peer: source, entry: e, decrees: [decree] } as const;
       this.scenario.event(node, fetched);
       e = entry(e + 1);

@@ -2,7 +2,7 @@ import type { Packet } from './network.js';
 import type { Names } from './names.js';
 import type { NodeView } from './node-view.js';
 import type { Passed } from './scenario.js';
-import type { Verdict } from './describe.js';
+import type { Violation } from './describe.js';
 
 /** A read-only view of a cluster at one step of a scenario or recording. */
 export interface View {
@@ -14,13 +14,13 @@ export interface View {
   readonly agents: readonly NodeView[];
   /** The agents before the last step. */
   readonly before: readonly NodeView[];
-  readonly letters: readonly Packet[];
+  readonly packets: readonly Packet[];
   /** Disconnected agents and links. */
   readonly cuts: ReadonlySet<string>;
   readonly passed: readonly Passed[];
   /** The effects of the last step as sentences, and the violations that it caused. */
   readonly news: readonly string[];
-  readonly justBroken: readonly Verdict[];
+  readonly violations: readonly Violation[];
   /** The steps so far that caused a violation. */
   readonly breaks: readonly number[];
   /** Returns the value chosen at an entry, if this view can determine it. */

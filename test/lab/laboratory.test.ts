@@ -4,8 +4,8 @@ import { Laboratory } from '../../src/lab/laboratory.js';
 const FREE = '> cluster 3\n> start all\n';
 
 /** Everything that there is to see, and what is told of it. */
-function seen({ agents, letters, news, now_ms }: Laboratory): string {
-  return JSON.stringify([agents, letters, news, now_ms]);
+function seen({ agents, packets, news, now_ms }: Laboratory): string {
+  return JSON.stringify([agents, packets, news, now_ms]);
 }
 
 function opened(text: string): Laboratory {
@@ -62,18 +62,18 @@ describe('laboratory', () => {
     expect(lab.isWanted('crash 0')).to.equal(true);
     expect(lab.isWanted('crash 1')).to.equal(false);
     lab.do('crash 1');
-    expect([lab.isAstray, lab.ahead]).to.deep.equal([true, undefined]);
-    lab.comeBack();
-    expect([lab.isAstray, lab.at, lab.prose]).to.deep.equal([false, 3, 'Your turn: kill it.']);
+    expect([lab.hasBranched, lab.ahead]).to.deep.equal([true, undefined]);
+    lab.returnToScript();
+    expect([lab.hasBranched, lab.at, lab.prose]).to.deep.equal([false, 3, 'Your turn: kill it.']);
     lab.do('crash 0');
-    expect([lab.isAstray, lab.length]).to.deep.equal([false, 4]);
+    expect([lab.hasBranched, lab.length]).to.deep.equal([false, 4]);
   });
 
   it('knows that a story is over, also behind its end', () => {
     const lab = new Laboratory(`${FREE}\n# One.\n\n> timer 0 leader\n\n# The end.\n`);
     const told = Array.from({ length: 5 }, () => {
       lab.forward();
-      return [lab.isOver, lab.isAstray];
+      return [lab.isOver, lab.hasBranched];
     });
     expect(told).to.deep.equal([
       [false, false],
@@ -121,10 +121,10 @@ describe('laboratory', () => {
   it('tells what is unsafe, and goes on, once a mistake is switched on', () => {
     const lab = opened(`> mistake commit_at_acceptor\n${FREE}> elect 0\n> client ann 0 connect\n`);
     lab.do('client ann request no=1 value=x');
-    expect(lab.justBroken).to.deep.equal([
+    expect(lab.violations).to.deep.equal([
       { agent: 0, entry: 0, text: 'Node 0 considers “x” chosen at entry 0, but no majority has it on disk.' },
     ]);
     lab.do('crash 0');
-    expect(lab.justBroken).to.be.empty;
+    expect(lab.violations).to.be.empty;
   });
 });

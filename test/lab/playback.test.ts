@@ -14,7 +14,7 @@ describe('laboratory: recordings', () => {
     while (moments.length < 60 && playback.forward()) {
       moments.push(seen());
       arrived += playback.passed.filter(({ kind }) => kind === 'arrived').length;
-      expect(playback.justBroken).to.be.empty;
+      expect(playback.violations).to.be.empty;
     }
     expect(arrived).to.be.above(5);
     for (const moment of moments.slice(0, -1).reverse()) {

@@ -63,7 +63,7 @@ describePages(browserTitle('pages: laboratory'), function () {
 
   /** All that is to be seen of the cluster. */
   const seen = async (page: Page): Promise<string> =>
-    (await page.locator('.ledger table, .letters').allInnerTexts()).join('\n');
+    (await page.locator('.log-table table, .packets').allInnerTexts()).join('\n');
 
   const logOf = (page: Page, node: number): Promise<string> =>
     page.getByRole('list', { name: `Log of node ${node}` }).innerText();
@@ -130,7 +130,7 @@ describePages(browserTitle('pages: laboratory'), function () {
         const isAsked = document.querySelector('.yours.open') !== null;
         if (isAsked) turns++;
         const marked =
-          '.client.wanted [type=submit], .node.wanted > button, .letter.wanted, .network .wanted';
+          '.client.wanted [type=submit], .node.wanted > button, .packet.wanted, .network .wanted';
         document.querySelector(isAsked ? marked : '.controls .main')?.click();
         await new Promise((resolve) => setTimeout(resolve));
         document.querySelector('.menu .wanted')?.click();

@@ -21,7 +21,7 @@ export interface Bench {
   /** The following lesson, once this one is complete. */
   readonly nextLesson: Lesson | undefined;
   /** The error from the last action, or ''. */
-  readonly complaint: string;
+  readonly error_text: string;
   /** Abbreviates a value for display. */
   readonly label: Label;
   readonly isPlaying: boolean;
@@ -32,7 +32,7 @@ export interface Bench {
   forward(): void;
   back(): void;
   goTo(at: number): void;
-  comeBack(): void;
+  returnToScript(): void;
   play(on: boolean): void;
   setPace(pace: Pace): void;
   open(place: LinkTarget): void;
@@ -68,7 +68,7 @@ function opened({ lesson, text, at }: LinkTarget): Opened {
     return { view, lab: undefined, lesson: undefined };
   }
   const lab = new Laboratory(found?.text ?? text ?? freeText(3));
-  const { steps } = lab.story;
+  const { steps } = lab.script;
   // Run to the end once, so that an invalid command is reported immediately.
   if (text !== undefined) lab.goTo(steps.length);
   const told = steps.findIndex(({ prose }, i) => i > 0 && prose !== '');
@@ -80,7 +80,7 @@ function opened({ lesson, text, at }: LinkTarget): Opened {
 /** Holds the page state. The laboratory is mutable, so a counter forces redraws. */
 export function useBench(): Bench {
   const [state, setState] = useState(() => opened({ lesson: LESSONS[0]?.id ?? '', at: Infinity }));
-  const [complaint, setComplaint] = useState('');
+  const [error_text, setErrorText] = useState('');
   const [, redraw] = useState(0);
   const [isPlaying, play] = useState(false);
   const [pace, setPace] = useState<Pace>('steady');
@@ -89,15 +89,15 @@ export function useBench(): Bench {
   const attempt = useCallback((what: () => void) => {
     try {
       what();
-      setComplaint('');
+      setErrorText('');
     } catch (error) {
       play(false);
-      setComplaint(error instanceof Error ? error.message : String(error));
+      setErrorText(error instanceof Error ? error.message : String(error));
     }
     redraw((n) => n + 1);
   }, []);
 
-  const deeds = useMemo(
+  const actions = useMemo(
     () => ({
       act: (...commands: readonly string[]) =>
         attempt(() => {
@@ -109,7 +109,7 @@ export function useBench(): Bench {
         }),
       back: () => attempt(() => view.back()),
       goTo: (at: number) => attempt(() => view.goTo(at)),
-      comeBack: () => attempt(() => lab?.comeBack()),
+      returnToScript: () => attempt(() => lab?.returnToScript()),
       link: () => addressOf(lab, lesson, view),
     }),
     [view, lab, lesson, attempt],
@@ -121,19 +121,19 @@ export function useBench(): Bench {
     },
     [attempt],
   );
-  useAddress(open, setComplaint, state, isPlaying);
-  usePlaying(isPlaying, pace, state, deeds.forward, play);
-  const nextLesson = lab?.isOver === true ? lessonBehind(lesson) : undefined;
+  useAddress(open, setErrorText, state, isPlaying);
+  usePlaying(isPlaying, pace, state, actions.forward, play);
+  const nextLesson = lab?.isOver === true ? lessonAfter(lesson) : undefined;
   const forward = (): void => {
-    if (nextLesson === undefined || lab?.isAstray === true) deeds.forward();
+    if (nextLesson === undefined || lab?.hasBranched === true) actions.forward();
     else open({ lesson: nextLesson.id, at: Infinity });
   };
   const label = labelsFor(valuesOf(view));
-  const seen = { view, lab, lesson, nextLesson, complaint, label, isPlaying, pace };
-  return { ...seen, ...deeds, forward, open, play, setPace };
+  const seen = { view, lab, lesson, nextLesson, error_text, label, isPlaying, pace };
+  return { ...seen, ...actions, forward, open, play, setPace };
 }
 
-function lessonBehind(lesson: Lesson | undefined): Lesson | undefined {
+function lessonAfter(lesson: Lesson | undefined): Lesson | undefined {
   return lesson && LESSONS[LESSONS.indexOf(lesson) + 1];
 }
 
@@ -154,14 +154,14 @@ async function addressOf(
     const key = new URLSearchParams(before).get('open');
     return key === null ? page : `${page}#open=${key}&at=${at}`;
   }
-  const isLesson = lesson !== undefined && !lab.isAstray;
+  const isLesson = lesson !== undefined && !lab.hasBranched;
   return `${page}#${await writeLink(isLesson ? { lesson: lesson.id, at } : { text: lab.text, at })}`;
 }
 
 /** Opens the target in the page URL and keeps the URL current, so that a reload restores the state. */
 function useAddress(
   open: (place: LinkTarget) => void,
-  complain: (text: string) => void,
+  showError: (text: string) => void,
   { view, lab, lesson }: Opened,
   isPlaying: boolean,
 ): void {
@@ -175,14 +175,14 @@ function useAddress(
           if (place !== undefined) open(place);
         })
         .catch((error: unknown) =>
-          complain(`Cannot open this link; it may be incomplete or corrupt. (${String(error)})`),
+          showError(`Cannot open this link; it may be incomplete or corrupt. (${String(error)})`),
         )
         .finally(() => setReady(true));
     };
     read();
     addEventListener('hashchange', read);
     return () => removeEventListener('hashchange', read);
-  }, [open, complain]);
+  }, [open, showError]);
   const { at } = view;
   useEffect(() => {
     if (!isReady || isPlaying) return;
@@ -211,7 +211,7 @@ function usePlaying(
       const isEnd = lesson !== undefined && lab?.isOver === true && !wasOver;
       const isDone = isEnd || lab?.ahead?.yours === true || (lab?.isQuiet === true && !wasQuiet);
       if (!isDone) forward();
-      if (isDone || view.justBroken.length > 0) play(false);
+      if (isDone || view.violations.length > 0) play(false);
     }, PACES[pace]);
     return () => clearInterval(timer);
   }, [isPlaying, pace, view, lab, lesson, forward, play]);

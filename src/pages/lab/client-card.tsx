@@ -26,10 +26,10 @@ export function ClientCard({ bench }: { readonly bench: Workbench }): JSX.Elemen
   return (
     <form class={`client ${bench.lab.isWanted(ask) ? 'wanted' : ''}`} onSubmit={send} aria-label="Client">
       <b>Client</b>
-      <span class="said">{said(client)}</span>
+      <span class="said">{statusText(client)}</span>
       {others.map((one) => (
         <span key={one.name} class="said">
-          second client {said(one)}
+          second client {statusText(one)}
         </span>
       ))}
       <span class="ask">
@@ -46,7 +46,7 @@ export function ClientCard({ bench }: { readonly bench: Workbench }): JSX.Elemen
   );
 }
 
-function said(client: LabClient | undefined): string {
+function statusText(client: LabClient | undefined): string {
   if (client === undefined) return '';
   if (client.asked.length > 0) return 'waiting for a response';
   const told = [...client.told.values()].at(-1);

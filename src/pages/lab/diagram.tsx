@@ -14,16 +14,16 @@ import { NodeCard } from './node-card.js';
 import { CLIENT, positionOf, restOf, type Point } from './layout.js';
 
 /** The selected element, whose menu is open. */
-type Chosen = { readonly kind: 'letter' | 'node'; readonly no: number } | undefined;
+type Chosen = { readonly kind: 'packet' | 'node'; readonly no: number } | undefined;
 
 /** With more messages in transit, only their types are shown. */
-const MAX_SPOKEN = 4;
+const MAX_LABELLED = 4;
 
 /** The same limit per link, where messages are stacked. */
-const MAX_SPOKEN_ON_WAY = 2;
+const MAX_LABELLED_PER_LINK = 2;
 
 /** Further messages on a link are shown as a count. */
-const MAX_ON_WAY = 3;
+const MAX_PER_LINK = 3;
 
 /** Draws the nodes, the client and the messages in transit. */
 export function Diagram({ bench }: { readonly bench: Bench }): JSX.Element {
@@ -33,11 +33,11 @@ export function Diagram({ bench }: { readonly bench: Bench }): JSX.Element {
   const onChoose = isWorkbench(bench) ? choose : undefined;
   return (
     <section
-      class={`diagram of-${length} ${view.letters.length > MAX_SPOKEN ? 'crowded' : ''}`}
+      class={`diagram of-${length} ${view.packets.length > MAX_LABELLED ? 'crowded' : ''}`}
       aria-label="The cluster"
       tabIndex={-1}
     >
-      <Ways bench={bench} />
+      <Links bench={bench} />
       {isWorkbench(bench) && <ClientCard bench={bench} />}
       {view.agents.map((agent) => (
         <NodeCard
@@ -48,7 +48,7 @@ export function Diagram({ bench }: { readonly bench: Bench }): JSX.Element {
           onChoose={onChoose && (() => onChoose({ kind: 'node', no: agent.self }))}
         />
       ))}
-      <Letters bench={bench} onChoose={onChoose && ((no) => onChoose({ kind: 'letter', no }))} />
+      <Packets bench={bench} onChoose={onChoose && ((no) => onChoose({ kind: 'packet', no }))} />
       <Arrivals view={view} />
       {isWorkbench(bench) && chosen !== undefined && (
         <ChosenMenu bench={bench} chosen={chosen} onClose={() => choose(undefined)} />
@@ -75,23 +75,23 @@ function ChosenMenu({ bench, chosen, onClose }: ChosenProps): JSX.Element | null
       </Menu>
     );
   }
-  const letter = network.transit.find(({ no }) => chosen.no === no);
-  if (letter === undefined) return null;
-  const title = `${nameOf(letter.message)} to node ${letter.to}`;
+  const packet = network.transit.find(({ no }) => chosen.no === no);
+  if (packet === undefined) return null;
+  const title = `${nameOf(packet.message)} to node ${packet.to}`;
   return (
-    <Menu spot={restOf(letter, nodes.length)} title={title} onClose={onClose}>
-      <PacketMenu bench={bench} letter={letter} onDone={onClose} />
+    <Menu spot={restOf(packet, nodes.length)} title={title} onClose={onClose}>
+      <PacketMenu bench={bench} packet={packet} onDone={onClose} />
     </Menu>
   );
 }
 
 /** Draws the links. Cut links are dashed. */
-function Ways({ bench }: { readonly bench: Bench }): JSX.Element {
-  const { agents: nodes, letters, cuts } = bench.view;
+function Links({ bench }: { readonly bench: Bench }): JSX.Element {
+  const { agents: nodes, packets, cuts } = bench.view;
   const lines = nodes.flatMap(({ self: a }) =>
     nodes.slice(a + 1).map(({ self: b }) => {
       const isCut = [String(a), String(b), `${a}->${b}`, `${b}->${a}`].some((link) => cuts.has(link));
-      const isBusy = letters.some(({ from, to }) => (from === a && to === b) || (from === b && to === a));
+      const isBusy = packets.some(({ from, to }) => (from === a && to === b) || (from === b && to === a));
       return {
         key: `${a}-${b}`,
         from: positionOf(a, nodes.length),
@@ -125,70 +125,70 @@ function Ways({ bench }: { readonly bench: Bench }): JSX.Element {
   );
 }
 
-interface LettersProps {
+interface PacketsProps {
   readonly bench: Bench;
   readonly onChoose: ((no: number) => void) | undefined;
 }
 
 /** Draws the messages in transit, stacked per link. */
-function Letters({ bench, onChoose }: LettersProps): JSX.Element {
-  const { agents, letters: transit } = bench.view;
+function Packets({ bench, onChoose }: PacketsProps): JSX.Element {
+  const { agents, packets: transit } = bench.view;
   const piles = new Map<string, Packet[]>();
-  for (const letter of transit) {
-    const way = `${letter.from}->${letter.to}`;
-    piles.set(way, [...(piles.get(way) ?? []), letter]);
+  for (const packet of transit) {
+    const way = `${packet.from}->${packet.to}`;
+    piles.set(way, [...(piles.get(way) ?? []), packet]);
   }
   return (
-    <ul class="letters" aria-label="Messages in transit">
-      {[...piles].map(([way, letters]) => (
-        <Pile key={way} letters={letters} agents={agents.length} bench={bench} onChoose={onChoose} />
+    <ul class="packets" aria-label="Messages in transit">
+      {[...piles].map(([way, packets]) => (
+        <Pile key={way} packets={packets} agents={agents.length} bench={bench} onChoose={onChoose} />
       ))}
     </ul>
   );
 }
 
 function Pile({
-  letters,
+  packets,
   agents,
   bench,
   onChoose,
-}: LettersProps & { readonly letters: readonly Packet[]; readonly agents: number }): JSX.Element | null {
-  const [first] = letters;
+}: PacketsProps & { readonly packets: readonly Packet[]; readonly agents: number }): JSX.Element | null {
+  const [first] = packets;
   if (first === undefined) return null;
   const rest = restOf(first, agents);
   const { names } = bench.view;
-  const shown = letters.slice(0, MAX_ON_WAY);
-  const isWanted = (letter: Packet): boolean => isWorkbench(bench) && isLetterWanted(bench.lab, letter);
+  const shown = packets.slice(0, MAX_PER_LINK);
+  const isWanted = (packet: Packet): boolean => isWorkbench(bench) && isPacketWanted(bench.lab, packet);
   return (
     <li
-      class={`pile ${rest.side} ${letters.length > MAX_SPOKEN_ON_WAY ? 'crowded' : ''}`}
+      class={`pile ${rest.side} ${packets.length > MAX_LABELLED_PER_LINK ? 'crowded' : ''}`}
       style={{ left: `${rest.x}%`, top: `${rest.y}%` }}
     >
-      {shown.map((letter) => (
+      {shown.map((packet) => (
         <button
-          key={letter.no}
+          key={packet.no}
           type="button"
-          class={`letter ${nameOf(letter.message)} ${isWanted(letter) ? 'wanted' : ''}`}
-          style={wayFrom(positionOf(letter.from, agents), rest)}
+          class={`packet ${nameOf(packet.message)} ${isWanted(packet) ? 'wanted' : ''}`}
+          style={wayFrom(positionOf(packet.from, agents), rest)}
           aria-haspopup="dialog"
           disabled={onChoose === undefined}
-          onClick={() => onChoose?.(letter.no)}
+          onClick={() => onChoose?.(packet.no)}
         >
-          <b>{nameOf(letter.message)}</b>{' '}
+          <b>{nameOf(packet.message)}</b>{' '}
           <span class="hidden">
-            from node {names.of(letter.from)} to node {names.of(letter.to)}:
+            from node {names.of(packet.from)} to node {names.of(packet.to)}:
           </span>{' '}
-          <span class="speech">{messageLabel(letter.message, bench.label)}</span>
+          <span class="speech">{messageLabel(packet.message, bench.label)}</span>
         </button>
       ))}
-      {letters.length > shown.length && <span class="more">and {letters.length - shown.length} more</span>}
+      {packets.length > shown.length && <span class="more">and {packets.length - shown.length} more</span>}
     </li>
   );
 }
 
 /** Whether the lesson is waiting for an action on this message. */
-function isLetterWanted(lab: Laboratory, letter: Packet): boolean {
-  const words = lab.scenario.network.wordsFor(letter);
+function isPacketWanted(lab: Laboratory, packet: Packet): boolean {
+  const words = lab.scenario.network.selectorFor(packet);
   return ['deliver', 'drop', 'duplicate', 'hold'].some((verb) => lab.isWanted(`${verb} ${words}`));
 }
 
@@ -216,7 +216,7 @@ function Arrivals({ view }: { readonly view: View }): JSX.Element {
         return (
           <span
             key={`${at} ${i}`}
-            class={`letter arriving ${name}`}
+            class={`packet arriving ${name}`}
             style={{ left: `${to.x}%`, top: `${to.y}%`, ...wayFrom(from, to) }}
           >
             <b>{name}</b>

@@ -4,24 +4,24 @@ import type { Workbench } from './bench.js';
 /** Shows the lesson's text for the current step and the reader's task. */
 export function LessonText({ bench }: { readonly bench: Workbench }): JSX.Element {
   const { lab, lesson, nextLesson } = bench;
-  const { steps } = lab.story;
+  const { steps } = lab.script;
   const isFirst = !steps.slice(1, lab.at).some(({ prose }) => prose !== '');
   const opening = isFirst && lab.prose !== steps[0]?.prose ? (steps[0]?.prose ?? '') : '';
   const paragraphs = `${opening}\n${lab.prose}`.split('\n').filter((text) => text !== '');
   return (
-    <section class="tale" aria-label="Description" aria-live="polite">
+    <section class="lesson-text" aria-label="Description" aria-live="polite">
       <h2>{lesson?.title ?? (steps.some(({ prose }) => prose !== '') ? 'A scenario' : 'Sandbox')}</h2>
-      {lab.isAstray ? (
+      {lab.hasBranched ? (
         <p>
           You have left the script and can experiment freely.{' '}
-          <button type="button" onClick={() => bench.comeBack()}>
+          <button type="button" onClick={() => bench.returnToScript()}>
             Back to the {lesson === undefined ? 'scenario' : 'lesson'}
           </button>
         </p>
       ) : (
         paragraphs.map((text) => <Paragraph key={text} text={text} bench={bench} />)
       )}
-      {lesson === undefined && paragraphs.length === 0 && !lab.isAstray && <Hints />}
+      {lesson === undefined && paragraphs.length === 0 && !lab.hasBranched && <Hints />}
       {nextLesson !== undefined && (
         <p>
           <button

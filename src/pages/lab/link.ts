@@ -18,13 +18,13 @@ export async function writeLink({ lesson, text, at }: LinkTarget): Promise<strin
 
 /** Decodes a URL fragment. Returns undefined if it has no target, and throws if it is corrupt. */
 export async function readLink(fragment: string): Promise<LinkTarget | undefined> {
-  const said = new URLSearchParams(fragment.replace(/^#/, ''));
-  const at = said.get('at') === 'end' ? Number.MAX_SAFE_INTEGER : Number(said.get('at') ?? Infinity);
-  const lesson = said.get('lesson');
+  const params = new URLSearchParams(fragment.replace(/^#/, ''));
+  const at = params.get('at') === 'end' ? Number.MAX_SAFE_INTEGER : Number(params.get('at') ?? Infinity);
+  const lesson = params.get('lesson');
   if (lesson !== null) return { lesson, at };
-  const key = said.get('open');
+  const key = params.get('open');
   if (key !== null) return { text: await fetchOpened(key), at };
-  const text = said.get('text');
+  const text = params.get('text');
   if (text === null) return undefined;
   const letters = atob(text.replaceAll('-', '+').replaceAll('_', '/'));
   const packed = Uint8Array.from(letters, (letter) => letter.charCodeAt(0));

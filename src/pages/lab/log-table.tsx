@@ -7,7 +7,7 @@ import { CellBox, partText } from './node-card.js';
 /** Tabulates each node's promise and log, and the values actually chosen. */
 export function LogTable({ bench }: { readonly bench: Bench }): JSX.Element {
   const { view } = bench;
-  const { agents, before, justBroken } = view;
+  const { agents, before, violations } = view;
   const recorded = agents.filter(({ part }) => part.kind !== 'unrecorded');
   const first = Math.max(0, ...recorded.map((agent) => agent.first));
   const length = Math.max(...recorded.map(({ first: from, cells }) => from + cells.length), first + 1);
@@ -15,9 +15,9 @@ export function LogTable({ bench }: { readonly bench: Bench }): JSX.Element {
   // Keep the newest entries scrolled into view.
   const box = useRef<HTMLElement>(null);
   useEffect(() => box.current?.scrollTo({ left: box.current.scrollWidth }), [length]);
-  const broken = new Set(justBroken.map(({ entry }) => entry));
+  const broken = new Set(violations.map(({ entry }) => entry));
   return (
-    <section ref={box} class="ledger" aria-label="The logs">
+    <section ref={box} class="log-table" aria-label="The logs">
       <table>
         <caption class="hidden">Promises and log entries of each node</caption>
         <thead>

@@ -36,13 +36,13 @@ const MAX_BREAKS = 5;
 
 /** Shows the effects and violations of the last step. */
 function News({ bench }: { readonly bench: Bench }): JSX.Element {
-  const { view, complaint } = bench;
-  const broken = view.justBroken;
+  const { view, error_text } = bench;
+  const broken = view.violations;
   return (
     <section class="news" aria-label="Last step">
-      {complaint !== '' && (
+      {error_text !== '' && (
         <p class="complaint" role="alert">
-          {complaint}
+          {error_text}
         </p>
       )}
       {broken.map(({ text }) => (
@@ -75,16 +75,16 @@ function News({ bench }: { readonly bench: Bench }): JSX.Element {
 function Network({ bench }: { readonly bench: Workbench }): JSX.Element | null {
   const { network } = bench.lab.scenario;
   if (network.cuts.size === 0 && network.aside.size === 0) return null;
-  const deed = { bench, onDone: () => undefined };
+  const action = { bench, onDone: () => undefined };
   return (
     <p class="network">
       {network.cuts.size > 0 && (
-        <Action {...deed} command="heal">
+        <Action {...action} command="heal">
           Heal the network
         </Action>
       )}
       {[...network.aside].map(([name, { from, to }]) => (
-        <Action key={name} {...deed} command={`deliver ${name}`}>
+        <Action key={name} {...action} command={`deliver ${name}`}>
           Deliver the delayed message from {from} to {to}
         </Action>
       ))}

@@ -87,30 +87,30 @@ export function Action({ bench, command, onDone, children }: ActionProps): JSX.E
 
 interface PacketMenuProps {
   readonly bench: Workbench;
-  readonly letter: Packet;
+  readonly packet: Packet;
   readonly onDone: () => void;
 }
 
-export function PacketMenu({ bench, letter, onDone }: PacketMenuProps): JSX.Element {
+export function PacketMenu({ bench, packet, onDone }: PacketMenuProps): JSX.Element {
   const { network } = bench.lab.scenario;
-  const words = network.wordsFor(letter);
-  const deed = { bench, onDone };
+  const words = network.selectorFor(packet);
+  const action = { bench, onDone };
   return (
     <>
-      <p class="speech">{messageLabel(letter.message)}</p>
-      <Action {...deed} command={`deliver ${words}`}>
+      <p class="speech">{messageLabel(packet.message)}</p>
+      <Action {...action} command={`deliver ${words}`}>
         Deliver
       </Action>
-      <Action {...deed} command={`drop ${words}`}>
+      <Action {...action} command={`drop ${words}`}>
         Drop
       </Action>
-      <Action {...deed} command={`duplicate ${words}`}>
+      <Action {...action} command={`duplicate ${words}`}>
         Duplicate
       </Action>
-      <Action {...deed} command={`hold ${words} as late${letter.no}`}>
+      <Action {...action} command={`hold ${words} as late${packet.no}`}>
         Delay
       </Action>
-      <Action {...deed} command={`cut ${letter.from}->${letter.to}`}>
+      <Action {...action} command={`cut ${packet.from}->${packet.to}`}>
         Cut this link
       </Action>
     </>
@@ -141,38 +141,38 @@ interface NodeMenuProps {
 export function NodeMenu({ bench, node, onDone }: NodeMenuProps): JSX.Element {
   const { self, up, paused, pending, timers } = node;
   const { slow, network } = bench.lab.scenario;
-  const deed = { bench, onDone };
+  const action = { bench, onDone };
   if (!up)
     return (
-      <Action {...deed} command={`restart ${self}`}>
+      <Action {...action} command={`restart ${self}`}>
         Restart
       </Action>
     );
   return (
     <>
-      <Action {...deed} command={`crash ${self}`}>
+      <Action {...action} command={`crash ${self}`}>
         Kill
       </Action>
-      <Action {...deed} command={paused ? `resume ${self}` : `pause ${self}`}>
+      <Action {...action} command={paused ? `resume ${self}` : `pause ${self}`}>
         {paused ? 'Resume' : 'Pause'}
       </Action>
       {!network.cuts.has(String(self)) && (
-        <Action {...deed} command={`cut ${self}`}>
+        <Action {...action} command={`cut ${self}`}>
           Disconnect
         </Action>
       )}
       {pending > 0 && (
-        <Action {...deed} command={`durable ${self}`}>
+        <Action {...action} command={`durable ${self}`}>
           Flush the disk
         </Action>
       )}
-      <Action {...deed} command={`disk ${self} ${slow.has(self) ? 'fast' : 'slow'}`}>
+      <Action {...action} command={`disk ${self} ${slow.has(self) ? 'fast' : 'slow'}`}>
         {slow.has(self) ? 'Unblock the disk' : 'Stall the disk'}
       </Action>
       {!paused && timers.size > 0 && <p class="heading">Fire a timer:</p>}
       {!paused &&
         [...timers.keys()].map((timer) => (
-          <Action key={timer} {...deed} command={`timer ${self} ${timer}`}>
+          <Action key={timer} {...action} command={`timer ${self} ${timer}`}>
             {TIMERS[timer]}
           </Action>
         ))}

@@ -24,7 +24,7 @@ export function NodeCard({ agent, bench, spot, onChoose }: NodeProps): JSX.Eleme
   const { self, part } = agent;
   const { names } = bench.view;
   const name = names.of(self);
-  const broken = bench.view.justBroken.some((verdict) => verdict.agent === self);
+  const broken = bench.view.violations.some((verdict) => verdict.agent === self);
   const isWanted = ['crash', 'restart', 'pause', 'resume', 'disk', 'durable', 'timer', 'cut'].some(
     (verb) => bench.lab?.ahead?.yours === true && bench.lab.ahead.command.startsWith(`${verb} ${self}`),
   );

@@ -8,7 +8,7 @@ export function RecordingInfo({ bench }: { readonly bench: Bench }): JSX.Element
   if (!(view instanceof Playback)) return null;
   const { release, made, why, is_veiled, nodes } = view.recording;
   return (
-    <section class="tale" aria-label="Description">
+    <section class="lesson-text" aria-label="Description">
       <h2>A recording</h2>
       <p>
         {why.charAt(0).toUpperCase() + why.slice(1)}. Recorded by release {release} on{' '}

@@ -33,7 +33,7 @@ export function Tools({ bench }: { readonly bench: Bench }): JSX.Element {
       </nav>
       {tool === 'share' && isWorkbench(bench) && <Share bench={bench} onClose={close} />}
       {tool === 'open' && <Open bench={bench} onClose={close} />}
-      {tool === 'mistakes' && isWorkbench(bench) && <Mistakes bench={bench} onClose={close} />}
+      {tool === 'mistakes' && isWorkbench(bench) && <MutantsDialog bench={bench} onClose={close} />}
     </header>
   );
 }
@@ -178,7 +178,7 @@ function Open({ bench, onClose }: DialogProps): JSX.Element {
   );
 }
 
-function Mistakes({ bench, onClose }: DialogProps<Workbench>): JSX.Element {
+function MutantsDialog({ bench, onClose }: DialogProps<Workbench>): JSX.Element {
   const { mistakes } = bench.lab.scenario;
   return (
     <Dialog title="Mutants" onClose={onClose}>

@@ -19,9 +19,9 @@ export async function fetchCluster(): Promise<ClusterResponse> {
   const headers = new Headers(token === null ? [] : [['authorization', `Bearer ${token}`]]);
   try {
     const response = await fetch('cluster', { headers, signal: AbortSignal.timeout(TIMEOUT_MS) });
-    const said = (await response.json()) as ClusterView | { readonly error: string };
-    if ('error' in said) return { ok: false, error: said.error, wants_token: response.status === 401 };
-    return { ok: true, view: said };
+    const body = (await response.json()) as ClusterView | { readonly error: string };
+    if ('error' in body) return { ok: false, error: body.error, wants_token: response.status === 401 };
+    return { ok: true, view: body };
   } catch {
     return { ok: false, error: 'This node is not responding.', wants_token: false };
   }

@@ -12,7 +12,7 @@ import { ago, duration, number } from './format.js';
 const REFRESH_MS = 1_000;
 
 /** Polls the node while the page is visible. */
-function useAnswers(): {
+function useCluster(): {
   answer: ClusterResponse | undefined;
   latest: ClusterView | undefined;
   ask: () => void;
@@ -20,9 +20,9 @@ function useAnswers(): {
   const [answer, setAnswer] = useState<ClusterResponse>();
   const [latest, setLatest] = useState<ClusterView>();
   const ask = useCallback(() => {
-    void fetchCluster().then((said) => {
-      setAnswer(said);
-      if (said.ok) setLatest(said.view);
+    void fetchCluster().then((response) => {
+      setAnswer(response);
+      if (response.ok) setLatest(response.view);
     });
   }, []);
   useEffect(() => {
@@ -43,7 +43,7 @@ function useAnswers(): {
 }
 
 /** Whether the leader is not ready, so that no request can be served. */
-function isHindered({ members }: ClusterView): boolean {
+function isLeaderNotReady({ members }: ClusterView): boolean {
   return members.some(({ leads, report }) => leads && report?.ready === false);
 }
 
@@ -53,16 +53,16 @@ function headline(view: ClusterView): string {
   if (may_fail < 0) return 'The cluster has no quorum';
   if (leader === null) return 'A leader is being elected';
   if (kept?.member === null) return 'The program is not running';
-  if (isHindered(view)) return 'The leader cannot serve requests';
+  if (isLeaderNotReady(view)) return 'The leader cannot serve requests';
   if (troubles.length === 0) return 'Healthy';
   return troubles.length === 1 ? 'Serving, with a problem' : `Serving, with ${troubles.length} problems`;
 }
 
 /** Returns the CSS class that colours the headline. */
-function gravity(view: ClusterView | undefined, problem: unknown): string {
+function severity(view: ClusterView | undefined, problem: unknown): string {
   if (problem !== undefined) return 'bad';
   if (view === undefined) return '';
-  if (view.leader === null || view.may_fail < 0 || view.kept?.member === null || isHindered(view))
+  if (view.leader === null || view.may_fail < 0 || view.kept?.member === null || isLeaderNotReady(view))
     return 'bad';
   return view.troubles.length === 0 ? 'good' : 'fair';
 }
@@ -77,7 +77,7 @@ function summary({ leader, voters, answering, may_fail, alarms, calls }: Cluster
   return `${leads}${answering} of ${voters} voters are reachable: ${spare}.${later}`;
 }
 
-function Troubles({ view }: { view: ClusterView }): JSX.Element | null {
+function Problems({ view }: { view: ClusterView }): JSX.Element | null {
   if (view.troubles.length === 0) return null;
   return (
     <section aria-labelledby="troubles">
@@ -120,7 +120,7 @@ function Plots({ view }: { view: ClusterView }): JSX.Element {
       <Plot
         title="Responses"
         lines={[{ name: 'per second', values: answers, look: 'strong' }]}
-        say={number}
+        format={number}
         scale="linear"
         {...shared}
       />
@@ -130,7 +130,7 @@ function Plots({ view }: { view: ClusterView }): JSX.Element {
           { name: 'p50', values: median_ms, look: 'plain' },
           { name: 'p99', values: p99_ms, look: 'faint' },
         ]}
-        say={duration}
+        format={duration}
         scale="powers"
         {...shared}
       />
@@ -154,7 +154,7 @@ function Events({ view }: { view: ClusterView }): JSX.Element {
 }
 
 export function Live(): JSX.Element {
-  const { answer, latest, ask } = useAnswers();
+  const { answer, latest, ask } = useCluster();
   const problem = answer?.ok === false ? answer : undefined;
   const title = problem?.error ?? (latest && headline(latest)) ?? 'Loading';
   useEffect(() => {
@@ -163,7 +163,7 @@ export function Live(): JSX.Element {
   if (problem?.wants_token === true) return <SignIn error={problem.error} onToken={ask} />;
   return (
     <>
-      <header class={gravity(latest, problem)}>
+      <header class={severity(latest, problem)}>
         <div role="status">
           <h1>{title}</h1>
         </div>
@@ -175,7 +175,7 @@ export function Live(): JSX.Element {
       </header>
       {latest && (
         <div class={problem === undefined ? 'view' : 'view stale'}>
-          <Troubles view={latest} />
+          <Problems view={latest} />
           <Versions view={latest} />
           {latest.kept && <Program kept={latest.kept} />}
           <Members view={latest} />

@@ -9,7 +9,7 @@ function lookOf({ leads, presence, report }: MemberView): string {
 }
 
 /** Describes a member's reachability or replication progress. */
-function standing({ leads, behind, keeps_up, presence, last_heard_ms_ago, report }: MemberView): string {
+function progressText({ leads, behind, keeps_up, presence, last_heard_ms_ago, report }: MemberView): string {
   if (presence !== 'here')
     return last_heard_ms_ago === null ? 'never seen' : `last seen ${ago(last_heard_ms_ago)}`;
   if (leads) return report?.ready === false ? 'not serving clients' : 'serving clients';
@@ -35,7 +35,7 @@ function Member({ member, isAsked }: { member: MemberView; isAsked: boolean }): 
         {isAsked && <span class="quiet"> · this node</span>}
       </h3>
       <p class="state">{role === 'voter' ? state : `${state} (${role})`}</p>
-      <p>{standing(member)}</p>
+      <p>{progressText(member)}</p>
       <p class="address">{address}</p>
       <dl>
         {facts.map(([name, value]) => (

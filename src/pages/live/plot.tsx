@@ -12,7 +12,7 @@ interface Line {
 export interface PlotProps {
   readonly title: string;
   readonly lines: readonly Line[];
-  readonly say: (value: number) => string;
+  readonly format: (value: number) => string;
   /** `powers` is a logarithmic scale. */
   readonly scale: 'linear' | 'powers';
   /** Ages in seconds of the events to mark. */
@@ -75,10 +75,10 @@ function pathOf(values: Figures, yOf: Scale['yOf'], isFilled: boolean): string {
   return path;
 }
 
-type DrawingProps = Pick<PlotProps, 'lines' | 'marks' | 'cursor' | 'say'> & { readonly scale: Scale };
+type DrawingProps = Pick<PlotProps, 'lines' | 'marks' | 'cursor' | 'format'> & { readonly scale: Scale };
 
 /** The graphics of a plot. Screen readers get the same values as text from `Plot`. */
-function Drawing({ lines, scale: { yOf, ticks }, marks, cursor, say }: DrawingProps): JSX.Element {
+function Drawing({ lines, scale: { yOf, ticks }, marks, cursor, format }: DrawingProps): JSX.Element {
   const length = lines[0]?.values.length ?? 1;
   const xOf = (ago_s: number): number => (WIDTH * (length - 0.5 - ago_s)) / length;
   return (
@@ -101,7 +101,7 @@ function Drawing({ lines, scale: { yOf, ticks }, marks, cursor, say }: DrawingPr
       <svg class="labels" aria-hidden="true">
         {ticks.map((tick) => (
           <text key={tick} x="2" y={`${(yOf(tick) / HEIGHT) * 100}%`} dy="1em">
-            {say(tick)}
+            {format(tick)}
           </text>
         ))}
       </svg>
@@ -112,12 +112,12 @@ function Drawing({ lines, scale: { yOf, ticks }, marks, cursor, say }: DrawingPr
 /**
  * A line chart of the last minutes. The pointer or arrow keys select a second, whose values appear as text.
  */
-export function Plot({ title, lines, say, scale, marks, cursor, onCursor }: PlotProps): JSX.Element {
+export function Plot({ title, lines, format, scale, marks, cursor, onCursor }: PlotProps): JSX.Element {
   const length = lines[0]?.values.length ?? 1;
   const place = length - 1 - (cursor ?? 0);
-  const told = lines.map(({ name, values }) => {
+  const figures = lines.map(({ name, values }) => {
     const value = values[place] ?? null;
-    return { name, text: value === null ? '–' : say(value) };
+    return { name, text: value === null ? '–' : format(value) };
   });
   const when = cursor === undefined ? 'now' : `${cursor} s ago`;
   const point = (event: TargetedPointerEvent<HTMLElement>): void => {
@@ -137,7 +137,7 @@ export function Plot({ title, lines, say, scale, marks, cursor, onCursor }: Plot
       <figcaption>
         <h2>{title}</h2>
         <p class="figures">
-          {told.map(({ name, text }, i) => (
+          {figures.map(({ name, text }, i) => (
             <span key={name} class={`figure ${lines[i]?.look ?? ''}`}>
               <b>{text}</b> {name}
             </span>
@@ -153,14 +153,14 @@ export function Plot({ title, lines, say, scale, marks, cursor, onCursor }: Plot
         aria-valuemin={-length + 1}
         aria-valuemax={0}
         aria-valuenow={-(cursor ?? 0)}
-        aria-valuetext={`${when}: ${told.map(({ name, text }) => `${text} ${name}`).join(', ')}`}
+        aria-valuetext={`${when}: ${figures.map(({ name, text }) => `${text} ${name}`).join(', ')}`}
         onPointerMove={point}
         onPointerDown={point}
         onPointerLeave={() => onCursor(undefined)}
         onBlur={() => onCursor(undefined)}
         onKeyDown={step}
       >
-        <Drawing lines={lines} scale={scaleFor(lines, scale)} marks={marks} cursor={cursor} say={say} />
+        <Drawing lines={lines} scale={scaleFor(lines, scale)} marks={marks} cursor={cursor} format={format} />
       </div>
       <p class="axis quiet" aria-hidden="true">
         <span>{Math.round(length / 60)} min ago</span>
