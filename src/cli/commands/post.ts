@@ -51,7 +51,7 @@ export function addPost(program: Command): void {
 
 /** Posts standard input and prints the response body. */
 export async function postTo({ url, headers: file, inside }: Service): Promise<Exit> {
-  const warn = (text: string): void => void standardError.write(`paxosd: ${text}\n`);
+  const warn = (text: string): void => standardError.write(`paxosd: ${text}\n`);
   const headers = file === undefined ? {} : await readHeaders(file, warn).catch(refuse);
   const key = process.env['PAXOS_CALL'];
   const value = await input();
