@@ -73,5 +73,5 @@ process.on('SIGUSR2', () => {
   }
   const path = join(process.env['BENCH_TAP'] ?? '.', `${process.pid}.json`);
   writeFileSync(`${path}.new`, JSON.stringify(all));
-  renameSync(`${path}.new`, path); // whoever waits for it finds all of it
+  renameSync(`${path}.new`, path); // atomic, so the reader never sees a partial file
 });

@@ -145,16 +145,16 @@ describe('code base, imports (docs/explanation/architecture.md)', () => {
 
   it('are parsed in every form', () => {
     const text = `
-      import '../house/a.js';
-      import type { B } from '../house/b.js';
+      import './a.js';
+      import type { B } from './b.js';
       import { type C, type D } from '../wire/c.js';
-      import E, { type F } from '../house/e.js';
-      import { type G, h } from '../house/g.js';
+      import E, { type F } from './e.js';
+      import { type G, h } from './g.js';
       import * as i from 'node:fs';
-      export { j } from '../house/j.js';
-      export type { K } from '../house/k.js';
-      type L = import('../house/l.js').L;
-      const m = await import('../house/m.js');
+      export { j } from './j.js';
+      export type { K } from './k.js';
+      type L = import('./l.js').L;
+      const m = await import('./m.js');
     `;
     const read = importsOf('src/core/x.ts', text).map(({ target, is_type_only }) => [target, is_type_only]);
     expect(read).to.deep.equal([

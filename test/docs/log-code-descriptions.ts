@@ -25,7 +25,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'app-not-started': 'The application is missing or not executable. The node retries.',
   'app-out-of-order': 'The application responded out of order.',
   'app-output': 'A line of output from the application or the SQLite program.',
-  'app-read-failed': 'The node could not read the data that the application needs.',
+  'app-read-failed': 'The log could not be read for streaming to an application or another reader.',
   'app-refused': 'The application sent invalid output. The affected client gets `timeout`.',
   'app-response': 'The application responded to an entry.',
   'app-sockets': 'Pipes could not be created, so the application cannot open `/dev/stdout` by name.',

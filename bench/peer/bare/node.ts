@@ -193,7 +193,7 @@ const udp = createSocket({
   recvBufferSize: RECEIVE_BUFFER_BYTES,
   lookup: (address, _options, found) => found(null, address, 4), // every address is one already
 });
-const listening = once(udp, 'listening'); // which is said before `bind` returns
+const listening = once(udp, 'listening'); // may be emitted before `bind` returns
 udp.bind(0, LOOPBACK);
 await listening;
 process.once('disconnect', () => process.exit(0)); // it ends with the bench
