@@ -155,7 +155,7 @@ func TestServers(t *testing.T) {
 func TestCodesAreThoseOfTheContract(t *testing.T) {
 	contract, err := os.ReadFile("../../spec.md")
 	if err != nil {
-		t.Skip("this folder stands alone")
+		t.Skip("spec.md is not available")
 	}
 	rows := regexp.MustCompile("(?m)^\\| `([a-z-]+)` *\\| (definite|unknown|executed) *\\|").FindAllSubmatch(contract, -1)
 	for _, row := range rows {

@@ -7,6 +7,7 @@
 _paxosd_file='' _paxosd_own_token='' _paxosd_certificates='' _paxosd_name='' _paxosd_token=''
 
 # Prints the file $1 without a byte-order mark, trailing whitespace and empty lines, and with LF line endings.
+# shellcheck disable=SC2020 # tr maps both characters to a newline
 _paxosd_read_text() {
   head -c 1048577 -- "$1" | LC_ALL=C tr '\r\0' '\n\n' | LC_ALL=C sed $'1s/^\xef\xbb\xbf//; s/[ \t]*$//; /^$/d'
 }
