@@ -85,13 +85,8 @@ export interface Recovered {
 const MAX_FIRST_QUESTION = 2 ** 48 - 1;
 
 /** Reads the data directory and all other files that a node needs. Sends and receives no messages. */
-export async function recover({
-  options,
-  log,
-  cleanup,
-  onIdentified,
-  onFatal,
-}: RecoveryOptions): Promise<Recovered> {
+export async function recover(deps: RecoveryOptions): Promise<Recovered> {
+  const { options, log, cleanup, onIdentified } = deps;
   const { data_dir } = options;
   const clock = new Clock();
   const started_ms = performance.now();
@@ -99,27 +94,15 @@ export async function recover({
   cleanup.add(() => lock.release());
   const identity = await readIdentity(data_dir);
   const state = firstState(identity, options);
-  const snapshots = await NodeSnapshots.open({
-    storage: disk,
-    // The application receives these paths, and may have changed its working directory.
-    directory: resolve(data_dir),
-    drawHex,
-    random: Math.random,
-    now_ms: () => performance.now(),
-    copy: copySnapshot,
-    log,
-  });
+  const snapshots = await openSnapshots(data_dir, log);
   const note = await ApplicationMetadata.open(disk, data_dir);
   const unanswered_index = new UnansweredIndex(state, note.silent_from);
   // The stored index is valid only while the node is down, so clear it now and store it again at shutdown.
   await note.keep({ silent_from: undefined });
   cleanup.add(() => note.keep({ silent_from: unanswered_index.from }));
   const programs = await callPrograms(options, log);
-  const { application, record } = await openApplication(identity, options, {
-    states: snapshots.states,
-    note,
-    log,
-  });
+  const { states } = snapshots;
+  const { application, record } = await openApplication(identity, options, { states, note, log });
   onIdentified({
     address: identity.self,
     get status() {
@@ -130,7 +113,7 @@ export async function recover({
   const flight_recorder = new FlightRecorder({ ...options, log });
   cleanup.add(() => flight_recorder.saveIfFailed());
   const flushes = new Flushes();
-  const journal = await readJournal(state, identity, flushes, { options, log, onFatal });
+  const journal = await readJournal(state, identity, flushes, deps);
   const earlier = await note.begin(entryOf(Math.max(state.learner.committed, state.acceptor.length)));
   const { leader_timeout_ms } = state.config;
   const disk_watch = new DiskWatch({ leader_timeout_ms, log });
@@ -194,6 +177,19 @@ function firstState(identity: Identity, options: AgentOptions): AgentState {
     app_follows: has_app && appPlace(identity, options) === 'all',
     // Random, so that a collision with the request numbers of another incarnation is negligible.
     first_question: randomInt(MAX_FIRST_QUESTION),
+  });
+}
+
+function openSnapshots(data_dir: string, log: Log): Promise<NodeSnapshots> {
+  return NodeSnapshots.open({
+    storage: disk,
+    // The application receives these paths, and may have changed its working directory.
+    directory: resolve(data_dir),
+    drawHex,
+    random: Math.random,
+    now_ms: () => performance.now(),
+    copy: copySnapshot,
+    log,
   });
 }
 

@@ -57,7 +57,7 @@ describe('integration: members that come and go', function () {
     const waiting = new Program('members --wait', paxosd('members', leader.name, '--wait'));
     await waiting.until('why it waits', () => (waiting.stderr === '' ? undefined : true));
     expect(waiting.stderr).to.equal(
-      `paxosd: waits: member 4 is joining; member 4 has not responded yet; start it at ${all.nodes[3]!.name}\n`,
+      `paxosd: waiting: member 4 is joining; member 4 has not responded yet; start it at ${all.nodes[3]!.name}\n`,
     );
     // Asked again, the same is done: nothing more.
     const again = await all.command('add', all.nodes[3]!.name, '--ask', leader.name, '--json');
