@@ -156,7 +156,7 @@ describe('recordings', () => {
     expect(refused(withLine(step, '{"node":0,"at":1,"event":7}'))).to.match(/it is not a valid step/);
     expect(refused(withLine(1, '{"node":0,"address":"x","state":{}}'))).to.match(/^line 2: it has no state/);
     const unknown = '{"node":0,"at":1,"event":{"type":"recalled","answers":{"$heap":1}},"effects":[]}';
-    expect(refused(withLine(step, unknown))).to.match(/nobody knows what \$heap is/);
+    expect(refused(withLine(step, unknown))).to.match(/unknown tag \$heap/);
   });
 
   it('name the release that they were made with', async () => {
