@@ -50,7 +50,7 @@ describe('net, the files of an application’s state (spec.md, "Snapshots")', ()
     const late = new AppFiles();
     const missed = outcome(late.save(entry(7), '/s'));
     expect(late.due(entry(8)), 'a state after entry 7 is another one').to.equal(undefined);
-    expect(await missed).to.include('entry 7 already');
+    expect(await missed).to.include('already received entry 7');
   });
 
   it('says what it was given to load if it leaves meanwhile', () => {
