@@ -44,7 +44,7 @@ describe('integration: recordings', function () {
     ]);
     expect(first.stdout).to.match(/^step 0, 0\.0000 s\nstart\n[^]*After this step, the node knows no leader/);
     expect(prepares.stdout).to.match(
-      /^step \d+, [\d.]+ s\n[^]*sends Prepare to=[^]*: all effects as recorded\n$/,
+      /^step \d+, [\d.]+ s\n[^]*sending Prepare to=[^]*: all effects as recorded\n$/,
     );
     const text = await readFile(veiled, 'utf8');
     expect(text).to.not.match(/secret|after it/);
