@@ -404,7 +404,7 @@ describe('the life of an application (spec.md, "Applications")', () => {
     const harness = perform(`sh -c '${script} "$@" & wait' sh`, ['a']);
     await harness.hears('0 = echo a');
     await harness.app.stop();
-    expect(harness.app.status.last_end).to.match(/^(exited|was ended)/);
+    expect(harness.app.status.last_end).to.match(/^(exited|was killed)/);
   });
 
   it('lets it open its output by name, as in a shell', async () => {
