@@ -281,7 +281,7 @@ describe('the key-value command', () => {
         const latin = within(language, `exec "$0" "$@" "$(printf 'caf\\351')"`);
         const refused = await ask(latin, [String(node.port), 'put', 'a']).ended();
         expect(refused).to.include({ code: 2, stdout: '' });
-        expect(refused.stderr).to.include('"café" isn\'t UTF-8');
+        expect(refused.stderr).to.include('"café" is not valid UTF-8');
         expect(node.accepted).to.equal(0);
         const program = ask(language, [String(node.port), 'put', 'a', '\ufffd']);
         expect(await answer('{"ok":true,"value":"\ufffd"}')).to.deep.include({ value: '\ufffd' });

@@ -46,7 +46,7 @@ try:
     request.later("a", 5)
 except RuntimeError as error:
     print(str(error).split(",")[0])`,
-        'AppRequest(id=1, no=2, entry=3) True 0 True\n`later` and `call` are for programs that name a `later` handler\n',
+        'AppRequest(id=1, no=2, entry=3) True 0 True\n`later` and `call` require a `later` handler and are allowed only while a value is handled\n',
       );
     });
 
