@@ -88,7 +88,7 @@ async function startNode(
   const ended = once(child, 'exit').then(() => {
     throw new BenchError('a process of the bare path ended before it listened');
   });
-  ended.catch(() => undefined); // it ends some time
+  ended.catch(() => undefined); // a later exit is expected
   const [port] = (await Promise.race([once(child, 'message'), ended])) as [number];
   return { child, port };
 }

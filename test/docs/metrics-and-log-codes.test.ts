@@ -103,7 +103,9 @@ ${codeTable(true)}
 `;
 }
 
-describe('the reference of metrics and log codes', () => {
+describe('the reference of metrics and log codes', function () {
+  // Parses all of src.
+  this.timeout(60_000);
   let codes: Map<string, string[]>;
 
   before(() => (codes = logCodes()));

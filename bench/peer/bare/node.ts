@@ -191,12 +191,12 @@ const log = new LogFile(path);
 const udp = createSocket({
   type: 'udp4',
   recvBufferSize: RECEIVE_BUFFER_BYTES,
-  lookup: (address, _options, found) => found(null, address, 4), // every address is one already
+  lookup: (address, _options, found) => found(null, address, 4), // all addresses are numeric
 });
 const listening = once(udp, 'listening'); // may be emitted before `bind` returns
 udp.bind(0, LOOPBACK);
 await listening;
-process.once('disconnect', () => process.exit(0)); // it ends with the bench
+process.once('disconnect', () => process.exit(0)); // exit with the benchmark
 if (followers.length === 0) {
   follow(udp, log);
   process.send?.(udp.address().port);
