@@ -65,7 +65,7 @@ async function checkData(deployment: Deployment): Promise<void> {
   const { model, service } = deployment;
   const acknowledged = [...model.acknowledged];
   const ids = [...acknowledged, ...model.rolled_back, ...model.user_files.map(({ marker }) => marker)];
-  const present = await within('false-readiness', 'no member responds to a read', async () => {
+  const present = await within('recovery', 'no member responds to a read', async () => {
     const ready = await readyMembers(deployment);
     const reader = ready.find(({ build }) => build === BUILD_UNDER_TEST) ?? ready[0];
     if (reader !== undefined) return service.read(reader, ids);

@@ -1,0 +1,32 @@
+import { expect } from 'chai';
+import { needsPython } from '../support/python.js';
+import { launchSeed, type SeedOptions } from './launch.js';
+
+/** Far more than a passing seed needs. A failing seed waits for a transition to time out. */
+const TIMEOUT_MS = 240_000;
+
+/**
+ * One short seed for each mode, with and without a key. Their steps are listed so that a new procedure changes
+ * neither their coverage nor their duration. `npm run test:operations` selects steps at random.
+ */
+const SEEDS: readonly Pick<SeedOptions, 'seed' | 'steps'>[] = [
+  { seed: 1, steps: ['install', 'switchover'] },
+  { seed: 2, steps: ['install', 'full-restart'] },
+  { seed: 3, steps: ['install', 'replace'] },
+  { seed: 6, steps: ['install', 'restore'] },
+];
+
+describe('operations: reported status matches behavior', function () {
+  this.timeout(TIMEOUT_MS);
+  needsPython();
+  let cleanup: AbortController;
+  beforeEach(() => (cleanup = new AbortController()));
+  afterEach(() => cleanup.abort());
+
+  for (const { seed, steps = [] } of SEEDS)
+    it(`seed ${seed}: ${steps.join(', ')}`, async () => {
+      const options = { seed, steps, length: steps.length, has_releases: false };
+      const { passed, report } = await launchSeed(options, cleanup.signal);
+      if (!passed) expect.fail(report);
+    });
+});
