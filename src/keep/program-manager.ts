@@ -1,232 +1,249 @@
 import type { FSWatcher } from 'node:fs';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
-import type { Address } from '../core/types/address.js';
-import { clientId } from '../core/types/ids.js';
 import { describeError } from '../common/errors.js';
-import type { Log } from '../common/logging.js';
-import type { ReplicationPeers } from '../server/members/replication-peers.js';
-import type { ProgramReport } from '../server/members/program-status.js';
+import { limitedLog, type Log } from '../common/logging.js';
+import { formatAddress, type Address } from '../core/types/address.js';
+import { clientId } from '../core/types/ids.js';
 import { OptionError } from '../server/common/options.js';
-import { Stats } from './stats.js';
+import type { ProgramReport } from '../server/members/program-status.js';
+import type { ReplicationPeers } from '../server/members/replication-peers.js';
+import { Eligibility } from './eligibility.js';
 import { Candidates } from './primary/candidates.js';
-import { readReplicaState, watchReplicaState } from './replica/replica.js';
-import { ChangeCapture } from './primary/capture.js';
-import { noteOrder, orderFault } from './program/database-names.js';
-import { digestOf } from './program/initial-database.js';
-import { ProxyServer, type Upstream } from './proxy/proxy.js';
+import { ChunkSender } from './primary/chunk-sender.js';
+import { PrimaryEpoch, WAL_ADVICE } from './primary/epoch.js';
+import { LogClient } from './primary/log-client.js';
 import {
+  hasFailed,
   hasOtherFiles,
+  hasOutputSincePoll,
   isFailing,
   isLeaving,
   newProgramState,
-  timeoutsFor,
   step,
+  timeoutsFor,
+  type Member,
   type ProgramEffect,
   type ProgramEvent,
   type ProgramState,
   type ProgramTimer,
-  type Member,
 } from './primary/state-machine.js';
-import { PortOwner } from './program/port-owner.js';
-import { LogClient } from './primary/log-client.js';
+import { DatabaseNames } from './program/database-names.js';
+import { InitialDatabases } from './program/initial-database.js';
+import type { Marker } from './program/marker.js';
 import { StartLock } from './program/start-lock.js';
-import { WorkingFiles } from './program/working-files.js';
-import { ChunkSender } from './primary/chunk-sender.js';
 import { Program } from './program/supervisor.js';
-import { DiskSpace } from './program/disk-space.js';
-import { sizeOf } from './replica/snapshot.js';
-import { OutputGate } from './proxy/output-gate.js';
-import { hasOutputSincePoll } from './primary/state-machine.js';
 import { UnreplicatedFiles } from './program/unreplicated-files.js';
+import { WorkingFiles } from './program/working-files.js';
+import { ProxyLimits } from './proxy/limits.js';
+import { OutputGate } from './proxy/output-gate.js';
+import { ProxyServer, type Upstream } from './proxy/proxy.js';
+import { readReplicaState, watchReplicaState } from './replica/replica.js';
+import { sizeOf } from './replica/snapshot.js';
+import { Stats } from './stats.js';
 
-/** How often this node looks how the others are. */
+/** Polling intervals: the other members; the replica, in case inotify is unavailable; this machine's eligibility. */
 const MEMBERS_MS = 50;
+const REPLICA_MS = 200;
+const MACHINE_MS = 1_000;
 
-/** How often it looks at its own copy, where the system doesn't tell of changes. */
-const COPY_MS = 200;
+/** The interval between checks while waiting for a local condition. */
+const WAIT_MS = 10;
 
-/** Between two looks whether something is there, or over. */
-const FREE_MS = 10;
-
-/** How long a node that stops may take to hand the program over: its end, and what the log still lacks. */
+/** The time that a switchover may take to stop the program and replicate its last commits. */
 const LEAVE_MS = 8_000;
 
-/** These come with each answer of the program, and others needn't be told of anything then. */
-const IN_PASSING: ReadonlySet<ProgramEvent['type']> = new Set(['polled', 'output']);
+/** A program that exits this soon after its start may be unable to open a database in WAL mode. */
+const EARLY_EXIT_MS = 30_000;
 
-/** Where clients come in, and where the program listens on this machine. */
+/** These events occur for every response, and change nothing that other members need to know. */
+const FREQUENT: ReadonlySet<ProgramEvent['type']> = new Set(['polled', 'output', 'answered']);
+
+/** One `--front`: the proxy's address, and the program's local port. */
 export interface ProxyPorts {
   readonly listen: Address;
   readonly port: number;
 }
 
 export interface ProgramManagerOptions {
-  /** The folder of this node's copy. */
+  /** The directory of this node's replica. */
   readonly folder: string;
-  /** The databases of the program, and its command. */
+  /** The program's databases as absolute paths, and as the user named them. */
   readonly files: readonly string[];
-  readonly run: string;
-  /** The databases as the user has named them. */
   readonly names: readonly string[];
+  /** Whether names that differ from those of the last run are intended. */
+  readonly is_renamed: boolean;
+  /** Whether all nodes run on this machine with the same paths. */
+  readonly is_shared: boolean;
+  readonly run: string;
   readonly fronts: readonly ProxyPorts[];
+  readonly max_connections: number;
+  readonly start_timeout_ms: number;
   readonly log: Log;
 }
 
 /**
- * Keeps a program with its database on one node of the cluster at a time (docs/explanation/sqlite-replication.md). What is to be done, `holder.ts` decides; this carries
- * it out, and tells what comes of it.
+ * Runs a program on one node of the cluster at a time and replicates its databases (docs/explanation/sqlite-replication.md). `step` makes the decisions; this class executes its effects and feeds the results back as events.
  */
 export class ProgramManager {
   readonly #options: ProgramManagerOptions;
   readonly #stats: Stats;
-  #files: WorkingFiles;
-  /** The program is known by its first database. */
-  readonly #file: string;
+  readonly #files: WorkingFiles;
+  readonly #names: DatabaseNames;
   readonly #program: Program;
-  readonly #unkept: UnreplicatedFiles;
-  readonly #room: DiskSpace;
+  readonly #lock: StartLock;
+  readonly #eligibility: Eligibility;
+  readonly #unreplicated: UnreplicatedFiles;
+  readonly #initial = new InitialDatabases();
+  readonly #gate = new OutputGate((waited_ms) => this.#stats.released(waited_ms));
+  readonly #proxies: ProxyServer[] = [];
   readonly #timers = new Map<ProgramTimer, NodeJS.Timeout>();
-  readonly #fronts: ProxyServer[] = [];
-  #replication: ReplicationPeers | undefined;
+  #peers: ReplicationPeers | undefined;
   #candidates: Candidates | undefined;
-  /** Which databases lie here, as long as the log has none; undefined: that isn't known yet. */
-  #first_files: string | undefined;
-  readonly #reading = new AbortController();
+  #client: LogClient | undefined;
   #state: ProgramState = newProgramState(0);
-  #line: LogClient | undefined;
-  #databases: ChangeCapture | undefined;
+  #events: ProgramEvent[] = [];
+  /** The current epoch, or the last one until its program has exited. */
+  #epoch: PrimaryEpoch | undefined;
   #sender: ChunkSender | undefined;
-  /** Whose the files are that are being prepared: a later one takes its place. */
-  #preparing = 0;
+  /** Counts `prepare` effects and ended epochs. A preparation stops when this changes. */
+  #generation = 0;
+  /** Serializes all work on the program's files. */
   #work: Promise<void> = Promise.resolve();
-  #place: StartLock | undefined;
-  readonly #gate = new OutputGate((waited_ms) => this.#stats.leaves(waited_ms));
-  #copy_version = '';
+  #is_checking = false;
+  #replica_version = '';
+  #members_text = '';
   #watcher: FSWatcher | undefined;
   #intervals: NodeJS.Timeout[] = [];
-  #events: ProgramEvent[] = [];
   #is_stopping = false;
-  /** The process in whose place another program was met. */
-  #strange: number | undefined;
-  #told = '';
+  #is_handed_over = false;
+  #is_serving = false;
+  /** Why the program failed when it last ran here; undefined once it has served again. */
+  #failure: string | undefined;
+  /** Doubles after each timeout, so that a slow program starts eventually. */
+  #start_timeout_ms: number;
 
   constructor(options: ProgramManagerOptions) {
+    const { folder, files: paths, names, run, fronts } = options;
     this.#stats = new Stats(options.log);
-    this.#options = { ...options, log: this.#stats.log };
-    this.#unkept = new UnreplicatedFiles(options);
-    this.#files = new WorkingFiles(options.files);
-    this.#file = options.files[0] ?? '';
-    this.#program = new Program(options.run, this.#file, options.log);
-    this.#room = new DiskSpace(this.#file, options.log);
-  }
-
-  /** Opens the fronts, where clients wait from now on. Rejects with a ListenError, or with an OptionError if the program can't be run so. */
-  async open(): Promise<void> {
-    const { folder, names } = this.#options;
-    const fault = orderFault(folder, names) ?? (await this.#program.fault());
-    if (fault !== undefined) throw new OptionError(fault);
-    for (const [i, { listen, port }] of this.#options.fronts.entries()) {
-      const upstream = (): Upstream | undefined => this.#upstream(i);
-      const listener = new PortOwner(port, this.#file);
-      const isProgram = (): boolean => this.#isProgram(listener, port);
-      const onOutput = (bytes: number, leave: () => void): void => this.#onOutput(bytes, leave);
-      this.#fronts.push(await ProxyServer.open({ listen, port, upstream, isProgram, onOutput }));
-    }
-  }
-
-  /** The node takes part: the program may run here from now on. */
-  async begin(replication: ReplicationPeers): Promise<void> {
-    const { folder, files, fronts, run, log } = this.#options;
-    this.#replication = replication;
-    this.#files = new WorkingFiles(files, replication.cluster);
+    const { log } = this.#stats;
     const ports = fronts.map(({ port }) => port);
-    this.#place = new StartLock({ files: this.#files, program: this.#program, run, ports });
-    replication.attach({ report: () => this.#report, moveTo: (target) => this.#moveTo(target) });
-    this.#state = newProgramState(replication.self, {
-      files: files.length,
-      freeze_ms: timeoutsFor(replication.leader_timeout_ms).freeze_ms,
+    this.#options = { ...options, log };
+    this.#start_timeout_ms = options.start_timeout_ms;
+    this.#unreplicated = new UnreplicatedFiles(options);
+    this.#names = new DatabaseNames(folder, names);
+    const files = (this.#files = new WorkingFiles({
+      paths,
+      folder,
+      log,
+      isOwn: (marker) => this.#isOwn(marker),
+    }));
+    const program = (this.#program = new Program(run, paths[0] ?? '', options.log));
+    this.#lock = new StartLock({ files, program, run, ports });
+    this.#eligibility = new Eligibility({ folder, paths, ports, files, program, log });
+  }
+
+  /** Opens the proxy ports, where clients wait from now on. Rejects with a `ListenError` or an `OptionError`. */
+  async open(): Promise<void> {
+    const { fronts, files, max_connections, is_renamed, log } = this.#options;
+    if (is_renamed) this.#names.confirm();
+    const fault = this.#names.fault ?? (await this.#program.fault()) ?? (await this.#files.fault());
+    if (fault !== undefined) throw new OptionError(fault);
+    if (files.length > 1) {
+      const text =
+        'a transaction across attached databases is not atomic in WAL mode: a crash or failover can leave it in only some of them';
+      log('warn', 'keep-wal', text);
+    }
+    const limited = limitedLog(log, () => performance.now());
+    const limits = new ProxyLimits(max_connections, () => {
+      const text = `the proxy refused a connection: the limit of ${max_connections} is reached. Raise --front-max-connections and the limit on open files`;
+      limited('warn', 'keep-refused', text);
     });
-    this.#candidates = new Candidates(replication, log);
-    void this.#readFirstFiles();
-    this.#watcher = watchReplicaState(folder, () => this.#lookAtCopy());
-    this.#intervals = [
-      setInterval(() => this.#lookAtCopy(), COPY_MS),
-      setInterval(() => this.#lookAtMembers(), MEMBERS_MS),
-    ];
-    this.#line = await LogClient.open(replication, (session) => this.#dispatch({ type: 'session', session }));
-    this.#lookAtCopy();
-  }
-
-  get #report(): ProgramReport {
-    const { folder, files, names, run } = this.#options;
-    const { epochs, program } = this.#state;
-    const sizes = program === 'none' ? [] : files.map((file) => sizeOf(`${file}-wal`));
-    const wal_bytes = sizes.reduce((sum, bytes) => sum + bytes, 0);
-    const about = {
-      program: run,
-      file: names.join(', '),
-      epoch: epochs.epoch,
-      wal_bytes,
-      unkept: this.#unkept.lines,
-    };
-    return this.#stats.report(about, folder);
-  }
-
-  async #readFirstFiles(): Promise<void> {
-    const { signal } = this.#reading;
-    try {
-      const digests = await Promise.all(this.#options.files.map((file) => digestOf(file, signal)));
-      this.#first_files = digests.join();
-    } catch (error) {
-      if (!signal.aborted) this.#options.log('error', 'keep-waits', describeError(error));
+    for (const [i, { listen }] of fronts.entries()) {
+      const proxy = await ProxyServer.open({
+        listen,
+        limits,
+        upstream: () => this.#upstream(i),
+        isProgram: () => this.#epoch?.health?.ownsPort(i) === true,
+        onOutput: (bytes, send) => this.#dispatch({ type: 'output', no: this.#gate.add(send), bytes }),
+      });
+      this.#proxies.push(proxy);
     }
   }
 
-  /** Ends the program, if it runs here, and hands it over to another node, if there is one. */
+  /** Joins the cluster. The program may run here from now on. */
+  async begin(peers: ReplicationPeers): Promise<void> {
+    const { folder, files, log } = this.#options;
+    this.#peers = peers;
+    peers.attach({ report: () => this.#report, moveTo: (target) => this.#moveTo(target) });
+    const { freeze_ms } = timeoutsFor(peers.leader_timeout_ms);
+    this.#state = newProgramState(peers.self, { files: files.length, freeze_ms });
+    this.#candidates = new Candidates(peers, log);
+    this.#pollMachine();
+    await this.#work;
+    this.#pollReplica();
+    this.#watcher = watchReplicaState(folder, () => this.#pollReplica());
+    this.#intervals = [
+      setInterval(() => this.#pollReplica(), REPLICA_MS),
+      setInterval(() => this.#pollMembers(), MEMBERS_MS),
+      setInterval(() => this.#pollMachine(), MACHINE_MS),
+    ];
+    this.#client = await LogClient.open(peers, (session) => this.#dispatch({ type: 'session', session }));
+  }
+
+  /** Stops the program, if it runs here, and switches over to another node, if there is one. */
   async stop(): Promise<void> {
     this.#is_stopping = true;
-    this.#reading.abort();
     const { node, session, epochs } = this.#state;
-    const target = this.#candidates?.eligible(epochs).find((one) => one.node !== node) ?? { node, session };
-    if (this.#canLog) await this.#moveTo(target);
+    const target = this.#candidates?.eligible(epochs).find((one) => one.node !== node);
+    if (this.#hasMajority) {
+      this.#is_handed_over = target !== undefined;
+      await this.#moveTo(target ?? { node, session });
+    }
     for (const timer of [...this.#intervals, ...this.#timers.values()]) clearTimeout(timer);
+    this.#initial.stop();
     this.#watcher?.close();
-    this.#silence();
+    this.#disconnect();
     this.#program.kill();
-    for (const front of this.#fronts) front.close();
-    this.#line?.close();
+    const until_ms = performance.now() + LEAVE_MS;
+    while (this.#program.pid !== undefined && performance.now() < until_ms) await pause(WAIT_MS);
+    this.#closeEpoch();
+    for (const proxy of this.#proxies) proxy.close();
+    this.#client?.close();
   }
 
-  get #canLog(): boolean {
+  get #hasMajority(): boolean {
     return this.#candidates?.hasMajority === true;
   }
 
-  /** Resolves when the program has left this node, or the time for that is over. */
+  /** Resolves when this node is no longer the primary, or after `LEAVE_MS`. */
   async #moveTo(to: Member): Promise<void> {
     const until_ms = performance.now() + LEAVE_MS;
-    const isLeft = (): boolean =>
-      this.#state.primary === undefined || (this.#state.program === 'none' && !this.#canLog);
+    const hasLeft = (): boolean =>
+      this.#state.primary === undefined || (this.#state.program === 'none' && !this.#hasMajority);
     this.#dispatch({ type: 'move', to });
-    while (!isLeft() && performance.now() < until_ms) await pause(FREE_MS);
+    while (!hasLeft() && performance.now() < until_ms) await pause(WAIT_MS);
   }
 
   #dispatch(event: ProgramEvent): void {
     this.#events.push(event);
     if (this.#events.length > 1) return;
-    let isNews = false;
+    let has_changed = false;
     for (let next; (next = this.#events[0]) !== undefined; this.#events.shift()) {
-      isNews ||= !IN_PASSING.has(next.type);
+      has_changed ||= !FREQUENT.has(next.type);
       for (const effect of step(this.#state, next)) this.#execute(effect);
     }
-    if (isNews) this.#tell();
+    if (this.#state.primary === undefined && this.#state.program === 'none') this.#closeEpoch();
+    if (has_changed) this.#publish();
   }
 
   #execute(effect: ProgramEffect): void {
     switch (effect.type) {
-      case 'prepare':
-        return this.#prepareInTurn(effect.epoch, effect.is_first);
+      case 'prepare': {
+        const generation = ++this.#generation;
+        return this.#enqueue(() => this.#prepare(generation, effect.epoch, effect.is_first));
+      }
       case 'start':
-        return this.#inTurn(() => this.#start());
+        return this.#enqueue(() => this.#start());
       case 'freeze':
         return this.#program.freeze();
       case 'thaw':
@@ -238,249 +255,343 @@ export class ProgramManager {
       case 'poll':
         return void this.#poll(effect.ask);
       case 'ask':
-        return void this.#ask(effect.ask, this.#line?.read(effect.text));
+        return void this.#await(effect.ask, this.#client?.read(effect.text));
       case 'call':
-        return void this.#ask(effect.ask, this.#line?.request(effect.text));
+        return void this.#await(effect.ask, this.#client?.request(effect.text));
       case 'send':
         return void this.#send(effect);
       case 'confirmed':
-        this.#databases?.confirm();
-        this.#unkept.committed();
-        // The databases that the program began with are in the log from now on.
-        return this.#files.own();
+        this.#epoch?.capture.confirm();
+        this.#epoch?.record('running');
+        return this.#unreplicated.committed();
       case 'release':
         return this.#gate.release(effect.upto);
       case 'disconnect':
-        return this.#silence();
-      case 'pause':
-        for (const front of this.#fronts) front.pause();
+        return this.#disconnect();
+      case 'set-timer': {
+        const { timer, after_ms } = effect;
+        clearTimeout(this.#timers.get(timer));
+        this.#timers.set(
+          timer,
+          setTimeout(() => this.#dispatch({ type: 'timer', timer }), after_ms),
+        );
         return;
-      case 'resume':
-        for (const front of this.#fronts) front.resume();
-        return;
-      case 'set-timer':
-        return this.#setTimer(effect.timer, effect.after_ms);
+      }
       case 'clear-timer':
         clearTimeout(this.#timers.get(effect.timer));
     }
   }
 
-  #setTimer(timer: ProgramTimer, after_ms: number): void {
-    clearTimeout(this.#timers.get(timer));
-    this.#timers.set(
-      timer,
-      setTimeout(() => this.#dispatch({ type: 'timer', timer }), after_ms),
-    );
-  }
+  /* --- The program and its files --- */
 
-  /* --- the program and its files ----------------------------------------------------------------------------------- */
-
-  /** One after the other, as they use the same files. */
-  #inTurn(work: () => Promise<void>): void {
+  #enqueue(work: () => Promise<void>): void {
     this.#work = this.#work
       .then(work)
       .catch((error: unknown) => this.#options.log('error', 'keep-failed', describeError(error)))
-      .then(() => this.#state.primary === undefined && this.#place?.leave())
-      .then(() => undefined);
+      .then(() => void (this.#state.primary === undefined && this.#lock.leave()));
   }
 
-  #prepareInTurn(epoch: number, is_first: boolean): void {
-    const turn = ++this.#preparing;
-    this.#inTurn(() => this.#prepare(turn, epoch, is_first));
+  #isOwn({ journal, entry }: Marker): boolean {
+    return this.#peers?.isMemberJournal(journal) === true && this.#peers.committed >= entry;
   }
 
-  async #prepare(turn: number, epoch: number, is_first: boolean): Promise<void> {
-    if (this.#is_stopping || turn !== this.#preparing) return;
-    const { folder, files: paths, log } = this.#options;
-    this.#databases?.close();
-    const databases = new ChangeCapture({
-      paths,
-      log,
-      onLost: () => this.#databases === databases && this.#dispatch({ type: 'lost-track' }),
-    });
-    this.#databases = databases;
+  async #prepare(generation: number, number: number, is_first: boolean): Promise<void> {
+    const isWanted = (): boolean => !this.#is_stopping && generation === this.#generation;
+    const peers = this.#peers;
+    if (peers === undefined || !isWanted()) return;
+    this.#closeEpoch();
     try {
-      if ((await this.#place?.becomesFree(() => turn === this.#preparing)) !== true) return;
-      if (!is_first) {
-        for (;;) {
-          const moved = await this.#files.replace(folder, epoch);
-          for (const { from, to } of moved ?? [])
-            log('warn', 'keep-aside', `${from} wasn't the one that is kept: it is ${to} now`);
-          if (moved !== undefined) break;
-          await pause(FREE_MS);
-          if (turn !== this.#preparing) return;
-        }
-        await databases.follow();
-      }
-      if (turn === this.#preparing) this.#dispatch({ type: 'prepared', epoch });
+      if (!(await this.#lock.becomesFree(isWanted))) return;
+      if (is_first) await this.#files.adopt();
+      while (!is_first && isWanted() && !(await this.#files.replace(number, this.#candidates?.modes)))
+        await pause(WAIT_MS);
+      if (!isWanted()) return;
+      const epoch = (this.#epoch = this.#newEpoch(number, peers));
+      if (!is_first) await epoch.capture.follow();
+      if (!isWanted()) return;
+      epoch.prepared();
+      this.#eligibility.reset();
+      this.#dispatch({ type: 'prepared', epoch: number });
     } catch (error) {
-      log('error', 'keep-failed', describeError(error));
-      if (turn === this.#preparing) this.#dispatch({ type: 'unprepared', epoch });
+      this.#options.log('error', 'keep-failed', describeError(error));
+      if (isWanted()) this.#dispatch({ type: 'unprepared', epoch: number });
+    }
+  }
+
+  #newEpoch(number: number, { journal, committed, voters }: ReplicationPeers): PrimaryEpoch {
+    const { folder, files: paths, run, is_shared, log } = this.#options;
+    const isCurrent = (): boolean => this.#state.primary?.epoch === number;
+    return new PrimaryEpoch({
+      marker: { journal, epoch: number, entry: committed, is_only_copy: is_shared || voters === 1 },
+      paths,
+      folder,
+      run,
+      log,
+      files: this.#files,
+      names: this.#names,
+      program: this.#program,
+      isRunning: () =>
+        isCurrent() && this.#state.primary?.stage === 'running' && this.#program.pid !== undefined,
+      hasOutput: () => !this.#gate.is_empty,
+      onLost: () => isCurrent() && this.#dispatch({ type: 'lost-track' }),
+    });
+  }
+
+  #closeEpoch(): void {
+    const epoch = this.#epoch;
+    this.#epoch = undefined;
+    const is_final = this.#is_stopping && (!this.#is_handed_over || this.#options.is_shared);
+    try {
+      epoch?.close(is_final ? 'stopped' : 'superseded', is_final);
+    } catch (error) {
+      this.#options.log('error', 'keep-failed', `cannot close the databases: ${describeError(error)}`);
     }
   }
 
   async #start(): Promise<void> {
-    const { run, fronts, log, folder, names } = this.#options;
-    const { epoch } = this.#state.primary ?? {};
+    const { run, fronts, log } = this.#options;
+    const epoch = this.#epoch;
     const isWanted = (): boolean =>
-      this.#state.primary?.epoch === epoch && this.#state.primary?.stage === 'running';
-    const isFree = await this.#place?.becomesFree(isWanted).catch((error: unknown) => {
+      this.#state.primary?.epoch === epoch?.number && this.#state.primary?.stage === 'running';
+    const is_free = await this.#lock.becomesFree(isWanted).catch((error: unknown) => {
       log('error', 'keep-failed', describeError(error));
     });
-    const lock = isFree === true ? this.#place?.take() : undefined;
-    if (lock === undefined) {
-      this.#dispatch({ type: 'ended' });
-      return;
-    }
-    noteOrder(folder, names);
+    const lock = is_free === true ? this.#lock.take() : undefined;
+    if (lock === undefined || epoch === undefined) return this.#dispatch({ type: 'ended' });
+    const started_ms = performance.now();
     this.#stats.started();
-    this.#unkept.started(this.#state.primary?.is_first === true);
-    const ports = fronts.map(({ listen }) => listen.port).join(', ');
-    log(
-      'info',
-      'keep-runs',
-      `${run} runs here (epoch ${epoch}). Clients may go to any node, here to port ${ports}`,
-    );
+    this.#unreplicated.started(this.#state.primary?.is_first === true);
+    log('info', 'keep-starts', `starting ${run} (epoch ${epoch.number})`);
+    epoch.started({
+      ports: fronts.map(({ port }) => port),
+      timeout_ms: this.#start_timeout_ms,
+      onChange: () =>
+        epoch.awaits_poll ? this.#dispatch({ type: 'timer', timer: 'poll' }) : this.#publish(),
+    });
     await this.#program.start(lock, (reason) => {
-      this.#unkept.ended();
-      const { primary, program } = this.#state;
-      const is_wanted = this.#is_stopping || program === 'dying' || primary?.target !== undefined;
-      if (!is_wanted) log('warn', 'keep-ended', `${run} has ended: it ${reason}`);
+      epoch.ended();
+      this.#unreplicated.ended();
+      const is_early = performance.now() - started_ms < EARLY_EXIT_MS && epoch.capture.readers.length > 0;
+      const advice = is_early ? `. Its database is in WAL mode and is open in paxosd. ${WAL_ADVICE}` : '';
+      if (!this.#is_stopping && isWanted()) log('warn', 'keep-ended', `${run} ${reason}${advice}`);
       this.#dispatch({ type: 'ended' });
     });
     this.#files.unlock(lock);
   }
 
+  /* --- Replication --- */
+
   async #poll(ask: number): Promise<void> {
-    const databases = this.#databases;
-    const parts = await databases?.poll();
-    // What the program has said meanwhile is read now.
+    const epoch = this.#epoch;
+    const parts = await epoch?.poll();
+    // Read the output that has arrived in the meantime, so that this round can cover it.
     await turn();
-    if (parts === undefined || databases === undefined || databases !== this.#databases) return;
-    this.#sender = new ChunkSender({ databases, request: (text) => this.#line?.request(text) });
+    if (parts === undefined || epoch === undefined || epoch !== this.#epoch) return;
+    this.#sender = new ChunkSender({
+      databases: epoch.capture,
+      request: (text) => this.#client?.request(text),
+    });
     this.#dispatch({ type: 'polled', ask, parts, is_latest: this.#isLatest() });
+    if (epoch.is_serving !== this.#is_serving) this.#publish();
   }
 
   async #send(effect: Extract<ProgramEffect, { type: 'send' }>): Promise<void> {
-    const databases = this.#databases;
     const sent = this.#sender?.send(effect).catch((error: unknown) => {
       this.#options.log('debug', 'keep-unsent', describeError(error));
       return null;
     });
-    const answer = await sent;
-    if (answer !== null) this.#onAnswer(effect.ask, answer);
-    else if (databases === this.#databases) this.#dispatch({ type: 'lost-track' });
+    const response = await sent;
+    if (response !== null) this.#onResponse(effect.ask, response);
+    else if (this.#state.primary?.epoch === effect.epoch) this.#dispatch({ type: 'lost-track' });
   }
 
-  async #ask(ask: number, asked: Promise<string | undefined> | undefined): Promise<void> {
-    this.#onAnswer(ask, await asked);
+  async #await(ask: number, response: Promise<string | undefined> | undefined): Promise<void> {
+    this.#onResponse(ask, await response);
   }
 
-  /** Undefined: there was none, and nobody knows whether it has happened. */
-  #onAnswer(ask: number, answer: string | undefined): void {
+  /** An undefined `answer` means that the outcome is unknown. */
+  #onResponse(ask: number, answer: string | undefined): void {
     const is_latest = this.#isLatest();
     this.#dispatch(
       answer === undefined ? { type: 'failed', ask } : { type: 'answered', ask, answer, is_latest },
     );
   }
 
-  /** The files are looked at only if that could let more go. */
+  /** Reads the files only if the result could release more output. */
   #isLatest(): boolean {
-    return hasOutputSincePoll(this.#state.primary) && this.#databases?.is_latest === true;
+    return hasOutputSincePoll(this.#state.primary) && this.#epoch?.capture.is_latest === true;
   }
 
-  /* --- what the program says --------------------------------------------------------------------------------------- */
-
-  #onOutput(bytes: number, leave: () => void): void {
-    this.#dispatch({ type: 'output', no: this.#gate.add(leave), bytes });
-  }
-
-  #silence(): void {
-    this.#preparing++;
+  #disconnect(): void {
+    this.#generation++;
     this.#gate.drop();
-    for (const front of this.#fronts) front.cut();
-    this.#databases?.close();
-    this.#databases = undefined;
-    this.#inTurn(() => Promise.resolve());
+    for (const proxy of this.#proxies) proxy.cut();
+    this.#epoch?.capture.stop();
+    // Releases the start lock once any preparation has ended.
+    this.#enqueue(() => Promise.resolve());
   }
 
-  /** Where connections to the front of this number lead. */
   #upstream(front: number): Upstream | undefined {
-    const { primary, program } = this.#state;
-    if (primary !== undefined)
-      return program === 'running' && primary.stage === 'running'
-        ? { type: 'here', epoch: primary.epoch }
-        : undefined;
-    const holder = this.#candidates?.frontOfHolder(front);
-    return holder && { type: 'there', ...holder };
-  }
-
-  /** R7: whether the program that runs here, and nobody else, listens at the port. */
-  #isProgram(listener: PortOwner, port: number): boolean {
-    const { pid } = this.#program;
-    if (pid === undefined) return false;
-    const is_own = listener.belongsTo(pid);
-    if (is_own === undefined) return false;
-    const { run, log } = this.#options;
-    if (!is_own && this.#strange !== pid) {
-      this.#strange = pid;
-      const text = `${run} runs, but another program listens at port ${port}, and clients aren't led there: end that one`;
-      log('error', 'keep-foreign', text);
+    if (this.#state.primary === undefined) {
+      const primary = this.#candidates?.proxyOfPrimary(front);
+      return primary && { type: 'there', ...primary };
     }
-    return is_own;
+    const [epoch, port] = [this.#epoch, this.#options.fronts[front]?.port];
+    const address = epoch?.health?.hostOf(front);
+    if (epoch?.is_serving !== true || address === undefined || this.#state.program !== 'running')
+      return undefined;
+    return { type: 'here', epoch: epoch.number, address: { address, port: String(port) } };
   }
 
-  /* --- the other members ------------------------------------------------------------------------------------------- */
+  /* --- Periodic checks --- */
 
-  #lookAtCopy(): void {
-    const copy = readReplicaState(this.#options.folder);
-    if (copy === undefined || copy.version === this.#copy_version) return;
-    this.#copy_version = copy.version;
-    if (copy.epochs.has_files) {
-      this.#reading.abort();
-      this.#first_files ??= '';
+  #pollReplica(): void {
+    const replica = readReplicaState(this.#options.folder);
+    if (replica === undefined || replica.version === this.#replica_version) return;
+    this.#replica_version = replica.version;
+    if (replica.epochs.has_files) this.#initial.stop();
+    this.#dispatch({ type: 'epoch', epochs: replica.epochs });
+    if (hasOtherFiles(this.#state)) this.#options.log('error', 'keep-waits', this.#settingsFault ?? '');
+  }
+
+  #pollMembers(): void {
+    const [peers, candidates] = [this.#peers, this.#candidates];
+    if (peers === undefined || candidates === undefined) return;
+    const { epochs, primary } = this.#state;
+    try {
+      if (!epochs.has_files) this.#initial.poll(this.#files.paths, primary === undefined);
+      if (primary !== undefined) this.#pollProgram();
+    } catch (error) {
+      this.#options.log('debug', 'keep-failed', describeError(error));
     }
-    this.#dispatch({ type: 'epoch', epochs: copy.epochs });
-    if (hasOtherFiles(this.#state)) this.#tellOtherFiles(copy.epochs.files);
-  }
-
-  #tellOtherFiles(files: number): void {
-    const text =
-      `the program can't run here: the log has ${files} of its databases, and --keep names ${this.#options.files.length}. ` +
-      'Name the same on all machines. Others can be kept by a new cluster only';
-    this.#options.log('error', 'keep-waits', text);
-  }
-
-  #lookAtMembers(): void {
-    const [replication, candidates] = [this.#replication, this.#candidates];
-    if (replication === undefined || candidates === undefined) return;
-    const eligible = candidates.eligible(this.#state.epochs);
-    const { leads } = replication;
+    this.#publish();
+    const eligible = candidates.eligible(epochs);
+    const { leads } = peers;
     const text = JSON.stringify([leads, eligible]);
-    if (text !== this.#told) this.#dispatch({ type: 'members', leads, eligible });
-    this.#told = text;
-    candidates.giveLead();
-    void this.#room.poll();
-    for (const front of this.#fronts) front.leaveEarlier();
-    replication.look();
-    this.#tell();
+    if (text !== this.#members_text) this.#dispatch({ type: 'members', leads, eligible });
+    this.#members_text = text;
+    candidates.followPrimary();
+    if (peers.holder?.names === this.#names.digests) this.#names.confirm();
+    for (const proxy of this.#proxies) proxy.poll();
+    peers.look();
   }
 
-  /** Tells the others how this node stands to the program. */
-  #tell(): void {
-    const file = this.#first_files;
-    // Others would take it for one without a database.
-    if (file === undefined) return;
-    const { primary, session } = this.#state;
-    const runs = this.#upstream(0)?.type === 'here' ? (primary?.epoch ?? 0) : 0;
-    const fronts = this.#options.fronts.map(({ listen }) => listen.port).join();
-    this.#replication?.tell({
-      session: clientId(session),
-      runs,
-      fronts,
-      file,
-      is_failing:
-        this.#room.is_full || (this.#is_stopping && !isLeaving(this.#state)) || isFailing(this.#state),
+  #pollProgram(): void {
+    const epoch = this.#epoch;
+    if (epoch === undefined) return;
+    epoch.tick();
+    epoch.record(this.#state.program === 'frozen' ? 'unconfirmed' : 'running');
+    if (epoch.takeRestart(() => this.#proxies.every(({ is_busy }) => !is_busy)))
+      this.#dispatch({ type: 'restart' });
+    const { health } = epoch;
+    if (health?.is_overdue !== true || this.#start_timeout_ms !== health.timeout_ms) return;
+    this.#failure = `no connection was accepted within ${health.timeout_ms} ms (--start-timeout-ms): ${health.problem}`;
+    this.#start_timeout_ms *= 2;
+    this.#options.log('error', 'keep-failed', `${this.#failure}. Failing over if another node is eligible`);
+  }
+
+  #pollMachine(): void {
+    // A rotated key must be in the credentials before a failover needs them.
+    void this.#peers?.credentials().catch(() => undefined);
+    if (this.#is_checking) return;
+    this.#is_checking = true;
+    this.#enqueue(async () => {
+      try {
+        const { primary, program, epochs } = this.#state;
+        const is_replica =
+          epochs.has_files && epochs.node !== this.#state.node && this.#peers?.holder !== undefined;
+        if (primary === undefined && program === 'none') await this.#eligibility.pollStandby(is_replica);
+        await this.#eligibility.pollDisks();
+      } finally {
+        this.#is_checking = false;
+      }
     });
+  }
+
+  /* --- Status --- */
+
+  /** A difference from the other members' flags that would make this node serve the wrong data. */
+  get #settingsFault(): string | undefined {
+    const { files, epochs } = this.#state;
+    if (hasOtherFiles(this.#state))
+      return `the cluster replicates ${epochs.files} databases, but --keep names ${files}. Use the same --keep flags on all nodes; only a new cluster can change their number`;
+    const other = this.#peers?.members.find(({ names }) => this.#names.conflictsWith(names));
+    return (
+      other &&
+      `--keep lists the databases in a different order than on member ${other.node}. Use the same order on all nodes`
+    );
+  }
+
+  /** Why the program must not run here. */
+  get #fault(): string | undefined {
+    const { primary, epochs } = this.#state;
+    const fault = this.#eligibility.disk_problem;
+    if (fault !== undefined) return fault;
+    if (primary !== undefined && primary.stage !== 'preparing') return undefined;
+    const initial = epochs.has_files ? undefined : this.#initial.problem;
+    const machine = primary === undefined ? this.#eligibility.fault : undefined;
+    return this.#settingsFault ?? initial ?? machine ?? this.#peers?.replica_problem;
+  }
+
+  /** Why the program might not work here. Such a node is the last choice at a failover. */
+  get #doubt(): string | undefined {
+    if (this.#is_serving) return this.#epoch?.problem;
+    const failure =
+      this.#failure && `the program failed here, and "paxosd move-program" tries it again: ${this.#failure}`;
+    const ports = this.#peers?.holder?.fronts.split(',').length ?? 0;
+    const fronts =
+      ports > this.#options.fronts.length ? 'it has fewer --front flags than the primary' : undefined;
+    return this.#eligibility.conflict ?? fronts ?? failure;
+  }
+
+  /** Sends this node's state to the other members, if it has changed. */
+  #publish(): void {
+    const { run, fronts, log } = this.#options;
+    const { primary, session, epochs } = this.#state;
+    const ports = fronts.map(({ listen }) => listen.port);
+    const was_serving = this.#is_serving;
+    this.#is_serving = this.#epoch?.is_serving === true;
+    if (this.#is_serving && !was_serving) {
+      this.#failure = undefined;
+      const text = `this node is the primary: ${run} accepts connections (epoch ${primary?.epoch}). Clients can use any node; here the port is ${ports.join(', ')}`;
+      log('info', 'keep-runs', text);
+    }
+    if (hasFailed(this.#state)) this.#failure ??= this.#stats.problem;
+    const fault = this.#fault;
+    const is_unsettled = !epochs.has_files && primary === undefined && !this.#initial.is_settled;
+    const is_leaving = this.#is_stopping && !isLeaving(this.#state);
+    const is_overdue = this.#epoch?.health?.is_overdue === true;
+    this.#peers?.tell({
+      session: clientId(session),
+      runs: this.#is_serving && this.#state.program === 'running' ? (primary?.epoch ?? 0) : 0,
+      fronts: ports.join(),
+      file: epochs.has_files ? ','.repeat(this.#state.files - 1) : this.#initial.digests,
+      is_failing: fault !== undefined || is_unsettled || is_leaving || is_overdue || isFailing(this.#state),
+      problem: fault ?? this.#doubt,
+      names: this.#names.digests,
+      modes: this.#epoch?.modes,
+    });
+  }
+
+  get #report(): ProgramReport {
+    const { folder, names, run } = this.#options;
+    const { epochs } = this.#state;
+    const wal_sizes = this.#epoch?.capture.readers.map(({ path }) => sizeOf(`${path}-wal`)) ?? [];
+    const unreached = this.#proxies.find((proxy) => proxy.unreached !== undefined)?.unreached;
+    const fault = this.#fault;
+    const about = {
+      program: run,
+      file: names.join(', '),
+      epoch: epochs.epoch,
+      wal_bytes: wal_sizes.reduce((sum, bytes) => sum + bytes, 0),
+      unkept: this.#unreplicated.lines,
+      set_aside: this.#files.set_aside,
+      obstacle:
+        this.#epoch?.problem ??
+        (fault && `this node cannot be the primary: ${fault}`) ??
+        (unreached &&
+          `cannot connect to the primary's proxy at ${formatAddress(unreached)}. Give --front an address that other nodes can reach, such as 0.0.0.0`),
+    };
+    return this.#stats.report(about, folder);
   }
 }

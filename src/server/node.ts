@@ -40,9 +40,10 @@ import { nodePorts } from './node-ports.js';
 import type { StatusSource, Recovered } from './recovery.js';
 import { SNAPSHOT_LOG_BYTES } from './snapshots/snapshot-scheduler.js';
 import { readinessInputsOf, nodeStatus, type NodeSources } from './monitoring/node-status.js';
-import { whyNotReady } from './monitoring/readiness.js';
+import { lacksApplication, NO_APPLICATION, whyNotReady } from './monitoring/readiness.js';
 import type { AgentStatus } from './monitoring/status.js';
 import { Monitor } from './monitoring/monitor.js';
+import { whyNoSubstitute } from './app/app-summary.js';
 
 /** Notifications from a node to its `Agent`. */
 export interface NodeCallbacks {
@@ -283,7 +284,7 @@ export class Node implements StatusSource {
       onMoved: () => this.#members.reservePlaces(),
       whyNotReady: () => whyNotReady(state, readinessInputsOf(this.#sources)),
       whyUnfit: () => this.#members.handover.unfit,
-      whyBarred: () => application.obstacle,
+      whyBarred: () => application.obstacle ?? this.#whyNoApplication(),
       application: () => ({
         ...this.#versions.appReport,
         ...this.#scheduler.time.greeting,
@@ -294,6 +295,16 @@ export class Node implements StatusSource {
       onOutdated: (peer, committed) => this.#driver.dispatch({ type: 'outdated', peer, committed }),
       onForgotten: (other) => this.#callbacks.onRemoved(removalOf(state, identity, options, other)),
     });
+  }
+
+  /** A node without the cluster's application must not lead while a voter that has it is up. */
+  #whyNoApplication(): string | undefined {
+    const { state, application } = this.#recovered;
+    if (!lacksApplication(state, application.summary)) return undefined;
+    const others = state.learner.membership.voters.map((voter) => this.#peers.peerState(voter));
+    return others.some(({ is_present, version }) => is_present && version !== undefined)
+      ? NO_APPLICATION
+      : undefined;
   }
 
   #newMonitor(): Monitor {
@@ -406,7 +417,7 @@ export class Node implements StatusSource {
         this.#driver.tellMembers();
         this.#watches.tellMembers();
       },
-      noSubstitute: () => readinessInputsOf(this.#sources).no_substitute,
+      noSubstitute: () => readinessInputsOf(this.#sources).no_substitute ?? this.#whyNoApplication(),
       clockAhead_ms: (member) => this.#scheduler.time.ahead_ms(member),
     });
   }
@@ -451,7 +462,7 @@ export class Node implements StatusSource {
   }
 
   #newReplicationPeers(): ReplicationPeers {
-    const { options, state, security, clock } = this.#recovered;
+    const { options, identity, state, application, security, clock } = this.#recovered;
     const { guard } = security;
     const pass =
       guard && new NodeCredentials(options.data_dir, state.config.self + 1, 'operate', () => guard.keyring);
@@ -460,6 +471,8 @@ export class Node implements StatusSource {
       driver: this.#driver,
       peers: this.#peers,
       handover: this.#members.handover,
+      journal: identity.journal,
+      whyNoReplica: () => whyNoSubstitute(application.summary, { follows: true, is_compared: true }),
       servers: () => clientServers(this.#listener.address, state),
       credentials: async () => (await pass?.path()) ?? '',
       onRuns: (moved) => this.#monitor.programRuns(moved),

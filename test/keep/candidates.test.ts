@@ -24,10 +24,10 @@ describe('keep, who could run the program', () => {
     const replication = Object.assign(view, { handLeadTo }) as unknown as ReplicationPeers;
     const candidates = new Candidates(replication, () => undefined);
     view.members = [{ ...HOLDER, heard_ms_ago: 300 }];
-    candidates.giveLead();
+    candidates.followPrimary();
     expect(given, 'it may have died').to.deep.equal([]);
     view.members = [{ ...HOLDER, heard_ms_ago: 0 }];
-    candidates.giveLead();
+    candidates.followPrimary();
     expect(given).to.deep.equal([2]);
   });
 
@@ -62,5 +62,32 @@ describe('keep, who could run the program', () => {
     const hasMajority = (voters: number): boolean =>
       new Candidates({ voters, members } as unknown as ReplicationPeers, () => undefined).hasMajority;
     expect([3, 4].map(hasMajority)).to.deep.equal([true, false]);
+  });
+
+  describe('with three reachable voters', () => {
+    const eligible = (has_files: boolean, ...reports: Partial<ReplicationMember>[]): number[] => {
+      const members = reports.map((report, i) => ({
+        ...HOLDER,
+        node: i + 1,
+        runs: 0,
+        heard_ms_ago: 0,
+        ...report,
+      }));
+      const peers = { self: 1, leads: true, leader_timeout_ms: 250, voters: 3, members };
+      const candidates = new Candidates(peers as unknown as ReplicationPeers, () => undefined);
+      return candidates.eligible({ ...NO_EPOCH, has_files }).map(({ node }) => node);
+    };
+
+    it('starts first on a member that has the database, and nowhere if two databases differ', () => {
+      expect(eligible(false, {}, {}, {})).to.deep.equal([1, 2, 3]);
+      expect(eligible(false, {}, { file: 'a' }, { file: 'a' })).to.deep.equal([2, 3]);
+      expect(eligible(false, {}, { file: 'a' }, { file: 'b' })).to.deep.equal([]);
+      expect(eligible(false, {}, { file: 'a', is_failing: true }, {})).to.deep.equal([]);
+      expect(eligible(false, {}, { file: 'a' })).to.deep.equal([]);
+    });
+
+    it('excludes a failing member, and tries one with a known problem last', () => {
+      expect(eligible(true, { problem: 'port in use' }, { is_failing: true }, {})).to.deep.equal([3, 1]);
+    });
   });
 });

@@ -1,14 +1,29 @@
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { replicaPath, Replica } from '../../src/keep/replica/replica.js';
-import { ChangeCapture } from '../../src/keep/primary/capture.js';
+import { ChangeCapture, type ChangeCaptureOptions } from '../../src/keep/primary/capture.js';
 import { formatHold, formatChunk } from '../../src/keep/common/log-entries.js';
 import { WorkingFiles } from '../../src/keep/program/working-files.js';
 import { needsPython } from '../support/python.js';
 import { useSqlite } from './support.js';
+import { setAsidePaths } from '../../src/keep/program/set-aside.js';
+import { execFileSync } from 'node:child_process';
 
 const SESSION = 7;
 const COMMITS = 20;
+
+function captureOf(paths: readonly string[], options: Partial<ChangeCaptureOptions> = {}): ChangeCapture {
+  const ignore = (): undefined => undefined;
+  return new ChangeCapture({
+    paths,
+    log: ignore,
+    replicaOf: () => '',
+    findStray: ignore,
+    onAttached: ignore,
+    onLost: ignore,
+    ...options,
+  });
+}
 
 describe('keep, a program with several databases', function () {
   needsPython();
@@ -20,7 +35,7 @@ describe('keep, a program with several databases', function () {
     const kept = join(sqlite.folder, 'kept');
     const copy = new Replica(kept);
     const paths = [sqlite.path(), sqlite.path(), sqlite.path()] as const;
-    const files = new WorkingFiles(paths);
+    const files = new WorkingFiles({ paths, folder: kept, isOwn: () => true, log: () => undefined });
     let epoch = 0;
     let no = 0;
     const next = (): ChangeCapture => {
@@ -28,10 +43,10 @@ describe('keep, a program with several databases', function () {
       const hold = formatHold({ epoch: ++epoch, node: 1, session: SESSION, files: paths.length });
       expect(copy.handle(hold, SESSION, 0)).to.equal(`{"counts":${epoch}}`);
       const lost = (): never => expect.fail('lost track');
-      return new ChangeCapture({ paths, log: () => undefined, onLost: lost });
+      return captureOf(paths, { onLost: lost });
     };
     const ship = async (databases: ChangeCapture): Promise<void> => {
-      const count = (await databases.poll()) ?? 0;
+      const count = Number(await databases.poll());
       for (let i = 0; i < count; i++) {
         const part = databases.part(i) ?? expect.fail('no part');
         const value = formatChunk({ epoch, no: ++no, is_last: i === count - 1, ...part });
@@ -39,7 +54,6 @@ describe('keep, a program with several databases', function () {
       }
       if (count === 0) return;
       databases.confirm();
-      files.own();
     };
     const reader = sqlite.another();
     const last = async (number: number): Promise<number> => {
@@ -72,12 +86,58 @@ describe('keep, a program with several databases', function () {
     for (const path of paths.slice(0, 2)) await program.close(path);
 
     databases = next();
-    expect(await files.replace(kept, epoch)).to.have.length(0);
+    expect(await files.replace(epoch)).to.equal(true);
+    expect(paths.flatMap(setAsidePaths)).to.deep.equal([]);
     await databases.follow();
     await program.run(paths[1], 'insert into t values (1000)');
     await program.run(paths[2], 'create table t as select 2000 n');
     await ship(databases);
     expect([await last(0), await last(1), await last(2)]).to.deep.equal([COMMITS, 1000, 2000]);
     databases.close();
+  });
+
+  it('counts a database that appears after a poll as a new commit', async () => {
+    const paths = [sqlite.path(), sqlite.path()] as const;
+    await sqlite.program.runAll(paths[0], 'pragma journal_mode=wal', 'create table t (n)');
+    const capture = captureOf(paths);
+    await capture.poll();
+    capture.confirm();
+    expect(capture.is_latest).to.equal(true);
+    await sqlite.program.run(paths[1], 'create table t (n)');
+    expect(capture.is_latest).to.equal(false);
+    capture.close();
+  });
+
+  it('includes the earlier commit if the program commits to both between two samples', async () => {
+    const paths = [sqlite.path(), sqlite.path()] as const;
+    for (const path of paths)
+      await sqlite.program.runAll(path, 'pragma journal_mode=wal', 'create table t (n)');
+    const capture = captureOf(paths);
+    await capture.poll();
+    capture.confirm();
+    const second = capture.readers[1]!;
+    const poll = second.poll.bind(second);
+    second.poll = () => {
+      second.poll = poll;
+      const code =
+        'import sqlite3, sys\nfor p in sys.argv[1:]: sqlite3.connect(p, isolation_level=None).execute("insert into t values (1)")';
+      execFileSync('python3', ['-c', code, ...paths]);
+      return poll();
+    };
+    expect(await capture.poll()).to.equal(2);
+    expect([capture.part(0)?.file, capture.part(1)?.file]).to.deep.equal([0, 1]);
+    capture.close();
+  });
+
+  it('is blocked, and does not wait, while a migration holds the lock of a new database', async () => {
+    const path = sqlite.path();
+    await sqlite.program.runAll(path, 'create table t (n)', 'begin immediate', 'insert into t values (1)');
+    const capture = captureOf([path]);
+    expect([await capture.poll(), capture.is_latest]).to.deep.equal(['blocked', false]);
+    await sqlite.program.run(path, 'commit');
+    expect(await capture.poll('later')).to.equal('blocked');
+    expect(await sqlite.program.run(path, 'pragma journal_mode')).to.deep.equal([['delete']]);
+    expect(await capture.poll()).to.equal(1);
+    capture.close();
   });
 });

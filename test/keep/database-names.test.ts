@@ -2,22 +2,42 @@ import { expect } from 'chai';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { noteOrder, orderFault } from '../../src/keep/program/database-names.js';
+import { DatabaseNames, hasReplicated } from '../../src/keep/program/database-names.js';
 
-describe('keep, the order of several databases', () => {
+describe('keep, database names', () => {
   let folder = '';
-  beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'paxosd-order-'))));
+  beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'paxosd-names-'))));
   afterEach(() => rmSync(folder, { recursive: true }));
+  const names = (...paths: string[]): DatabaseNames => new DatabaseNames(folder, paths);
 
-  it('is that in which the program ran here before', () => {
-    expect(orderFault(folder, ['b.db', 'a.db'])).to.equal(undefined);
-    noteOrder(folder, ['a.db', 'b.db']);
-    expect(orderFault(folder, ['a.db', 'b.db'])).to.equal(undefined);
-    expect(orderFault(folder, ['b.db', 'a.db'])).to.match(/^--keep has to name .* before: a\.db, b\.db\./);
+  it('must keep their order and spelling once they are confirmed', () => {
+    expect([names('b.db', 'a.db').fault, hasReplicated(folder)]).to.deep.equal([undefined, false]);
+    names('a.db', 'b.db').confirm();
+    expect([names('a.db', 'b.db').fault, hasReplicated(folder)]).to.deep.equal([undefined, true]);
+    for (const wrong of [names('b.db', 'a.db'), names('new/b.db', 'new/a.db'), names('a.db', 'c.db')])
+      expect(wrong.fault).to.match(/has replicated a\.db, b\.db, in that order\..*--keep-renamed/);
   });
 
-  it('isn’t known of databases that have other names', () => {
-    noteOrder(folder, ['a.db', 'b.db']);
-    expect(orderFault(folder, ['new/b.db', 'new/a.db'])).to.equal(undefined);
+  it('may move to another directory', () => {
+    names('v1/a.db', 'v1/b.db').confirm();
+    expect(names('v2/a.db', '/volume/b.db').fault).to.equal(undefined);
+  });
+
+  it('conflict with the same names in another order, until they are confirmed', () => {
+    const own = names('/m1/users/data.db', '/m1/orders/data.db');
+    const swapped = names('/m2/orders/data.db', '/m2/users/data.db').digests;
+    const others = [
+      names('/m2/users/data.db', '/m2/orders/data.db').digests,
+      names('x', 'y').digests,
+      undefined,
+    ];
+    expect([swapped, ...others].map((digests) => own.conflictsWith(digests))).to.deep.equal([
+      true,
+      false,
+      false,
+      false,
+    ]);
+    own.confirm();
+    expect(own.conflictsWith(swapped)).to.equal(false);
   });
 });

@@ -13,9 +13,9 @@ describe('keep, the room for a database', () => {
       () => Promise.resolve(free_bytes),
     );
     const states: boolean[] = [];
-    for (const [second, mib] of [100, 20, 7, 20, 0, 65, 20].entries()) {
+    for (const mib of [100, 20, 7, 20, 0, 65, 20]) {
       free_bytes = mib * MIB;
-      await room.poll(second * 1_000);
+      await room.poll();
       states.push(room.is_full);
     }
     expect(states).to.deep.equal([false, false, true, true, true, false, false]);
@@ -28,7 +28,7 @@ describe('keep, the room for a database', () => {
       () => undefined,
       () => Promise.reject(new Error('ENOSYS')),
     );
-    await room.poll(0);
+    await room.poll();
     expect(room.is_full).to.equal(false);
   });
 });

@@ -1,8 +1,11 @@
-import { mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { digestOf, MAX_FIRST_BYTES } from '../../src/keep/program/initial-database.js';
+import { digestOf, InitialDatabases, MAX_FIRST_BYTES } from '../../src/keep/program/initial-database.js';
+import { eventually } from '../support/process.js';
+import { needsPython } from '../support/python.js';
+import { useSqlite } from './support.js';
 
 describe('keep, the database that is there before the first start', () => {
   let folder = '';
@@ -32,7 +35,37 @@ describe('keep, the database that is there before the first start', () => {
     expect(await reading.catch(String)).to.match(/^AbortError/);
     writeFileSync(`${path}-wal`, 'more');
     expect(await digest('large').catch(String)).to.match(
-      /large has 8\.0 GiB, and a program can be kept that begins with 8 GiB at most/,
+      /large is 8\.0 GiB, but the limit for an initial database is 8 GiB/,
     );
+  });
+});
+
+describe('keep, the digest of an initial database', () => {
+  needsPython();
+  const sqlite = useSqlite();
+  const { signal } = new AbortController();
+
+  it('covers the commits in the WAL, and does not change at a checkpoint', async () => {
+    const [path, copy] = [sqlite.path(), sqlite.path()];
+    await sqlite.program.runAll(path, 'pragma journal_mode=wal', 'create table t as select 1 n');
+    copyFileSync(path, copy);
+    const digest = await digestOf(path, signal);
+    expect(await digestOf(copy, signal)).to.not.equal(digest);
+    await sqlite.program.close(path);
+    expect(await digestOf(path, signal)).to.equal(digest);
+  });
+
+  it('is read again when a database appears after the node has started', async () => {
+    const [path, initial] = [sqlite.path(), new InitialDatabases()];
+    const settled = (): Promise<string> =>
+      eventually('the digest', () => {
+        initial.poll([path], true);
+        return initial.is_settled ? initial.digests : undefined;
+      });
+    expect(await settled()).to.equal('');
+    await sqlite.program.run(path, 'create table t (n)');
+    initial.poll([path], true);
+    expect([initial.is_settled, initial.digests === '']).to.deep.equal([false, false]);
+    expect(await settled()).to.equal(await digestOf(path, signal));
   });
 });

@@ -155,7 +155,7 @@ describe('keep, a copy of a database', () => {
     const path = sqlite.path();
     await sqlite.program.runAll(path, 'pragma journal_mode=wal', 'create table t (v)');
     const copied = await runToEnd(paxosd('copy', path, `${path}.copy`));
-    expect(copied).to.include({ code: 0, stderr: '', stdout: `${path}.copy has what ${path} held: 8 KiB\n` });
+    expect(copied).to.include({ code: 0, stderr: '', stdout: `copied ${path} to ${path}.copy: 8 KiB\n` });
     const refused = await runToEnd(paxosd('copy', path, `${path}.copy`));
     expect(refused.code).to.equal(1);
     expect(refused.stderr).to.equal(

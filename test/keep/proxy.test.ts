@@ -3,9 +3,16 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { ProxyServer, MIN_PAUSE_MS, type Upstream } from '../../src/keep/proxy/proxy.js';
+import { ProxyServer, MIN_PAUSE_MS, type ProxyOptions, type Upstream } from '../../src/keep/proxy/proxy.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { eventually } from '../support/process.js';
+import {
+  MAX_BUFFER_BYTES,
+  MAX_TOTAL_BUFFER_BYTES,
+  MIN_BUFFER_BYTES,
+  ProxyLimits,
+} from '../../src/keep/proxy/limits.js';
+import { OutputGate } from '../../src/keep/proxy/output-gate.js';
 
 describe('keep, the front of a program', () => {
   const open: (Server | Socket | ProxyServer)[] = [];
@@ -27,22 +34,28 @@ describe('keep, the front of a program', () => {
     return (server.address() as { port: number }).port;
   }
 
+  const here = (port: number): Upstream => ({
+    type: 'here',
+    epoch: 1,
+    address: { address: '127.0.0.1', port: String(port) },
+  });
+
+  /** Opens a proxy that releases output immediately, unless `options` has another gate. */
   async function front(
-    port: number,
     upstream: () => Upstream | undefined,
-    isProgram = () => true,
+    options: Partial<ProxyOptions> = {},
   ): Promise<() => Socket> {
     const [own = 0] = await freePorts(1);
-    const listen = { address: '127.0.0.1', port: String(own) };
     const opened = await ProxyServer.open({
-      listen,
-      port,
+      listen: { address: '127.0.0.1', port: String(own) },
+      limits: new ProxyLimits(100, () => expect.fail('a connection was refused')),
       upstream,
-      isProgram,
-      onOutput: (_, leave) => leave(),
+      isProgram: () => true,
+      onOutput: (_, send) => send(),
+      ...options,
     });
     open.push(opened);
-    setInterval(() => opened.leaveEarlier(), 5).unref();
+    setInterval(() => opened.poll(), 5).unref();
     return () => {
       const client = connect(own, '127.0.0.1').on('error', () => undefined);
       open.push(client);
@@ -53,14 +66,13 @@ describe('keep, the front of a program', () => {
   it('leads nobody to another program that listens in the place of the right one', async () => {
     let is_own = false;
     const asked: boolean[] = [];
-    const visit = await front(
-      await program('hello'),
-      () => ({ type: 'here', epoch: 1 }),
-      () => {
+    const upstream = here(await program('hello'));
+    const visit = await front(() => upstream, {
+      isProgram: () => {
         asked.push(is_own);
         return is_own;
       },
-    );
+    });
     const client = visit();
     const heard = once(client, 'data');
     while (asked.length < 2) await new Promise((resolve) => setImmediate(resolve));
@@ -72,7 +84,7 @@ describe('keep, the front of a program', () => {
   it('cuts those off whom it has led to an earlier epoch, though that machine says nothing', async () => {
     const ports = await Promise.all(['first', 'second'].map((name) => program(name)));
     let epoch = 1;
-    const visit = await front(0, () => ({
+    const visit = await front(() => ({
       type: 'there',
       epoch,
       address: { address: '127.0.0.1', port: String(ports[epoch - 1]) },
@@ -88,6 +100,60 @@ describe('keep, the front of a program', () => {
     expect(String((await once(visit(), 'data'))[0])).to.equal('second');
   });
 
+  it('sends neither data nor the end of the stream before the gate releases them', async () => {
+    const upstream = here(await program('hello'));
+    const gate = new OutputGate(() => undefined);
+    const numbers: number[] = [];
+    const visit = await front(() => upstream, { onOutput: (_, send) => void numbers.push(gate.add(send)) });
+    const client = visit().resume();
+    await eventually('the data to reach the gate', () => numbers[0]);
+    for (const socket of open)
+      if ('end' in socket && socket.localPort === Number(upstream.address.port)) socket.end();
+    await eventually('the end to reach the gate', () => numbers[1]);
+    expect([client.bytesRead, client.readableEnded]).to.deep.equal([0, false]);
+    gate.release(1);
+    await once(client, 'data');
+    expect([client.bytesRead, client.readableEnded]).to.deep.equal([5, false]);
+    gate.release(2);
+    await once(client, 'end');
+  });
+
+  it('refuses connections beyond the limit, and accepts them again when one closes', async () => {
+    const upstream = here(await program('hello'));
+    let refused = 0;
+    const limits = new ProxyLimits(2, () => refused++);
+    const visit = await front(() => upstream, { limits });
+    const [first, second] = [visit(), visit()];
+    await Promise.all([once(first, 'data'), once(second, 'data')]);
+    expect((await once(visit(), 'error'))[0]).to.have.property('code', 'ECONNRESET');
+    expect(refused).to.equal(1);
+    first.resetAndDestroy();
+    await eventually('the connection to be released', () => limits.connections === 1 || undefined);
+    expect(String((await once(visit(), 'data'))[0])).to.equal('hello');
+  });
+
+  it('bounds the withheld output, and serves again after an epoch that ended with full buffers', async () => {
+    const upstream = here(await program('x'.repeat(2 * MAX_BUFFER_BYTES)));
+    const limits = new ProxyLimits(100, () => undefined);
+    let [is_open, withheld_bytes] = [false, 0];
+    const onOutput = (bytes: number, send: () => void): void =>
+      is_open ? send() : void (withheld_bytes += bytes);
+    const visit = await front(() => upstream, { limits, onOutput });
+    const clients = Array.from({ length: 20 }, () => visit().resume());
+    await eventually(
+      'the buffers to fill',
+      () => limits.buffered_bytes >= MAX_TOTAL_BUFFER_BYTES || undefined,
+    );
+    await eventually('all clients to connect', () => limits.connections === clients.length || undefined);
+    expect(withheld_bytes).to.be.below(MAX_TOTAL_BUFFER_BYTES + 2 * MIN_BUFFER_BYTES * clients.length);
+    for (const client of clients) client.resetAndDestroy();
+    open.find((one) => one instanceof ProxyServer)?.cut();
+    await eventually('the buffers to be released', () => limits.buffered_bytes === 0 || undefined);
+    is_open = true;
+    const next = visit().resume();
+    await eventually('the response', () => next.bytesRead === 2 * MAX_BUFFER_BYTES || undefined);
+  });
+
   describe('on a bad day', () => {
     const sockets: (Socket & { readonly server?: Server })[] = [];
     const note = (message: unknown): void => void sockets.push((message as { socket: Socket }).socket);
@@ -96,7 +162,8 @@ describe('keep, the front of a program', () => {
     after(() => CHANNELS.forEach((channel) => unsubscribe(channel, note)));
 
     it('goes on when connections are refused, and has the system ask whether silent clients are there', async () => {
-      const visit = await front(await program('hello'), () => ({ type: 'here', epoch: 1 }));
+      const upstream = here(await program('hello'));
+      const visit = await front(() => upstream);
       const client = visit();
       await once(client, 'data');
       const served = sockets.find(({ remotePort }) => remotePort === client.localPort);
@@ -113,9 +180,9 @@ describe('keep, the front of a program', () => {
     it('has one client try for all, as long as nobody listens', async () => {
       const [port = 0] = await freePorts(1);
       let polls = 0;
-      const visit = await front(port, () => {
+      const visit = await front(() => {
         polls++;
-        return { type: 'here', epoch: 1 };
+        return here(port);
       });
       const before = sockets.length;
       const start_ms = performance.now();
@@ -129,19 +196,16 @@ describe('keep, the front of a program', () => {
       expect((await heard).map(String)).to.deep.equal(clients.map(() => 'hello'));
     });
 
-    it('reads no more for a slow client than that takes, though others may be read again', async () => {
-      const port = await program('long'.repeat(2_000_000));
-      const visit = await front(port, () => ({ type: 'here', epoch: 1 }));
+    it('reads no more for a slow client than that takes', async () => {
+      const port = await program('long'.repeat(4_000_000));
+      const visit = await front(() => here(port));
       const client = visit();
       const held = await eventually('the program to be read no further', () =>
         sockets.find((socket) => socket.remotePort === port && socket.isPaused()),
       );
-      const opened = open.find((one) => one instanceof ProxyServer);
-      opened?.pause();
-      opened?.resume();
-      expect(held.isPaused()).to.equal(true);
+      expect(held.bytesRead).to.be.below(16_000_000);
       client.resume();
-      await eventually('the client to have all', () => (client.bytesRead === 8_000_000 ? true : undefined));
+      await eventually('the client to have all', () => (client.bytesRead === 16_000_000 ? true : undefined));
     });
   });
 });

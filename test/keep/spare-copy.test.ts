@@ -15,6 +15,7 @@ import { expect } from 'chai';
 import { writeAt } from '../../src/keep/sqlite/pages.js';
 import { MIN_SPARE_BYTES, takeSpare, SpareCopy, sparePath } from '../../src/keep/replica/spare-copy.js';
 import { eventually } from '../support/process.js';
+import { encodeChangeset, ChangesetCheck, writeChangeset } from '../../src/keep/sqlite/changeset.js';
 
 const PAGE_BYTES = 4_096;
 const PAGES = MIN_SPARE_BYTES / PAGE_BYTES;
@@ -68,5 +69,16 @@ describe('keep, the twin of a large database', () => {
     expect(isEqual('program.db'), 'what the program has').to.equal(false);
     await whole();
     expect(isEqual('data.db.twin')).to.equal(true);
+  });
+
+  it('shrinks with the database', async () => {
+    spare = new SpareCopy(path('data.db'), file);
+    spare.poll();
+    await whole();
+    const chunks = [...encodeChangeset({ page_size: PAGE_BYTES, size: 10, pages: [] })];
+    const check = new ChangesetCheck(file);
+    for (const chunk of chunks) check.take(chunk);
+    writeChangeset(file, check.end(chunks), spare);
+    expect(readFileSync(path('data.db.twin'))).to.have.length(10 * PAGE_BYTES);
   });
 });

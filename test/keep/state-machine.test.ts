@@ -10,7 +10,6 @@ import {
   type ProgramEvent,
   type ProgramState,
 } from '../../src/keep/primary/state-machine.js';
-import { MAX_WAITING_BYTES } from '../../src/keep/primary/state-machine.js';
 
 const COUNTS = '{"counts":1}';
 const OVER = '{"over":2,"node":2}';
@@ -32,7 +31,7 @@ const answered =
   (answer = COUNTS, is_latest = false): Told =>
   (ask) => ({ type: 'answered', ask, answer, is_latest });
 const looked =
-  (parts = 0, is_latest = false): Told =>
+  (parts: number | 'blocked' = 0, is_latest = false): Told =>
   (ask) => ({ type: 'polled', ask, parts, is_latest });
 const output = (no: number, bytes = 100): Told => ({ type: 'output', no, bytes });
 
@@ -155,16 +154,24 @@ describe('keep, holder', () => {
     ]);
   });
 
-  it('reads no more from a program than may wait', () => {
+  it('confirms the epoch but releases nothing while the commits cannot be determined', () => {
     const state = running();
-    tell(state, output(1), looked());
-    expect(tell(state, output(2, MAX_WAITING_BYTES), output(3))).to.deep.equal([{ type: 'pause' }]);
-    expect(tell(state, answered())).to.deep.equal([
-      { type: 'release', upto: 1 },
-      { type: 'poll', ask: 5 },
+    tell(state, output(1), looked('blocked'));
+    expect(tell(state, looked('blocked'), output(2, 0))).to.deep.equal([
+      { type: 'ask', ask: 5, text: formatEpochCheck(1) },
     ]);
+    expect(tell(state, answered(COUNTS, true))).to.deep.equal([{ type: 'poll', ask: 6 }]);
     tell(state, looked());
-    expect(tell(state, answered())).to.deep.equal([{ type: 'release', upto: 3 }, { type: 'resume' }]);
+    expect(tell(state, answered())).to.deep.equal([{ type: 'release', upto: 2 }]);
+  });
+
+  it('restarts the program on request, which is not a failure', () => {
+    const state = running();
+    for (let i = 0; i < 5; i++) {
+      expect(tell(state, { type: 'restart' })).to.deep.equal([{ type: 'stop' }]);
+      tell(state, { type: 'ended' }, looked());
+      expect([tell(state, answered()), isFailing(state)]).to.deep.equal([[{ type: 'start' }], false]);
+    }
   });
 
   it('starts a program again that ends, in the same epoch, until it has failed too often', () => {

@@ -20,8 +20,8 @@ describe('keep: what is told of a program', () => {
 
       stats.started();
       writeFileSync(join(folder, 'data.db'), 'twelve bytes');
-      for (let i = 0; i < 99; i++) stats.leaves(1);
-      stats.leaves(400);
+      for (let i = 0; i < 99; i++) stats.released(1);
+      stats.released(400);
       const { held_back, lately, ...told } = stats.report(ABOUT, folder);
       expect(told).to.eql({ ...ABOUT, bytes: 12, starts: 1, problem: undefined });
       expect(held_back.count).to.equal(100);

@@ -37,65 +37,81 @@ describe("keep: what of a program isn't kept", () => {
     rmSync(folder, { recursive: true });
   });
 
-  it('is said at the first start of its calls, and once of each file that it writes beside its database', () => {
+  it('is said at the first start of its calls, and once of each file that it writes beside its database', async () => {
     write('notes.py', -1_000);
     unkept.started(true);
-    expect(lines.splice(0)).to.eql(["mails and other calls that notes.py makes itself aren't held back"]);
+    expect(lines.splice(0)).to.eql([
+      'email and other outbound calls of notes.py do not wait for replication',
+    ]);
     for (const name of ['data.db', 'data.db-wal', 'data.db.held', 'log.db', 'log.db-wal']) write(name);
     for (const name of ['nodes', '__pycache__']) mkdirSync(file(name));
-    unkept.poll(Date.now());
+    await unkept.poll(Date.now());
     expect(lines).to.eql([]);
     write('uploads');
-    unkept.poll(Date.now());
-    unkept.poll(Date.now());
+    await unkept.poll(Date.now());
+    await unkept.poll(Date.now());
     expect(lines.splice(0)).to.eql([
-      "notes/uploads isn't kept: after a takeover it is what lies on that machine",
+      'notes/uploads is not replicated: after a failover it is missing or outdated',
     ]);
     unkept.started(false);
     expect(lines).to.eql([]);
   });
 
-  it('is everything if the program makes its database elsewhere', () => {
+  it('is everything if the program makes its database elsewhere', async () => {
     unkept.started(false);
-    unkept.poll(Date.now());
+    await unkept.poll(Date.now());
     expect(lines).to.eql([]);
-    unkept.poll(Date.now() + MINUTE_MS);
+    await unkept.poll(Date.now() + MINUTE_MS);
     expect(lines).to.have.length(2);
-    expect(lines[0]).to.match(/^notes.py has made no database at notes\/data.db, .*--keep/);
+    expect(lines[0]).to.match(/^notes.py has not created a database at notes\/data.db\. .*--keep/);
     expect(unkept.lines).to.eql(lines);
     for (const name of ['data.db', 'log.db']) write(name);
-    unkept.poll(Date.now() + MINUTE_MS);
+    await unkept.poll(Date.now() + MINUTE_MS);
     expect(unkept.lines).to.eql([]);
   });
 
-  it('is not, but a large database takes its time', () => {
+  it('is not, but a large database takes its time', async () => {
     write('data.db', 0, 5 * 2 ** 30);
     write('log.db', 0, 2 ** 30);
     unkept.started(false);
-    unkept.poll(Date.now());
-    unkept.poll(Date.now());
+    await unkept.poll(Date.now());
+    await unkept.poll(Date.now());
     expect(lines).to.have.length(1);
-    expect(lines[0]).to.match(/^notes\/data.db has 5\.0 GiB: /);
+    expect(lines[0]).to.match(/^notes\/data.db is 5\.0 GiB: /);
   });
 
-  it('is a transaction that is open for long, and has written much', () => {
+  it('is a transaction that is open for long, and has written much', async () => {
     for (const name of ['data.db', 'log.db']) write(name, 0);
     write('data.db-wal', 0, 100 * 2 ** 20);
     unkept.started(false);
     unkept.committed();
-    unkept.poll(Date.now());
+    await unkept.poll(Date.now());
     write('data.db-wal', 5_000, 100 * 2 ** 20);
-    unkept.poll(Date.now() + 5_000);
+    await unkept.poll(Date.now() + 5_000);
     write('data.db-wal', 2 * MINUTE_MS, 100 * 2 ** 20);
     unkept.committed();
-    unkept.poll(Date.now() + 2 * MINUTE_MS);
+    await unkept.poll(Date.now() + 2 * MINUTE_MS);
     expect(lines).to.eql([]);
     write('data.db-wal', 2 * MINUTE_MS + 5_000, 100 * 2 ** 20);
-    unkept.poll(Date.now() + 2 * MINUTE_MS + 5_000);
+    await unkept.poll(Date.now() + 2 * MINUTE_MS + 5_000);
     write('data.db-wal', 4 * MINUTE_MS, 100 * 2 ** 20);
-    unkept.poll(Date.now() + 4 * MINUTE_MS);
+    await unkept.poll(Date.now() + 4 * MINUTE_MS);
     expect(lines.join()).to.match(
-      /^notes.py has had a transaction open for 1\d\d s: 100 MiB wait in notes\/data.db-wal$/,
+      /^notes.py has had a transaction open for 1\d\d s: notes\/data.db-wal is 100 MiB$/,
     );
+  });
+
+  it('includes files in existing subdirectories, and names that only start like a database', async () => {
+    mkdirSync(file('tenants/eu'), { recursive: true });
+    unkept.started(false);
+    const own = ['data.db', 'log.db', 'data.db.before-12-wal', 'data.db.discarded'];
+    for (const name of [...own, 'data.db2', 'data.db.tenant7', 'tenants/eu/a.db', 'tenants/eu/b.db'])
+      write(name);
+    await unkept.poll(Date.now());
+    expect(lines.map((line) => line.split(' ')[0])).to.have.members([
+      'notes/data.db2',
+      'notes/data.db.tenant7',
+      'notes/tenants/eu/a.db',
+    ]);
   });
 });

@@ -7,44 +7,71 @@ import { ProgramManager, type ProxyPorts } from '../../keep/program-manager.js';
 import { joinWords } from '../../process/shell-words.js';
 import type { NodeFlags } from './node-flags.js';
 import { packageFolder } from '../../server/common/version.js';
+import { hasReplicated } from '../../keep/program/database-names.js';
+import { resolveLinks } from '../../keep/sqlite/paths.js';
+import { proxyConnections } from '../../server/common/descriptors.js';
 
 /** The flags by which a cluster keeps a program that needn't have been written for it. */
 export interface KeepFlags {
   readonly keep?: readonly string[];
   readonly run?: string;
   readonly front?: readonly ProxyPorts[];
+  readonly frontMaxConnections?: number;
+  readonly startTimeoutMs?: number;
+  readonly keepRenamed?: true;
 }
 
 /** The format of the copies' log: nodes on which it differs would fold the log otherwise. */
-const COPY_VERSION = 'kept-1';
+const REPLICA_VERSION = 'kept-1';
 
 const MAX_PORT = 65_535;
+
+const DEFAULT_PROXY_CONNECTIONS = 10_000;
+const DEFAULT_START_TIMEOUT_MS = 120_000;
 
 export function addKeepFlags(command: Command): Command {
   return command
     .option(
       '--run <command>',
-      'a program that runs on one node at a time and goes on at another one when its machine dies; needs --keep and --front',
+      'program to run on the primary and restart on another node at failover; requires --keep and --front',
     )
     .option(
       '--keep <file>',
-      'its SQLite database, which all nodes have a copy of; may be repeated, in the same order on all nodes',
-      (file: string, before?: readonly string[]) => addKept(before ?? [], file),
+      'SQLite database of the program to replicate; repeatable, in the same order on all nodes',
+      (file: string, before?: readonly string[]) => addDatabase(before ?? [], file),
     )
     .option(
       '--front <host:port=port>',
-      'where clients of the program come in at every node, and where it listens on its machine; may be repeated',
+      "proxy listen address and the program's local port; repeatable",
       (text: string, before?: readonly ProxyPorts[]) => [...(before ?? []), readFront(text)],
-    );
+    )
+    .option(
+      '--front-max-connections <count>',
+      `limit on proxy connections to this node, if the limit on open files allows it (default: ${DEFAULT_PROXY_CONNECTIONS})`,
+      positiveInteger('--front-max-connections'),
+    )
+    .option(
+      '--start-timeout-ms <ms>',
+      `time for the program to accept a connection or write to its database before failover (default: ${DEFAULT_START_TIMEOUT_MS})`,
+      positiveInteger('--start-timeout-ms'),
+    )
+    .option('--keep-renamed', 'accept --keep file names that differ from those this node has used before');
 }
 
-function addKept(before: readonly string[], file: string): readonly string[] {
-  if (before.some((one) => resolve(one) === resolve(file)))
-    throw new OptionError(`--keep: ${file} is named twice`);
+function positiveInteger(flag: string): (text: string) => number {
+  return (text) => {
+    if (!/^[1-9]\d{0,8}$/.test(text)) throw new OptionError(`${flag}: "${text}" is not a positive integer`);
+    return Number(text);
+  };
+}
+
+function addDatabase(before: readonly string[], file: string): readonly string[] {
+  if (before.some((one) => resolveLinks(one) === resolveLinks(file)))
+    throw new OptionError(`--keep: ${file} is listed twice`);
   if (before.length >= MAX_FILES)
-    throw new OptionError(`--keep: a program can have ${MAX_FILES} databases at most; the rest isn't kept`);
+    throw new OptionError(`--keep: at most ${MAX_FILES} databases can be replicated`);
   if (existsSync(join(file, '/')))
-    throw new OptionError(`--keep: ${file} is a folder; name the database in it`);
+    throw new OptionError(`--keep: ${file} is a directory; name the database file in it`);
   return [...before, file];
 }
 
@@ -56,7 +83,7 @@ function readFront(text: string): ProxyPorts {
   const listen = parseAddress(/^\d+$/.test(outer) ? `127.0.0.1:${outer}` : outer, '--front');
   if (listen.port === port)
     throw new OptionError(
-      `--front: ${text} names port ${port} twice; the program and its clients need one each`,
+      `--front: ${text} uses port ${port} twice; the proxy and the program need different ports`,
     );
   return { listen, port: Number(port) };
 }
@@ -73,40 +100,58 @@ export function checkKeepFlags(
   if (missing.length === 3) return;
   if (missing.length > 0)
     throw new OptionError(
-      `${missing.join(' and ')}: missing; a program that is kept needs --run, --keep and --front`,
+      `${missing.join(' and ')}: missing; replicating a program requires --run, --keep and --front`,
     );
   const others = { '--app': app, '--http-requests': httpRequests, '--call': call, '--call-once': callOnce };
   const [other] = Object.entries(others).find(([, value]) => value !== undefined) ?? [];
   if (other !== undefined)
-    throw new OptionError(
-      `${other}: this log belongs to "${run}", which is kept; run the other one in a cluster of its own`,
-    );
+    throw new OptionError(`${other}: cannot be combined with --run "${run}"; use a separate cluster`);
 }
 
 /** What the node runs as its application: the copy of the database. */
-export function replicaOptions({ keep }: KeepFlags, data_dir: string): Partial<AgentOptions> {
-  if (keep === undefined) return {};
+export function replicaOptions(flags: KeepFlags, data_dir: string): Partial<AgentOptions> {
+  if (flags.keep === undefined) {
+    if (!hasReplicated(replicaFolder(data_dir))) return {};
+    throw new OptionError(
+      `${data_dir} belongs to a node that replicates a program. Start it with --run, --keep and --front, as before`,
+    );
+  }
   const script = join(packageFolder(), 'dist', 'src', 'keep', 'replica', 'main.js');
-  const app = joinWords([process.execPath, script, copyFolder(data_dir)]);
-  return { app, app_on: 'all', app_version: COPY_VERSION, members_write: true };
+  const app = joinWords([process.execPath, script, replicaFolder(data_dir)]);
+  return {
+    app,
+    app_on: 'all',
+    app_version: REPLICA_VERSION,
+    members_write: true,
+    reserved_descriptors: 2 * maxConnections(flags),
+  };
 }
 
-function copyFolder(data_dir: string): string {
+function maxConnections({ frontMaxConnections = DEFAULT_PROXY_CONNECTIONS }: KeepFlags): number {
+  return proxyConnections(frontMaxConnections);
+}
+
+function replicaFolder(data_dir: string): string {
   return resolve(data_dir, 'kept');
 }
 
 export function programManagerFrom(
-  { keep, run, front }: KeepFlags,
+  flags: KeepFlags & { readonly supervised?: true },
   data_dir: string,
   log: Log,
 ): ProgramManager | undefined {
+  const { keep, run, front, startTimeoutMs = DEFAULT_START_TIMEOUT_MS } = flags;
   if (keep === undefined || run === undefined || front === undefined) return undefined;
   return new ProgramManager({
-    folder: copyFolder(data_dir),
+    folder: replicaFolder(data_dir),
     files: keep.map((file) => resolve(file)),
     names: keep,
     run,
     fronts: front,
+    is_renamed: flags.keepRenamed === true,
+    is_shared: flags.supervised === true,
+    max_connections: maxConnections(flags),
+    start_timeout_ms: startTimeoutMs,
     log,
   });
 }
@@ -115,9 +160,16 @@ export function programManagerFrom(
 export function keepArguments(flags: KeepFlags, node: number): string[] {
   const { keep, run, front = [] } = flags;
   if (keep === undefined || run === undefined) return [];
+  const optional = [
+    ...(flags.frontMaxConnections === undefined
+      ? []
+      : ['--front-max-connections', String(flags.frontMaxConnections)]),
+    ...(flags.startTimeoutMs === undefined ? [] : ['--start-timeout-ms', String(flags.startTimeoutMs)]),
+    ...(flags.keepRenamed === undefined ? [] : ['--keep-renamed']),
+  ];
   const places = frontsOf(flags, node);
   const fronts = front.flatMap(({ port }, i) => ['--front', `${places[i]}=${port}`]);
-  return [...keep.flatMap((file) => ['--keep', file]), '--run', run, ...fronts];
+  return [...keep.flatMap((file) => ['--keep', file]), '--run', run, ...fronts, ...optional];
 }
 
 /** Where clients come in at a node of a cluster on one machine. */

@@ -1,5 +1,9 @@
 import type { Command } from 'commander';
+import { freshnessOf } from '../../keep/program/marker.js';
+import { isPlaceholder } from '../../keep/program/working-file.js';
 import { backUpDatabase } from '../../keep/sqlite/online-backup.js';
+import { standardError } from '../../server/common/output.js';
+import { CommandFailure } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 import { sizeText } from '../terminal/task.js';
 
@@ -7,24 +11,37 @@ const EXAMPLES = `
 Examples:
   paxosd copy notes/data.db monday.db
 
-Of a database that nodes keep (--keep), copy the file on the machine where the program runs: elsewhere it is as old as the program's last
-run there. "paxosd members" shows the machine.
+Copy a replicated database (--keep) on the primary, which "paxosd members" shows. On any other node the command fails.
 
-The copy has all that was committed when the command began. It needs neither SQLite nor the program's help, and works with encrypted
-pages, too. The program goes on. Only if it has the database in a mode other than WAL do its writers wait until the copy is written.
-Exit codes: 0 written, 1 refused or failed, 2 wrong usage, 3 a format that can't be read.`;
+The copy contains every transaction that was committed when the command started. It does not need SQLite, and it works with
+encrypted databases. The program keeps running; its writers wait only if the database is not in WAL mode.
+Exit codes: 0 written, 1 refused or failed, 2 usage error, 3 unsupported format.`;
 
-/** `paxosd copy`: a plain file of what a living SQLite database holds. */
+const ON_PRIMARY = 'Run the command on the primary, which "paxosd members" shows';
+
+/** `paxosd copy`: an online backup of one SQLite database. */
 export function addCopy(program: Command): void {
   program
     .command('copy')
     .summary('copy a SQLite database while its program runs')
-    .description('Writes what a SQLite database holds now into a new file, while its program goes on.')
-    .argument('<database>', 'the file that the program has open')
-    .argument('<file>', 'a new file for the copy')
+    .description('Write a consistent copy of a live SQLite database to a new file.')
+    .argument('<database>', 'database to copy')
+    .argument('<file>', 'new file for the copy')
+    .option('--allow-stale', 'copy the database of a former primary, which may lack later writes')
     .addHelpText('after', EXAMPLES)
-    .action(async (database: string, file: string) => {
+    .action(async (database: string, file: string, { allowStale }: { readonly allowStale?: true }) => {
+      if (isPlaceholder(database))
+        throw new CommandFailure(`cannot copy ${database}: this machine is a replica. ${ON_PRIMARY}`);
+      const freshness = await freshnessOf(database);
+      if (freshness.type === 'stale' && allowStale !== true)
+        throw new CommandFailure(
+          `cannot copy ${database}: ${freshness.reason}, so the file may be stale. ${ON_PRIMARY}, or add --allow-stale`,
+        );
       const bytes = await backUpDatabase(database, file);
-      print(`${file} has what ${database} held: ${sizeText(bytes)}\n`);
+      if (freshness.type !== 'current')
+        standardError.write(
+          `paxosd: warning: ${database} is not on a running primary. The copy lacks any writes that another node has accepted since\n`,
+        );
+      print(`copied ${database} to ${file}: ${sizeText(bytes)}\n`);
     });
 }

@@ -11,17 +11,17 @@ import { requestMembers } from './members-request.js';
 
 const EXAMPLES = `
 Examples:
-  paxosd move-program                        to the best other member
-  paxosd move-program 2                      to member 2 of "paxosd members"
-  paxosd move-program 2 --ask 10.0.0.1:7001  any living node will do: it knows where the program runs
+  paxosd move-program                        switch over to the best other member
+  paxosd move-program 2                      switch over to member 2 of "paxosd members"
+  paxosd move-program 2 --ask 10.0.0.1:7001  send the request to any running node
 
-The program ends, the log gets all that it has committed, and it starts there. Its clients connect again, and wait for that
-one start. A node that stops on SIGTERM does this by itself.
-Nodes obey from the members' machines only, unless started with --allow-remote-members.
-Exit codes: 0 the program runs there, 1 refused or failed; the text says why.`;
+The primary stops the program and replicates its last commits, and the target starts it. Clients reconnect and wait for that
+start. A node that receives SIGTERM switches over automatically.
+Nodes accept this command only from the members' machines, unless they were started with --allow-remote-members.
+Exit codes: 0 the program accepts connections on the target, 1 refused or failed.`;
 
 /** The program may take some seconds to end, and some to start. */
-const DEFAULT_TIMEOUT_MS = 30_000;
+const DEFAULT_TIMEOUT_MS = 150_000;
 
 interface MoveFlags extends AsFlag {
   readonly ask?: readonly Address[];
@@ -32,11 +32,11 @@ interface MoveFlags extends AsFlag {
 export function addMoveProgram(program: Command): void {
   const move = program
     .command('move-program')
-    .summary('have a kept program run on another machine')
-    .description('Ends the program that the cluster keeps, and has another member go on with it.')
+    .summary('switch the primary over to another member')
+    .description('Stop the program (--run) on the primary and start it on another member.')
     .argument(
       '[member]',
-      'id, or address, of the member that is to run it; the best other one if absent',
+      'ID or address of the new primary (default: the best other member)',
       memberOf('move-program'),
     )
     .option(
@@ -44,16 +44,16 @@ export function addMoveProgram(program: Command): void {
       'client address of any node (default: the member, or 7001)',
       targetOf('--ask'),
     )
-    .addOption(timeoutFlag('how long to wait', DEFAULT_TIMEOUT_MS));
+    .addOption(timeoutFlag('time to wait for the switchover', DEFAULT_TIMEOUT_MS));
   addAs(move.addHelpText('after', EXAMPLES)).action(
     async (member: number | Address | undefined, { ask, timeoutMs, as }: MoveFlags) => {
       const name = typeof member === 'object' ? formatAddress(member) : member;
       const node = ask?.at(-1) ?? (typeof member === 'object' ? member : undefined);
-      const wish = name === undefined ? 'move-program' : `move-program ${name}`;
-      const answer = await requestMembers(node, wish, timeoutMs, await readCredentials(as));
+      const command = name === undefined ? 'move-program' : `move-program ${name}`;
+      const answer = await requestMembers(node, command, timeoutMs, await readCredentials(as));
       if (answer.ok) {
-        const { member: holder } = JSON.parse(answer.value) as { readonly member: number };
-        return print(`the program runs at member ${holder}\n`);
+        const { member: primary } = JSON.parse(answer.value) as { readonly member: number };
+        return print(`the program runs at member ${primary}\n`);
       }
       standardError.write(`paxosd: ${asTyped(answer.error, as)}\n`);
       process.exitCode = Exit.Failed;

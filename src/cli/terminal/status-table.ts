@@ -67,8 +67,15 @@ function problemsOf(node: AgentStatus): string[] {
     ...refused,
     ...busy,
     ...(kept?.unkept ?? []).map((line) => `${address}: ${line}`),
+    ...setAsideOf(node),
     ...securityWarningsOf(node),
   ];
+}
+
+function setAsideOf({ address, kept }: AgentStatus): string[] {
+  if (kept?.set_aside === undefined) return [];
+  const { files, bytes } = kept.set_aside;
+  return [`${address}: databases moved aside from ${kept.file}: ${files} (${sizeText(bytes)})`];
 }
 
 /** Lists security warnings: unauthenticated or unencrypted access, and use of an old key. */

@@ -101,6 +101,12 @@ const KEEPS = {
   file: TEXT,
   /** The program cannot run on the member now: it has failed repeatedly, or the node is about to stop. */
   is_failing: FLAG,
+  /** Why the program cannot run on the member, or might not; on the primary, why some requests get no response. */
+  problem: optional(TEXT),
+  /** A digest of the name of each database, separated by commas. */
+  names: optional(TEXT),
+  /** On the primary: the file mode of each database in octal, separated by commas. */
+  modes: optional(TEXT),
 };
 
 /**

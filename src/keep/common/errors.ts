@@ -20,7 +20,8 @@ export type KeepErrorCode =
   | 'exists'
   | 'missed'
   | 'replaced'
-  | 'damaged';
+  | 'damaged'
+  | 'bypassed';
 
 /** A database that can't be followed, or not any longer; the message says what, where, and what to do. */
 export class KeepError extends Error {
@@ -36,6 +37,6 @@ export class KeepError extends Error {
 
   /** Whether the program has to be stopped, and started again from what the log has. */
   get endsEpoch(): boolean {
-    return this.code === 'missed' || this.code === 'replaced' || this.code === 'damaged';
+    return ['missed', 'replaced', 'damaged', 'bypassed'].includes(this.code);
   }
 }

@@ -27,6 +27,8 @@ export const mutants = {
   later_words_unchecked: false,
   /** R4: an answer that comes after its question was given up is taken for one to the present question. */
   late_answer_counts: false,
+  /** R4: a poll that could not determine the commits is treated as one that found none. */
+  blocked_poll_releases: false,
   /** R4: a request that has failed counts as answered. */
   error_counts: false,
   /** After an error a change is sent again with what was committed since, under the same number. */

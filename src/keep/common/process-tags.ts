@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
+import { allProcesses } from './processes.js';
 
 /** Whatever a kept program starts inherits this from it, also what leaves its session and closes all its files. */
 const NAME = 'PAXOSD_KEPT';
@@ -17,19 +18,6 @@ export function newProcessTag(database: string): {
   return { env: { [NAME]: database, [RUN]: run }, mark: `${RUN}=${run}` };
 }
 
-/** What the system says of a process, behind the program's name; nothing if it has ended. */
-export function statOf(pid: number): readonly string[] {
-  try {
-    const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
-    return stat
-      .slice(stat.lastIndexOf(')') + 2)
-      .trimEnd()
-      .split(' ');
-  } catch {
-    return [];
-  }
-}
-
 /** The processes of the program that has this database. */
 export function taggedFor(database: string): number[] {
   return taggedWith(`${NAME}=${database}`);
@@ -38,9 +26,7 @@ export function taggedFor(database: string): number[] {
 /** The processes with this word in their environment. */
 export function taggedWith(mark: string): number[] {
   const word = `\0${mark}\0`;
-  return readdirSync('/proc')
-    .map(Number)
-    .filter((pid) => Number.isInteger(pid) && pid !== process.pid && environmentOf(pid).includes(word));
+  return allProcesses().filter((pid) => pid !== process.pid && environmentOf(pid).includes(word));
 }
 
 /** As the system has it, with a NUL around each word; empty if the process has ended, or is another user's. */
@@ -62,4 +48,9 @@ export function killAll(pids: readonly number[]): boolean {
     }
   }
   return pids.length === 0;
+}
+
+/** Whether a process belongs to the program of any node. */
+export function isTagged(pid: number): boolean {
+  return environmentOf(pid).includes(`\0${NAME}=`);
 }

@@ -1,126 +1,130 @@
+import type { Log } from '../../common/logging.js';
 import { formatAddress, type Address } from '../../core/types/address.js';
 import { quorumSize } from '../../core/types/quorum.js';
-import type { Log } from '../../common/logging.js';
 import type { ReplicationMember, ReplicationPeers } from '../../server/members/replication-peers.js';
 import type { Epochs } from '../common/log-entries.js';
 import { timeoutsFor, type Member } from './state-machine.js';
 
-/** A leader that doesn't run the program offers the lead to the node that does, so often at most. */
-const GIVE_LEAD_MS = 2_000;
+/** The minimum interval between attempts to transfer leadership to the primary. */
+const TRANSFER_MS = 2_000;
 
-/** A line about what keeps the program from its first start comes when that lasts for so long, and again. */
-const LINE_MS = 10_000;
+/** The reason that delays the first start is logged after this time, and then at this interval. */
+const LOG_MS = 10_000;
 
-/** Members that were silent for so long have ended, as when all nodes are stopped together. */
+/** A member that has been unreachable for this long is assumed to have exited, as when all nodes are stopped together. */
 const GONE_MS = 1_000;
 
-/** Which members could run the program, and where it runs now. */
+/** Determines which members can become the primary, and which one is. */
 export class Candidates {
-  readonly #replication: ReplicationPeers;
+  readonly #peers: ReplicationPeers;
   readonly #log: Log;
-  /** Since when this node leads; undefined: it doesn't. */
+  /** When this node became the leader; undefined if it is not. */
   #leads_ms: number | undefined;
-  #gave_lead_ms = -Infinity;
-  #told_ms = performance.now();
-  #holder = '';
+  #transferred_ms = -Infinity;
+  #logged_ms = performance.now();
+  #primary = '';
+  /** The file modes of the databases on the last primary. */
+  modes: readonly number[] = [];
 
-  constructor(replication: ReplicationPeers, log: Log) {
-    this.#replication = replication;
+  constructor(peers: ReplicationPeers, log: Log) {
+    this.#peers = peers;
     this.#log = log;
   }
 
-  get #heard(): ReplicationMember[] {
-    const { members, leader_timeout_ms } = this.#replication;
+  get #reachable(): ReplicationMember[] {
+    const { members, leader_timeout_ms } = this.#peers;
     const { failover_ms } = timeoutsFor(leader_timeout_ms);
     return members.filter(({ heard_ms_ago }) => heard_ms_ago <= failover_ms);
   }
 
-  /** Whether enough members are there for the log to answer. */
+  /** Whether enough voters are up for the log to respond. */
   get hasMajority(): boolean {
-    const { members, voters } = this.#replication;
-    const there = members.filter(({ role, heard_ms_ago }) => role === 'voter' && heard_ms_ago <= GONE_MS);
-    return there.length >= quorumSize(voters);
+    const { members, voters } = this.#peers;
+    const up = members.filter(({ role, heard_ms_ago }) => role === 'voter' && heard_ms_ago <= GONE_MS);
+    return up.length >= quorumSize(voters);
   }
 
-  /** Those who could run the program, the best first: this node, and then those that lack least of the log. */
+  /** Returns the eligible members, best first: those without a known problem, then this node, then by replication lag. */
   eligible({ has_files }: Epochs): Member[] {
-    const heard = this.#heard.filter(({ role }) => role === 'voter');
-    const fit = has_files ? heard : this.#withFile(heard);
-    this.#tell(typeof fit === 'string' ? fit : undefined);
-    if (typeof fit === 'string') return [];
-    const { self } = this.#replication;
-    return fit
+    const voters = this.#reachable.filter(({ role }) => role === 'voter');
+    const suitable = has_files ? voters : this.#firstPrimaries(voters);
+    this.#logWait(typeof suitable === 'string' ? suitable : undefined);
+    if (typeof suitable === 'string') return [];
+    const { self } = this.#peers;
+    const rank = ({ node, problem }: ReplicationMember): number =>
+      (problem === undefined ? 0 : 2) + (node === self ? 0 : 1);
+    return suitable
       .filter(({ session, is_failing }) => session > 0 && !is_failing)
-      .toSorted(
-        (a, b) => Number(b.node === self) - Number(a.node === self) || a.behind - b.behind || a.node - b.node,
-      )
+      .toSorted((a, b) => rank(a) - rank(b) || a.behind - b.behind || a.node - b.node)
       .map(({ node, session }) => ({ node, session }));
   }
 
-  /** The program begins with the database that is there. So all members have to say first whether they have one. A text says what is in the way. */
-  #withFile(heard: readonly ReplicationMember[]): readonly ReplicationMember[] | string {
-    const missing = this.#replication.voters - heard.length;
+  /** The first primary must have the initial databases, so all voters must have reported theirs. Returns the reason to wait otherwise. */
+  #firstPrimaries(voters: readonly ReplicationMember[]): readonly ReplicationMember[] | string {
+    const missing = this.#peers.voters - voters.length;
     if (missing > 0)
-      return `the program starts for the first time when all members run with --keep: ${missing} are missing`;
-    const odd = heard.find(({ file }) => countIn(file) !== countIn(heard[0]?.file ?? ''));
+      return `the first start waits until all members run with --keep; still missing: ${missing}`;
+    const odd = voters.find(({ file }) => countIn(file) !== countIn(voters[0]?.file ?? ''));
     if (odd !== undefined) {
-      const [one, other] = [heard[0] ?? odd, odd].map(
-        ({ address, file }) => `${formatAddress(address)} names ${countIn(file)}`,
+      const [one, other] = [voters[0] ?? odd, odd].map(
+        ({ address, file }) => `${countIn(file)} on ${formatAddress(address)}`,
       );
-      return `--keep differs: ${one} databases, and ${other}. Name the same everywhere`;
+      return `the number of --keep flags differs: ${one}, and ${other}. Use the same flags on all nodes`;
     }
-    const owners = heard.filter(({ file }) => /[^,]/.test(file));
+    const owners = voters.filter(({ file }) => /[^,]/.test(file));
     const other = owners.find(({ file }) => file !== owners[0]?.file);
-    if (owners[0] === undefined || other === undefined) return owners.length > 0 ? owners : heard;
-    const names = [owners[0], other].map(({ address }) => formatAddress(address)).join(' and ');
-    return `${names} both have a database there, and they differ. Move one of them away, and start that node again`;
+    if (owners[0] !== undefined && other !== undefined) {
+      const names = [owners[0], other].map(({ address }) => formatAddress(address)).join(' and ');
+      return `${names} have different databases at the --keep path. Move one of them away`;
+    }
+    const suitable = owners.length > 0 ? owners : voters;
+    const { node, problem } = suitable.find((member) => member.problem !== undefined) ?? {};
+    const is_stuck = problem !== undefined && suitable.every(({ is_failing }) => is_failing);
+    return is_stuck ? `the program cannot start on member ${node}: ${problem}` : suitable;
   }
 
-  /** Undefined: nothing is in the way. A member that is silent for a moment is no reason for a line. */
-  #tell(text: string | undefined): void {
+  #logWait(reason: string | undefined): void {
     const now_ms = performance.now();
-    if (text !== undefined && now_ms - this.#told_ms < LINE_MS) return;
-    this.#told_ms = now_ms;
-    if (text !== undefined) this.#log('warn', 'keep-waits', text);
+    if (reason !== undefined && now_ms - this.#logged_ms < LOG_MS) return;
+    this.#logged_ms = now_ms;
+    if (reason !== undefined) this.#log('warn', 'keep-waits', reason);
   }
 
-  /** Where clients reach the program at another node; undefined: it runs nowhere, as far as this node has heard. */
-  frontOfHolder(number: number): { readonly epoch: number; readonly address: Address } | undefined {
-    const { self, members } = this.#replication;
-    const [holder] = members
+  /** Returns the address of a proxy port on the primary, if that is another node. */
+  proxyOfPrimary(front: number): { readonly epoch: number; readonly address: Address } | undefined {
+    const { self, members } = this.#peers;
+    const [primary] = members
       .filter(({ node, runs }) => node !== self && runs > 0)
       .toSorted((a, b) => b.runs - a.runs);
-    const port = holder?.fronts.split(',')[number];
-    if (holder === undefined || port === undefined) return undefined;
-    return { epoch: holder.runs, address: { address: holder.address.address, port } };
+    const port = primary?.fronts.split(',')[front];
+    if (primary === undefined || port === undefined) return undefined;
+    return { epoch: primary.runs, address: { address: primary.address.address, port } };
   }
 
-  /** What the program says waits for the leader, so the lead follows the program. */
-  giveLead(): void {
-    const { self, leads } = this.#replication;
-    const holder = this.#heard.find(({ runs }) => runs > 0);
-    this.#tellHolder(holder);
+  /** Logs a new primary and transfers leadership to it, because each response waits for the leader. */
+  followPrimary(): void {
+    const { self, leads } = this.#peers;
+    const primary = this.#reachable.find(({ runs }) => runs > 0);
+    if (primary !== undefined) this.#notePrimary(primary);
     const now_ms = performance.now();
     this.#leads_ms = leads ? (this.#leads_ms ?? now_ms) : undefined;
-    if (this.#leads_ms === undefined || holder === undefined || holder.node === self) return;
-    // This node may lead as that one has just died, and would hand over to nobody.
-    if (now_ms - holder.heard_ms_ago < this.#leads_ms) return;
-    if (now_ms - this.#gave_lead_ms < GIVE_LEAD_MS) return;
-    this.#gave_lead_ms = now_ms;
-    void this.#replication.handLeadTo(holder.node);
+    if (this.#leads_ms === undefined || primary === undefined || primary.node === self) return;
+    // This node may have become the leader because the primary has just failed.
+    if (now_ms - primary.heard_ms_ago < this.#leads_ms) return;
+    if (now_ms - this.#transferred_ms < TRANSFER_MS) return;
+    this.#transferred_ms = now_ms;
+    void this.#peers.handLeadTo(primary.node);
   }
 
-  #tellHolder(holder: ReplicationMember | undefined): void {
-    if (holder === undefined) return;
-    const text = `the program runs at ${formatAddress(holder.address)} (epoch ${holder.runs})`;
-    if (text === this.#holder) return;
-    this.#holder = text;
-    if (holder.node !== this.#replication.self)
-      this.#log('info', 'keep-follows', `${text}; this node has a copy`);
+  #notePrimary({ node, address, runs, modes }: ReplicationMember): void {
+    if (modes !== undefined) this.modes = modes.split(',').map((mode) => Number.parseInt(mode, 8));
+    const text = `the primary is ${formatAddress(address)} (epoch ${runs}); this node is a replica`;
+    if (text !== this.#primary && node !== this.#peers.self) this.#log('info', 'keep-follows', text);
+    this.#primary = text;
   }
 }
 
-/** Digests of databases stand between commas. */
-function countIn(files: string): number {
-  return files.split(',').length;
+/** Returns the number of databases in a list of digests. */
+function countIn(digests: string): number {
+  return digests.split(',').length;
 }

@@ -1,163 +1,247 @@
+import { existsSync, statSync } from 'node:fs';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
-import type { FileChunk } from '../common/log-entries.js';
 import { KeepError } from '../common/errors.js';
-import { ChunkWindow } from './chunk-window.js';
+import type { FileChunk } from '../common/log-entries.js';
 import { sizeOf } from '../replica/snapshot.js';
 import type { Changeset } from '../sqlite/captured-changeset.js';
-import { WalReader } from '../sqlite/wal-reader.js';
+import { resolveLinks } from '../sqlite/paths.js';
+import { WalReader, type FilePosition } from '../sqlite/wal-reader.js';
+import { ChunkWindow } from './chunk-window.js';
 
-/** Between two tries to follow a database that a program has for itself. */
-const RETRY_MS = 20;
+/** The time that one poll waits for a lock, and the delay before a blocked poll returns. Both are far below the freeze timeout. */
+const ATTACH_MS = 20;
+const BLOCKED_MS = 20;
 
-/** A line for people comes after so many of them. */
-const TRIES_PER_LINE = 100;
+/** The reason for a blocked poll is reported once it has lasted this long. */
+const REPORT_MS = 2_000;
 
-/** How far a change of so many parts is on its way to the log is told after that, and again. */
-const MANY_PARTS = 20;
+/** A new database is attached once it has been unchanged for this long, unless output is waiting. */
+export const QUIET_MS = 200;
+
+/** Progress is logged at this interval for a changeset with many chunks. */
+const MANY_CHUNKS = 20;
 const PROGRESS_MS = 5_000;
 
-/** A program that commits all the time is looked at so often for a moment in which it doesn't. */
-const MAX_LOOKS = 100;
+/** The number of attempts to sample several databases at one instant. */
+const MAX_SAMPLES = 100;
 
-/** No program has made a table yet, so it has committed nothing. */
+/** The program has created no table yet, so it has committed nothing. */
 const NOTHING_YET = new Set(['missing', 'empty']);
 
+/**
+ * When to attach to a database that the program has just created. Attaching takes an exclusive lock for a moment, which makes the migrations of a program without a busy timeout fail.
+ */
+export type AttachMode = 'later' | 'when-quiet' | 'now';
+
 export interface ChangeCaptureOptions {
+  /** The `--keep` paths. */
   readonly paths: readonly string[];
+  /** Returns the same database in this node's replica. */
+  readonly replicaOf: (file: number) => string;
+  /** Called while the program has opened none of the databases. Returns one that it writes instead. */
+  readonly findStray: () => string | undefined;
   readonly log: Log;
-  /** Nobody can say any more what the program has committed. */
+  /** A database that did not come from the log was attached. */
+  readonly onAttached: (reader: WalReader) => void;
+  /** The program's commits can no longer be determined, so the epoch must end. */
   readonly onLost: () => void;
 }
 
-/** What was found in one database, on its way to the log. */
-interface Found {
+interface PendingChangeset {
   readonly file: number;
-  readonly change: Changeset;
-  readonly parts: ChunkWindow;
+  readonly changeset: Changeset;
+  readonly chunks: ChunkWindow;
 }
 
-/** The databases of a kept program in one epoch: what was committed, in parts for the log. */
+/** Captures the commits of all the program's databases during one epoch, as chunks for the log. */
 export class ChangeCapture {
   readonly #options: ChangeCaptureOptions;
-  readonly #followed: (WalReader | undefined)[] = [];
-  #found: Found[] = [];
-  #is_closed = false;
-  #told_ms = 0;
+  readonly #readers: (WalReader | undefined)[] = [];
+  #pending: PendingChangeset[] = [];
+  #is_stopped = false;
+  #is_opened = false;
+  #progress_ms = 0;
+  #blocked:
+    | { readonly since_ms: number; readonly reason: string | undefined; is_logged: boolean }
+    | undefined;
 
   constructor(options: ChangeCaptureOptions) {
     this.#options = options;
   }
 
-  /** The files are fresh copies of what the log has. Where there is none, the program hasn't made that database yet. */
-  async follow(): Promise<void> {
-    for (const [file, path] of this.#options.paths.entries())
-      if (sizeOf(path) > 0) this.#use(file, await WalReader.open(path, { is_logged: true }));
+  get readers(): WalReader[] {
+    return this.#readers.filter((reader) => reader !== undefined);
   }
 
-  /** How many parts the log lacks of what was committed before; undefined: nobody waits for that any more. */
-  async poll(): Promise<number | undefined> {
-    this.#found = [];
+  /** How much of each database is in the log. */
+  get positions(): (FilePosition | undefined)[] {
+    return Array.from(this.#readers, (reader) => reader?.position);
+  }
+
+  /** Whether the last poll could not determine the commits. */
+  get is_blocked(): boolean {
+    return this.#blocked !== undefined;
+  }
+
+  /** Why responses have been withheld for some time; undefined if they have not. */
+  get problem(): string | undefined {
+    return this.#blocked?.is_logged === true ? this.#blocked.reason : undefined;
+  }
+
+  /** Whether the program has opened one of the databases. SQLite creates the WAL at the first read. */
+  get is_opened(): boolean {
+    return (this.#is_opened ||= this.readers.some(({ path }) => existsSync(`${path}-wal`)));
+  }
+
+  /** Attaches to fresh copies of the replica. A missing file is a database that the program has not created yet. */
+  async follow(): Promise<void> {
+    for (const [file, path] of this.#options.paths.entries())
+      if (sizeOf(path) > 0) this.#add(file, await WalReader.open(path, { is_logged: true }));
+  }
+
+  /**
+   * Captures the new commits and returns their number of chunks. `blocked` means that the commits cannot be determined yet, so no output may be released. Returns undefined if the epoch has ended.
+   */
+  async poll(mode: AttachMode = 'now'): Promise<number | 'blocked' | undefined> {
+    this.#pending = [];
     try {
-      for (const [file, path] of this.#options.paths.entries())
-        if (this.#followed[file] === undefined) this.#use(file, await this.#meet(path));
-      for (;;) {
-        if (this.#isOver()) return undefined;
-        const are_new = this.#lookAtAll();
-        if (!this.#followed.some((one) => one?.readAhead() === true)) return this.#take(are_new);
-        await turn();
-      }
+      const result = (await this.#attachAll(mode)) ?? (await this.#capture());
+      if (this.#isStopped()) return undefined;
+      if (typeof result !== 'number') return await this.#block(result.reason);
+      this.#blocked = undefined;
+      return result;
     } catch (error) {
-      if (this.#is_closed) return undefined;
-      const { log, onLost } = this.#options;
-      log('error', 'keep-lost', describeError(error));
-      onLost();
+      if (this.#is_stopped) return undefined;
+      this.#options.log('error', 'keep-lost', describeError(error));
+      this.#options.onLost();
       return undefined;
     }
   }
 
-  /** How many parts were found last. */
-  get count(): number {
-    return this.#found.reduce((sum, { parts }) => sum + parts.length, 0);
+  async #block(reason: string | undefined): Promise<'blocked'> {
+    const now_ms = performance.now();
+    if (this.#blocked === undefined || this.#blocked.reason !== reason)
+      this.#blocked = { since_ms: now_ms, reason, is_logged: false };
+    if (reason !== undefined && !this.#blocked.is_logged && now_ms - this.#blocked.since_ms >= REPORT_MS) {
+      this.#blocked.is_logged = true;
+      this.#options.log('warn', 'keep-waits', `withholding responses: ${reason}`);
+    }
+    await pause(BLOCKED_MS);
+    return 'blocked';
   }
 
-  /** Whether nothing was committed since `look` began. */
+  /** Attaches to the databases that the program has created. Returns undefined if none remains. */
+  async #attachAll(mode: AttachMode): Promise<Blocked | undefined> {
+    const { paths, onAttached } = this.#options;
+    for (const [file, path] of paths.entries()) {
+      if (this.#readers[file] !== undefined || sizeOf(path) === 0) continue;
+      if (mode === 'later' || (mode === 'when-quiet' && !isQuiet(path))) return {};
+      try {
+        const reader = await WalReader.open(path, { is_logged: false, timeout_ms: ATTACH_MS });
+        if (this.#add(file, reader)) onAttached(reader);
+      } catch (error) {
+        if (!(error instanceof KeepError)) throw error;
+        if (!NOTHING_YET.has(error.code)) return { reason: error.message };
+      }
+    }
+    return this.is_opened ? undefined : this.#checkForStray();
+  }
+
+  #checkForStray(): Blocked | undefined {
+    const stray = this.#options.findStray();
+    if (stray === undefined) return undefined;
+    const reason =
+      `the program writes to ${stray}, which is not replicated, and has not opened ${this.#options.paths.join(' or ')}. ` +
+      'Make --keep name the file that the program opens, and check its working directory';
+    // With no database at all, the program may still create the right one.
+    if (this.readers.length === 0) return { reason };
+    throw new KeepError('bypassed', reason);
+  }
+
+  async #capture(): Promise<number | Blocked> {
+    for (;;) {
+      if (this.#isStopped()) return {};
+      const has_commits = this.#sample();
+      if (has_commits === undefined)
+        return { reason: 'the program commits to its databases without a pause' };
+      const modified = this.#readers.findIndex((reader) => reader?.is_modified === true);
+      const reader = this.#readers[modified];
+      if (reader !== undefined) {
+        reader.verify(this.#options.replicaOf(modified));
+        return { reason: `another process has modified ${reader.path}; comparing it with the replica` };
+      }
+      if (!this.#readers.some((one) => one?.readAhead() === true)) return this.#take(has_commits);
+      await turn();
+    }
+  }
+
+  /** The number of chunks that the last poll captured. */
+  get count(): number {
+    return this.#pending.reduce((sum, { chunks }) => sum + chunks.length, 0);
+  }
+
+  /** Whether it is certain that nothing was committed since the last poll. */
   get is_latest(): boolean {
-    const { paths } = this.#options;
+    if (this.is_blocked || !this.is_opened) return false;
     try {
-      return paths.every((path, file) => {
-        const followed = this.#followed[file];
-        return followed === undefined ? sizeOf(path) === 0 : !followed.poll();
+      return this.#options.paths.every((path, file) => {
+        const reader = this.#readers[file];
+        return reader === undefined ? sizeOf(path) === 0 : !reader.poll() && !reader.is_modified;
       });
     } catch {
-      // The next look says why.
+      // The next poll reports the error.
       return false;
     }
   }
 
   /**
-   * In which databases something was committed. A program may write into one what it has read in another: so all are seen as they were at one
-   * moment, unless it never stops committing.
+   * Returns which databases have new commits. A program may write to one database data that it read from another, so the sample is valid only if two consecutive passes agree. Returns undefined if none do.
    */
-  #lookAtAll(): (boolean | undefined)[] {
-    const all = this.#followed;
-    if (all.length === 1) return all.map((one) => one?.poll());
-    let are_new: (boolean | undefined)[] = [];
-    for (let polls = 0, seen = ''; polls < MAX_LOOKS; polls++) {
-      are_new = all.map((one) => one?.poll());
-      const now = all.map((one) => one?.seen).join();
-      if (now === seen) break;
-      seen = now;
-    }
-    return are_new;
-  }
-
-  /** Takes what was seen, and says how many parts it has. */
-  #take(are_new: readonly (boolean | undefined)[]): number {
-    for (const [file, one] of this.#followed.entries()) {
-      const change = are_new[file] === true ? one?.takeSeen() : undefined;
-      if (change !== undefined) this.#found.push({ file, change, parts: new ChunkWindow(change) });
-    }
-    this.#told_ms = performance.now();
-    return this.count;
-  }
-
-  /** The database that a program has made by itself, with all that is in it; undefined if there is none yet. */
-  async #meet(path: string): Promise<WalReader | undefined> {
-    const { log } = this.#options;
-    for (let tries = 1; !this.#is_closed; tries++) {
-      try {
-        return await WalReader.open(path, { is_logged: false });
-      } catch (error) {
-        if (!(error instanceof KeepError)) throw error;
-        if (NOTHING_YET.has(error.code)) return undefined;
-        if (tries % TRIES_PER_LINE === 1) log('warn', 'keep-waits', error.message);
-        await pause(RETRY_MS);
-      }
+  #sample(): (boolean | undefined)[] | undefined {
+    const readers = this.#readers;
+    if (readers.length === 1) return readers.map((reader) => reader?.poll());
+    let previous: string | undefined;
+    for (let samples = 0; samples < MAX_SAMPLES; samples++) {
+      const has_commits = readers.map((reader) => reader?.poll());
+      const seen = readers.map((reader) => reader?.seen).join();
+      if (seen === previous) return has_commits;
+      previous = seen;
     }
     return undefined;
   }
 
-  /** Whoever has closed this meanwhile wants no locks on the files any more. */
-  #use(file: number, followed: WalReader | undefined): void {
-    if (this.#is_closed) followed?.close();
-    else this.#followed[file] = followed;
+  #take(has_commits: readonly (boolean | undefined)[]): number {
+    for (const [file, reader] of this.#readers.entries()) {
+      const changeset = has_commits[file] === true ? reader?.takeSeen() : undefined;
+      if (changeset !== undefined)
+        this.#pending.push({ file, changeset, chunks: new ChunkWindow(changeset) });
+    }
+    this.#progress_ms = performance.now();
+    return this.count;
   }
 
-  /** It may have been closed while something was awaited. */
-  #isOver(): boolean {
-    return this.#is_closed;
+  /** Returns false, and releases the reader's locks, if the epoch ended while it was being opened. */
+  #add(file: number, reader: WalReader): boolean {
+    if (this.#is_stopped) reader.close();
+    else this.#readers[file] = reader;
+    return !this.#is_stopped;
   }
 
-  /** A part of what was found last; undefined if it can't be had any more. */
+  /** A method, because the compiler assumes that a field keeps its value across an `await`. */
+  #isStopped(): boolean {
+    return this.#is_stopped;
+  }
+
+  /** Returns a chunk of the last poll, or undefined if it can no longer be read. */
   part(number: number): FileChunk | undefined {
-    this.#tellProgress(number);
+    this.#logProgress(number);
     try {
       let first = 0;
-      for (const { file, parts } of this.#found) {
-        if (number < first + parts.length) return { file, content: parts.part(number - first) };
-        first += parts.length;
+      for (const { file, chunks } of this.#pending) {
+        if (number < first + chunks.length) return { file, content: chunks.part(number - first) };
+        first += chunks.length;
       }
     } catch (error) {
       this.#options.log('error', 'keep-lost', describeError(error));
@@ -165,24 +249,46 @@ export class ChangeCapture {
     return undefined;
   }
 
-  #tellProgress(done: number): void {
+  #logProgress(done: number): void {
     const now_ms = performance.now();
-    if (this.count < MANY_PARTS || now_ms - this.#told_ms < PROGRESS_MS) return;
-    this.#told_ms = now_ms;
-    const share = Math.floor((100 * done) / this.count);
+    if (this.count < MANY_CHUNKS || now_ms - this.#progress_ms < PROGRESS_MS) return;
+    this.#progress_ms = now_ms;
+    const percent = Math.floor((100 * done) / this.count);
     const { paths, log } = this.#options;
-    log('info', 'keep-sends', `copies what is new in ${paths.join(', ')} to the other nodes: ${share} %`);
+    log('info', 'keep-sends', `replicating a large change to ${paths.join(', ')}: ${percent}%`);
   }
 
-  /** The log has all that was found last. */
+  /** The log has accepted everything that the last poll captured. */
   confirm(): void {
-    for (const { file, change } of this.#found) this.#followed[file]?.confirm(change);
-    this.#found = [];
+    for (const { file, changeset } of this.#pending) this.#readers[file]?.confirm(changeset);
+    this.#pending = [];
+  }
+
+  /** Stops capturing. The locks are held until `close`, so that a dying program cannot checkpoint. */
+  stop(): void {
+    this.#is_stopped = true;
+    this.#pending = [];
   }
 
   close(): void {
-    this.#is_closed = true;
-    this.#found = [];
-    for (const one of this.#followed.splice(0)) one?.close();
+    this.stop();
+    for (const reader of this.#readers.splice(0)) reader?.close();
   }
+}
+
+/** A poll cannot complete. A wait that is part of a normal start has no reason. */
+interface Blocked {
+  readonly reason?: string;
+}
+
+/** Returns when a database or one of its journals was last written, as Unix time. */
+export function lastWrite_ms(path: string): number {
+  const database = resolveLinks(path);
+  const mtimeOf = (suffix: string): number =>
+    statSync(database + suffix, { throwIfNoEntry: false })?.mtimeMs ?? 0;
+  return Math.max(...['', '-wal', '-journal'].map(mtimeOf));
+}
+
+export function isQuiet(path: string): boolean {
+  return Math.abs(Date.now() - lastWrite_ms(path)) >= QUIET_MS;
 }

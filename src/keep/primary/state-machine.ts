@@ -34,10 +34,16 @@ export type ProgramEvent =
   | { readonly type: 'prepared'; readonly epoch: number }
   | { readonly type: 'unprepared'; readonly epoch: number }
   | { readonly type: 'output'; readonly no: number; readonly bytes: number }
-  | { readonly type: 'polled'; readonly ask: number; readonly parts: number; readonly is_latest: boolean }
+  | {
+      readonly type: 'polled';
+      readonly ask: number;
+      readonly parts: number | 'blocked';
+      readonly is_latest: boolean;
+    }
   | { readonly type: 'answered'; readonly ask: number; readonly answer: string; readonly is_latest: boolean }
   | { readonly type: 'failed'; readonly ask: number }
   | { readonly type: 'move'; readonly to: Member }
+  | { readonly type: 'restart' }
   | { readonly type: 'lost-track' }
   | { readonly type: 'ended' }
   | { readonly type: 'timer'; readonly timer: ProgramTimer };
@@ -78,9 +84,6 @@ export type ProgramEffect =
   | { readonly type: 'release'; readonly upto: number }
   /** Drop what waits, cut all connections to the program, and take no new ones; `start` takes them again. */
   | { readonly type: 'disconnect' }
-  /** Read nothing from the program for now, as too much waits; and go on. */
-  | { readonly type: 'pause' }
-  | { readonly type: 'resume' }
   | { readonly type: 'set-timer'; readonly timer: ProgramTimer; readonly after_ms: number }
   | { readonly type: 'clear-timer'; readonly timer: ProgramTimer };
 
@@ -129,6 +132,8 @@ type Stage =
   /** That the epoch lasts, and that the log has all that is in the files. Then the program is started. */
   | 'confirming'
   | 'running'
+  /** The program is stopping, to be started again in this epoch. */
+  | 'restarting'
   /** The program has failed too often. */
   | 'resting'
   /** It was told to end, as another node is to go on with it. */
@@ -145,9 +150,7 @@ export interface PrimaryState {
   no: number;
   /** The last number under which something waits, and the bytes of all that was said. */
   output: number;
-  said_bytes: number;
-  released: OutputPosition;
-  is_paused: boolean;
+  released: number;
   round: SyncRound | undefined;
   /** Commits are to be looked for though nothing waits. */
   is_due: boolean;
@@ -237,12 +240,17 @@ function handle(state: ProgramState, out: ProgramEffect[], event: ProgramEvent):
       out.push({ type: 'set-timer', timer: 'prepare', after_ms: PREPARE_RETRY_MS });
       return;
     case 'output':
-      if (primary !== undefined) onOutput(out, primary, event.no, event.bytes);
+      if (primary !== undefined) onOutput(primary, event.no, event.bytes);
       return;
     case 'polled':
       return onFound(state, out, event);
     case 'move':
       if (primary !== undefined) primary.target = event.to;
+      return;
+    case 'restart':
+      if (primary?.stage !== 'running') return;
+      primary.stage = 'restarting';
+      out.push({ type: 'stop' });
       return;
     case 'answered':
       return onResponse(state, out, event);
@@ -274,9 +282,7 @@ function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): voi
     stage: 'waiting',
     no: 0,
     output: 0,
-    said_bytes: 0,
-    released: { output: 0, bytes: 0 },
-    is_paused: false,
+    released: 0,
     round: undefined,
     is_due: false,
     polls: 0,
@@ -382,10 +388,11 @@ function startProgram(state: ProgramState, out: ProgramEffect[], primary: Primar
 
 /** A program that has ended by itself goes on in the same epoch, with its own files, as on any machine. */
 function onEnded(state: ProgramState, out: ProgramEffect[]): void {
+  const { primary } = state;
   state.program = 'none';
-  if (state.primary?.stage !== 'running') return;
-  state.primary.stage = 'confirming';
-  countFailures(state, out, 1);
+  if (primary?.stage === 'running') countFailures(state, out, 1);
+  else if (primary?.stage !== 'restarting') return;
+  primary.stage = 'confirming';
 }
 
 function countFailures(state: ProgramState, out: ProgramEffect[], more: number): void {
@@ -409,7 +416,7 @@ export function hasOtherFiles({ epochs, files }: ProgramState): boolean {
 }
 
 /** Whether the program was started here so often for nothing that it has to rest. */
-function hasFailed({ failures }: ProgramState): boolean {
+export function hasFailed({ failures }: ProgramState): boolean {
   return failures >= MAX_FAILURES;
 }
 
@@ -492,7 +499,11 @@ function onTimer(state: ProgramState, out: ProgramEffect[], timer: ProgramTimer)
  * and sends them to the log, or asks it whether the epoch lasts. There is never more than one under way. What the program says or
  * commits meanwhile shares the next.
  */
-export interface SyncRound extends OutputPosition {
+export interface SyncRound {
+  /** The last output that the round covers. */
+  readonly output: number;
+  /** Whether the poll could not determine the commits. The round then only confirms the epoch. */
+  readonly is_blocked: boolean;
   readonly type: 'poll' | 'ask' | 'send';
   /** Undefined between an error and the next try. */
   readonly ask: number | undefined;
@@ -505,12 +516,6 @@ export interface SyncRound extends OutputPosition {
   readonly ends: number;
 }
 
-/** What the program had said when its commits were looked for last: an answer that was asked for afterwards lets it go. */
-export interface OutputPosition {
-  readonly output: number;
-  readonly bytes: number;
-}
-
 /** What the program commits without speaking is logged after that. */
 const POLL_INTERVAL_MS = 50;
 
@@ -520,21 +525,15 @@ const POLLS_PER_EPOCH_CHECK = 2;
 /** Between an error of the log and the next try. */
 const RETRY_MS = 50;
 
-/** More than that is not read from the program while it waits. */
-export const MAX_WAITING_BYTES = 16 * 1024 * 1024;
-
-function onOutput(out: ProgramEffect[], primary: PrimaryState, no: number, bytes: number): void {
+function onOutput(primary: PrimaryState, no: number, bytes: number): void {
   primary.output = no;
-  primary.said_bytes += bytes;
+
   const { round } = primary;
   if (bytes === 0 && round?.ends === no - 1) primary.round = { ...round, ends: no };
-  if (primary.is_paused || primary.said_bytes - primary.released.bytes <= MAX_WAITING_BYTES) return;
-  primary.is_paused = true;
-  out.push({ type: 'pause' });
 }
 
 function hasBufferedOutput({ output, released }: PrimaryState): boolean {
-  return output > released.output;
+  return output > released;
 }
 
 /** Whether the program has said more than the trip under way covers: only then `is_latest` makes a difference. */
@@ -545,10 +544,10 @@ export function hasOutputSincePoll(primary: PrimaryState | undefined): boolean {
 /** R4: commits are looked for after the bytes were read, and the log is asked after that. */
 function poll(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
   const ask = ++state.asks;
-  const { output, said_bytes: bytes } = primary;
+  const { output } = primary;
   const is_last = primary.stage === 'left';
   primary.is_due = false;
-  primary.round = { type: 'poll', ask, output, bytes, part: 0, parts: 0, is_last, ends: output };
+  primary.round = { type: 'poll', ask, output, is_blocked: false, part: 0, parts: 0, is_last, ends: output };
   out.push({ type: 'poll', ask });
 }
 
@@ -560,15 +559,16 @@ function onPolled(
   state: ProgramState,
   out: ProgramEffect[],
   primary: PrimaryState,
-  { parts, is_latest }: { readonly parts: number; readonly is_latest: boolean },
+  { parts, is_latest }: { readonly parts: number | 'blocked'; readonly is_latest: boolean },
 ): void {
   if (primary.round === undefined) return;
-  const { output, said_bytes: bytes } = primary;
+  const { output } = primary;
+  const is_blocked = parts === 'blocked' && !mutants.blocked_poll_releases;
   const covers_all = is_latest || mutants.later_words_unchecked;
-  const round = covers_all ? { ...primary.round, output, bytes, ends: output } : primary.round;
-  const waits = round.output > primary.released.output;
+  const round = { ...primary.round, is_blocked, ...(covers_all && { output, ends: output }) };
+  const waits = !is_blocked && round.output > primary.released;
   if (mutants.answer_not_awaited) out.push({ type: 'release', upto: round.output });
-  if (parts > 0 && !(mutants.commits_not_awaited && waits))
+  if (parts !== 'blocked' && parts > 0 && !(mutants.commits_not_awaited && waits))
     return sendPart(state, out, primary, { ...round, parts });
   const isConfirmed = ++primary.polls < POLLS_PER_EPOCH_CHECK && primary.stage !== 'confirming';
   if (!waits && (isConfirmed || round.is_last)) return endRound(out, primary);
@@ -615,20 +615,15 @@ function onAcknowledged(
     const part = round.part + 1;
     if (part < round.parts) return sendPart(state, out, primary, { ...round, part });
   }
-  const { output, said_bytes: bytes } = primary;
-  const covered = is_latest || mutants.later_words_unchecked ? { ...round, output: round.ends } : round;
-  release(out, primary, mutants.earlier_question_counts ? { output, bytes } : covered);
+  const covered = is_latest || mutants.later_words_unchecked ? round.ends : round.output;
+  const upto = mutants.earlier_question_counts ? primary.output : covered;
+  if (!round.is_blocked && upto > primary.released) {
+    primary.released = upto;
+    out.push({ type: 'release', upto });
+  }
   if (round.type === 'send') out.push({ type: 'confirmed' });
   endRound(out, primary);
   primary.is_due ||= primary.stage === 'left';
-}
-
-function release(out: ProgramEffect[], primary: PrimaryState, { output, bytes }: OutputPosition): void {
-  if (output > primary.released.output) out.push({ type: 'release', upto: output });
-  primary.released = { output, bytes };
-  if (!primary.is_paused || primary.said_bytes - bytes > MAX_WAITING_BYTES / 2) return;
-  primary.is_paused = false;
-  out.push({ type: 'resume' });
 }
 
 function endRound(out: ProgramEffect[], primary: PrimaryState): void {

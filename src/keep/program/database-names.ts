@@ -1,36 +1,82 @@
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { basename, join, resolve } from 'node:path';
+import { REPLICA_FILES } from '../replica/replica.js';
 
-/** In the folder of a copy: the databases as `--keep` named them when the program ran here last. */
-const NOTE = 'order.json';
+/** In the replica's directory: the `--keep` arguments that were last known to be right. */
+const RECORD = 'order.json';
 
-/** To be called when the program is started here. */
-export function noteOrder(folder: string, names: readonly string[]): void {
-  if (names.length < 2) return;
-  try {
-    mkdirSync(folder, { recursive: true });
-    writeFileSync(join(folder, NOTE), JSON.stringify(names), { mode: 0o600 });
-  } catch {
-    // The disk may be full: that is no reason for the program not to run.
+const DIGEST_LENGTH = 6;
+
+/**
+ * Checks the `--keep` arguments against this node's earlier runs and against the other members. The log identifies databases by position only, so a different order would swap them. Directories may differ between machines and between runs.
+ */
+export class DatabaseNames {
+  readonly #folder: string;
+  readonly #names: readonly string[];
+  #is_confirmed: boolean;
+  /** A short digest of each name, separated by commas, for the other members. */
+  readonly digests: string;
+
+  constructor(folder: string, names: readonly string[]) {
+    this.#folder = folder;
+    this.#names = names;
+    const digest = (name: string): string =>
+      createHash('sha256').update(name).digest('hex').slice(0, DIGEST_LENGTH);
+    this.digests = shortNames(names).map(digest).join();
+    this.#is_confirmed = shortNames(this.#recorded ?? []).join() === shortNames(names).join();
+  }
+
+  get #recorded(): string[] | undefined {
+    try {
+      const names: unknown = JSON.parse(readFileSync(join(this.#folder, RECORD), 'utf8'));
+      return Array.isArray(names) ? names.map(String) : undefined;
+    } catch {
+      return undefined;
+    }
+  }
+
+  /** Returns why the node must not start with these names, or undefined. */
+  get fault(): string | undefined {
+    const recorded = this.#recorded;
+    if (recorded === undefined || this.#is_confirmed) return undefined;
+    return (
+      `--keep names ${this.#names.join(', ')}, but this node has replicated ${recorded.join(', ')}, in that order. ` +
+      'Correct the flags, or add --keep-renamed if the program now uses the new names'
+    );
+  }
+
+  /** Records the names, once the program has opened these files or the primary is seen to use the same names. */
+  confirm(): void {
+    if (this.#is_confirmed) return;
+    this.#is_confirmed = true;
+    try {
+      mkdirSync(this.#folder, { recursive: true });
+      writeFileSync(join(this.#folder, RECORD), JSON.stringify(this.#names), { mode: 0o600 });
+    } catch {
+      // The disk is full, which `DiskSpace` reports. The next start records the names.
+    }
+  }
+
+  /** Whether another member's `digests` are these names in another order, and this node's order is unconfirmed. */
+  conflictsWith(digests: string | undefined): boolean {
+    const sorted = (text = ''): string => text.split(',').sort().join();
+    return !this.#is_confirmed && digests !== this.digests && sorted(digests) === sorted(this.digests);
   }
 }
 
-/**
- * What is wrong if `--keep` names the same databases in another order than before; undefined: it doesn't. The log knows them by their
- * numbers only, so the program would find the one in the place of the other.
- */
-export function orderFault(folder: string, names: readonly string[]): string | undefined {
-  const note = join(folder, NOTE);
-  let before: unknown;
-  try {
-    before = JSON.parse(readFileSync(note, 'utf8'));
-  } catch {
-    return undefined;
+/** Whether the node with this replica directory has replicated a program. */
+export function hasReplicated(folder: string): boolean {
+  return existsSync(join(folder, RECORD)) || existsSync(join(folder, REPLICA_FILES.position));
+}
+
+/** Returns the file names, with as many parent directories as are needed to distinguish them. */
+function shortNames(names: readonly string[]): string[] {
+  const paths = names.map((name) => resolve(name).split('/'));
+  const longest = Math.max(0, ...paths.map(({ length }) => length));
+  for (let depth = 1; depth <= longest; depth++) {
+    const short = paths.map((path) => path.slice(-depth).join('/'));
+    if (new Set(short).size === short.length) return short;
   }
-  if (!Array.isArray(before) || before.join() === names.join()) return undefined;
-  if (before.toSorted().join() !== names.toSorted().join()) return undefined;
-  return (
-    `--keep has to name the databases in the same order as before: ${before.join(', ')}. Otherwise the program finds the one in the ` +
-    `place of the other. If that order was wrong, remove ${note}`
-  );
+  return names.map((name) => basename(name));
 }

@@ -5,26 +5,22 @@ import type { Log } from '../../common/logging.js';
 
 const MIB = 2 ** 20;
 
-/** With less room than that a database takes no more writes soon; with so much more it does again. */
-const LEAST_BYTES = 8 * MIB;
-const ENOUGH_BYTES = 64 * MIB;
+/** A volume counts as full below the first amount of free space, until it has the second. */
+export const MIN_FREE_BYTES = 8 * MIB;
+const RECOVERED_BYTES = 64 * MIB;
 
-/** How often the disk is asked. */
-const POLL_INTERVAL_MS = 1_000;
-
-/** So many bytes can still be written where this file lies. */
-async function freeBytes(file: string): Promise<number> {
+/** Returns the free space on the volume of `file`. */
+export async function freeBytes(file: string): Promise<number> {
   const { bavail, bfree, bsize } = await statfs(dirname(file));
-  // A part of many disks is kept for the superuser.
+  // Many file systems reserve blocks for root.
   return (process.getuid?.() === 0 ? bfree : bavail) * bsize;
 }
 
-/** Whether the program has room for its database here. Without it, its writes fail, and another machine may have some. */
+/** Monitors the free space for one database. */
 export class DiskSpace {
   readonly #file: string;
   readonly #log: Log;
   readonly #free: (file: string) => Promise<number>;
-  #asked_ms = -Infinity;
   is_full = false;
 
   constructor(file: string, log: Log, free = freeBytes) {
@@ -33,28 +29,31 @@ export class DiskSpace {
     this.#free = free;
   }
 
-  /** To be called now and then. */
-  async poll(now_ms = performance.now()): Promise<void> {
-    if (now_ms - this.#asked_ms < POLL_INTERVAL_MS) return;
-    this.#asked_ms = now_ms;
-    try {
-      const free_bytes = await this.#free(this.#file);
-      const isFull = free_bytes < (this.is_full ? ENOUGH_BYTES : LEAST_BYTES);
-      if (isFull !== this.is_full) this.#tell(isFull, free_bytes);
-      this.is_full = isFull;
-    } catch (error) {
-      this.#log('debug', 'keep-room', `${this.#file}: ${describeError(error)}`);
-    }
+  /** Why the program cannot write its database here; undefined if it can. */
+  get problem(): string | undefined {
+    if (!this.is_full) return undefined;
+    return `the volume of ${this.#file} is full. Free at least ${RECOVERED_BYTES / MIB} MiB on it`;
   }
 
-  #tell(is_full: boolean, free_bytes: number): void {
-    if (is_full)
+  /** `path` is the database with symbolic links resolved. */
+  async poll(path = this.#file): Promise<void> {
+    try {
+      const free_bytes = await this.#free(path);
+      const was_full = this.is_full;
+      this.is_full = free_bytes < (was_full ? RECOVERED_BYTES : MIN_FREE_BYTES);
+      if (this.is_full === was_full) return;
+      if (was_full)
+        this.#log('info', 'keep-room', `the volume of ${this.#file} has free space again`, { free_bytes });
+      else {
+        const text = `less than ${MIN_FREE_BYTES / MIB} MiB free for ${this.#file}; failing over if another node has space. Free disk space on this node`;
+        this.#log('error', 'keep-full', text, { free_bytes });
+      }
+    } catch (error) {
       this.#log(
-        'error',
-        'keep-full',
-        `no room is left for ${this.#file}: another machine runs the program if one has room. Make some here`,
-        { free_bytes },
+        'debug',
+        'keep-room',
+        `cannot read the free space for ${this.#file}: ${describeError(error)}`,
       );
-    else this.#log('info', 'keep-room', `there is room for ${this.#file} again`, { free_bytes });
+    }
   }
 }

@@ -1,32 +1,90 @@
 import { createHash } from 'node:crypto';
-import { createReadStream } from 'node:fs';
-import { pipeline } from 'node:stream/promises';
+import { describeError } from '../../common/errors.js';
 import { KeepError } from '../common/errors.js';
 import { sizeOf } from '../replica/snapshot.js';
+import { committedBlocks } from '../sqlite/committed-state.js';
+import { stampAt } from '../sqlite/paths.js';
+import { isPlaceholder } from './working-file.js';
 
 const GIB = 2 ** 30;
 
-/** The first start has all of the database pass through the log. */
+/** The limit on an initial database, all of which passes through the log. */
 export const MAX_FIRST_BYTES = 8 * GIB;
 
-/** Read at a time. */
-const CHUNK_BYTES = 1 << 20;
+/** Replaces the digest of a database that has changed since it was last read. */
+const CHANGING = 'changing';
+
+/** A changed database is read again once it has been unchanged for this long. */
+const QUIET_MS = 500;
 
 /**
- * Says which database lies at this path before the log has any. Two with other contents have other digests; empty if there is no file, or
- * nothing in it. Reads all of it, so rejects when `signal` says that nobody needs to know. Rejects with a KeepError if it is too large.
+ * Returns a digest of the committed state of a database, including its WAL, or an empty string if there is no database. Rejects with a `KeepError` if it is too large.
  */
 export async function digestOf(path: string, signal: AbortSignal): Promise<string> {
+  if (!hasDatabase(path)) return '';
   const bytes = sizeOf(path) + sizeOf(`${path}-wal`);
-  if (sizeOf(path) === 0) return '';
   if (bytes > MAX_FIRST_BYTES) {
     throw new KeepError(
       'unsupported',
-      `${path} has ${(bytes / GIB).toFixed(1)} GiB, and a program can be kept that begins with ${MAX_FIRST_BYTES / GIB} GiB at most. ` +
-        'Take what is old out of the database, by VACUUM at the end, or run the program without paxosd.',
+      `${path} is ${(bytes / GIB).toFixed(1)} GiB, but the limit for an initial database is ${MAX_FIRST_BYTES / GIB} GiB. ` +
+        'Delete old data and run VACUUM, or run the program without paxosd.',
     );
   }
   const hash = createHash('sha256');
-  await pipeline(createReadStream(path, { highWaterMark: CHUNK_BYTES }), hash, { signal });
+  for await (const block of committedBlocks(path)) {
+    signal.throwIfAborted();
+    hash.update(block);
+  }
   return hash.digest('hex').slice(0, 16);
+}
+
+function hasDatabase(path: string): boolean {
+  return sizeOf(path) > 0 && !isPlaceholder(path);
+}
+
+/** Tracks which databases this machine has until the log has one, so that the first primary is a member that has them. */
+export class InitialDatabases {
+  #stamps: string | undefined;
+  #read_ms = Infinity;
+  #reading = new AbortController();
+  /** One digest for each database, separated by commas. */
+  digests = '';
+  /** Whether `digests` describes the files as they are now. */
+  is_settled = false;
+  /** Why the databases cannot be used; undefined if they can. */
+  problem: string | undefined;
+
+  /** `may_read` is false on the primary, whose program is writing the files. */
+  poll(paths: readonly string[], may_read: boolean, now_ms = performance.now()): void {
+    const stamps = paths
+      .flatMap((path) => [stampAt(path), sizeOf(`${path}-wal`) > 0 ? stampAt(`${path}-wal`) : ''])
+      .join();
+    if (stamps !== this.#stamps) {
+      this.#read_ms = now_ms + (this.#stamps === undefined ? 0 : QUIET_MS);
+      this.#stamps = stamps;
+      this.stop();
+      this.digests = paths.map((path) => (hasDatabase(path) ? CHANGING : '')).join();
+      this.is_settled = false;
+      this.problem = undefined;
+    }
+    if (!may_read || now_ms < this.#read_ms) return;
+    this.#read_ms = Infinity;
+    this.#reading = new AbortController();
+    void this.#read(paths, this.#reading.signal);
+  }
+
+  async #read(paths: readonly string[], signal: AbortSignal): Promise<void> {
+    try {
+      const digests = await Promise.all(paths.map((path) => digestOf(path, signal)));
+      if (signal.aborted) return;
+      this.digests = digests.join();
+      this.is_settled = true;
+    } catch (error) {
+      if (!signal.aborted) this.problem = describeError(error);
+    }
+  }
+
+  stop(): void {
+    this.#reading.abort();
+  }
 }

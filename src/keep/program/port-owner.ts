@@ -1,45 +1,53 @@
-import { readdirSync, readlinkSync } from 'node:fs';
-import { hasCode } from '../../common/errors.js';
 import { linesOf } from '../common/lines.js';
-import { taggedFor, statOf } from '../common/process-tags.js';
+import { isTagged, taggedFor } from '../common/process-tags.js';
+import { openFilesOf, processesWithOpen, sessionProcesses } from '../common/processes.js';
 
-/** The state of a socket that listens, as the system writes it. */
+/** The value of the state column for a listening socket. */
 const LISTENING = '0A';
 
-/** By which addresses a connection to 127.0.0.1 is taken, the first that is there. They are written as words of the machine's byte order. */
-const TAKEN_BY = [
-  ['tcp', /^(0100007F|7F000001)$/],
-  ['tcp', /^0{8}$/],
-  ['tcp6', /^0{16}(FFFF0000|0000FFFF)(0100007F|7F000001)$/],
-  ['tcp6', /^0{32}$/],
-] as const;
+/** The addresses on which a program can be reached, in order of preference. */
+export const LOOPBACK_HOSTS = ['127.0.0.1', '::1'] as const;
+export type LoopbackHost = (typeof LOOPBACK_HOSTS)[number];
 
-/** Where things stand in a line of a table of sockets, and in `/proc/PID/stat` behind the program's name. */
+/** The bound addresses that accept a connection to each host; the first match wins. `/proc` prints them in host byte order. */
+const ACCEPTED_BY = {
+  '127.0.0.1': [
+    ['tcp', /^(0100007F|7F000001)$/],
+    ['tcp', /^0{8}$/],
+    ['tcp6', /^0{16}(FFFF0000|0000FFFF)(0100007F|7F000001)$/],
+    ['tcp6', /^0{32}$/],
+  ],
+  '::1': [
+    ['tcp6', /^0{24}(01000000|00000001)$/],
+    ['tcp6', /^0{32}$/],
+  ],
+} as const;
+
+/** Columns of `/proc/net/tcp`. */
 const SOCKET = { local: 1, state: 3, inode: 9 } as const;
-const PROCESS = { session: 3 } as const;
 
-/** What was found counts for so long: as long as somebody listens at a port nobody else can. */
-const FRESH_MS = 500;
+/** Results are cached for this long. While one process listens on a port, no other can. */
+const CACHE_MS = 500;
 
-/** Says whether a program, or a process that it has started, listens at a port of this machine. */
+/** Checks whether the program, or a process that it started, listens on a local port (R7). */
 export class PortOwner {
   readonly #port: number;
   readonly #database: string;
-  #found: { readonly session: number; readonly is_own: boolean; readonly until_ms: number } | undefined;
+  #cached: { readonly key: string; readonly is_own: boolean; readonly until_ms: number } | undefined;
 
-  /** `database`: that of the program. */
+  /** `database` identifies the program's processes; see `taggedFor`. */
   constructor(port: number, database: string) {
     this.#port = port;
     this.#database = database;
   }
 
-  /** `session`: the pid of the process with which it began. Undefined: that can't be told now, as the node has no descriptor left to look. */
-  belongsTo(session: number): boolean | undefined {
-    const now_ms = performance.now();
-    if (this.#found?.session === session && this.#found.until_ms >= now_ms) return this.#found.is_own;
+  /** `session` is the pid of the program's first process. Returns undefined if the node is out of file descriptors. */
+  belongsTo(session: number, host: LoopbackHost = '127.0.0.1'): boolean | undefined {
+    const [now_ms, key] = [performance.now(), `${session} ${host}`];
+    if (this.#cached?.key === key && this.#cached.until_ms >= now_ms) return this.#cached.is_own;
     try {
-      const is_own = isOwn(socketsAt(this.#port), session, this.#database);
-      this.#found = { session, is_own, until_ms: now_ms + FRESH_MS };
+      const is_own = isOwn(socketsAt(this.#port, host), session, this.#database);
+      this.#cached = { key, is_own, until_ms: now_ms + CACHE_MS };
       return is_own;
     } catch {
       return undefined;
@@ -47,37 +55,51 @@ export class PortOwner {
   }
 }
 
-function isOwn(sockets: ReadonlySet<string>, session: number, database: string): boolean {
-  if (sockets.size === 0) return false;
+function isOwn(sockets: readonly string[], session: number, database: string): boolean {
+  if (sockets.length === 0) return false;
   const left = new Set(sockets);
-  for (const pid of membersOf(session)) {
-    const links = socketsOf(pid);
-    // A program that has become another user's doesn't show its files; nobody else can be in its session.
-    if (links === undefined) return true;
-    for (const link of links) left.delete(link);
+  for (const pid of sessionProcesses(session)) {
+    const files = openFilesOf(pid);
+    // A program that has switched users hides its descriptors. No other program can be in its session.
+    if (files === undefined) return true;
+    for (const file of files) left.delete(file);
     if (left.size === 0) return true;
   }
-  // Some have sessions of their own.
-  for (const pid of taggedFor(database)) for (const link of socketsOf(pid) ?? []) left.delete(link);
+  // Some descendants have their own sessions.
+  for (const pid of taggedFor(database)) for (const file of openFilesOf(pid) ?? []) left.delete(file);
   return left.size === 0;
 }
 
-/** The sockets, by number, that take connections to this port. */
-function socketsAt(port: number): Set<string> {
-  const end = `:${port.toString(16).toUpperCase().padStart(4, '0')}`;
-  for (const [table, address] of TAKEN_BY) {
-    // A system without IPv6 has only one of the tables.
-    const found = [...listeningIn(linesOf(`/proc/self/net/${table}`))]
-      .filter((words) => words[SOCKET.local]?.endsWith(end) === true)
-      .filter((words) => address.test(words[SOCKET.local]?.slice(0, -end.length) ?? ''));
-    if (found.length > 0) return new Set(found.map((words) => words[SOCKET.inode] ?? ''));
+/** The last listener that `isUsedByOther` found on each port. */
+const listeners = new Map<number, { readonly socket: string; readonly is_other: boolean }>();
+
+/** Whether a process that no node started listens on `port`. Another node on this machine may be the primary. */
+export function isUsedByOther(port: number): boolean {
+  const [socket] = socketsAt(port, '127.0.0.1');
+  if (socket === undefined) return false;
+  if (listeners.get(port)?.socket !== socket)
+    listeners.set(port, { socket, is_other: !processesWithOpen(socket).some(isTagged) });
+  return listeners.get(port)?.is_other === true;
+}
+
+/** Returns the sockets that accept connections to `host` and `port`, named as in `/proc/PID/fd`. */
+export function socketsAt(port: number, host: LoopbackHost): string[] {
+  const suffix = `:${port.toString(16).toUpperCase().padStart(4, '0')}`;
+  // A kernel without IPv6 has only one of the tables.
+  const tables = new Map<string, string[][]>();
+  for (const [table, address] of ACCEPTED_BY[host]) {
+    const rows = tables.get(table) ?? [...listeningIn(linesOf(`/proc/self/net/${table}`))];
+    tables.set(table, rows);
+    const found = rows
+      .filter((row) => row[SOCKET.local]?.endsWith(suffix) === true)
+      .filter((row) => address.test(row[SOCKET.local]?.slice(0, -suffix.length) ?? ''));
+    if (found.length > 0) return found.map((row) => `socket:[${row[SOCKET.inode]}]`);
   }
-  return new Set();
+  return [];
 }
 
 /**
- * The words of each line about a socket that listens. These lines come first, behind the headings. A line for each connection of the last minute
- * follows, and to read those of a busy program would silence the node for so long that another one leads.
+ * Yields the columns of each listening socket. These rows come first, after the heading. The rest lists every recent connection, and reading it on a busy machine would block the node long enough to cause an election.
  */
 export function* listeningIn(table: Iterable<string>): Generator<string[]> {
   let is_first = true;
@@ -86,34 +108,5 @@ export function* listeningIn(table: Iterable<string>): Generator<string[]> {
     if (words[SOCKET.state] === LISTENING) yield words;
     else if (!is_first) return;
     is_first = false;
-  }
-}
-
-/** The processes of a session. Most programs listen by the first one, so the others are looked for after it. */
-function* membersOf(session: number): Generator<number> {
-  yield session;
-  for (const pid of readdirSync('/proc').map(Number)) {
-    if (!Number.isInteger(pid) || pid === session) continue;
-    if (Number(statOf(pid)[PROCESS.session]) === session) yield pid;
-  }
-}
-
-/** The sockets that a process has open; none if it has ended, undefined if it doesn't show them. */
-function socketsOf(pid: number): string[] | undefined {
-  const folder = `/proc/${pid}/fd`;
-  try {
-    return readdirSync(folder).flatMap((name) => socketAt(`${folder}/${name}`));
-  } catch (error) {
-    if (hasCode(error, 'EACCES')) return undefined;
-    if (hasCode(error, 'EMFILE') || hasCode(error, 'ENFILE')) throw error;
-    return [];
-  }
-}
-
-function socketAt(path: string): string[] {
-  try {
-    return /^socket:\[(\d+)\]$/.exec(readlinkSync(path))?.slice(1) ?? [];
-  } catch {
-    return [];
   }
 }

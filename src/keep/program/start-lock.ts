@@ -1,5 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { isTaken } from '../proxy/proxy.js';
+import { isListening } from '../proxy/dial.js';
+import { listenerOn } from './health.js';
 import type { WorkingFiles } from './working-files.js';
 import type { Program } from './supervisor.js';
 
@@ -44,9 +45,9 @@ export class StartLock {
       if (performance.now() < late_ms) continue;
       const why =
         taken === undefined
-          ? `an earlier program still has ${files.lock_path} open`
-          : `another program listens at port ${taken}`;
-      throw new Error(`${run} can't start here: ${why}; end that one`);
+          ? `an earlier run still holds the lock on ${files.lock_path}`
+          : `${listenerOn(taken)} listens on port ${taken}`;
+      throw new Error(`cannot start ${run}: ${why}. Stop that process`);
     }
     return false;
   }
@@ -66,6 +67,6 @@ export class StartLock {
 }
 
 async function firstTaken(ports: readonly number[]): Promise<number | undefined> {
-  for (const port of ports) if (await isTaken(port)) return port;
+  for (const port of ports) if (await isListening({ address: '127.0.0.1', port: String(port) })) return port;
   return undefined;
 }

@@ -6,6 +6,9 @@ import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import { killAll, taggedFor, taggedWith, newProcessTag } from '../common/process-tags.js';
 
+/** `unconfirmed`: the epoch may have ended. Otherwise the path of a database whose WAL is too long. */
+type FreezeReason = 'unconfirmed' | `wal ${string}`;
+
 /** Runs the program that is kept, in a process group of its own; what it prints goes to the log. */
 export class Program {
   readonly #command: CommandOptions;
@@ -15,7 +18,9 @@ export class Program {
   /** The word by which the processes of its last run are known; undefined: it hasn't run yet. */
   #mark: string | undefined;
   /** What was asked of it while its process was being made. */
-  #wanted: 'running' | 'frozen' | 'ended' = 'running';
+  #is_ending = false;
+  /** The program runs only while this is empty. */
+  readonly #freezes = new Set<FreezeReason>();
 
   constructor(command: string, database: string, log: Log) {
     this.#command = { command, flag: '--run', ownCommands: {}, env: process.env };
@@ -33,12 +38,13 @@ export class Program {
     const missing = missingProgram([checked.file, ...checked.args]);
     return missing === undefined
       ? undefined
-      : `--run: there is no ${missing} here; the program has to lie on every machine`;
+      : `--run: ${missing} does not exist. Install the program on every machine`;
   }
 
   /** Starts it, with a lock that all its processes inherit. `onEnded` is called once, also if it can't be started. */
   async start(lock: number, onEnded: (reason: string) => void): Promise<void> {
-    this.#wanted = 'running';
+    this.#is_ending = false;
+    this.#freezes.clear();
     try {
       await this.#begin(lock, onEnded);
     } catch (error) {
@@ -48,9 +54,9 @@ export class Program {
 
   async #begin(lock: number, onEnded: (reason: string) => void): Promise<void> {
     const [checked, pipes] = await Promise.all([checkCommand(this.#command), AppPipes.open(this.#log)]);
-    if (!checked.ok || this.#isWanted('ended')) {
+    if (!checked.ok || this.#is_ending) {
       pipes.drop();
-      onEnded(checked.ok ? 'was ended before it began' : checked.text);
+      onEnded(checked.ok ? 'was stopped before it started' : checked.text);
       return;
     }
     // What Python prints is shown at once.
@@ -58,44 +64,51 @@ export class Program {
     this.#mark = mark;
     const env = { PYTHONUNBUFFERED: '1', ...inheritedEnvironment(this.#command), ...marked };
     this.#child = new AppChild({
-      ...{ file: checked.file, args: checked.args, env, mark },
-      ...{ grace_ms: STOP_GRACE_MS, pipes, inherited: lock, log: this.#log },
+      file: checked.file,
+      args: checked.args,
+      env,
+      mark,
+      grace_ms: STOP_GRACE_MS,
+      pipes,
+      inherited: lock,
+      log: this.#log,
       onGone: (reason) => {
         this.#child = undefined;
         this.clear(false);
         onEnded(reason);
       },
     });
-    if (this.#isWanted('frozen')) this.#child.freeze();
+    if (this.is_frozen) this.#child.freeze();
   }
 
-  #isWanted(state: 'frozen' | 'ended'): boolean {
-    return this.#wanted === state;
+  get is_frozen(): boolean {
+    return this.#freezes.size > 0;
   }
 
   get pid(): number | undefined {
     return this.#child?.pid;
   }
 
-  freeze(): void {
-    if (this.#wanted === 'running') this.#wanted = 'frozen';
+  freeze(reason: FreezeReason = 'unconfirmed'): void {
+    this.#freezes.add(reason);
     this.#child?.freeze();
   }
 
-  thaw(): void {
-    if (this.#wanted === 'frozen') this.#wanted = 'running';
-    this.#child?.thaw();
+  thaw(reason: FreezeReason = 'unconfirmed'): void {
+    this.#freezes.delete(reason);
+    if (!this.is_frozen) this.#child?.thaw();
   }
 
   /** Tells it to end, and ends it if it takes too long. */
   stop(): void {
-    this.#wanted = 'ended';
+    this.#is_ending = true;
+    this.#freezes.clear();
     this.#child?.thaw();
     this.#child?.terminate();
   }
 
   kill(): void {
-    this.#wanted = 'ended';
+    this.#is_ending = true;
     this.#child?.kill();
     this.clear(false);
   }

@@ -1,81 +1,86 @@
-import { readdirSync, statSync, type Stats } from 'node:fs';
-import { basename, dirname, join, relative, resolve } from 'node:path';
+import { statSync, type Dirent, type Stats } from 'node:fs';
+import { lstat, readdir } from 'node:fs/promises';
+import { dirname, join, relative, resolve } from 'node:path';
 import type { Log } from '../../common/logging.js';
 
-/** Between two looks at what the program has written. */
-const POLL_INTERVAL_MS = 5_000;
+/** The minimum interval between scans, and the ratio of that interval to the duration of a scan. */
+const SCAN_MS = 5_000;
+const IDLE_RATIO = 200;
 
-/** Of a large folder so many files are looked at. */
-const MAX_FILES = 500;
+/** A scan stops after this many files and directories. */
+const MAX_ENTRIES = 20_000;
 
-/** A program that writes many files is told so often that they aren't kept. */
-const MAX_LINES = 10;
+const MAX_WARNINGS = 10;
 
-/** A program that has made no database by then makes another one than the one that is kept. */
+/** A program that has not created its database by this time probably uses another path. */
 const NO_DATABASE_MS = 15_000;
 
-/** A transaction that is open for so long, and has written so much, is worth a line. */
-const LONG_TRANSACTION_MS = 60_000;
-const LARGE_WAL_BYTES = 64 * 2 ** 20;
 const MIB = 2 ** 20;
 const GIB = 2 ** 30;
 
-/** From here on a node needs long after a restart of its machine. */
+/** A transaction that is open for this long and has written this much is reported. */
+const LONG_TRANSACTION_MS = 60_000;
+const LARGE_WAL_BYTES = 64 * MIB;
+
+/** A database of this size takes long to rebuild after a reboot. */
 const LARGE_BYTES = 4 * GIB;
 
-/** What Python writes beside a program; it makes that again on any machine. */
-const OF_NO_INTEREST = new Set(['__pycache__']);
+/** Directories of code and caches, which any machine can recreate. */
+const IGNORED = new Set(['__pycache__', 'node_modules']);
+
+/** The suffixes of the files that SQLite and paxosd put next to a database. */
+const OWN_SUFFIX = /^(\.held|\.fresh|(\.discarded|\.before-\d+)?(-wal|-shm|-journal)?)$/;
 
 export interface UnreplicatedFilesOptions {
-  /** The program's command; its databases, and what the user calls them. */
   readonly run: string;
+  /** The databases as absolute paths, and as the user named them. */
   readonly files: readonly string[];
   readonly names: readonly string[];
-  /** A folder of the node, which is none of the program's. */
+  /** The directory of this node's replica, which is inside its data directory. */
   readonly folder: string;
   readonly log: Log;
 }
 
-/** A database that is kept. */
-interface KeptFile {
+interface Database {
   readonly file: string;
   readonly name: string;
-  /** Since when something is written that isn't committed; undefined: nothing is. */
+  /** When an uncommitted write was first seen; undefined if there is none. */
   open_ms: number | undefined;
-  /** When the `-wal` was written last, as far as that is committed. */
+  /** The modification time of the WAL at the last confirmed commit. */
   written_ms: number;
 }
 
-/** Says what of a program isn't kept, when that happens. It reads the databases' folders now and then, and nothing below them. */
+/** Warns about data of the running program that is not replicated, such as other files below the databases' directories. */
 export class UnreplicatedFiles {
   readonly #options: UnreplicatedFilesOptions;
-  readonly #files: readonly KeptFile[];
-  /** What was told of, each with its line. */
-  readonly #told = new Map<string, string>();
+  readonly #databases: readonly Database[];
+  /** The current warnings, by subject. */
+  readonly #warnings = new Map<string, string>();
   #started_ms = 0;
   #timer: NodeJS.Timeout | undefined;
+  #next_scan_ms = 0;
 
   constructor(options: UnreplicatedFilesOptions) {
     this.#options = options;
-    this.#files = options.files.map((file, i) => {
+    this.#databases = options.files.map((file, i) => {
       return { file, name: options.names[i] ?? file, open_ms: undefined, written_ms: 0 };
     });
   }
 
-  /** What was said, and holds still. */
   get lines(): readonly string[] {
-    return [...this.#told.values()];
+    return [...this.#warnings.values()];
   }
 
-  /** The program has been started; `is_first`: for the first time in this cluster. */
+  /** `is_first`: this is the first start of the program in this cluster. */
   started(is_first: boolean): void {
     const { run, log } = this.#options;
     this.ended();
-    this.#started_ms = Date.now();
+    if (is_first && this.#started_ms === 0)
+      log('info', 'keep-calls', `email and other outbound calls of ${run} do not wait for replication`);
+    // Files that the first start creates count, although the program is restarted afterwards.
+    if (!is_first || this.#started_ms === 0) this.#started_ms = Date.now();
     this.committed();
-    if (is_first)
-      log('info', 'keep-calls', `mails and other calls that ${run} makes itself aren't held back`);
-    this.#timer = setInterval(() => this.poll(Date.now()), POLL_INTERVAL_MS).unref();
+    this.#timer = setInterval(() => void this.poll(Date.now()), SCAN_MS).unref();
   }
 
   ended(): void {
@@ -84,89 +89,105 @@ export class UnreplicatedFiles {
 
   /** The log has all that the program had committed. */
   committed(): void {
-    for (const kept of this.#files) {
-      const wal = `${kept.file}-wal`;
-      kept.open_ms = undefined;
-      kept.written_ms = statOf(wal)?.mtimeMs ?? 0;
-      this.#told.delete(wal);
+    for (const database of this.#databases) {
+      const wal = `${database.file}-wal`;
+      database.open_ms = undefined;
+      database.written_ms = statOf(wal)?.mtimeMs ?? 0;
+      this.#warnings.delete(wal);
     }
   }
 
-  poll(now_ms: number): void {
-    for (const kept of this.#files) {
-      this.#lookForDatabase(kept, now_ms);
-      this.#lookAtSize(kept);
-      this.#lookAtTransaction(kept, now_ms);
+  async poll(now_ms: number): Promise<void> {
+    for (const database of this.#databases) {
+      this.#checkExists(database, now_ms);
+      this.#checkSize(database);
+      this.#checkTransaction(database, now_ms);
     }
-    for (const path of this.#written()) {
-      if (this.#told.size >= MAX_LINES) return;
-      this.#tell(path, `${path} isn't kept: after a takeover it is what lies on that machine`);
-    }
+    if (now_ms < this.#next_scan_ms) return;
+    const start_ms = performance.now();
+    this.#next_scan_ms = Infinity;
+    for (const [root, named] of new Map(
+      this.#databases.map(({ file, name }) => [dirname(file), dirname(name)]),
+    ))
+      await this.#scan(root, named);
+    const idle_ms = (performance.now() - start_ms) * IDLE_RATIO;
+    this.#next_scan_ms = idle_ms > SCAN_MS ? now_ms + idle_ms : 0;
   }
 
-  #tell(what: string, text: string): void {
-    if (this.#told.has(what)) return;
-    this.#told.set(what, text);
+  #warn(subject: string, text: string): void {
+    if (this.#warnings.has(subject)) return;
+    this.#warnings.set(subject, text);
     this.#options.log('warn', 'keep-not', text);
   }
 
-  #lookForDatabase({ file, name }: KeptFile, now_ms: number): void {
-    if ((statOf(file)?.size ?? 0) > 0) this.#told.delete(file);
+  #checkExists({ file, name }: Database, now_ms: number): void {
+    if ((statOf(file)?.size ?? 0) > 0) this.#warnings.delete(file);
     else if (now_ms - this.#started_ms >= NO_DATABASE_MS)
-      this.#tell(
+      this.#warn(
         file,
-        `${this.#options.run} has made no database at ${name}, so nothing of it is kept: --keep has to name the file that it opens`,
+        `${this.#options.run} has not created a database at ${name}. Check that --keep names the file that it opens`,
       );
   }
 
-  #lookAtSize({ file, name }: KeptFile): void {
+  #checkSize({ file, name }: Database): void {
     const bytes = statOf(file)?.size ?? 0;
     if (bytes < LARGE_BYTES) return;
-    const size = `${(bytes / GIB).toFixed(1)} GiB`;
-    this.#tell(
+    this.#warn(
       `${file} is large`,
-      `${name} has ${size}: after a restart of its machine a node copies all of it, and takes seconds for each GiB before it can run the program`,
+      `${name} is ${(bytes / GIB).toFixed(1)} GiB: after a reboot a node rebuilds its replica, which takes seconds for each GiB`,
     );
   }
 
-  #lookAtTransaction(kept: KeptFile, now_ms: number): void {
-    const { file, name } = kept;
+  #checkTransaction(database: Database, now_ms: number): void {
+    const { file, name } = database;
     const wal = statOf(`${file}-wal`);
-    if (wal === undefined || wal.size < LARGE_WAL_BYTES || wal.mtimeMs <= kept.written_ms) return;
-    kept.open_ms ??= now_ms;
-    const open_ms = wal.mtimeMs - kept.open_ms;
+    if (wal === undefined || wal.size < LARGE_WAL_BYTES || wal.mtimeMs <= database.written_ms) return;
+    database.open_ms ??= now_ms;
+    const open_ms = wal.mtimeMs - database.open_ms;
     if (open_ms < LONG_TRANSACTION_MS) return;
-    const size = `${Math.round(wal.size / MIB)} MiB`;
-    this.#tell(
+    this.#warn(
       `${file}-wal`,
-      `${this.#options.run} has had a transaction open for ${Math.round(open_ms / 1_000)} s: ${size} wait in ${name}-wal`,
+      `${this.#options.run} has had a transaction open for ${Math.round(open_ms / 1_000)} s: ${name}-wal is ${Math.round(wal.size / MIB)} MiB`,
     );
   }
 
-  /** What lies beside the databases, and was written since the program started, as the user would name it. */
-  #written(): string[] {
-    const folders = new Map(this.#files.map(({ file, name }) => [dirname(file), dirname(name)]));
-    return [...folders].flatMap(([around, named]) => {
-      const [own = ''] = relative(around, resolve(this.#options.folder)).split('/');
-      const isKept = (name: string): boolean =>
-        this.#files.some(({ file }) => dirname(file) === around && name.startsWith(basename(file)));
-      return namesIn(around)
-        .filter((name) => !isKept(name) && name !== own && !OF_NO_INTEREST.has(name))
-        .filter((name) => (statOf(join(around, name))?.mtimeMs ?? 0) > this.#started_ms)
-        .map((name) => join(named, name));
-    });
+  /** Searches breadth first, and names one modified file for each entry of `root`. `named` is `root` as the user wrote it. */
+  async #scan(root: string, named: string): Promise<void> {
+    const directories = [root];
+    let count = 0;
+    for (const directory of directories) {
+      const entries = await readdir(directory, { withFileTypes: true }).catch((): Dirent[] => []);
+      // The data directory of a node on this machine.
+      if (directory !== root && entries.some(({ name }) => name === 'identity.json')) continue;
+      for (const entry of entries) {
+        const path = join(directory, entry.name);
+        const subject = join(root, relative(root, path).split('/')[0] ?? '');
+        if (this.#warnings.has(subject) || IGNORED.has(entry.name) || this.#isOwn(path)) continue;
+        if (this.#warnings.size >= MAX_WARNINGS)
+          return this.#warn('more', 'further files may be unreplicated; only the first ones are listed');
+        if (++count > MAX_ENTRIES)
+          return this.#warn(
+            root,
+            `${named} has more than ${MAX_ENTRIES} files, so the list of unreplicated files may be incomplete`,
+          );
+        if (entry.isDirectory()) directories.push(path);
+        else if (((await lstat(path).catch(() => undefined))?.mtimeMs ?? 0) > this.#started_ms)
+          this.#warn(
+            subject,
+            `${join(named, relative(root, path))} is not replicated: after a failover it is missing or outdated`,
+          );
+      }
+    }
+  }
+
+  #isOwn(path: string): boolean {
+    if (path === dirname(resolve(this.#options.folder))) return true;
+    return this.#databases.some(
+      ({ file }) => path.startsWith(file) && OWN_SUFFIX.test(path.slice(file.length)),
+    );
   }
 }
 
-function namesIn(folder: string): string[] {
-  try {
-    return readdirSync(folder).slice(0, MAX_FILES);
-  } catch {
-    return [];
-  }
-}
-
-/** Undefined if there is no such file, or nobody may look at it. */
 function statOf(path: string): Stats | undefined {
   try {
     return statSync(path, { throwIfNoEntry: false });

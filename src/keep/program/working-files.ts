@@ -1,163 +1,168 @@
-import {
-  chmodSync,
-  chownSync,
-  closeSync,
-  constants,
-  existsSync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
-import { rename, rm } from 'node:fs/promises';
+import { closeSync, constants, mkdirSync, openSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { hasCode } from '../../common/errors.js';
+import type { Log } from '../../common/logging.js';
 import { tryLock } from '../../journal/native-lock.js';
-import { checkOutReplica } from '../replica/replica.js';
-import { sizeOf } from '../replica/snapshot.js';
+import { checkOutReplica, readReplicaState, replicaPath } from '../replica/replica.js';
+import { isMountPoint } from '../sqlite/paths.js';
+import type { FilePosition } from '../sqlite/wal-reader.js';
+import { MARKER_MODE, markerPath, MarkerWriter, type Marker } from './marker.js';
+import { bytesWithJournals, discardedPath, removeDatabase, setAsidePaths } from './set-aside.js';
+import { WorkingFile } from './working-file.js';
+import type { SetAside } from '../../server/members/program-status.js';
 
-/** What SQLite puts beside a database. */
-const BESIDE = ['-wal', '-shm', '-journal'] as const;
+/** On a replica, an unknown database is moved aside once it has been unchanged for this long. */
+const QUIET_MS = 3_000;
 
-/** Of a database that SQLite makes, but for what the umask takes away. */
-const USUAL_RIGHTS = 0o644;
+/** How long a new primary waits for another process, such as a backup, to close the old database. */
+const CLOSE_MS = 3_000;
+const RETRY_MS = 20;
+
+export interface WorkingFilesOptions {
+  /** The `--keep` paths. */
+  readonly paths: readonly string[];
+  /** The directory of this node's replica. */
+  readonly folder: string;
+  readonly isOwn: (marker: Marker) => boolean;
+  readonly log: Log;
+}
 
 /**
- * The database files that a kept program works with. They are scratch: each epoch begins with fresh copies. A file that the log doesn't know
- * is moved aside, never deleted.
+ * The databases that the program opens. Each epoch starts with fresh copies of the replica (R5).
  *
- * Beside the first one lies `….held`. Processes of the program have it open, with a lock that ends with the last of them. So nodes that share a
- * machine, and name the same files, don't get in each other's way.
+ * The marker of the first database is also the start lock. The program's processes inherit it, so it is held until the last of them exits. This keeps nodes that share a machine and a path from disturbing each other.
  */
 export class WorkingFiles {
-  readonly #files: readonly ProgramFile[];
-  readonly #folders: readonly string[];
-  readonly lock_path: string;
+  readonly #options: WorkingFilesOptions;
+  readonly #files: readonly WorkingFile[];
+  #markers: { readonly lock: string; readonly writers: readonly MarkerWriter[] } | undefined;
 
-  /** `cluster`: the name that it got when it was rebuilt from another one's log; empty: it wasn't. */
-  constructor(paths: readonly string[], cluster = '') {
-    this.#files = paths.map((path) => new ProgramFile(path, cluster));
-    this.#folders = paths.map((path) => dirname(path));
-    this.lock_path = `${paths[0]}.held`;
+  constructor(options: WorkingFilesOptions) {
+    const { paths, folder, isOwn, log } = options;
+    this.#options = options;
+    this.#files = paths.map(
+      (path, i) => new WorkingFile({ path, replica: replicaPath(folder, i), isOwn, log }),
+    );
   }
 
-  /** A descriptor that is to be handed on to the program; undefined while processes of an earlier life have one. */
+  /** The paths with symbolic links resolved. */
+  get paths(): string[] {
+    return this.#files.map(({ path }) => path);
+  }
+
+  /** The databases that were moved aside on this machine. */
+  get set_aside(): SetAside | undefined {
+    try {
+      const paths = this.paths.flatMap((path) => [...setAsidePaths(path), discardedPath(path)]);
+      const sizes = paths.map(bytesWithJournals).filter((bytes) => bytes > 0);
+      return sizes.length === 0
+        ? undefined
+        : { files: sizes.length, bytes: sizes.reduce((sum, bytes) => sum + bytes, 0) };
+    } catch {
+      // The directory cannot be read, which `whyNoCheckout` reports.
+      return undefined;
+    }
+  }
+
+  get lock_path(): string {
+    return markerPath(this.paths[0] ?? '');
+  }
+
+  /** Returns why the node must not start with these files, or undefined. */
+  async fault(): Promise<string | undefined> {
+    const epochs = readReplicaState(this.#options.folder)?.epochs;
+    for (const file of this.#files) {
+      const { path } = file;
+      if (isMountPoint(path))
+        return `--keep: ${path} is a mount point, so it cannot be replaced at a failover or restart. Mount its directory instead`;
+      if (epochs?.has_files === true && (await file.wasEditedOffline(epochs.epoch)))
+        return (
+          `--keep: ${path} was modified while the node was stopped, and the cluster does not have those changes. ` +
+          `Rename it to ${path}.edited, together with its -wal file if there is one, and start the node. ` +
+          `To keep the changes, then run on the primary: sqlite3 ${path} ".restore ${path}.edited"`
+        );
+    }
+    return undefined;
+  }
+
+  /** Returns a descriptor with the start lock, or undefined while another process holds it. */
   lock(): number | undefined {
-    // Programs that make their folder by themselves haven't done so before their first start on this machine.
-    for (const folder of this.#folders) mkdirSync(folder, { recursive: true });
-    const held = openSync(this.lock_path, constants.O_RDWR | constants.O_CREAT, 0o600);
+    // A program that creates its own directory has not done so before its first start on this machine.
+    for (const path of this.paths) mkdirSync(dirname(path), { recursive: true });
+    const held = openSync(this.lock_path, constants.O_RDWR | constants.O_CREAT, MARKER_MODE);
     if (tryLock(held)) return held;
     closeSync(held);
     return undefined;
   }
 
-  /** The program has it now. */
   unlock(lock: number): void {
     closeSync(lock);
   }
 
-  /** The log has the databases that are there. */
-  own(): void {
-    for (const file of this.#files) file.own();
+  /** Prepares the first epoch, which starts with the user's databases. */
+  async adopt(): Promise<void> {
+    for (const file of this.#files) await file.removePlaceholder();
   }
 
   /**
-   * Puts the copies in this folder in the place of what is there, as soon as they are at the beginning of that epoch; undefined: they aren't yet.
-   * Gives back where databases were moved to that the log doesn't know. Rejects if the copies change meanwhile.
+   * Replaces the files with copies of the replica. Returns false if the replica is not at the start of `epoch` or changed during the copy. `modes` are the file modes on the previous primary.
    */
-  async replace(folder: string, epoch: number): Promise<readonly Moved[] | undefined> {
-    const fresh = this.#files.map((file) => file.prepare());
-    if (!(await checkOutReplica(folder, epoch, fresh))) return undefined;
-    const moved: Moved[] = [];
-    for (const file of this.#files) moved.push(...(await file.renew()));
-    this.own();
-    return moved;
-  }
-}
-
-/** A database that was moved aside. */
-export interface Moved {
-  readonly from: string;
-  readonly to: string;
-}
-
-/** One of these databases. `….held` beside it says which file was put there by a node, or is in the log, and of which cluster. */
-class ProgramFile {
-  readonly #path: string;
-  readonly #cluster: string;
-  #rights = USUAL_RIGHTS;
-  #is_noted = false;
-
-  constructor(path: string, cluster: string) {
-    this.#path = path;
-    this.#cluster = cluster;
-  }
-
-  /** The log has what is there, if anything is. If that can't be noted, somebody will move the file aside for nothing. */
-  own(): void {
-    if (this.#is_noted || !existsSync(this.#path)) return;
+  async replace(epoch: number, modes: readonly number[] = []): Promise<boolean> {
+    const { folder } = this.#options;
+    if (readReplicaState(folder)?.epochs.epoch !== epoch) return false;
+    // The old files go first, because the volume may not have space for both.
+    for (const file of this.#files) await clearWhenClosed(file);
     try {
-      writeFileSync(this.#heldPath, this.#identity, { mode: 0o600 });
-      this.#is_noted = true;
-    } catch {
-      // The disk may be full, or the program has deleted its database, which its follower notices.
+      if (!(await this.#stage(epoch))) return false;
+      for (const [i, file] of this.#files.entries()) await file.install(modes[i]);
+      return true;
+    } finally {
+      for (const file of this.#files) await rm(file.staging_path, { force: true });
     }
   }
 
-  get #heldPath(): string {
-    return `${this.#path}.held`;
-  }
-
-  get #identity(): string {
-    const { dev, ino } = statSync(this.#path);
-    return `${[dev, ino, this.#cluster].join(' ').trimEnd()}\n`;
-  }
-
-  get #isOwn(): boolean {
-    return existsSync(this.#heldPath) && readFileSync(this.#heldPath, 'utf8') === this.#identity;
-  }
-
-  get #freshPath(): string {
-    return `${this.#path}.fresh`;
-  }
-
-  /** Where the copy is to be put first. */
-  prepare(): string {
-    const fresh = this.#freshPath;
-    writeFileSync(fresh, '', { mode: USUAL_RIGHTS });
-    this.#rights = statSync(existsSync(this.#path) ? this.#path : fresh).mode;
-    return fresh;
-  }
-
-  /** Puts the copy in the place of what is there. If there is none, the program hasn't made this database yet. */
-  async renew(): Promise<Moved[]> {
-    const path = this.#path;
-    const is_there = existsSync(this.#freshPath);
-    if (is_there) {
-      chmodSync(this.#freshPath, this.#rights);
-      this.#giveToOwner(this.#freshPath);
+  async #stage(epoch: number): Promise<boolean> {
+    const { folder, log } = this.#options;
+    const targets = this.#files.map((file) => file.staging_path);
+    try {
+      return await checkOutReplica(folder, epoch, targets, log);
+    } catch (error) {
+      if (!hasCode(error, 'ENOSPC')) throw error;
+      for (const path of this.paths) await removeDatabase(discardedPath(path));
+      return checkOutReplica(folder, epoch, targets, log);
     }
-    const aside = sizeOf(path) > 0 && !this.#isOwn ? this.#freeName() : undefined;
-    if (aside !== undefined) await rename(path, aside);
-    for (const end of BESIDE) {
-      if (aside !== undefined && existsSync(path + end)) await rename(path + end, aside + end);
-      // A -wal may be as large as the database, and take the system long to remove.
-      await rm(path + end, { force: true });
+  }
+
+  /** Replaces any database on a replica with a placeholder, unless another node on this machine is using it. */
+  async retire(quiet_ms = QUIET_MS): Promise<void> {
+    const files = this.#files.filter((file) => file.has_data);
+    const lock = files.length === 0 ? undefined : this.lock();
+    if (lock === undefined) return;
+    try {
+      for (const file of files) if (await file.clear(quiet_ms)) await file.leavePlaceholder();
+    } finally {
+      this.unlock(lock);
     }
-    if (is_there) await rename(this.#freshPath, path);
-    else await rm(path, { force: true });
-    this.#is_noted = false;
-    return aside === undefined ? [] : [{ from: path, to: aside }];
   }
 
-  /** A program that was started by root may become another user, who has to write there. */
-  #giveToOwner(fresh: string): void {
-    if (process.getuid?.() !== 0) return;
-    const { uid, gid } = statSync(existsSync(this.#path) ? this.#path : dirname(this.#path));
-    chownSync(fresh, uid, gid);
+  /** Records in the markers how much of each database is in the log. */
+  record(marker: Omit<Marker, 'file' | 'lock'>, positions: readonly (FilePosition | undefined)[]): void {
+    this.#markers ??= { lock: this.lock_path, writers: this.paths.map((path) => new MarkerWriter(path)) };
+    const { lock, writers } = this.#markers;
+    for (const [i, writer] of writers.entries()) writer.write({ ...marker, lock, file: positions[i] });
   }
 
-  #freeName(): string {
-    for (let i = 1; ; i++) if (!existsSync(`${this.#path}.before-${i}`)) return `${this.#path}.before-${i}`;
+  /** Closes the markers at the end of an epoch. */
+  endRecording(): void {
+    for (const writer of this.#markers?.writers ?? []) writer.close();
+    this.#markers = undefined;
   }
+}
+
+async function clearWhenClosed(file: WorkingFile): Promise<void> {
+  const end_ms = performance.now() + CLOSE_MS;
+  while (file.is_open && performance.now() < end_ms) await pause(RETRY_MS);
+  await file.clear();
 }

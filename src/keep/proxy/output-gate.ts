@@ -1,39 +1,41 @@
-/** Something of the program that waits until the log has all that the program had committed when it said it. */
-interface Said {
+interface BufferedOutput {
   readonly no: number;
   readonly at_ms: number;
-  readonly leave: () => void;
+  readonly send: () => void;
 }
 
-/** What a kept program has said, in its order, as long as it waits for the log. */
+/** Buffers the program's output, in order, until the preceding commits are replicated (R4). */
 export class OutputGate {
-  /** Told of everything that leaves, and how long it has waited. */
-  readonly #onLeaves: (waited_ms: number) => void;
-  #output: Said[] = [];
+  readonly #onReleased: (waited_ms: number) => void;
+  #buffered: BufferedOutput[] = [];
   #last = 0;
 
-  constructor(onLeaves: (waited_ms: number) => void) {
-    this.#onLeaves = onLeaves;
+  constructor(onReleased: (waited_ms: number) => void) {
+    this.#onReleased = onReleased;
   }
 
-  /** Gives back the number under which it waits. */
-  add(leave: () => void): number {
+  get is_empty(): boolean {
+    return this.#buffered.length === 0;
+  }
+
+  /** Returns the sequence number of the output. */
+  add(send: () => void): number {
     const no = ++this.#last;
-    this.#output.push({ no, at_ms: performance.now(), leave });
+    this.#buffered.push({ no, at_ms: performance.now(), send });
     return no;
   }
 
   release(upto: number): void {
-    const first = this.#output.findIndex(({ no }) => no > upto);
+    const first = this.#buffered.findIndex(({ no }) => no > upto);
     const now_ms = performance.now();
-    for (const { at_ms, leave } of this.#output.splice(0, first < 0 ? this.#output.length : first)) {
-      this.#onLeaves(now_ms - at_ms);
-      leave();
+    for (const { at_ms, send } of this.#buffered.splice(0, first < 0 ? this.#buffered.length : first)) {
+      this.#onReleased(now_ms - at_ms);
+      send();
     }
   }
 
-  /** Nobody will hear what waits. */
+  /** Discards the buffered output at the end of an epoch. */
   drop(): void {
-    this.#output = [];
+    this.#buffered = [];
   }
 }

@@ -1,6 +1,6 @@
 import { closeSync, openSync, readFileSync, rmSync, statSync, writeSync } from 'node:fs';
 import { loadEpochs, type Epochs } from '../common/log-entries.js';
-import { statOf } from '../common/process-tags.js';
+import { statOf } from '../common/processes.js';
 
 /** How far the files of a copy have got. */
 export interface Position {

@@ -36,6 +36,7 @@ import { processIdentity, PositionFile } from './applied-position.js';
 import { takeSpare, SpareCopy, sparePath } from './spare-copy.js';
 import { MAX_CHUNKS_IN_FLIGHT } from '../common/log-entries.js';
 import { loadSnapshot, saveSnapshot, sizeOf, type ReplicaFiles } from './snapshot.js';
+import type { Log } from '../../common/logging.js';
 
 /** The files of a kept copy, in a folder of its own. */
 export const REPLICA_FILES = {
@@ -363,6 +364,7 @@ export async function checkOutReplica(
   folder: string,
   epoch: number,
   paths: readonly string[],
+  log: Log,
 ): Promise<boolean> {
   const before = readReplicaState(folder);
   if (before?.epochs.epoch !== epoch) return false;
@@ -371,6 +373,10 @@ export async function checkOutReplica(
     for (const [number, path] of paths.entries()) {
       const copy = replicaPath(folder, number);
       if (takeSpare(copy, path)) continue;
+      if (sizeOf(sparePath(copy)) > 0) {
+        const text = `copying the database to ${dirname(path)}, which is not on the same mount as the data directory. On one mount, failover needs only a rename`;
+        log('info', 'keep-copies', text);
+      }
       if (sizeOf(copy) > 0) await copyFile(copy, path, constants.COPYFILE_FICLONE);
       else rmSync(path, { force: true });
     }

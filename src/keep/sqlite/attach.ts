@@ -33,6 +33,8 @@ export interface Attached {
   readonly hold: Hold;
   /** In bytes. */
   readonly page_size: number;
+  /** Whether `attach` switched the database to WAL mode. */
+  readonly was_switched: boolean;
 }
 
 /** Where pages are encrypted nobody but the program can read their size. It doesn't matter as long as the `-wal` is empty. */
@@ -85,7 +87,8 @@ export function attach(path: string, is_logged: boolean): Attached {
           'afterwards.',
       );
     }
-    return { db, shm, index, hold, page_size: pageSize(path, db, mode, is_logged, index) };
+    const page_size = pageSize(path, db, mode, is_logged, index);
+    return { db, shm, index, hold, page_size, was_switched: mode === 'rollback' };
   } catch (error) {
     if (shm !== undefined) closeSync(shm);
     closeSync(db);

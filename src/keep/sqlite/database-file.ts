@@ -7,7 +7,7 @@ import { ALL_OF_DATABASE, BEFORE_SHARED, SHARED } from './locks.js';
 /** The beginning of a database file (fileformat2.html, "The Database Header"). Numbers are big-endian. */
 const HEADER = { page_size: 16, write_version: 18, read_version: 19, changes: 24, valid_for: 92 } as const;
 const HEADER_BYTES = 100;
-const MAGIC = 'SQLite format 3\0';
+export const MAGIC = 'SQLite format 3\0';
 const ROLLBACK = 1;
 const WAL = 2;
 

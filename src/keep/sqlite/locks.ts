@@ -107,6 +107,15 @@ export class Hold {
     return this.#index.refresh() && this.#index.salts === salts && this.#index.frames === frames;
   }
 
+  /** Takes the write lock; false while a write transaction is open. A writer without a busy timeout fails while it is held. */
+  tryLockWriters(): boolean {
+    return tryLockRange(this.#shm, WRITE, 'exclusive');
+  }
+
+  unlockWriters(): void {
+    unlockRange(this.#shm, WRITE);
+  }
+
   #isCheckpointRunning(): boolean {
     if (!tryLockRange(this.#shm, CHECKPOINT, 'exclusive')) return true;
     unlockRange(this.#shm, CHECKPOINT);

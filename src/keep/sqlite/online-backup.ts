@@ -25,6 +25,7 @@ import { KeepError } from '../common/errors.js';
 import { BEFORE_SHARED } from './locks.js';
 import { PageWriter, readPage, writeAt } from './pages.js';
 import { WalReader } from './wal-reader.js';
+import { resolveLinks } from './paths.js';
 
 const CHUNK_BYTES = 1024 * 1024;
 
@@ -32,7 +33,8 @@ const CHUNK_BYTES = 1024 * 1024;
  * Writes what a database holds now into a new file, while its program goes on: all that was committed when the copying began, and nothing that
  * came later. Resolves to the number of bytes.
  */
-export async function backUpDatabase(path: string, target: string): Promise<number> {
+export async function backUpDatabase(named: string, target: string): Promise<number> {
+  const path = resolveLinks(named);
   const db = openDatabase(path);
   const rights = fstatSync(db).mode & 0o777;
   let followed: WalReader;
@@ -44,7 +46,7 @@ export async function backUpDatabase(path: string, target: string): Promise<numb
       requireNoCrash(path, db);
       return writeNew(target, rights, (file) => copyFile(db, file));
     }
-    followed = await WalReader.open(path, { is_logged: false });
+    followed = await WalReader.open(path, { is_logged: false, is_guarded: false });
   } finally {
     closeSync(db);
   }

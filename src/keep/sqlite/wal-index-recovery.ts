@@ -6,6 +6,7 @@ import {
   newIndexHeader,
   sumsOf,
   WAL_VERSION,
+  type IndexContents,
   type Sums,
 } from './wal-index.js';
 
@@ -27,11 +28,36 @@ const PAGES_IN_BLOCK = (INDEX_BLOCK_BYTES - TABLE_BYTES) / 4;
 const PAGES_IN_HEADER = INDEX_HEADER_BYTES / 4;
 const HASH_FACTOR = 383;
 
-/** The whole `-shm` file for what is committed in this `-wal`; an empty one if nothing is, or `wal` is undefined. */
+/** Frames that `scanWal` reads between two pauses. */
+const FRAMES_PER_STEP = 500;
+
+/** The committed part of a WAL. */
+export interface CommittedFrames extends IndexContents {
+  /** The page of each frame. */
+  readonly pages: readonly number[];
+}
+
+/** Returns the contents of the `-shm` file for the committed frames of `wal`. */
 export function recoverIndex(wal: number | undefined): Buffer {
+  const committed = wal === undefined ? undefined : scanWalSync(wal);
+  if (committed === undefined) return emptyIndex();
+  const index = withTables(committed.pages);
+  newIndexHeader(committed).copy(index);
+  return index;
+}
+
+export function scanWalSync(wal: number): CommittedFrames | undefined {
+  const scan = scanWal(wal);
+  for (;;) {
+    const next = scan.next();
+    if (next.done === true) return next.value;
+  }
+}
+
+/** Verifies the checksums of a WAL, and yields now and then so that the caller can pause. Returns undefined if its header is invalid. */
+export function* scanWal(wal: number): Generator<undefined, CommittedFrames | undefined> {
   const header = Buffer.alloc(WAL_HEADER_BYTES);
-  if (wal === undefined || readSync(wal, header, 0, WAL_HEADER_BYTES, 0) < WAL_HEADER_BYTES)
-    return emptyIndex();
+  if (readSync(wal, header, 0, WAL_HEADER_BYTES, 0) < WAL_HEADER_BYTES) return undefined;
   const magic = header.readUInt32BE(HEADER.magic);
   const is_big_endian = (magic & 1) === 1;
   const page_size = header.readUInt32BE(HEADER.page_size);
@@ -40,7 +66,7 @@ export function recoverIndex(wal: number | undefined): Buffer {
     (magic & ~1) === MAGIC &&
     header.readUInt32BE(HEADER.version) === WAL_VERSION &&
     hasSums(header, HEADER.sums, begin);
-  if (!is_valid) return emptyIndex();
+  if (!is_valid) return undefined;
   const salts = header.subarray(HEADER.salts, HEADER.sums);
   const pages: number[] = [];
   let committed = { frames: 0, size: 0, sums: begin };
@@ -55,10 +81,9 @@ export function recoverIndex(wal: number | undefined): Buffer {
     pages.push(frame.readUInt32BE(FRAME.page));
     const size = frame.readUInt32BE(FRAME.size);
     if (size !== 0) committed = { frames: pages.length, size, sums };
+    if (pages.length % FRAMES_PER_STEP === 0) yield;
   }
-  const index = withTables(pages.slice(0, committed.frames));
-  newIndexHeader({ ...committed, page_size, is_big_endian, salts }).copy(index);
-  return index;
+  return { ...committed, page_size, is_big_endian, salts, pages: pages.slice(0, committed.frames) };
 }
 
 function emptyIndex(): Buffer {

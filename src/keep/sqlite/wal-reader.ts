@@ -1,10 +1,16 @@
-import { fstatSync, ftruncateSync, statSync } from 'node:fs';
+import { fdatasyncSync, fstatSync, ftruncateSync, rmSync, statSync } from 'node:fs';
+import { setTimeout as pause } from 'node:timers/promises';
+import { tryLockRange } from '../../journal/native-lock.js';
 import { describeError } from '../../common/errors.js';
 import { attach, detach, TIMEOUT_MS, withRetry, type Attached } from './attach.js';
 import { Frames, WalFile } from './wal-frames.js';
 import { KeepError } from '../common/errors.js';
 import { PageWriter, writeAt } from './pages.js';
 import { CapturedChangeset, type Changeset } from './captured-changeset.js';
+import { areEqual, committedBlocks, type WalOverlay } from './committed-state.js';
+import { ALL_OF_DATABASE } from './locks.js';
+import { resolveLinks } from './paths.js';
+import { WriteGuard } from './write-guard.js';
 
 /** How often we look whether a checkpoint of the program waits for us, and how often when one does, or we copy. */
 const IDLE_MS = 30;
@@ -33,6 +39,33 @@ const LONG_WAL_FRAMES = 4_000;
 
 /** That is done in one go, and so not while more than this is left to be copied, as after a large transaction. */
 const MAX_EARLY_FRAMES = 2 * LONG_WAL_FRAMES;
+
+/** A database without commits for this long is checkpointed, so that a copy of the main file alone is current. */
+const IDLE_CHECKPOINT_MS = 1_000;
+
+/** `verify` repeats its comparison for this long, because the replica may lag. */
+const VERIFY_MS = 2_000;
+const VERIFY_RETRY_MS = 100;
+
+/** How much of a database's files is in the log. */
+export interface FilePosition {
+  /** The stamp of the main file after the last checkpoint. */
+  readonly stamp: string;
+  /** Whether everything in the main file is in the log. */
+  readonly is_logged: boolean;
+  /** The generation of the WAL, and the number of its frames that are in the log. */
+  readonly salts: string;
+  readonly frames: number;
+}
+
+export interface WalReaderOptions {
+  /** Whether the file is a fresh copy of the replica. Otherwise the first changeset is the entire database. */
+  readonly is_logged: boolean;
+  /** How long to wait for the locks that SQLite holds briefly. */
+  readonly timeout_ms?: number;
+  /** False for a one-off read, which must not change the file's timestamp. */
+  readonly is_guarded?: boolean;
+}
 
 /**
  * Follows a SQLite database in WAL mode, from outside the program that writes it, and says what each commit has changed.
@@ -68,7 +101,11 @@ const MAX_EARLY_FRAMES = 2 * LONG_WAL_FRAMES;
  * program says from then on must not leave, and the program has to be started again from the log's state. Its files are of no use then.
  */
 export class WalReader {
-  readonly #path: string;
+  /** The database with symbolic links resolved. */
+  readonly path: string;
+  readonly #named: string;
+  readonly #guard: WriteGuard;
+  readonly #shm: Identity;
   readonly #files: Attached;
   readonly #wal: WalFile;
   /** Which file it is: another one at its path is another database. */
@@ -90,9 +127,22 @@ export class WalReader {
   /** Why the database can't be followed any longer. */
   #failure: KeepError | undefined;
   #timer: NodeJS.Timeout | undefined;
+  /** When a changeset was last taken. */
+  #taken_ms = performance.now();
+  #is_verifying = false;
+  #is_closed = false;
 
-  private constructor(path: string, files: Attached, is_logged: boolean) {
-    this.#path = path;
+  private constructor(
+    named: string,
+    path: string,
+    files: Attached,
+    { is_logged, is_guarded = true }: WalReaderOptions,
+  ) {
+    this.path = path;
+    this.#named = named;
+    this.#guard = new WriteGuard(path, files);
+    if (is_guarded) this.#guard.trust();
+    this.#shm = fstatSync(files.shm);
     this.#files = files;
     this.#wal = new WalFile(`${path}-wal`);
     this.#identity = fstatSync(files.db);
@@ -102,13 +152,94 @@ export class WalReader {
     this.#tickAfter(IDLE_MS);
   }
 
-  /** Waits for `patience_ms` at most until locks are free that programs hold for moments. */
-  static async open(
-    path: string,
-    { is_logged, timeout_ms = TIMEOUT_MS }: { readonly is_logged: boolean; readonly timeout_ms?: number },
-  ): Promise<WalReader> {
-    const files = await withRetry(timeout_ms, () => attach(path, is_logged));
-    return new WalReader(path, files, is_logged);
+  static async open(named: string, options: WalReaderOptions): Promise<WalReader> {
+    const path = resolveLinks(named);
+    const files = await withRetry(options.timeout_ms ?? TIMEOUT_MS, () => attach(path, options.is_logged));
+    return new WalReader(named, path, files, options);
+  }
+
+  /** The permission bits of the database. */
+  get mode(): number {
+    return fstatSync(this.#files.db).mode & 0o777;
+  }
+
+  get was_switched(): boolean {
+    return this.#files.was_switched;
+  }
+
+  get position(): FilePosition {
+    const is_logged = this.#length !== undefined && this.#open.length === 0;
+    return { stamp: this.#guard.stamp, is_logged, salts: String(this.#frames.salts), frames: this.#logged };
+  }
+
+  /** The committed size of the WAL, and the numbers of frames that are not yet in the log and in the main file. */
+  get wal(): { readonly bytes: number; readonly unlogged: number; readonly uncopied: number } {
+    const { salts, frames, copied } = this.#files.index;
+    const logged = salts === this.#frames.salts ? this.#logged : 0;
+    return { bytes: frames * this.#pageSize, unlogged: frames - logged, uncopied: frames - copied };
+  }
+
+  /** Whether the last `poll` found the main file modified by another process. Nothing may be taken until `verify` has cleared it. */
+  get is_modified(): boolean {
+    return this.#guard.is_modified && this.#length !== undefined;
+  }
+
+  /**
+   * Starts to compare the database with `replica`, which has all confirmed changesets. If they are equal, only the timestamp has changed, as after `touch`. Otherwise the next `poll` throws.
+   */
+  verify(replica: string): void {
+    if (this.#is_verifying) return;
+    this.#is_verifying = true;
+    void this.#compare(replica)
+      .catch(() => (this.#failure = this.#guard.overwritten()))
+      .finally(() => (this.#is_verifying = false));
+  }
+
+  async #compare(replica: string): Promise<void> {
+    const end_ms = performance.now() + VERIFY_MS;
+    while (!this.#is_closed) {
+      const is_last = performance.now() > end_ms;
+      const accept = this.#guard.beginCheck();
+      if (await areEqual(committedBlocks(this.path, this.#overlay), committedBlocks(replica)))
+        return accept();
+      if (is_last) throw this.#guard.overwritten();
+      await pause(VERIFY_RETRY_MS);
+    }
+  }
+
+  /** The confirmed state as readers see it. They take checkpointed pages from the main file. */
+  get #overlay(): WalOverlay {
+    const [frames, { salts, copied }, page_size] = [this.#frames, this.#files.index, this.#pageSize];
+    const frameOf = (page: number): number | undefined => {
+      const frame = salts === frames.salts ? (frames.latestOf(page, frames.count) ?? 0) : 0;
+      return frame > copied ? frame : undefined;
+    };
+    return { page_size, size: (this.#length ?? 0) / page_size, frameOf };
+  }
+
+  tryBlockWriters(): boolean {
+    return !this.#is_closed && this.#files.hold.tryLockWriters();
+  }
+
+  unblockWriters(): void {
+    if (!this.#is_closed) this.#files.hold.unlockWriters();
+  }
+
+  /** Checkpoints the next batch of confirmed frames, however few there are. Returns whether it copied any. */
+  requestCheckpoint(): boolean {
+    this.#is_copying = true;
+    return this.#checkpoint(this.#logged);
+  }
+
+  /** Leaves a self-contained main file at shutdown, as SQLite's last connection does. */
+  finish(): void {
+    const { db, index } = this.#files;
+    while (this.requestCheckpoint()) continue;
+    if (this.#failure !== undefined || this.is_modified || !tryLockRange(db, ALL_OF_DATABASE, 'exclusive'))
+      return;
+    if (!index.refresh() || index.copied < index.frames) return;
+    fdatasyncSync(db);
+    rmSync(`${this.path}-wal`, { force: true });
   }
 
   poll(): boolean {
@@ -155,17 +286,18 @@ export class WalReader {
   }
 
   close(): void {
+    this.#is_closed = true;
     clearTimeout(this.#timer);
     for (const change of this.#open) change.end();
     this.#wal.close();
-    detach(this.#path, this.#files);
+    detach(this.path, this.#files);
   }
 
   #fail(error: unknown): KeepError {
     const failure =
       error instanceof KeepError
         ? error
-        : new KeepError('unreadable', `The files of ${this.#path} can't be used: ${describeError(error)}.`, {
+        : new KeepError('unreadable', `The files of ${this.path} can't be used: ${describeError(error)}.`, {
             cause: error,
           });
     if (failure.endsEpoch) this.#failure = failure;
@@ -175,22 +307,34 @@ export class WalReader {
   /** Takes over what the program has published. */
   #refresh(): void {
     if (this.#failure !== undefined) throw this.#failure;
-    if (!isAt(this.#path, this.#identity)) {
+    // The path as the user named it, so that a changed symbolic link is noticed.
+    const stats = statSync(this.#named, { bigint: true, throwIfNoEntry: false });
+    if (
+      Number(stats?.ino) !== this.#identity.ino ||
+      Number(stats?.dev) !== this.#identity.dev ||
+      stats === undefined
+    ) {
       throw this.#fail(
         new KeepError(
           'replaced',
-          `${this.#path} was deleted, or replaced by another file, which can't be followed. Have the program write into the ` +
+          `${this.path} was deleted, or replaced by another file, which can't be followed. Have the program write into the ` +
             'database that is there, by SQL or by the backup functions of SQLite.',
         ),
       );
     }
-    if (!this.#files.index.refresh()) throw this.#fail(this.#damaged());
+    if (!isAt(`${this.path}-shm`, this.#shm) || !this.#files.index.refresh())
+      throw this.#fail(this.#damaged());
+    try {
+      this.#guard.check(stats);
+    } catch (error) {
+      throw this.#fail(error);
+    }
   }
 
   #damaged(): KeepError {
     return new KeepError(
       'damaged',
-      `The -wal and -shm files of ${this.#path} contradict each other. Has somebody deleted or copied them? The program has ` +
+      `The -wal and -shm files of ${this.path} contradict each other. Has somebody deleted or copied them? The program has ` +
         'to begin again from what the log has.',
     );
   }
@@ -221,6 +365,7 @@ export class WalReader {
     const range = { page_size, old_size, size, frames, from, to, is_before_in_file };
     const change = new CapturedChangeset({ db, wal: this.#wal }, range);
     this.#open.push(change);
+    this.#taken_ms = performance.now();
     this.#checkpointEarly();
     return change;
   }
@@ -274,7 +419,7 @@ export class WalReader {
     if (this.#length !== undefined && commits > frames.commits) {
       throw new KeepError(
         'missed',
-        `${commits - frames.commits} transactions of ${this.#path} were overwritten before they were read. The program has to ` +
+        `${commits - frames.commits} transactions of ${this.path} were overwritten before they were read. The program has to ` +
           'begin again from what the log has. This must not happen: please report it.',
       );
     }
@@ -291,7 +436,14 @@ export class WalReader {
     const from = index.copied;
     if (frames - from < (this.#is_copying ? 1 : MIN_COPIED_FRAMES)) return false;
     try {
-      hold.copying(Math.min(frames, from + MAX_COPIED_FRAMES), (allowed) => this.#copy(allowed));
+      if (this.#is_closed || this.#failure !== undefined || !this.#guard.isUnchanged()) return false;
+      hold.copying(Math.min(frames, from + MAX_COPIED_FRAMES), (allowed) => {
+        try {
+          this.#copy(allowed);
+        } finally {
+          this.#guard.trust();
+        }
+      });
     } catch (error) {
       this.#fail(error);
     }
@@ -323,15 +475,19 @@ export class WalReader {
 
   /** Lets checkpoints of the program pass, and goes on with copying. */
   #tick(): void {
-    const { hold, shm } = this.#files;
+    const { hold } = this.#files;
     const is_logged = this.#length !== undefined && this.#open.length === 0;
+    const was_holding = hold.isHolding;
     let is_passing = false;
     try {
-      if (!isAt(`${this.#path}-shm`, fstatSync(shm))) throw this.#damaged();
-      is_passing = hold.yieldToCheckpoint(this.#frames.salts, this.#frames.count, is_logged) || hold.repair();
+      const may_yield = is_logged && this.#guard.isUnchanged();
+      is_passing = hold.yieldToCheckpoint(this.#frames.salts, this.#frames.count, may_yield) || hold.repair();
+      // The program's own checkpoint has written to the main file.
+      if (!was_holding && hold.isHolding) this.#guard.trust();
     } catch (error) {
       this.#fail(error);
     }
+    this.#is_copying ||= performance.now() - this.#taken_ms >= IDLE_CHECKPOINT_MS && this.wal.uncopied > 0;
     const is_busy = is_passing || this.#checkpoint(this.#logged);
     this.#tickAfter(is_busy ? BUSY_MS : IDLE_MS);
   }

@@ -18,6 +18,9 @@ const PASSING_SHARE = 8;
 const MIN_PASSING = 8;
 const MAX_PASSING = 96;
 
+/** The proxy of a managed program may use this share of the available descriptors. */
+const PROXY_SHARE = 3 / 4;
+
 /** How the connections of a node share the files that it may have open: without a descriptor its journal can't go on. */
 export interface Shares {
   readonly listener: ListenerLimits;
@@ -40,11 +43,15 @@ function descriptorLimit(): number {
 
 /** Shares them out: no stranger, however many connections it makes, may take what the node needs itself. */
 export function shareDescriptors(
-  { limits: wanted, http }: Pick<AgentOptions, 'limits' | 'http'>,
+  {
+    limits: wanted,
+    http,
+    reserved_descriptors = 0,
+  }: Pick<AgentOptions, 'limits' | 'http' | 'reserved_descriptors'>,
   descriptors = descriptorLimit(),
 ): Shares {
   const limits = { ...DEFAULT_LISTENER_LIMITS, ...wanted };
-  const room = Math.max(0, descriptors - OWN_DESCRIPTORS);
+  const room = Math.max(0, descriptors - OWN_DESCRIPTORS - reserved_descriptors);
   const http_connections = within(room / HTTP_SHARE, MIN_HTTP_CONNECTIONS, MAX_HTTP_CONNECTIONS);
   const left = room - (http === undefined ? 0 : 2 * http_connections);
   const passing = within(room / PASSING_SHARE, MIN_PASSING, MAX_PASSING);
@@ -58,10 +65,16 @@ export function shareDescriptors(
     },
     http_connections,
     warning:
-      max_connections < limits.max_connections
+      // The clients of a managed program use the proxy, which logs when it reaches its limit.
+      max_connections < limits.max_connections && reserved_descriptors === 0
         ? warningFor(descriptors, max_connections, limits.max_connections)
         : undefined,
   };
+}
+
+/** Returns how many of the `wanted` proxy connections fit into the limit. Each needs two descriptors. */
+export function proxyConnections(wanted: number, descriptors = descriptorLimit()): number {
+  return within(((descriptors - OWN_DESCRIPTORS) * PROXY_SHARE) / 2, 1, wanted);
 }
 
 function within(share: number, least: number, most: number): number {

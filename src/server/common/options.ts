@@ -90,6 +90,8 @@ export interface AgentOptions {
    * Allow only members and operators to write, because the log belongs to a managed program. Requires `key`.
    */
   readonly members_write?: boolean;
+  /** File descriptors that the host program needs for itself. The node lowers its own connection limits to leave them free. */
+  readonly reserved_descriptors?: number;
   /** Suppress the warning about running without a key. */
   readonly insecure?: boolean;
   readonly limits?: Partial<ListenerLimits>;

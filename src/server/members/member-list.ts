@@ -87,8 +87,8 @@ export interface MemberListExtras {
   readonly version?: string | undefined;
   /** The comparison summary, if the local version is a standby. */
   readonly standby?: string | undefined;
-  /** The epoch in which this node runs the managed program; 0 if it does not. */
-  readonly runs?: number;
+  /** This node's report on the managed program. */
+  readonly keeps?: PeerState['keeps'];
   readonly unanswered?: string | undefined;
   readonly underWay?: string | undefined;
   readonly waitsFor?: string | undefined;
@@ -106,7 +106,7 @@ export function memberList(
   {
     version,
     standby,
-    runs = 0,
+    keeps,
     unanswered = '',
     underWay,
     waitsFor,
@@ -118,6 +118,13 @@ export function memberList(
   const { members, voters } = learner.membership;
   const leader = knownLeader(state);
   const present = members.filter(({ role }) => role !== 'gone');
+  const runs = keeps?.runs ?? 0;
+  const others = voters
+    .filter((voter) => voter !== config.self)
+    .map(stateOf)
+    .filter(({ is_present }) => is_present);
+  const self = { unfit, keeps, standby };
+  const eligible = countEligible(voters.includes(config.self) ? [self, ...others] : others);
   const answering = voters.filter((voter) => voter === config.self || stateOf(voter).is_present).length;
   return {
     self: config.self + 1,
@@ -132,7 +139,7 @@ export function memberList(
       if (index === config.self)
         return {
           ...place,
-          ...own(state, unfit, programText(runs) + plan),
+          ...own(state, unfit, programText(keeps) + plan),
           ...(runs > 0 && { runs_program: true as const }),
           ...(version !== undefined && { version }),
           ...(standby !== undefined && { standby }),
@@ -146,7 +153,7 @@ export function memberList(
         presence,
         state:
           (presence === 'here' ? activityOf(peerState, index === leader, role) : ABSENT[presence]) +
-          programText(there) +
+          programText(presence === 'here' ? peerState.keeps : undefined) +
           plan,
         behind: peerState.behind ?? null,
         last_heard_ms_ago: peerState.heard_ms_ago ?? null,
@@ -159,7 +166,7 @@ export function memberList(
       };
     }),
     answering,
-    may_fail: answering - quorumSize(voters.length),
+    may_fail: Math.min(answering - quorumSize(voters.length), Math.max(0, eligible - 1)),
     change: underWay ?? null,
     waits_for: waitsFor ?? null,
     deciding: learner.deciding?.version ?? null,
@@ -189,7 +196,23 @@ function own(
   };
 }
 
-const programText = (runs: number): string => (runs > 0 ? '; runs the program' : '');
+function programText(keeps: PeerState['keeps']): string {
+  if (keeps === undefined) return '';
+  if (keeps.runs > 0) return '; runs the program';
+  return keeps.problem === undefined ? '' : `; not eligible as primary: ${keeps.problem}`;
+}
+
+/** Counts the voters that could serve clients if all the others failed over to them. */
+function countEligible(
+  voters: readonly (Pick<PeerState, 'unfit' | 'keeps'> & { readonly standby?: unknown })[],
+): number {
+  const has_program = voters.some(({ keeps }) => keeps !== undefined);
+  return voters.filter(({ unfit, keeps, standby }) =>
+    has_program
+      ? keeps !== undefined && !keeps.is_failing && keeps.problem === undefined
+      : unfit === undefined || standby !== undefined,
+  ).length;
+}
 
 const ABSENT = { silent: 'silent', unheard: 'never heard', refused: 'refused' } as const;
 

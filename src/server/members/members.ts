@@ -77,8 +77,8 @@ export class Members {
       underWay === undefined
         ? (this.changes.pendingElection ?? this.#address_changes.poll(peers))
         : { underWay, waitsFor };
-    const { neighbours, version, standby, runs, unanswered } = peers;
-    const around = { ...change, neighbours, version, standby, runs, unanswered, clockAhead_ms };
+    const { neighbours, version, standby, keeps, unanswered } = peers;
+    const around = { ...change, neighbours, version, standby, keeps, unanswered, clockAhead_ms };
     return memberList(state, (peer) => peers.peerState(peer), this.handover.unfit, around);
   }
 

@@ -210,9 +210,9 @@ export class Peers {
     return version === '' ? undefined : version;
   }
 
-  /** The epoch in which this node runs the managed program; 0 if it does not. */
-  get runs(): number {
-    return this.#options.application().keeps?.runs ?? 0;
+  /** This node's report on the managed program; undefined if it has none. */
+  get keeps(): Greeting['keeps'] {
+    return this.#options.application().keeps;
   }
 
   /** The comparison summary of the local standby version; undefined if the local version is active. */

@@ -3,7 +3,7 @@ import type { Durations } from '../../common/durations.js';
 import type { ReplicationMember } from './replication-peers.js';
 
 /** How a reason begins if the kept program is at fault. */
-export const NOT_RUNNING = 'the program runs nowhere';
+export const NOT_RUNNING = 'the program is not running';
 
 /** What the keeper of this node says of the program that the cluster keeps, for people and in figures. */
 export interface ProgramReport {
@@ -25,6 +25,16 @@ export interface ProgramReport {
   readonly lately: HeldBack | null;
   /** What keeps the program from running here, or has ended it last; undefined: nothing is known. */
   readonly problem: string | undefined;
+  /** Why this node is not ready, apart from a missing primary; undefined if nothing is known. */
+  readonly obstacle?: string | undefined;
+  /** Absent if there are none. */
+  readonly set_aside?: SetAside | undefined;
+}
+
+/** The databases that this node has moved away from the `--keep` paths, and their total size. */
+export interface SetAside {
+  readonly files: number;
+  readonly bytes: number;
 }
 
 export interface HeldBack {
@@ -33,7 +43,10 @@ export interface HeldBack {
 }
 
 /** The program that a cluster keeps, as one of its nodes sees it: a part of `/status`. */
-export interface KeptStatus extends Omit<ProgramReport, 'wal_bytes' | 'held_back' | 'lately' | 'problem'> {
+export interface KeptStatus extends Omit<
+  ProgramReport,
+  'wal_bytes' | 'held_back' | 'lately' | 'problem' | 'obstacle'
+> {
   /** The address of the node at which the program runs; null: it runs nowhere, as far as this one has heard. */
   readonly runs_on: string | null;
   /** For how long it runs there; null: it runs nowhere, or did so before this node listened. */
@@ -141,21 +154,31 @@ export function keptStatus(
   since_ms: (member: number) => number | null,
 ): KeptStatus {
   const holder = primaryAmong(members);
-  const { program, file, bytes, epoch, starts, lately, problem } = report;
+  const { program, file, bytes, epoch, starts, lately, problem, obstacle, set_aside } = report;
   const fronts = members.find(({ node }) => node === self)?.fronts ?? '';
   return {
-    ...{ program, file, bytes, epoch, starts },
+    program,
+    file,
+    bytes,
+    epoch,
+    starts,
+    ...(set_aside && { set_aside }),
     unkept: holder?.node === self ? report.unkept : [],
     runs_on: holder === undefined ? null : formatAddress(holder.address),
     since_ms: holder === undefined ? null : since_ms(holder.node),
     ports: fronts === '' ? [] : fronts.split(','),
     held_back: holder?.node === self ? lately : null,
-    problem: holder === undefined ? (problem ?? null) : null,
+    problem: (holder === undefined ? (problem ?? obstacle) : (obstacle ?? primaryProblem(holder))) ?? null,
   };
 }
 
 /** Why clients of a program that the cluster keeps wouldn't be answered; undefined: they would, or it keeps none. */
 export function whyNotServed(kept: Pick<KeptStatus, 'runs_on' | 'problem'> | undefined): string | undefined {
-  if (kept === undefined || kept.runs_on !== null) return undefined;
+  if (kept === undefined) return undefined;
+  if (kept.runs_on !== null) return kept.problem ?? undefined;
   return kept.problem === null ? NOT_RUNNING : `${NOT_RUNNING}: ${kept.problem}`;
+}
+
+function primaryProblem({ node, problem }: ReplicationMember): string | undefined {
+  return problem && `on the primary, member ${node}: ${problem}`;
 }

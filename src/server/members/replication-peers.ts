@@ -20,6 +20,9 @@ import {
   type SwitchoverOutcome,
 } from './switchover.js';
 import type { Peers } from './peers.js';
+import { target as catchUpTarget } from '../../core/liveness/catchup.js';
+
+import { CAUGHT_UP_ENTRIES } from './member-list.js';
 
 /** How a member stands to the program that the cluster keeps. */
 export type ReplicationReport = NonNullable<Greeting['keeps']>;
@@ -41,7 +44,11 @@ export interface ReplicationMember extends ReplicationReport {
 export interface ReplicationPeersOptions {
   readonly state: AgentState;
   readonly driver: InProcessDriver;
-  readonly peers: Pick<Peers, 'peerState' | 'greetAll'>;
+  readonly peers: Pick<Peers, 'peerState' | 'greetAll' | 'journalOf'>;
+  /** The name of this node's journal. */
+  readonly journal: string;
+  /** Why the replica process, which is this node's application, is not working; undefined if it is. */
+  readonly whyNoReplica: () => string | undefined;
   readonly handover: Pick<Members['handover'], 'transfer' | 'is_under_way'>;
   /** Where nodes listen for clients, this one first. */
   readonly servers: () => readonly string[];
@@ -60,7 +67,10 @@ export interface LocalProgram {
 }
 
 /** Between two looks whether another member has started the program. */
-const LOOK_MS = 20;
+const POLL_MS = 20;
+
+/** A greeting must fit into one datagram. */
+const MAX_PROBLEM_LENGTH = 200;
 
 /** What the members tell one another of the program that the cluster keeps (docs/explanation/sqlite-replication.md). */
 export class ReplicationPeers {
@@ -127,6 +137,32 @@ export class ReplicationPeers {
     return this.#options.state.learner.membership.members.filter(({ role }) => role === 'voter').length;
   }
 
+  get journal(): string {
+    return this.#options.journal;
+  }
+
+  /** Whether `journal` is that of a current member. */
+  isMemberJournal(journal: string): boolean {
+    const { state, peers } = this.#options;
+    return (
+      journal === this.journal ||
+      state.learner.membership.members.some((member) => peers.journalOf(indexOf(member)) === journal)
+    );
+  }
+
+  /** The number of entries that this node knows to be chosen. */
+  get committed(): number {
+    return this.#options.state.learner.committed;
+  }
+
+  /** Why this node's replica cannot be promoted now; undefined if it can. */
+  get replica_problem(): string | undefined {
+    const { state, whyNoReplica } = this.#options;
+    if (state.catchup.installs || catchUpTarget(state) - this.committed >= CAUGHT_UP_ENTRIES)
+      return 'its replica is catching up';
+    return whyNoReplica()?.replace(/^the application/, 'its replica process');
+  }
+
   get own(): ReplicationReport | undefined {
     return this.#own;
   }
@@ -145,7 +181,8 @@ export class ReplicationPeers {
   }
 
   /** Tells the others how this node stands to the program. */
-  tell(own: ReplicationReport): void {
+  tell(report: ReplicationReport): void {
+    const own = { ...report, problem: report.problem?.slice(0, MAX_PROBLEM_LENGTH) };
     const text = JSON.stringify(own);
     if (text === this.#last) return;
     this.#last = text;
@@ -178,26 +215,26 @@ export class ReplicationPeers {
     const { self } = this;
     if (wanted === self) return { ok: true, member: self };
     if (this.#keeper === undefined || this.#is_moving)
-      return { ok: false, text: 'the program is being moved already; ask again when that is done' };
+      return { ok: false, text: 'a switchover is already in progress; try again when it has finished' };
     const { members } = this.#options.state.learner.membership;
     const target = chooseSwitchoverTarget(members, this.members, self, wanted);
     if (!target.ok) return target;
     this.#is_moving = true;
     try {
       await this.#keeper.moveTo(target);
-      return await this.#arrival(target.node);
+      return await this.#awaitSwitchover(target.node);
     } finally {
       this.#is_moving = false;
     }
   }
 
-  async #arrival(wanted: number): Promise<SwitchoverOutcome> {
+  async #awaitSwitchover(wanted: number): Promise<SwitchoverOutcome> {
     const { now_ms } = this.#options;
-    const arrival = new SwitchoverMonitor({ self: this.self, wanted, now_ms: now_ms() });
+    const monitor = new SwitchoverMonitor({ wanted, now_ms: now_ms() });
     for (;;) {
-      const outcome = arrival.look(this.members, now_ms());
+      const outcome = monitor.poll(this.members, now_ms());
       if (outcome !== undefined) return outcome;
-      await pause(LOOK_MS);
+      await pause(POLL_MS);
     }
   }
 

@@ -1,101 +1,98 @@
 import { formatAddress } from '../../core/types/address.js';
 import type { Member } from '../../core/types/membership.js';
-import type { ReplicationMember } from './replication-peers.js';
 import { primaryAmong } from './program-status.js';
+import type { ReplicationMember } from './replication-peers.js';
 
-/** A member that is to go on with the program, by the session in which it would log what the program changes. */
+/** The next primary, and the session in which it will log the program's changes. */
 export interface SwitchoverTarget {
   readonly node: number;
   readonly session: number;
 }
 
-/** What has come of a wish to move the program: where it runs now, or why it wasn't moved. */
 export type SwitchoverOutcome =
   | { readonly ok: true; readonly member: number }
   | { readonly ok: false; readonly text: string };
 
-/** Chooses who goes on with the program: the member that is meant, or the one that lacks least of the log. */
+/** Returns the member `wanted` if it is eligible. Without `wanted`, prefers a member with no known problem and the least lag. */
 export function chooseSwitchoverTarget(
   members: readonly Member[],
-  keeping: readonly ReplicationMember[],
-  holder: number,
+  reports: readonly ReplicationMember[],
+  primary: number,
   wanted: number | undefined,
 ): (SwitchoverTarget & { readonly ok: true }) | { readonly ok: false; readonly text: string } {
-  const others = members.filter(({ id, role }) => id !== holder && role !== 'gone');
+  const others = members.filter(({ id, role }) => id !== primary && role !== 'gone');
   const asked = others.filter(({ id }) => wanted === undefined || id === wanted);
-  const reasons = asked.flatMap((member) => whyNoTarget(member, keeping) ?? []);
-  const able = keeping
+  const reasons = asked.flatMap((member) => whyNoTarget(member, reports) ?? []);
+  const rank = ({ problem }: ReplicationMember): number => (problem === undefined ? 0 : 1);
+  const [best] = reports
     .filter(({ node }) =>
-      asked.some((member) => member.id === node && whyNoTarget(member, keeping) === undefined),
+      asked.some((member) => member.id === node && whyNoTarget(member, reports) === undefined),
     )
-    .toSorted((a, b) => a.behind - b.behind || a.node - b.node);
-  const [best] = able;
+    .toSorted((a, b) => rank(a) - rank(b) || a.behind - b.behind || a.node - b.node);
   if (best !== undefined) return { ok: true, node: best.node, session: best.session };
   return { ok: false, text: reasons.length === 0 ? 'there is no other member' : reasons.join('; ') };
 }
 
-/** The other member has so much time to start the program. */
-const START_MS = 10_000;
+/** The target reports a failed start by itself. This limit only ends the wait for one that keeps making progress. */
+export const MAX_SWITCHOVER_MS = 600_000;
 
-/** A program that can't run there ends at once, is started twice more, and goes back. That is over by then. */
+/** The old primary has stopped its program by this time, or never will. */
+const STOP_MS = 10_000;
+
+/** A program that exits right after it begins to listen has used up its restarts within this time. */
 const STEADY_MS = 3_000;
 
-/** Tells whether a program that was moved has come to where it was to go, and stays there. */
+/** Determines whether the program accepts connections on the target of a switchover, and stays there. */
 export class SwitchoverMonitor {
-  readonly #self: number;
   readonly #wanted: number;
   readonly #start_ms: number;
-  /** Since when it runs elsewhere; undefined: it doesn't. */
+  /** Since when the target has been serving. */
   #since_ms: number | undefined;
 
-  constructor({
-    self,
-    wanted,
-    now_ms,
-  }: {
-    readonly self: number;
-    readonly wanted: number;
-    readonly now_ms: number;
-  }) {
-    this.#self = self;
-    this.#wanted = wanted;
-    this.#start_ms = now_ms;
+  constructor(options: { readonly wanted: number; readonly now_ms: number }) {
+    this.#wanted = options.wanted;
+    this.#start_ms = options.now_ms;
   }
 
-  /** Undefined: that isn't known yet. */
-  look(members: readonly ReplicationMember[], now_ms: number): SwitchoverOutcome | undefined {
-    const wanted = `member ${this.#wanted}`;
-    if (members.some(({ node, is_failing }) => node === this.#wanted && is_failing))
-      return {
-        ok: false,
-        text: `the program can't run at ${wanted}, and another one goes on: the log there says why`,
-      };
-    const holder = primaryAmong(members)?.node;
-    if (holder !== undefined && holder !== this.#self) {
+  /** Returns undefined while the outcome is open. */
+  poll(members: readonly ReplicationMember[], now_ms: number): SwitchoverOutcome | undefined {
+    const failed = (text: string): SwitchoverOutcome => ({ ok: false, text });
+    const name = `member ${this.#wanted}`;
+    const target = members.find(({ node }) => node === this.#wanted);
+    if (target?.is_failing === true)
+      return failed(
+        `the program cannot run on ${name}, so another member takes over: ${target.problem ?? 'see the log there'}`,
+      );
+    if (target?.is_present !== true) return failed(`${name} became unreachable during the switchover`);
+    const primary = primaryAmong(members)?.node;
+    const waited_ms = now_ms - this.#start_ms;
+    if (primary === this.#wanted) {
       this.#since_ms ??= now_ms;
-      return now_ms - this.#since_ms < STEADY_MS ? undefined : { ok: true, member: holder };
+      if (now_ms - this.#since_ms < STEADY_MS) return undefined;
+      return target.problem === undefined
+        ? { ok: true, member: primary }
+        : failed(`${name} is now the primary, but ${target.problem}`);
     }
     this.#since_ms = undefined;
-    if (now_ms - this.#start_ms <= START_MS) return undefined;
-    const text =
-      holder === this.#self
-        ? `the program didn't end in time, and runs on at member ${this.#self}`
-        : `the program has ended here, and ${wanted} hasn't started it within ${START_MS / 1_000} s: the log there says why`;
-    return { ok: false, text };
+    if (primary !== undefined && waited_ms > STOP_MS)
+      return failed(`the switchover did not complete: the primary is member ${primary}`);
+    if (waited_ms <= MAX_SWITCHOVER_MS) return undefined;
+    return failed(
+      `the program has not accepted a connection on ${name} within ${MAX_SWITCHOVER_MS / 1_000} s; see the log there`,
+    );
   }
 }
 
 function whyNoTarget(
   { id, role, address }: Member,
-  keeping: readonly ReplicationMember[],
+  reports: readonly ReplicationMember[],
 ): string | undefined {
   const name = `member ${id}`;
-  if (role !== 'voter') return `${name} doesn't vote, and only has a copy`;
-  const there = keeping.find(({ node }) => node === id);
-  if (there === undefined)
-    return `${name} keeps no program: start it at ${formatAddress(address)} with the same --run, --keep and --front`;
-  if (!there.is_present) return `${name} doesn't answer: start it again at ${formatAddress(address)}`;
-  if (there.is_failing)
-    return `the program can't run at ${name} now, which has no room for it, is about to stop, or has seen it fail: the log there says why`;
-  return there.session === 0 ? `${name} is still starting: try again in a moment` : undefined;
+  if (role !== 'voter') return `${name} is not a voter, and only has a copy`;
+  const report = reports.find(({ node }) => node === id);
+  if (report === undefined)
+    return `${name} does not replicate the program: start it at ${formatAddress(address)} with the same --run, --keep and --front`;
+  if (!report.is_present) return `${name} is unreachable: restart it at ${formatAddress(address)}`;
+  if (report.is_failing) return `${name} cannot become the primary: ${report.problem ?? 'see the log there'}`;
+  return report.session === 0 ? `${name} is still starting: try again in a moment` : undefined;
 }

@@ -15,7 +15,7 @@ import type { MemberList } from '../members/member-list.js';
 import type { ReplicationPeers } from '../members/replication-peers.js';
 import type { Peers } from '../members/peers.js';
 import { versionLines } from '../members/version-lines.js';
-import type { Circumstances } from './readiness.js';
+import type { ReadinessInputs } from './readiness.js';
 import type { Security } from '../common/security.js';
 import { statusOf, type AgentStatus } from './status.js';
 import { VERSION } from '../common/version.js';
@@ -47,7 +47,7 @@ export function readinessInputsOf({
   versions,
   listener,
   peers,
-}: NodeSources): Circumstances {
+}: NodeSources): ReadinessInputs {
   const { summary: app, is_everywhere: follows } = application;
   return {
     app,

@@ -5,54 +5,56 @@ import type { AgentState } from '../../core/state/state.js';
 import type { AppSummary } from '../app/app-summary.js';
 import { NOT_RUNNING } from '../members/program-status.js';
 
-/** Facts that decide whether a request would be answered, beside the protocol's state. */
-export interface Circumstances {
+/** The inputs of `whyNotReady` that are not part of the core's state. */
+export interface ReadinessInputs {
   readonly app: AppSummary;
-  /** Why nobody is answered as another version of the application decides; undefined: they are. */
+  /** Why requests wait because another version of the application is active; undefined if they do not. */
   readonly other_version: string | undefined;
-  /** Why that couldn't go on in the place of the leader's; undefined: it could. */
+  /** Why this node's application could not replace the leader's; undefined if it could. */
   readonly no_substitute: string | undefined;
-  /** Whether clients are turned away, as all places are taken. */
+  /** Whether the limit on client connections is reached. */
   readonly isFull: boolean;
-  /** What a peer says that is in the way there; empty: nothing. */
+  /** The reason why a peer is not ready, by its own report; empty if it is ready. */
   readonly obstacleOf: (peer: AgentIndex) => string;
 }
 
 const NO_LEADER = 'no leader is known';
-const BEHIND = 'entries that are chosen are still missing here';
-const FULL = 'all places for clients are taken';
+const BEHIND = 'this node is catching up with the log';
+const FULL = 'the limit on client connections is reached';
 
-/** As a restored node that was started without the flags that it had before. */
-const NO_APPLICATION =
-  'an application has answered the requests in the log, and this node runs none: start it with --app, or with --run, --keep and --front, as before';
+/** As on a restored node that was started without its former flags. */
+export const NO_APPLICATION =
+  'the cluster has an application, but this node runs none: start it with --app, or with --run, --keep and --front, like the others';
 
-/** These name nobody, and nothing that a stranger could use. */
-const OPEN_REASONS: ReadonlySet<string> = new Set([NO_LEADER, BEHIND, FULL, NOT_RUNNING]);
+/** These reasons reveal nothing that an unauthenticated client could use. */
+const PUBLIC_REASONS: ReadonlySet<string> = new Set([NO_LEADER, BEHIND, FULL, NOT_RUNNING]);
 
-/** The reason as it is told to who has shown no token, where the node has a key. */
+/** Returns the reason as a node with a key shows it to an unauthenticated client. */
 export function forStrangers(reason: string): string {
-  return OPEN_REASONS.has(reason)
-    ? reason
-    : 'the reason is told to who shows a token: "paxosd status --as FILE"';
+  return PUBLIC_REASONS.has(reason) ? reason : 'the reason requires a token: "paxosd status --as FILE"';
 }
 
-/** Why a request that comes to this node now would not be answered soon; undefined: it would. */
-export function whyNotReady(state: AgentState, circumstances: Circumstances): string | undefined {
+/** Whether the log has an active application version, and this node has neither `--app` nor a connected application. */
+export function lacksApplication({ config, learner }: AgentState, app: AppSummary): boolean {
+  return !config.has_app && learner.deciding !== undefined && app.state === 'none';
+}
+
+/** Returns why a request to this node would not get a prompt response, or undefined if it would. */
+export function whyNotReady(state: AgentState, inputs: ReadinessInputs): string | undefined {
   const leader = knownLeader(state);
   const isLeading = state.proposer.reign !== undefined;
   if (state.obstacle !== undefined && (isLeading || leader === undefined)) return state.obstacle.text;
   if (leader === undefined) return NO_LEADER;
   if (isBehind(state)) return BEHIND;
-  if (circumstances.isFull) return FULL;
+  if (inputs.isFull) return FULL;
   if (isLeading) {
-    // It answers for everybody, and the application for it.
-    const { app, other_version } = circumstances;
+    const { app, other_version } = inputs;
     if (other_version !== undefined) return other_version;
     if (!state.config.has_app && state.learner.deciding !== undefined) return NO_APPLICATION;
     return app.state === 'none' ? undefined : (app.obstacle ?? undefined);
   }
-  const there = circumstances.obstacleOf(leader);
-  if (there !== '') return `the leader can't answer: ${there}`;
-  // An operator who replaces one machine after the other is to stop here, while others still answer.
-  return circumstances.no_substitute;
+  const reason = inputs.obstacleOf(leader);
+  if (reason !== '') return `the leader is not ready: ${reason}`;
+  // This stops a rolling restart at the first bad node, while the others still serve.
+  return state.obstacle?.text === NO_APPLICATION ? NO_APPLICATION : inputs.no_substitute;
 }

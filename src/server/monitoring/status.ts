@@ -10,7 +10,7 @@ import type { AlarmsStatus } from '../time/format.js';
 import type { AppSummary } from '../app/app-summary.js';
 import type { CallsStatus } from '../calls/calls.js';
 import type { SnapshotStatus } from '../snapshots/node-snapshots.js';
-import { whyNotReady, type Circumstances } from './readiness.js';
+import { whyNotReady, type ReadinessInputs } from './readiness.js';
 
 /** A node's status, as served at `/status` and shown by `paxosd status`. Times are in milliseconds. */
 export interface AgentStatus {
@@ -101,7 +101,7 @@ export interface PeerStatus {
 }
 
 /** Inputs of `statusOf` that are not part of the core's state. */
-export interface StatusSources extends Circumstances {
+export interface StatusSources extends ReadinessInputs {
   readonly lastHeard: (peer: AgentIndex) => { readonly message: string; readonly ms_ago: number } | undefined;
   /** Why a peer's votes are ignored, if they are. */
   readonly refusal: (peer: AgentIndex) => string | undefined;

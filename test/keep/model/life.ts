@@ -8,7 +8,6 @@ import {
   type ProgramTimer,
 } from '../../../src/keep/primary/state-machine.js';
 import { mutants } from '../../../src/keep/common/mutants.js';
-import { MAX_WAITING_BYTES } from '../../../src/keep/primary/state-machine.js';
 import type { ScheduledEvent } from '../../simulator/world/schedule.js';
 import type { Copy } from './copy.js';
 import { writeChange, type Message } from './judge.js';
@@ -17,8 +16,6 @@ import { Program, type Machine, type Surroundings } from './machine.js';
 
 export interface World extends Surroundings {
   readonly log: Log;
-  /** How often a program says very much at a time. */
-  readonly loudness: number;
   nextSession(): number;
 }
 
@@ -32,12 +29,9 @@ export interface Place {
 /** What was read from a program and waits. */
 interface Waiting {
   readonly no: number;
-  readonly bytes: number;
+
   readonly message: Message;
 }
-
-/** As large as one read from a program can be. */
-const LARGEST_READ = 4 * 1024 * 1024;
 
 /** One life of a node's process. It carries out the effects of a holder, in a world in which everything takes its time. */
 export class Life {
@@ -47,9 +41,7 @@ export class Life {
   #is_over = false;
   readonly #timers = new Map<ProgramTimer, ScheduledEvent>();
   #waiting: Waiting[] = [];
-  #waiting_bytes = 0;
   #output = 0;
-  #is_paused = false;
   /** Whether the front connects clients to the program. */
   #is_heard = false;
   #preparation = 0;
@@ -149,13 +141,6 @@ export class Life {
         return this.#release(effect.upto);
       case 'disconnect':
         return this.#silence();
-      case 'pause':
-        this.#is_paused = true;
-        return counters.add('programs that said too much');
-      case 'resume':
-        this.#is_paused = false;
-        if (this.program !== undefined) this.#read(this.program);
-        return;
       case 'set-timer': {
         const { timer, after_ms } = effect;
         this.#clear(timer);
@@ -246,18 +231,15 @@ export class Life {
 
   /** Reads what a program has written, if it is the one to whom the front has connected. */
   #read(program: Program): void {
-    const { random, schedule, judge, loudness } = this.world;
+    const { schedule } = this.world;
     const isMine = program === this.program || mutants.earlier_program_stays;
-    while (!this.#is_over && this.#is_heard && isMine && !this.#is_paused) {
+    while (!this.#is_over && this.#is_heard && isMine) {
       const message = program.unread.shift();
       if (message === undefined) return;
       message.read_at = schedule.now_ms;
       const no = ++this.#output;
-      const bytes = message.is_end ? 0 : random.chance(loudness) ? LARGEST_READ : 100;
-      this.#waiting.push({ no, bytes, message });
-      this.#waiting_bytes += bytes;
-      const isBounded = this.#waiting_bytes <= MAX_WAITING_BYTES + LARGEST_READ;
-      judge.expect(isBounded, 'bounds', () => `${this.#waiting_bytes} bytes of a program wait`);
+      const bytes = message.is_end ? 0 : 100;
+      this.#waiting.push({ no, message });
       this.handle({ type: 'output', no, bytes });
     }
   }
@@ -268,7 +250,6 @@ export class Life {
       const next = this.#waiting[0];
       if (next === undefined || next.no > upto) return;
       this.#waiting.shift();
-      this.#waiting_bytes -= next.bytes;
       this.world.judge.shown(next.message, epoch, this.place.machine.index);
     }
   }
@@ -278,15 +259,21 @@ export class Life {
     if (this.#waiting.length > 0) counters.add('epochs that ended while something waited');
     if (log.epochs.epoch > this.holder.last_held) counters.add('epochs ended by another');
     this.#waiting = [];
-    this.#waiting_bytes = 0;
     this.#is_heard = false;
-    this.#is_paused = false;
   }
 
   /** Commits are found as they are when somebody looks, and each change may have several parts. The program goes on meanwhile. */
   #poll(ask: number): void {
     const { random } = this.world;
     const { commits } = this.place.machine.file;
+    if (this.holder.primary?.stage === 'running' && random.chance(0.05)) {
+      this.world.counters.add('polls that were blocked');
+      this.later(random.between(0, 20), () =>
+        this.handle({ type: 'polled', ask, parts: 'blocked', is_latest: false }),
+      );
+      return;
+    }
+    if (random.chance(0.002)) this.later(random.between(0, 5), () => this.handle({ type: 'restart' }));
     const upto = commits.length;
     this.#looked = upto;
     const tell = (parts: number): void => {

@@ -35,7 +35,7 @@ const SOMETIMES = [
   'epochs ended by another',
   'epochs that ended while something waited',
   'programs frozen',
-  'programs that said too much',
+  'polls that were blocked',
   'programs that have left',
   'programs started again in their epoch',
   'programs beside an earlier one',
@@ -66,7 +66,6 @@ class Run implements World {
   readonly judge: Judge;
   readonly counters = new Counters();
   readonly programs = new Set<Program>();
-  readonly loudness: number;
   readonly log: Log;
   readonly nodes: Node[];
   /** Whose file the program begins with, if anybody has one. */
@@ -92,7 +91,6 @@ class Run implements World {
       const machine: Machine = { index, file: { commits: [] }, listener: undefined, front: undefined };
       return new Node(this, machine);
     });
-    this.loudness = random.pick([0, 0.01, 0.7]);
     if (random.chance(0.5)) this.#owner = random.pick(this.nodes);
     this.#owner?.machine.file.commits.push(...Array.from({ length: 5 }, () => this.nextCommit()));
   }

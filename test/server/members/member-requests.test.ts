@@ -82,7 +82,11 @@ describe('a wish to move the kept program', () => {
     const refusals: readonly (readonly [Around, string, RegExp])[] = [
       [{ holder: SELF, is_local: false }, 'move-program', /^not-allowed: .*--allow-remote-members/],
       [{}, 'move-program', /has no managed program.*transfer-leader/],
-      [{ status: { runs_on: null, problem: 'no port' } }, 'move-program', /runs nowhere: no port; it can be/],
+      [
+        { status: { runs_on: null, problem: 'no port' } },
+        'move-program',
+        /is not running: no port; it can be/,
+      ],
       [{ holder: SELF }, 'move-program 77', /who is 77/],
       [{ holder: SELF, outcome: { ok: false, text: 'it fails there' } }, 'move-program 2', /it fails there$/],
     ];

@@ -95,7 +95,7 @@ describe('a kept program, as its nodes see it', () => {
     expect(status(member(2, { runs: 3 })).held_back).to.equal(REPORT.lately);
     const nowhere = status(member(1, { runs: 3, is_present: false }), member(2));
     expect(nowhere).to.include({ runs_on: null, since_ms: null });
-    expect(whyNotServed(nowhere)).to.equal('the program runs nowhere: port 8000 is taken');
+    expect(whyNotServed(nowhere)).to.equal('the program is not running: port 8000 is taken');
     expect(whyNotServed(undefined)).to.equal(undefined);
   });
 });

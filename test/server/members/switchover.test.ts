@@ -2,7 +2,11 @@ import { expect } from 'chai';
 import type { ClientId } from '../../../src/core/types/ids.js';
 import type { Member } from '../../../src/core/types/membership.js';
 import type { ReplicationMember } from '../../../src/server/members/replication-peers.js';
-import { SwitchoverMonitor, chooseSwitchoverTarget } from '../../../src/server/members/switchover.js';
+import {
+  MAX_SWITCHOVER_MS,
+  SwitchoverMonitor,
+  chooseSwitchoverTarget,
+} from '../../../src/server/members/switchover.js';
 
 function member(id: number, role: Member['role'] = 'voter'): Member {
   return { id, role, address: { address: `10.0.0.${id}`, port: '7001' }, journal: '' };
@@ -32,20 +36,21 @@ describe('a kept program that is moved', () => {
       const chosen = chooseSwitchoverTarget(members, [keeping(1), keeping(2, change)], HOLDER, 2);
       return chosen.ok ? '' : chosen.text;
     };
-    expect(refusal({ is_present: false })).to.equal(
-      "member 2 doesn't answer: start it again at 10.0.0.2:7001",
-    );
-    expect(refusal({ is_failing: true })).to.include('the log there says why');
+    expect(refusal({ is_present: false })).to.equal('member 2 is unreachable: restart it at 10.0.0.2:7001');
+    expect(refusal({ is_failing: true })).to.include('see the log there');
+    expect(refusal({ is_failing: true, problem: 'the volume is full' })).to.include('the volume is full');
     expect(refusal({ session: 0 as ClientId })).to.include('try again');
     const none = chooseSwitchoverTarget(members, [keeping(1)], HOLDER, undefined);
-    expect(none.ok ? '' : none.text).to.match(/^member 2 keeps no program: .*--keep.*; member 3 keeps/);
+    expect(none.ok ? '' : none.text).to.match(
+      /^member 2 does not replicate the program: .*--keep.*; member 3 does not/,
+    );
     const learner = chooseSwitchoverTarget(
       [member(1), member(2, 'learner')],
       [keeping(1), keeping(2)],
       HOLDER,
       2,
     );
-    expect(learner).to.eql({ ok: false, text: "member 2 doesn't vote, and only has a copy" });
+    expect(learner).to.eql({ ok: false, text: 'member 2 is not a voter, and only has a copy' });
     expect(chooseSwitchoverTarget([member(1)], [keeping(1)], HOLDER, undefined)).to.eql({
       ok: false,
       text: 'there is no other member',
@@ -54,8 +59,8 @@ describe('a kept program that is moved', () => {
 
   it('has arrived when it stays there, and not if it fails again and again', () => {
     const look = (...steps: readonly [now_ms: number, ...all: ReplicationMember[]][]): unknown[] => {
-      const arrival = new SwitchoverMonitor({ self: HOLDER, wanted: 2, now_ms: 0 });
-      return steps.map(([now_ms, ...all]) => arrival.look(all, now_ms));
+      const arrival = new SwitchoverMonitor({ wanted: 2, now_ms: 0 });
+      return steps.map(([now_ms, ...all]) => arrival.poll(all, now_ms));
     };
     const there = keeping(2, { runs: 5 });
     expect(look([100, there], [3_000, there], [3_100, there])).to.eql([
@@ -65,14 +70,15 @@ describe('a kept program that is moved', () => {
     const [, failed] = look([100, there], [2_000, keeping(2, { is_failing: true }), keeping(3, { runs: 6 })]);
     expect(failed)
       .to.have.property('text')
-      .that.matches(/can't run at member 2, and another one goes on/);
-    const [, late] = look([10_000, keeping(2)], [10_001, keeping(2)]);
+      .that.matches(/cannot run on member 2, so another member takes over/);
+    const [slow, late] = look([MAX_SWITCHOVER_MS, keeping(2)], [MAX_SWITCHOVER_MS + 1, keeping(2)]);
+    expect(slow, 'a slow start').to.equal(undefined);
     expect(late)
       .to.have.property('text')
-      .that.matches(/member 2 hasn't started it within 10 s/);
+      .that.matches(/has not accepted a connection on member 2 within 600 s/);
     const [stays] = look([10_001, keeping(HOLDER, { runs: 4 }), keeping(2)]);
     expect(stays)
       .to.have.property('text')
-      .that.matches(/runs on at member 1/);
+      .that.matches(/the primary is member 1/);
   });
 });

@@ -192,7 +192,7 @@ describe('monitoring: StatusCollector', () => {
     );
 
     const nowhere = (problem: string): Partial<SelfReport> => {
-      const reason = `the program runs nowhere: ${problem}`;
+      const reason = `the program is not running: ${problem}`;
       return { ready: false, reason, kept: { ...kept, runs_on: null, problem } };
     };
     const answers = {

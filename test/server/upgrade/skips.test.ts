@@ -10,7 +10,7 @@ import type { PeerState } from '../../../src/server/members/peer-state.js';
 import { accepted } from '../../support/make.js';
 import { OneAgent } from '../../support/one-agent.js';
 
-interface Circumstances {
+interface ReadinessInputs {
   readonly failing_entry?: number | null;
   /** What clients were told of entry 0. */
   readonly told?: number;
@@ -23,7 +23,9 @@ interface Circumstances {
 }
 
 /** Asks the leader of three to pass over entry 0. Resolves to its answer, and to what became of its application meanwhile. */
-async function skip(about: Circumstances = {}): Promise<{ answer: unknown; steps: string[]; done: boolean }> {
+async function skip(
+  about: ReadinessInputs = {},
+): Promise<{ answer: unknown; steps: string[]; done: boolean }> {
   const { failing_entry = 0, told = 0, peerState = {}, old, accepts = true } = about;
   const one = new OneAgent(0, 3, { has_app: true, app_follows: true }).lead().log('deadly', 1);
   const steps: string[] = [];
@@ -65,7 +67,7 @@ describe('an entry that an operator wants passed over', () => {
     expect(await skip()).to.eql({ answer: { entry: 0 }, steps: ['held', 'logged', 'released'], done: true });
   });
 
-  const REFUSED: readonly (readonly [string, Circumstances, RegExp])[] = [
+  const REFUSED: readonly (readonly [string, ReadinessInputs, RegExp])[] = [
     [
       'has not ended the application',
       { failing_entry: null },

@@ -1,0 +1,84 @@
+import { describeError } from '../common/errors.js';
+import type { Log } from '../common/logging.js';
+import { KeepError } from './common/errors.js';
+import { DiskSpace } from './program/disk-space.js';
+import { listenerOn } from './program/health.js';
+import { isUsedByOther } from './program/port-owner.js';
+import { whyNoCheckout } from './program/standby-check.js';
+import type { Program } from './program/supervisor.js';
+import type { WorkingFiles } from './program/working-files.js';
+import { replicaPath } from './replica/replica.js';
+
+export interface EligibilityOptions {
+  /** The directory of the replica, and the `--keep` paths. */
+  readonly folder: string;
+  readonly paths: readonly string[];
+  readonly ports: readonly number[];
+  readonly files: WorkingFiles;
+  readonly program: Pick<Program, 'fault'>;
+  readonly log: Log;
+}
+
+/** Checks ahead of a failover whether this machine could run the program. */
+export class Eligibility {
+  readonly #options: EligibilityOptions;
+  readonly #volumes: readonly DiskSpace[];
+  #fault: string | undefined;
+  #file_conflict: KeepError | undefined;
+  #port_conflict: string | undefined;
+  #logged: string | undefined;
+
+  constructor(options: EligibilityOptions) {
+    const { folder, paths, log } = options;
+    this.#options = options;
+    this.#volumes = [...paths, replicaPath(folder, 0)].map((path) => new DiskSpace(path, log));
+  }
+
+  /** A full volume, which is a reason to fail over from the primary too. */
+  get disk_problem(): string | undefined {
+    return this.#volumes.find(({ is_full }) => is_full)?.problem;
+  }
+
+  /** Why this replica cannot become the primary. */
+  get fault(): string | undefined {
+    return this.#fault ?? (this.#file_conflict?.code === 'in-use' ? undefined : this.#file_conflict?.message);
+  }
+
+  /** Another process has the program's port or database. It may be gone by the time of a failover. */
+  get conflict(): string | undefined {
+    return this.#port_conflict ?? this.#file_conflict?.message;
+  }
+
+  async pollDisks(): Promise<void> {
+    const { paths } = this.#options.files;
+    for (const [i, volume] of this.#volumes.entries()) await volume.poll(paths[i]);
+  }
+
+  /** Checks a node that is not the primary. `is_replica`: the program runs elsewhere, so any database here is stale. */
+  async pollStandby(is_replica: boolean): Promise<void> {
+    const { folder, ports, files, program, log } = this.#options;
+    try {
+      this.#fault = (await program.fault()) ?? (await whyNoCheckout(folder, files.paths));
+      const port = is_replica ? ports.find(isUsedByOther) : undefined;
+      this.#port_conflict =
+        port === undefined
+          ? undefined
+          : (this.#port_conflict ??
+            `${listenerOn(port)} listens on the program's port ${port}. Stop that process`);
+      this.#file_conflict = undefined;
+      if (is_replica && this.#fault === undefined) await files.retire();
+    } catch (error) {
+      if (error instanceof KeepError) this.#file_conflict = error;
+      else this.#fault = describeError(error);
+    }
+    const problem = this.fault ?? this.conflict;
+    if (problem !== undefined && problem !== this.#logged)
+      log('warn', 'keep-ineligible', `this node cannot become the primary: ${problem}`);
+    this.#logged = problem;
+  }
+
+  /** Forgets the results of `pollStandby`, once this node is the primary. */
+  reset(): void {
+    this.#fault = this.#file_conflict = this.#port_conflict = this.#logged = undefined;
+  }
+}

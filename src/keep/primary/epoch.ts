@@ -1,0 +1,220 @@
+import type { Log } from '../../common/logging.js';
+import type { DatabaseNames } from '../program/database-names.js';
+import { ProgramHealth, type ProgramHealthOptions } from '../program/health.js';
+import type { EpochState, Marker } from '../program/marker.js';
+import { findStrayDatabase } from '../program/stray-database.js';
+import type { Program } from '../program/supervisor.js';
+import type { WorkingFiles } from '../program/working-files.js';
+import { replicaPath } from '../replica/replica.js';
+import type { WalReader } from '../sqlite/wal-reader.js';
+import { ChangeCapture, isQuiet, lastWrite_ms, type AttachMode } from './capture.js';
+import { WalThrottle } from './wal-throttle.js';
+
+/** A new database that is still being written this long after the program began to listen is attached anyway. */
+const MAX_ATTACH_DELAY_MS = 3_000;
+
+/** The settings and drivers that cannot share a database in WAL mode. */
+export const WAL_ADVICE =
+  'If the program reports "database is locked" or "unable to open database file", remove journal_mode=DELETE, ' +
+  'locking_mode=EXCLUSIVE and nolock from its SQLite settings; for Prisma, set PRISMA_SCHEMA_DISABLE_ADVISORY_LOCK=1';
+
+export interface PrimaryEpochOptions {
+  readonly marker: Omit<Marker, 'file' | 'lock' | 'state'>;
+  /** The `--keep` paths, and the directory of the replica. */
+  readonly paths: readonly string[];
+  readonly folder: string;
+  readonly run: string;
+  readonly files: WorkingFiles;
+  readonly names: DatabaseNames;
+  readonly program: Program;
+  readonly log: Log;
+  /** Whether the program is running and has not been asked to stop. */
+  readonly isRunning: () => boolean;
+  readonly hasOutput: () => boolean;
+  readonly onLost: () => void;
+}
+
+/** One run of the program. */
+interface Run {
+  readonly health: ProgramHealth;
+  /** Unix time. */
+  readonly started_ms: number;
+  listening_ms: number | undefined;
+  written_ms: number;
+  /** Whether a poll has checked the program's files since it began to listen. */
+  is_checked: boolean;
+  has_served: boolean;
+  /** Whether the run opened a database before it was attached. The next run may behave differently. */
+  needs_restart: boolean;
+}
+
+/** The working files and the runs of the program during one epoch on its primary. */
+export class PrimaryEpoch {
+  readonly #options: PrimaryEpochOptions;
+  readonly capture: ChangeCapture;
+  readonly #throttles = new Map<WalReader, WalThrottle>();
+  #run: Run | undefined;
+  #is_prepared = false;
+
+  constructor(options: PrimaryEpochOptions) {
+    const { paths, folder, log, onLost } = options;
+    this.#options = options;
+    this.capture = new ChangeCapture({
+      paths,
+      log,
+      onLost,
+      replicaOf: (file) => replicaPath(folder, file),
+      findStray: () => this.#findStray(),
+      onAttached: (reader) => this.#onAttached(reader),
+    });
+  }
+
+  get number(): number {
+    return this.#options.marker.epoch;
+  }
+
+  get health(): ProgramHealth | undefined {
+    return this.#run?.health;
+  }
+
+  /** Whether the proxy may connect clients to the program. */
+  get is_serving(): boolean {
+    return this.#run?.has_served === true && this.#run.health.is_listening && this.#options.isRunning();
+  }
+
+  /** Whether the program listens, and waits only for a poll before it serves. */
+  get awaits_poll(): boolean {
+    return this.#run?.is_checked === false && this.#run.health.is_listening;
+  }
+
+  /** Why some requests would get no response; undefined if all would. */
+  get problem(): string | undefined {
+    return this.capture.problem ?? this.#run?.health.problem;
+  }
+
+  /** The file modes of the databases in octal, separated by commas. */
+  get modes(): string | undefined {
+    const modes = this.capture.readers.map(({ mode }) => mode.toString(8));
+    return modes.length === this.#options.paths.length ? modes.join() : undefined;
+  }
+
+  /** The working files belong to this epoch from now on. */
+  prepared(): void {
+    this.#is_prepared = true;
+    this.record('running');
+  }
+
+  started(health: Omit<ProgramHealthOptions, 'program' | 'run' | 'database' | 'log'>): void {
+    const { program, run, paths, log } = this.#options;
+    this.#run = {
+      health: new ProgramHealth({ ...health, program, run, log, database: paths[0] ?? '' }),
+      started_ms: Date.now(),
+      listening_ms: undefined,
+      written_ms: 0,
+      is_checked: false,
+      has_served: false,
+      needs_restart: false,
+    };
+  }
+
+  ended(): void {
+    this.#run?.health.end();
+    this.#run = undefined;
+  }
+
+  /** See `ChangeCapture.poll`. */
+  async poll(): Promise<number | 'blocked' | undefined> {
+    const run = this.#run;
+    const was_listening = run?.health.is_listening === true;
+    if (was_listening) run.listening_ms ??= performance.now();
+    const chunks = await this.capture.poll(this.#attachMode);
+    // A program whose responses are withheld still gets requests: one of them may make it open its database.
+    if (was_listening && (typeof chunks === 'number' || this.capture.problem !== undefined)) {
+      run.is_checked = true;
+      run.has_served ||= !this.#is_restart_due;
+    }
+    return chunks;
+  }
+
+  get #attachMode(): AttachMode {
+    const run = this.#run;
+    if (run === undefined || this.#options.hasOutput()) return 'now';
+    if (run.listening_ms === undefined) return 'later';
+    return performance.now() - run.listening_ms < MAX_ATTACH_DELAY_MS ? 'when-quiet' : 'now';
+  }
+
+  #findStray(): string | undefined {
+    const { files, run: command, program, hasOutput } = this.#options;
+    const [run, { pid }] = [this.#run, program];
+    if (run === undefined || pid === undefined) return undefined;
+    const is_due = hasOutput() || this.awaits_poll || this.capture.is_blocked;
+    return is_due
+      ? findStrayDatabase({ databases: files.paths, run: command, pid, started_ms: run.started_ms })
+      : undefined;
+  }
+
+  #onAttached({ path, was_switched }: WalReader): void {
+    const run = this.#run;
+    if (run !== undefined) run.needs_restart ||= was_switched || !run.has_served;
+    if (!was_switched) return;
+    const text = `switched ${path} to journal_mode=WAL. Back it up with "paxosd copy", because a copy of the file alone lacks recent commits. ${WAL_ADVICE}`;
+    this.#options.log('warn', 'keep-wal', text);
+  }
+
+  get #is_restart_due(): boolean {
+    return this.#run?.needs_restart === true && this.#options.paths.every(isQuiet);
+  }
+
+  /** Whether to restart the program, so that one that cannot start on a replicated database fails now and not at a failover. */
+  takeRestart(isIdle: () => boolean): boolean {
+    const run = this.#run;
+    if (run?.is_checked !== true || !this.#is_restart_due || !this.#options.isRunning() || !isIdle())
+      return false;
+    const text = `restarting ${this.#options.run} once, to check that it can start on a replicated database`;
+    this.#options.log('info', 'keep-restarts', text);
+    return true;
+  }
+
+  /** Called periodically. */
+  tick(): void {
+    const { paths, names, program, isRunning } = this.#options;
+    const run = this.#run;
+    if (run?.health.is_listening === false) {
+      const written_ms = Math.max(...paths.map(lastWrite_ms));
+      if (written_ms !== run.written_ms) run.health.noteProgress();
+      run.written_ms = written_ms;
+    }
+    if (this.is_serving && this.capture.is_opened) names.confirm();
+    for (const reader of this.capture.readers) {
+      const throttle =
+        this.#throttles.get(reader) ??
+        new WalThrottle({
+          reader,
+          freeze: () => program.freeze(`wal ${reader.path}`),
+          thaw: () => program.thaw(`wal ${reader.path}`),
+          isActive: isRunning,
+        });
+      this.#throttles.set(reader, throttle);
+      void throttle.poll();
+    }
+  }
+
+  /** Updates the markers, which decide later whether the working files can be deleted. */
+  record(state: EpochState): void {
+    if (this.#is_prepared)
+      this.#options.files.record({ ...this.#options.marker, state }, this.capture.positions);
+  }
+
+  /** Releases the files, once the program has exited. At a shutdown they are checkpointed first. */
+  close(state: 'stopped' | 'superseded', is_shutdown: boolean): void {
+    this.ended();
+    try {
+      if (is_shutdown) for (const reader of this.capture.readers) reader.finish();
+      // Without a reader this node holds no lock, and another node on this machine may be using the markers.
+      if (this.capture.readers.length > 0) this.record(state);
+    } finally {
+      this.capture.close();
+      this.#options.files.endRecording();
+    }
+  }
+}

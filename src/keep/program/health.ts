@@ -1,0 +1,167 @@
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Log } from '../../common/logging.js';
+import { describeProcesses, isStopped, processesWithOpen } from '../common/processes.js';
+import { isListening } from '../proxy/dial.js';
+import { LOOPBACK_HOSTS, PortOwner, socketsAt, type LoopbackHost } from './port-owner.js';
+import type { Program } from './supervisor.js';
+
+/** The interval between checks while the program is starting, and once it listens. */
+const PROBE_MS = 20;
+const CHECK_MS = 1_000;
+
+/** A port on which the program does not listen is logged after this time. */
+const WARN_MS = 10_000;
+
+export interface ProgramHealthOptions {
+  readonly program: Pick<Program, 'pid' | 'is_frozen'>;
+  readonly run: string;
+  /** The program's first database, which identifies its processes. */
+  readonly database: string;
+  readonly ports: readonly number[];
+  readonly timeout_ms: number;
+  readonly log: Log;
+  readonly onChange: () => void;
+}
+
+interface Port {
+  readonly port: number;
+  readonly owner: PortOwner;
+  /** The address at which the program was seen to accept a connection. */
+  host: LoopbackHost | undefined;
+  is_foreign: boolean;
+}
+
+/** Observes whether one run of the program accepts connections. */
+export class ProgramHealth {
+  readonly #options: ProgramHealthOptions;
+  readonly #ports: readonly Port[];
+  /** Consecutive checks in which the program was stopped by a signal that this node did not send. */
+  #stopped_checks = 0;
+  /** When the program last started, listened or wrote to its database. */
+  #progress_ms = performance.now();
+  #complete_ms = performance.now();
+  #logged: string | undefined;
+  #has_ended = false;
+
+  constructor(options: ProgramHealthOptions) {
+    const { ports, database } = options;
+    this.#options = options;
+    this.#ports = ports.map((port) => ({
+      port,
+      owner: new PortOwner(port, database),
+      host: undefined,
+      is_foreign: false,
+    }));
+    void this.#watch();
+  }
+
+  /** Whether the program accepts connections on at least one port. */
+  get is_listening(): boolean {
+    return this.#stopped_checks < 2 && this.#ports.some(({ host }) => host !== undefined);
+  }
+
+  /** Whether the program has accepted no connection, and made no progress, within the start timeout. */
+  get is_overdue(): boolean {
+    return !this.is_listening && performance.now() - this.#progress_ms > this.#options.timeout_ms;
+  }
+
+  /** Why some clients cannot reach the program; undefined if all can. */
+  get problem(): string | undefined {
+    const { run } = this.#options;
+    if (this.#stopped_checks >= 2) return `${run} was stopped by a signal. Send it SIGCONT, or kill it`;
+    const { port, is_foreign } = this.#ports.find(({ host }) => host === undefined) ?? {};
+    if (port === undefined) return undefined;
+    return is_foreign === true
+      ? `${run} is running, but another process listens on its port ${port}. Stop that process`
+      : `${run} does not accept connections on 127.0.0.1:${port}. If it has finished starting, check the port after "=" in --front`;
+  }
+
+  get timeout_ms(): number {
+    return this.#options.timeout_ms;
+  }
+
+  hostOf(front: number): LoopbackHost | undefined {
+    return this.#ports[front]?.host;
+  }
+
+  /** R7: whether the listener behind a front still belongs to the program. */
+  ownsPort(front: number): boolean {
+    const [{ pid }, port] = [this.#options.program, this.#ports[front]];
+    return pid !== undefined && port?.host !== undefined && port.owner.belongsTo(pid, port.host) === true;
+  }
+
+  /** Restarts the start timeout, so that a long migration is not interrupted. */
+  noteProgress(): void {
+    this.#progress_ms = performance.now();
+  }
+
+  end(): void {
+    this.#has_ended = true;
+  }
+
+  async #watch(): Promise<void> {
+    const { program, onChange } = this.#options;
+    for (;;) {
+      const is_starting = performance.now() - this.#complete_ms < WARN_MS || !this.is_listening;
+      await pause(
+        this.problem !== undefined && is_starting && this.#stopped_checks === 0 ? PROBE_MS : CHECK_MS,
+        undefined,
+        { ref: false },
+      );
+      const { pid } = program;
+      if (pid !== undefined && !this.#hasEnded()) await this.#check(pid);
+      if (this.#hasEnded()) return;
+      this.#report();
+      onChange();
+    }
+  }
+
+  /** A method, because the compiler assumes that a field keeps its value across an `await`. */
+  #hasEnded(): boolean {
+    return this.#has_ended;
+  }
+
+  async #check(pid: number): Promise<void> {
+    this.#stopped_checks = isStopped(pid) && !this.#options.program.is_frozen ? this.#stopped_checks + 1 : 0;
+    for (const port of this.#ports) {
+      if (port.host !== undefined && port.owner.belongsTo(pid, port.host) === false) port.host = undefined;
+      if (port.host === undefined) await probe(port, pid);
+    }
+    if (this.is_listening) this.noteProgress();
+  }
+
+  #report(): void {
+    const { problem } = this;
+    const foreign = this.#ports.find(({ is_foreign }) => is_foreign);
+    if (problem === undefined) this.#complete_ms = performance.now();
+    else if (foreign === undefined && performance.now() - this.#complete_ms < WARN_MS) return;
+    if (problem !== undefined && problem !== this.#logged) {
+      if (foreign === undefined) this.#options.log('warn', 'keep-unreachable', problem);
+      else this.#options.log('error', 'keep-foreign', `${problem} (${listenerOn(foreign.port)})`);
+    }
+    this.#logged = problem;
+  }
+}
+
+async function probe(port: Port, pid: number): Promise<void> {
+  let is_foreign = false;
+  for (const host of LOOPBACK_HOSTS) {
+    if (!(await isListening({ address: host, port: String(port.port) }))) continue;
+    const is_own = port.owner.belongsTo(pid, host);
+    is_foreign = is_own === false;
+    if (is_own !== true) continue;
+    port.host = host;
+    break;
+  }
+  port.is_foreign = is_foreign;
+}
+
+/** Names the process that listens on a local port, for a message. */
+export function listenerOn(port: number): string {
+  try {
+    const [socket] = LOOPBACK_HOSTS.flatMap((host) => socketsAt(port, host));
+    return describeProcesses(socket === undefined ? [] : processesWithOpen(socket));
+  } catch {
+    return describeProcesses([]);
+  }
+}

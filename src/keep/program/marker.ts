@@ -1,0 +1,124 @@
+import { closeSync, constants, ftruncateSync, openSync, readFileSync, statSync, writeSync } from 'node:fs';
+import { setTimeout as pause } from 'node:timers/promises';
+import { tryLockRange } from '../../journal/native-lock.js';
+import { openToUse } from '../sqlite/database-file.js';
+import { resolveLinks } from '../sqlite/paths.js';
+import type { FilePosition } from '../sqlite/wal-reader.js';
+
+/**
+ * `running`: the node is the primary, or was when it crashed. `unconfirmed`: the primary cannot reach a majority. `stopped`: the node shut down without a switchover. `superseded`: the epoch has ended.
+ */
+export type EpochState = 'running' | 'unconfirmed' | 'stopped' | 'superseded';
+
+/** The contents of `DATABASE.held`: which node last used the working file, and how much of the file is in the log. */
+export interface Marker {
+  /** The name of the node's journal, which is unique to one data directory of one cluster. */
+  readonly journal: string;
+  readonly epoch: number;
+  /** The number of entries that the node knew to be chosen when the epoch began. */
+  readonly entry: number;
+  readonly state: EpochState;
+  /** Whether no other path can have a newer working file: there is one voter, or all nodes share this path. */
+  readonly is_only_copy: boolean;
+  /** The node's lock file, which is the marker of the first database. */
+  readonly lock: string;
+  /** Absent until the node has attached to the database. */
+  readonly file?: FilePosition | undefined;
+}
+
+/** Any user who can read the database can run `paxosd copy`, which reads the marker. */
+export const MARKER_MODE = 0o644;
+
+export function markerPath(database: string): string {
+  return `${database}.held`;
+}
+
+/** Returns undefined if the marker is missing, torn, or in the format of 0.3.0, which proves nothing. */
+export function readMarker(database: string): Marker | undefined {
+  try {
+    const [line = ''] = readFileSync(markerPath(database), 'utf8').split('\n');
+    const marker = JSON.parse(line) as Partial<Marker> | null;
+    return typeof marker?.journal === 'string' ? (marker as Marker) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Updates a marker in place, because the start lock belongs to its inode. A lost update only makes a later check more cautious. */
+export class MarkerWriter {
+  readonly #fd: number;
+  #line = '';
+
+  constructor(database: string) {
+    this.#fd = openSync(markerPath(database), constants.O_RDWR | constants.O_CREAT, MARKER_MODE);
+  }
+
+  write(marker: Marker): void {
+    const line = `${JSON.stringify(marker)}\n`;
+    if (line === this.#line) return;
+    try {
+      const bytes = writeSync(this.#fd, line, 0);
+      if (this.#line === '') ftruncateSync(this.#fd, bytes);
+      this.#line = line;
+    } catch {
+      // The disk is full, which `DiskSpace` reports.
+    }
+  }
+
+  close(): void {
+    closeSync(this.#fd);
+  }
+}
+
+/** Whether a working file has the cluster's current data. `last-known`: it had them when its node was stopped. */
+export type Freshness =
+  | { readonly type: 'current' | 'last-known' }
+  | { readonly type: 'stale'; readonly reason: string };
+
+/** A primary releases the lock while it restarts the program, and may miss a few confirmations. */
+const SETTLE_MS = 2_000;
+const RETRY_MS = 50;
+
+/** Checks the working file at `path` before it is exported. A database that no node has used is current. */
+export async function freshnessOf(path: string, settle_ms = SETTLE_MS): Promise<Freshness> {
+  const database = resolveLinks(path);
+  const end_ms = performance.now() + settle_ms;
+  for (;;) {
+    const freshness = freshnessNow(database);
+    if (freshness.type !== 'stale' || performance.now() >= end_ms) return freshness;
+    await pause(RETRY_MS);
+  }
+}
+
+function freshnessNow(database: string): Freshness {
+  const stale = (reason: string): Freshness => ({ type: 'stale', reason });
+  const marker = readMarker(database);
+  if (marker === undefined) {
+    // The marker of 0.3.0 has no state, and only that of the first database is locked.
+    const is_used = (statSync(markerPath(database), { throwIfNoEntry: false })?.size ?? 0) > 0;
+    return { type: !is_used || isLocked(markerPath(database)) ? 'current' : 'last-known' };
+  }
+  if (marker.is_only_copy && marker.state !== 'superseded') return { type: 'current' };
+  switch (marker.state) {
+    case 'running':
+      return isLocked(marker.lock)
+        ? { type: 'current' }
+        : stale('the program is not running on this machine');
+    case 'unconfirmed':
+      return stale('this node has lost contact with the majority');
+    case 'superseded':
+      return stale('this node is no longer the primary');
+    case 'stopped':
+      return { type: 'last-known' };
+  }
+}
+
+function isLocked(path: string): boolean {
+  const fd = openToUse(path, constants.O_RDONLY);
+  if (fd === undefined) return false;
+  try {
+    return !tryLockRange(fd, { offset: 0, length: 0 }, 'shared');
+  } finally {
+    closeSync(fd);
+  }
+}

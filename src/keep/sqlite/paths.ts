@@ -1,0 +1,47 @@
+import { lstatSync, readFileSync, readlinkSync, realpathSync, statSync, type BigIntStats } from 'node:fs';
+import { basename, dirname, join, resolve } from 'node:path';
+import { KeepError } from '../common/errors.js';
+
+/** The kernel's limit on symbolic links in one path. */
+const MAX_LINKS = 40;
+
+/**
+ * Returns the path under which SQLite opens a database, and next to which it puts `-wal` and `-shm`. Unlike `realpath`, this also resolves dangling links and missing directories.
+ */
+export function resolveLinks(path: string, depth = 0): string {
+  if (depth > MAX_LINKS)
+    throw new KeepError('unreadable', `Cannot resolve ${path}: its symbolic links form a loop.`);
+  try {
+    return realpathSync.native(path);
+  } catch {
+    const absolute = resolve(path);
+    const real = join(resolveLinks(dirname(absolute), depth), basename(absolute));
+    if (lstatSync(real, { throwIfNoEntry: false })?.isSymbolicLink() !== true) return real;
+    return resolveLinks(resolve(dirname(real), readlinkSync(real)), depth + 1);
+  }
+}
+
+/** Whether a resolved path is a mount point, such as a file that is mounted into a container. */
+export function isMountPoint(path: string): boolean {
+  const unescape = (field: string): string =>
+    field.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)));
+  return readFileSync('/proc/self/mountinfo', 'utf8')
+    .split('\n')
+    .some((line) => unescape(line.split(' ')[4] ?? '') === path);
+}
+
+/** Identifies one version of one file. The device number is left out, because it can change at a reboot. */
+export function stampOf({ ino, birthtimeNs, size, mtimeNs }: BigIntStats): string {
+  return `${ino}/${birthtimeNs} ${size} ${mtimeNs}`;
+}
+
+/** Returns the stamp of the file at `path`, or an empty string if there is none. */
+export function stampAt(path: string): string {
+  const stats = statSync(path, { bigint: true, throwIfNoEntry: false });
+  return stats === undefined ? '' : stampOf(stats);
+}
+
+/** Whether two stamps describe the same file, possibly with different contents. */
+export function isSameFile(stamp: string, other: string): boolean {
+  return stamp.split(' ')[0] === other.split(' ')[0];
+}
