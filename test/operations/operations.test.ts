@@ -10,9 +10,9 @@ const TIMEOUT_MS = 240_000;
  * neither their coverage nor their duration. `npm run test:operations` selects steps at random.
  */
 const SEEDS: readonly Pick<SeedOptions, 'seed' | 'steps'>[] = [
-  { seed: 1, steps: ['install', 'switchover'] },
-  { seed: 2, steps: ['install', 'full-restart'] },
-  { seed: 3, steps: ['install', 'replace'] },
+  { seed: 1, steps: ['install', 'edit-on-replica', 'correct-mistake', 'copy'] },
+  { seed: 2, steps: ['install-with-symlink', 'correct-mistake', 'wrong-database-path'] },
+  { seed: 3, steps: ['install', 'replace', 'missing-service-flags'] },
   { seed: 6, steps: ['install', 'restore'] },
 ];
 
