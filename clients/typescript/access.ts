@@ -16,7 +16,7 @@ export interface Access {
   readonly credentials?: ClientFile | undefined;
 }
 
-/** A connecting socket and the token that its first message must carry. */
+/** A connecting socket and the authentication token that its first message must carry. */
 export interface Opened {
   readonly socket: Socket;
   readonly token: string | undefined;

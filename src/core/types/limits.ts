@@ -22,21 +22,30 @@ export const MESSAGE_OVERHEAD_BYTES = 473;
 export const MAX_VALUE_COST = MAX_DATAGRAM_BYTES - MESSAGE_OVERHEAD_BYTES;
 
 /**
- * The largest value, counted the same way, once the cluster has agreed on format 2. Messages with a value
- * above MAX_VALUE_COST are sent over TCP (spec.md, "Large values").
+ * The largest value, counted the same way, once a configuration entry records that all members support format
+ * version 2. Messages with a value above MAX_VALUE_COST are sent over TCP (spec.md, "Large values").
  */
 export const MAX_LARGE_VALUE_COST = 1024 * 1024;
 
 /** The longest message with a value. */
 export const MAX_MESSAGE_BYTES = MAX_LARGE_VALUE_COST + MESSAGE_OVERHEAD_BYTES;
 
-/** W: how far above a commit index an acceptor accepts. Four times MAX_ENTRIES_IN_FLIGHT. */
+/**
+ * The accept window (W in spec.md): how many entries beyond its own or the sender's commit index an acceptor
+ * accepts. Four times MAX_ENTRIES_IN_FLIGHT.
+ */
 export const ACCEPT_WINDOW_ENTRIES = 4096;
 
-/** S: sessions in the exactly-once table. 4096 × 256 numbers fit into about 60 MB. */
+/**
+ * Sessions in the table that deduplicates requests (S in spec.md). With 256 request numbers each, they take
+ * about 60 MB.
+ */
 export const MAX_SESSIONS = 4096;
 
-/** K: executed numbers kept per session; twice what one client may have in flight. */
+/**
+ * Executed requests whose numbers are kept per session (K in spec.md): twice as many as one client may have
+ * in flight.
+ */
 export const MAX_NUMBERS_PER_SESSION = 256;
 
 /** Rounds stay below this, so that a session id, round × 2^16 + k, is a safe integer. */
@@ -52,9 +61,10 @@ export const MAX_ROUND_JUMP = 2 ** 28;
 export const RECOVERED_ROUND_JUMP = 2 ** 20;
 
 /**
- * Beyond that jump, a rebuilt cluster picks a random starting round within this share of the rounds that a
- * new member accepts as plausible. Clusters rebuilt from the same source then start at different rounds and
- * never issue the same session id. This allows a chain of about 70 rebuilds.
+ * A rebuilt cluster also adds a random offset to its starting round: at most this fraction of the rounds that
+ * remain below MAX_ROUND_JUMP, above which a new member ignores messages. Clusters rebuilt from the same
+ * source then start at different rounds and never issue the same session id. This allows a chain of about 70
+ * rebuilds.
  */
 export const RECOVERED_ROUND_SHARE = 1 / 16;
 
@@ -63,7 +73,7 @@ export const MAX_PROMISE_BYTES = 64 * 1024;
 
 /**
  * Entry numbers from here on identify leadership checks: Prepares by which a leader verifies that it still
- * leads (spec.md, "Reads"). No log gets this long, and as many numbers remain for checks.
+ * leads (spec.md, "Reads"). No log gets this long, and another 2^52 safe integers remain for checks.
  */
 export const FIRST_CHECK_ENTRY = 2 ** 52;
 
@@ -79,7 +89,10 @@ export const MAX_AGENTS = 31;
 
 /* The remaining constants bound memory and work. They may safely differ between agents. */
 
-/** Once all members support it, a vote omits a value longer than this. Repeating a shorter one is cheaper. */
+/**
+ * Once all members support it, an Accepted message omits a value longer than this. For shorter values,
+ * echoing the value is cheaper.
+ */
 export const MAX_VOTED_LENGTH = 16 * 1024;
 
 /** Entries that a leader has proposed and not yet seen chosen. */
@@ -103,19 +116,23 @@ export const MAX_REQUESTS_PER_CLIENT = 128;
 export const MAX_OPEN_READS = 4096;
 
 /**
- * Reads that may be pending in the application; the same as the limit for entries. The others wait in the
- * core, where they can still be dropped if their clients disconnect to retry elsewhere.
+ * Reads that may be pending in the application; equal to MAX_UNANSWERED_ENTRIES, the limit for log entries.
+ * The others wait in the core, where they can still be dropped if their clients disconnect to retry
+ * elsewhere.
  */
 export const MAX_READS_SUBMITTED = 256;
 
 /**
- * Committed entries kept in memory; older ones are read from the journal. This matches the open requests that
- * a leader may have, so that its application gets them from memory. On a busy leader, twice as many would
- * survive two young-generation collections and cost 20 MiB.
+ * Committed entries kept in memory; older ones are read from the journal. This equals MAX_OPEN_REQUESTS, so
+ * that a leader's application gets the entries of all pending requests from memory. On a busy leader, twice
+ * as many would survive two young-generation collections and cost 20 MiB.
  */
 export const RETAINED_ENTRIES = 2048;
 
-/** Total length of the committed values kept in memory. Raw values count with their JSON text. */
+/**
+ * Total length of the committed values kept in memory. An unparsed value (`RawValue`) counts as the length of
+ * its JSON text.
+ */
 export const RETAINED_VALUE_LENGTH = 16 * 1024 * 1024;
 
 /** Total length of the responses cached for clients that retry. */
@@ -126,7 +143,8 @@ export const ANSWER_OVERHEAD_LENGTH = 64;
 
 /**
  * Acceptances kept in memory: those of retained entries and, during catch-up, those of new proposals. Beyond
- * this, only entries within the agent's own window are accepted until memory is freed.
+ * this, only entries within ACCEPT_WINDOW_ENTRIES of the agent's own commit index are accepted until memory
+ * is freed.
  */
 export const MAX_HELD_ENTRIES = 2 ** 19;
 

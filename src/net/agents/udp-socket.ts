@@ -34,7 +34,7 @@ export function enlargeBuffers(socket: Socket): void {
  */
 export function checkSendBuffer(socket: Socket, members: number, log: Log): void {
   const bytes = socket.getSendBufferSize();
-  // One share for each member of a minority that may be offline, and one for the rest.
+  // NEIGHBOUR_BYTES for each member that may be offline (a minority), and once more for all online members.
   const enough_bytes = Math.ceil(members / 2) * NEIGHBOUR_BYTES;
   if (bytes >= enough_bytes) return;
   log(

@@ -1,4 +1,4 @@
-/** Threshold for a large message: twice the size of any request with an ordinary value. */
+/** Threshold for a large message: twice the size of any request whose value fits a datagram. */
 export const LARGE_MESSAGE_BYTES = 128 * 1024;
 
 /** Number of connections that may have a large message incomplete or unanswered: about 20 MB in total. */
@@ -21,8 +21,8 @@ export interface TextSource {
 
 /**
  * Bounds the memory of large requests across all connections (spec.md, "Limits"). A connection needs a slot
- * from the moment its message proves large until the response is sent. Connections without a slot are paused,
- * which applies TCP backpressure. Small messages are unaffected.
+ * from the moment its incomplete message exceeds LARGE_MESSAGE_BYTES until the response is sent. Connections
+ * without a slot are paused, which applies TCP backpressure. Small messages are unaffected.
  */
 export class LargeMessageLimiter<Source extends TextSource> {
   /** Slot holders and their timeouts. The timeout is undefined once the message is complete. */

@@ -14,8 +14,8 @@ export interface ClusterNameOptions {
 }
 
 /**
- * Ensures that the cluster has a name, which its first configuration entry assigns. An outbound call may be
- * the first thing that needs one.
+ * Ensures that the cluster has a name, which its first configuration entry assigns. Outbound calls wait for
+ * that entry, because their idempotency keys include the name.
  */
 export class ClusterName {
   readonly #options: ClusterNameOptions;
