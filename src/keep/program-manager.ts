@@ -288,7 +288,9 @@ export class ProgramManager {
     this.#work = this.#work
       .then(work)
       .catch((error: unknown) => this.#options.log('error', 'keep-failed', describeError(error)))
-      .then(() => void (this.#state.primary === undefined && this.#lock.leave()));
+      .then(() => {
+        if (this.#state.primary === undefined) this.#lock.leave();
+      });
   }
 
   #isOwn({ journal, entry }: Marker): boolean {
@@ -357,7 +359,10 @@ export class ProgramManager {
       log('error', 'keep-failed', describeError(error));
     });
     const lock = is_free === true ? this.#lock.take() : undefined;
-    if (lock === undefined || epoch === undefined) return this.#dispatch({ type: 'ended' });
+    if (lock === undefined || epoch === undefined) {
+      this.#dispatch({ type: 'ended' });
+      return;
+    }
     const started_ms = performance.now();
     this.#stats.started();
     this.#unreplicated.started(this.#state.primary?.is_first === true);

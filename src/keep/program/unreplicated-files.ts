@@ -163,13 +163,17 @@ export class UnreplicatedFiles {
         const path = join(directory, entry.name);
         const subject = join(root, relative(root, path).split('/')[0] ?? '');
         if (this.#warnings.has(subject) || IGNORED.has(entry.name) || this.#isOwn(path)) continue;
-        if (this.#warnings.size >= MAX_WARNINGS)
-          return this.#warn('more', 'further files may be unreplicated; only the first ones are listed');
-        if (++count > MAX_ENTRIES)
-          return this.#warn(
+        if (this.#warnings.size >= MAX_WARNINGS) {
+          this.#warn('more', 'further files may be unreplicated; only the first ones are listed');
+          return;
+        }
+        if (++count > MAX_ENTRIES) {
+          this.#warn(
             root,
             `${named} has more than ${MAX_ENTRIES} files, so the list of unreplicated files may be incomplete`,
           );
+          return;
+        }
         if (entry.isDirectory()) directories.push(path);
         else if (((await lstat(path).catch(() => undefined))?.mtimeMs ?? 0) > this.#started_ms)
           this.#warn(

@@ -125,7 +125,8 @@ export class ProxyServer {
     client.on('error', () => client.destroy());
     if (limits.connections >= limits.max_connections) {
       client.resetAndDestroy();
-      return limits.onRefused();
+      limits.onRefused();
+      return;
     }
     limits.connections++;
     this.#clients.set(client, undefined);
@@ -143,7 +144,10 @@ export class ProxyServer {
     this.#clients.set(client, connection);
     socket.on('error', () => socket.destroy());
     client.pipe(socket);
-    if (upstream.type === 'here') return this.#gate(socket, client);
+    if (upstream.type === 'here') {
+      this.#gate(socket, client);
+      return;
+    }
     socket.pipe(client);
     socket.on('close', (has_failed) => {
       if (has_failed) client.resetAndDestroy();

@@ -200,8 +200,10 @@ export class WalReader {
     while (!this.#is_closed) {
       const is_last = performance.now() > end_ms;
       const accept = this.#guard.beginCheck();
-      if (await areEqual(committedBlocks(this.path, this.#overlay), committedBlocks(replica)))
-        return accept();
+      if (await areEqual(committedBlocks(this.path, this.#overlay), committedBlocks(replica))) {
+        accept();
+        return;
+      }
       if (is_last) throw this.#guard.overwritten();
       await pause(VERIFY_RETRY_MS);
     }
@@ -483,7 +485,7 @@ export class WalReader {
       const may_yield = is_logged && this.#guard.isUnchanged();
       is_passing = hold.yieldToCheckpoint(this.#frames.salts, this.#frames.count, may_yield) || hold.repair();
       // The program's own checkpoint has written to the main file.
-      if (!was_holding && hold.isHolding) this.#guard.trust();
+      if (!was_holding && this.#files.hold.isHolding) this.#guard.trust();
     } catch (error) {
       this.#fail(error);
     }

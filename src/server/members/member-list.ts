@@ -103,7 +103,9 @@ export function memberList(
   state: AgentState,
   stateOf: PeerStateLookup,
   unfit: string | undefined,
-  {
+  extras: MemberListExtras = {},
+): MemberList {
+  const {
     version,
     standby,
     keeps,
@@ -112,19 +114,17 @@ export function memberList(
     waitsFor,
     neighbours = [],
     clockAhead_ms,
-  }: MemberListExtras = {},
-): MemberList {
+  } = extras;
   const { config, learner } = state;
   const { members, voters } = learner.membership;
   const leader = knownLeader(state);
   const present = members.filter(({ role }) => role !== 'gone');
-  const runs = keeps?.runs ?? 0;
-  const others = voters
-    .filter((voter) => voter !== config.self)
-    .map(stateOf)
-    .filter(({ is_present }) => is_present);
-  const self = { unfit, keeps, standby };
-  const eligible = countEligible(voters.includes(config.self) ? [self, ...others] : others);
+
+  const eligible = countEligible(
+    voters.map((voter) =>
+      voter === config.self ? { unfit, keeps, standby, is_present: true } : stateOf(voter),
+    ),
+  );
   const answering = voters.filter((voter) => voter === config.self || stateOf(voter).is_present).length;
   return {
     self: config.self + 1,
@@ -140,27 +140,27 @@ export function memberList(
         return {
           ...place,
           ...own(state, unfit, programText(keeps) + plan),
-          ...(runs > 0 && { runs_program: true as const }),
+          ...primaryFlag(keeps),
           ...(version !== undefined && { version }),
           ...(standby !== undefined && { standby }),
           ...clock,
         };
       const peerState = stateOf(index);
       const presence = presenceOf(peerState);
-      const there = presence === 'here' ? (peerState.keeps?.runs ?? 0) : 0;
+      const there = presence === 'here' ? peerState.keeps : undefined;
       return {
         ...place,
         presence,
         state:
           (presence === 'here' ? activityOf(peerState, index === leader, role) : ABSENT[presence]) +
-          programText(presence === 'here' ? peerState.keeps : undefined) +
+          programText(there) +
           plan,
         behind: peerState.behind ?? null,
         last_heard_ms_ago: peerState.heard_ms_ago ?? null,
         release: peerState.release ?? null,
         ...(peerState.version !== undefined && { version: peerState.version }),
         ...(peerState.standby !== undefined && { standby: peerState.standby.about }),
-        ...(there > 0 && { runs_program: true as const }),
+        ...primaryFlag(there),
         ...clock,
         ...(peerState.refusal !== undefined && { refusal: peerState.refusal }),
       };
@@ -196,6 +196,10 @@ function own(
   };
 }
 
+function primaryFlag(keeps: PeerState['keeps']): Pick<MemberStatus, 'runs_program'> {
+  return (keeps?.runs ?? 0) > 0 ? { runs_program: true } : {};
+}
+
 function programText(keeps: PeerState['keeps']): string {
   if (keeps === undefined) return '';
   if (keeps.runs > 0) return '; runs the program';
@@ -204,10 +208,11 @@ function programText(keeps: PeerState['keeps']): string {
 
 /** Counts the voters that could serve clients if all the others failed over to them. */
 function countEligible(
-  voters: readonly (Pick<PeerState, 'unfit' | 'keeps'> & { readonly standby?: unknown })[],
+  voters: readonly (Pick<PeerState, 'unfit' | 'keeps' | 'is_present'> & { readonly standby?: unknown })[],
 ): number {
-  const has_program = voters.some(({ keeps }) => keeps !== undefined);
-  return voters.filter(({ unfit, keeps, standby }) =>
+  const present = voters.filter(({ is_present }) => is_present);
+  const has_program = present.some(({ keeps }) => keeps !== undefined);
+  return present.filter(({ unfit, keeps, standby }) =>
     has_program
       ? keeps !== undefined && !keeps.is_failing && keeps.problem === undefined
       : unfit === undefined || standby !== undefined,
