@@ -76,6 +76,8 @@ function newRequests(
   const passFor = (right: Right): NodeCredentials | undefined =>
     guard && new NodeCredentials(options.data_dir, state.config.self + 1, right, () => guard.keyring);
   const passes = { read: passFor('read'), write: passFor('write') };
+  // Written now, because the disk may be full by the first request. That request reports any error.
+  for (const pass of Object.values(passes)) void pass?.path().catch(() => undefined);
   const forwarder = new ClusterForwarder({
     servers: () => clientServers(own, state),
     credentials: async (right) => (await passes[right]?.path()) ?? '',

@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { replaceFile } from '../../../journal/storage.js';
 import { credentialsFile } from '../../../keys/credentials-file.js';
@@ -34,7 +35,12 @@ export class NodeCredentials {
     const keyring = this.#keyring();
     if (this.#written_by === keyring && existsSync(this.#path)) return this.#path;
     const text = credentialsFile(keyring, { name: this.#name, role: this.#role, ends_s: 0 });
-    this.#writing = replaceFile(this.#path, text, 0o600).finally(() => (this.#writing = undefined));
+    // A file that is already right is left alone, so that a restart works on a full disk.
+    const write = async (): Promise<void> => {
+      if ((await readFile(this.#path, 'utf8').catch(() => undefined)) !== text)
+        await replaceFile(this.#path, text, 0o600);
+    };
+    this.#writing = write().finally(() => (this.#writing = undefined));
     await this.#writing;
     this.#written_by = keyring;
     return this.#path;
