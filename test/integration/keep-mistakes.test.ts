@@ -1,0 +1,238 @@
+import { expect } from 'chai';
+import { execFileSync } from 'node:child_process';
+import { copyFileSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { networkInterfaces } from 'node:os';
+import { join } from 'node:path';
+import { WAL_LIMIT_BYTES } from '../../src/keep/primary/wal-throttle.js';
+import { useClusters } from '../support/cluster-hooks.js';
+import { freePorts } from '../support/cluster-ports.js';
+import type { Cluster, TestNode } from '../support/cluster.js';
+import { eventually, PROJECT } from '../support/process.js';
+import { needsPython } from '../support/python.js';
+
+const HAS_IPV6 = Object.values(networkInterfaces()).some((all) =>
+  all?.some(({ address }) => address === '::1'),
+);
+
+/** A node with its own directory for `sql_server.py`. */
+class Machine {
+  readonly path: string;
+
+  constructor(
+    readonly node: TestNode,
+    readonly folder: string,
+    readonly port: number,
+    readonly front: number,
+  ) {
+    mkdirSync(folder);
+    this.path = join(folder, 'data.db');
+  }
+
+  flags(keep = this.path): string[] {
+    const run = `python3 ${PROJECT}test/integration/sql_server.py ${this.port} ${this.path}`;
+    return ['--run', run, '--keep', keep, '--front', `127.0.0.1:${this.front}=${this.port}`];
+  }
+
+  /** Sets Python code that the program executes before it listens. */
+  onStartup(code: string): void {
+    writeFileSync(`${this.path}.startup`, code);
+  }
+
+  async sql(statement: string): Promise<unknown> {
+    return (await fetch(`http://127.0.0.1:${this.front}/`, { method: 'POST', body: statement })).json();
+  }
+
+  /** Retries a query that a failover may interrupt. */
+  rows(): Promise<unknown> {
+    return eventually('a response', () => this.sql('select v from t').catch(() => undefined));
+  }
+
+  /** Waits until the node is not ready, for the given reason. */
+  async notReady(reason: RegExp): Promise<void> {
+    await eventually(`the reason ${reason}`, async () => {
+      const { status, body } = await this.node.get('/readyz');
+      return status === 503 && reason.test(String(body['reason'])) ? true : undefined;
+    });
+  }
+
+  async ready(): Promise<void> {
+    await eventually(
+      'the node to be ready',
+      async () => (await this.node.status())?.ready === true || undefined,
+    );
+  }
+}
+
+/** Returns the primary, and then the replicas. */
+function byRole(machines: readonly Machine[]): Promise<[Machine, Machine, Machine]> {
+  return eventually('a primary', async () => {
+    for (const machine of machines.filter(({ node }) => node.running)) {
+      if ((await machine.node.status())?.kept?.runs_on !== machine.node.name) continue;
+      return [machine, ...machines.filter((other) => other !== machine)] as [Machine, Machine, Machine];
+    }
+    return undefined;
+  });
+}
+
+function editByHand(path: string, statement: string): void {
+  const code =
+    'import sqlite3, sys\ndb = sqlite3.connect(sys.argv[1])\ndb.executescript(sys.argv[2])\ndb.close()';
+  execFileSync('python3', ['-c', code, path, statement], { stdio: 'pipe' });
+}
+
+describe('integration: --keep with mistakes', function () {
+  needsPython();
+  this.timeout(120_000);
+  const cluster = useClusters();
+
+  async function machines(nodes: number): Promise<{ all: Cluster; list: [Machine, ...Machine[]] }> {
+    const all = await cluster({ nodes, starting: [] });
+    const ports = await freePorts(2 * nodes);
+    const list = all.nodes.map(
+      (node, i) => new Machine(node, join(all.folder, `m${i}`), ports[2 * i]!, ports[2 * i + 1]!),
+    );
+    return { all, list: list as [Machine, ...Machine[]] };
+  }
+
+  it('survives a long first migration, cp over the database, and edits while it is stopped', async () => {
+    const {
+      all,
+      list: [one],
+    } = await machines(1);
+    one.onStartup(`
+import pathlib, time
+pathlib.Path(options['path']).touch()
+options['host'] = '${HAS_IPV6 ? '::1' : '127.0.0.1'}'
+db = connect()
+if not db.execute('select 1 from sqlite_master').fetchall():
+    db.executescript('create table migrations (v); begin immediate; create table t (v)')
+    time.sleep(1)
+    db.execute('commit')
+db.close()`);
+    await one.node.start(...one.flags());
+    await one.sql("insert into t values ('monday')");
+    expect(one.node.process.log('keep-restarts')).to.have.length(1);
+    const backup = join(all.folder, 'monday.db');
+    expect(await all.command('copy', one.path, backup)).to.include({ code: 0, stderr: '' });
+    await one.sql("insert into t values ('tuesday')");
+    await eventually('the idle checkpoint', () => readFileSync(one.path).includes('tuesday') || undefined);
+
+    copyFileSync(backup, one.path);
+    expect(await one.rows()).to.deep.equal(['monday', 'tuesday']);
+    expect(one.node.process.log('keep-lost')[0]?.msg).to.include('overwritten directly');
+    expect(readFileSync(`${one.path}.before-1`).equals(readFileSync(backup))).to.equal(true);
+
+    await one.node.process.end('SIGTERM');
+    expect((await one.node.refusal()).text).to.include('Start it with --run, --keep and --front');
+    expect((await one.node.refusal(...one.flags(`${one.path}2`))).text).to.include('--keep-renamed');
+    editByHand(one.path, "insert into t values ('offline')");
+    expect((await one.node.refusal(...one.flags())).text).to.include(
+      'was modified while the node was stopped',
+    );
+    execFileSync('mv', [one.path, `${one.path}.edited`]);
+    await one.node.start(...one.flags());
+    expect(await one.rows()).to.deep.equal(['monday', 'tuesday']);
+    const restore =
+      'import sqlite3, sys\nsqlite3.connect(sys.argv[1] + ".edited").backup(sqlite3.connect(sys.argv[1]))';
+    execFileSync('python3', ['-c', restore, one.path]);
+    expect(await one.rows()).to.deep.equal(['monday', 'tuesday', 'offline']);
+  });
+
+  it('fails at the first start, with advice, if the program cannot work in WAL mode', async () => {
+    const {
+      list: [one],
+    } = await machines(1);
+    one.onStartup(
+      "db = connect(); db.execute('pragma busy_timeout=0'); db.execute('pragma journal_mode=delete')",
+    );
+    await one.node.start(...one.flags());
+    expect((await one.node.process.logged('keep-ended')).msg).to.include('journal_mode=DELETE');
+    expect(one.node.process.log('keep-runs')).to.deep.equal([]);
+    await one.notReady(/the program is not running/);
+  });
+
+  it('withholds the responses of a program that writes to another file than --keep names', async () => {
+    const {
+      list: [one],
+    } = await machines(1);
+    await one.node.start(...one.flags(join(one.folder, 'date.db')));
+    const write = one.sql("insert into t values ('x')").then(
+      () => 'acknowledged',
+      () => 'reset',
+    );
+    await one.notReady(/writes to .*data\.db, which is not replicated/);
+    await eventually('the commit', () => readFileSync(one.path).includes('\x0fx') || undefined);
+    await one.node.process.end('SIGTERM');
+    expect(await write).to.equal('reset');
+  });
+
+  it('bounds the WAL of a program that writes continuously without responding', async () => {
+    const {
+      list: [one],
+    } = await machines(1);
+    one.onStartup(`
+import threading, time
+connect().executescript('pragma journal_mode=wal; create table if not exists cache as select 0 n, null b; create table if not exists t (v)')
+def work():
+    db = connect()
+    while not db.execute('select 1 from t').fetchall(): time.sleep(0.02)
+    for i in range(1, 121):
+        db.execute('update cache set n = ?, b = ?', [i, bytes([i]) * (2000000 + i)])
+        time.sleep(0.02)
+    print('finished')
+threading.Thread(target=work, daemon=True).start()`);
+    await one.node.start(...one.flags());
+    await one.sql("insert into t values ('start')");
+    await eventually('the job to finish', () => one.node.output.includes('finished') || undefined, {
+      timeout_ms: 100_000,
+    });
+    expect(await one.sql('select n from cache')).to.deep.equal([120]);
+    expect(statSync(`${one.path}-wal`).size, 'of 240 MB written').to.be.below(4 * WAL_LIMIT_BYTES);
+  });
+
+  it('avoids members that cannot serve, and counts only the others as spares', async () => {
+    const { all, list } = await machines(3);
+    await Promise.all(list.map((one) => one.node.start(...one.flags())));
+    const [first, silent, misplaced] = await byRole(list);
+    await first.sql("insert into t values ('acknowledged')");
+    const mayFail = async (count: number): Promise<void> => {
+      await eventually(
+        `may_fail to be ${count}`,
+        async () => (await first.node.get('/cluster')).body['may_fail'] === count || undefined,
+      );
+    };
+    await mayFail(1);
+
+    silent.onStartup('import time; time.sleep(600)');
+    await silent.node.process.end('SIGTERM');
+    await silent.node.start(...silent.flags(), '--start-timeout-ms', '500');
+    misplaced.onStartup("options['path'] += '-elsewhere'");
+    for (const target of [silent, misplaced]) {
+      await target.ready();
+      const moved = await all.command('move-program', target.node.name);
+      expect(moved, moved.stdout).to.include({ code: 1 });
+      expect(target.node.process.log('keep-runs')).to.deep.equal([]);
+      expect(await first.rows()).to.deep.equal(['acknowledged']);
+    }
+    expect((await byRole(list))[0]).to.equal(first);
+    await mayFail(0);
+
+    rmSync(`${misplaced.path}.startup`);
+    await misplaced.node.process.end('SIGTERM');
+    await misplaced.node.start(...misplaced.flags());
+    await mayFail(1);
+    const { pid } = (await misplaced.node.process.logged('app-started')) as unknown as { pid: number };
+    process.kill(pid, 'SIGSTOP');
+    await first.sql("insert into t values ('later')");
+    await mayFail(0);
+    expect((await all.command('move-program', misplaced.node.name)).stderr).to.include('replica process');
+    process.kill(pid, 'SIGCONT');
+    await mayFail(1);
+
+    expect(await all.command('move-program', misplaced.node.name)).to.include({ code: 0 });
+    expect(await first.rows()).to.deep.equal(['acknowledged', 'later']);
+    expect(() => editByHand(first.path, 'delete from t')).to.throw(/not a database/);
+    const copied = await all.command('copy', first.path, join(all.folder, 'stale.db'));
+    expect([copied.code, copied.stderr.includes('is a replica')]).to.deep.equal([1, true]);
+  });
+});
