@@ -11,7 +11,7 @@ import { hasReplicated } from '../../keep/program/database-names.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { proxyConnections } from '../../server/common/descriptors.js';
 
-/** The flags by which a cluster keeps a program that needn't have been written for it. */
+/** The flags that replicate an unmodified SQLite program. */
 export interface KeepFlags {
   readonly keep?: readonly string[];
   readonly run?: string;
@@ -21,7 +21,9 @@ export interface KeepFlags {
   readonly keepRenamed?: true;
 }
 
-/** The format of the copies' log: nodes on which it differs would fold the log otherwise. */
+/**
+ * The version of the replication log format. Nodes with different versions would apply the log differently.
+ */
 const REPLICA_VERSION = 'kept-1';
 
 const MAX_PORT = 65_535;
@@ -75,7 +77,7 @@ function addDatabase(before: readonly string[], file: string): readonly string[]
   return [...before, file];
 }
 
-/** `0.0.0.0:8090=8000`; without a host only this machine is served. */
+/** Parses a value such as `0.0.0.0:8090=8000`. The host defaults to the loopback address. */
 function readFront(text: string): ProxyPorts {
   const [, outer = '', port = ''] = /^(.*)=([1-9][0-9]{0,4})$/.exec(text) ?? [];
   if (Number(port) < 1 || Number(port) > MAX_PORT)
@@ -88,7 +90,7 @@ function readFront(text: string): ProxyPorts {
   return { listen, port: Number(port) };
 }
 
-/** Refuses what doesn't go together. */
+/** Rejects incomplete or conflicting flags. */
 export function checkKeepFlags(
   flags: KeepFlags & Pick<NodeFlags, 'app' | 'call' | 'callOnce'> & { readonly httpRequests?: true },
 ): void {
@@ -108,7 +110,7 @@ export function checkKeepFlags(
     throw new OptionError(`${other}: cannot be combined with --run "${run}"; use a separate cluster`);
 }
 
-/** What the node runs as its application: the copy of the database. */
+/** Returns the options that run the replica process as the node's application. */
 export function replicaOptions(flags: KeepFlags, data_dir: string): Partial<AgentOptions> {
   if (flags.keep === undefined) {
     if (!hasReplicated(replicaFolder(data_dir))) return {};
@@ -156,7 +158,7 @@ export function programManagerFrom(
   });
 }
 
-/** The flags for a node of a cluster on one machine: each has ports of its own for clients, and the program runs on one. */
+/** Returns the flags for one node of a single-machine cluster. Each node has its own proxy ports. */
 export function keepArguments(flags: KeepFlags, node: number): string[] {
   const { keep, run, front = [] } = flags;
   if (keep === undefined || run === undefined) return [];
@@ -172,7 +174,7 @@ export function keepArguments(flags: KeepFlags, node: number): string[] {
   return [...keep.flatMap((file) => ['--keep', file]), '--run', run, ...fronts, ...optional];
 }
 
-/** Where clients come in at a node of a cluster on one machine. */
+/** Returns the proxy addresses of one node of a single-machine cluster. */
 export function frontsOf({ front = [] }: KeepFlags, node: number): string[] {
   return front.map(({ listen }) => formatAddress({ ...listen, port: String(Number(listen.port) + node) }));
 }

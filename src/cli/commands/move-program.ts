@@ -20,7 +20,7 @@ start. A node that receives SIGTERM switches over automatically.
 Nodes accept this command only from the members' machines, unless they were started with --allow-remote-members.
 Exit codes: 0 the program accepts connections on the target, 1 refused or failed.`;
 
-/** The program may take some seconds to end, and some to start. */
+/** Allows for the time that the program takes to stop and to start. */
 const DEFAULT_TIMEOUT_MS = 150_000;
 
 interface MoveFlags extends AsFlag {
@@ -28,7 +28,7 @@ interface MoveFlags extends AsFlag {
   readonly timeoutMs: number;
 }
 
-/** `paxosd move-program`: has the kept program run on another machine. */
+/** Adds `paxosd move-program`, which switches the primary over to another member. */
 export function addMoveProgram(program: Command): void {
   const move = program
     .command('move-program')

@@ -1,13 +1,17 @@
 /**
- * Why a database can't be followed, or copied.
+ * The reason why a database cannot be read or backed up.
  *
- * Before it is followed: `missing`: there is no such file. `foreign`: it is no SQLite database. `empty`: nobody has made a table in it yet. `in-use`:
- * a program has it for itself, or held for seconds what SQLite holds for moments. `interrupted`: a crash left a transaction half done.
- * `unsupported`: its format can't be followed, or it isn't as the log has it. `unreadable`: the system doesn't let us. `exists`: something stands where
- * a copy should be written.
+ * - `missing`: the file does not exist.
+ * - `foreign`: the file is not a SQLite database.
+ * - `empty`: the database has no table yet.
+ * - `in-use`: another process holds an exclusive lock, or has held a normally brief lock for seconds.
+ * - `interrupted`: a crash left an incomplete transaction.
+ * - `unsupported`: the format is not supported, or the database differs from the replicated state.
+ * - `unreadable`: a system call failed.
+ * - `exists`: the target of a backup exists.
  *
- * While it is followed, `missed`, `replaced` and `damaged` end the epoch: the log doesn't have all that the program has committed, and can't get
- * it any more, so nothing that the program says from then on may leave.
+ * `missed`, `replaced`, `damaged` and `bypassed` end the epoch: some commits can no longer be replicated, so
+ * no further output may be released.
  */
 export type KeepErrorCode =
   | 'missing'
@@ -23,7 +27,7 @@ export type KeepErrorCode =
   | 'damaged'
   | 'bypassed';
 
-/** A database that can't be followed, or not any longer; the message says what, where, and what to do. */
+/** A failure to read or back up a database. The message names the file, the cause and the remedy. */
 export class KeepError extends Error {
   override readonly name = 'KeepError';
 
@@ -35,7 +39,7 @@ export class KeepError extends Error {
     super(message, options);
   }
 
-  /** Whether the program has to be stopped, and started again from what the log has. */
+  /** Whether the program must be stopped and restarted from the replicated state. */
   get endsEpoch(): boolean {
     return ['missed', 'replaced', 'damaged', 'bypassed'].includes(this.code);
   }

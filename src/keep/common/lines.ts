@@ -3,7 +3,7 @@ import { hasCode } from '../../common/errors.js';
 
 const PIECE_BYTES = 1 << 20;
 
-/** The whole lines of a file that may be larger than memory, read as far as they are asked for; none if there is no such file. */
+/** Lazily yields the complete lines of a file that may exceed memory. A missing file has no lines. */
 export function* linesOf(path: string): Generator<string> {
   let file: number;
   try {

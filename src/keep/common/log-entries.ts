@@ -2,26 +2,27 @@ import { MAX_LARGE_VALUE_COST } from '../../core/types/limits.js';
 import { mutants } from './mutants.js';
 
 /**
- * What the log of a kept program says, and what it is folded into (docs/explanation/sqlite-replication.md). An epoch is the time in which one node runs the
- * program. It begins with an entry `hold`, and in it the changes of that node count. Every node folds the log in the same way, so this
- * is a part of the format: another answer to the same entry would be another program.
+ * The state that results from applying the replication log (docs/explanation/sqlite-replication.md). An epoch
+ * is the period in which one node is the primary. It starts with a `hold` entry, and only that node's
+ * changesets are accepted in it. All nodes must apply the log identically, so the responses are part of the
+ * format.
  *
- * The application that keeps a copy on each node calls `fold` for each value of the log, with the session that has sent it, carries
- * out the `deed`, and returns the `answer`. To a value that it is asked beside the log it returns `answerQuestion`.
+ * The replica calls `applyEntry` for each entry with the submitting session, executes the `action` and
+ * returns the `answer`. It serves read-only requests with `respondToEpochCheck`.
  */
 export interface Epochs {
-  /** 0: nobody has held yet. */
+  /** 0 before the first promotion. */
   readonly epoch: number;
-  /** The node that runs the program, and its session with the log: only what comes by that session counts. */
+  /** The primary and its log session. Only chunks from that session are accepted. */
   readonly node: number;
   readonly session: number;
-  /** Number of the last part of a change that counts in this epoch. */
+  /** The sequence number of the last chunk accepted in this epoch. */
   readonly no: number;
-  /** Parts at the end whose change isn't whole yet. */
+  /** The number of trailing chunks whose changeset is incomplete. */
   readonly unfinished: number;
-  /** Whether any change was whole: only then the copies are a database. */
+  /** Whether any changeset has completed. Only then do the replicas contain a database. */
   readonly has_files: boolean;
-  /** How many databases the program has; the first epoch says so, for good. */
+  /** The number of databases, fixed by the first epoch. */
   readonly files: number;
 }
 
@@ -35,63 +36,63 @@ export const NO_EPOCH: Epochs = {
   files: 1,
 };
 
-/** A program has so many databases at most. */
+/** The maximum number of databases of a program. */
 export const MAX_FILES = 9;
 
-/** From here on that node runs the program. Its session is named, as another node may ask for it. */
+/** The entry that promotes a node. It names the session because another node may submit it. */
 export interface Hold {
   readonly epoch: number;
   readonly node: number;
   readonly session: number;
-  /** How many databases the program has; absent: one. */
+  /** The number of databases (default: 1). */
   readonly files?: number;
 }
 
-/** A part of a change, and most often all of it. */
+/** A piece of a changeset. Most changesets have only one. */
 export interface Chunk {
   readonly epoch: number;
-  /** Counted from 1 in each epoch. */
+  /** The sequence number, from 1 in each epoch. */
   readonly no: number;
-  /** Whether the change ends with it. */
+  /** Whether this chunk completes the changeset. */
   readonly is_last: boolean;
-  /** Which database it is about, counted from 0; absent: the first. The parts of a change may be about several. */
+  /** The index of the database (default: 0). One changeset may span several databases. */
   readonly file?: number;
-  /** In base64url, of which no character costs a value more than one byte. */
+  /** Encoded as base64url, so that each character costs one byte in a log value. */
   readonly content: string;
 }
 
-/** The content of a part, and the number of the database that it is about. */
+/** The content of a chunk and the index of its database. */
 export interface FileChunk {
   readonly file: number;
   readonly content: string;
 }
 
-/** What a copy has to do with an entry that counts. */
+/** The work of a replica for an accepted entry. */
 export type Action =
-  /** An epoch begins: forget the parts that are kept. If this node is named, its holder has to hear of it. */
+  /** An epoch starts: discard the spooled chunks and publish the epoch to the local node. */
   | { readonly type: 'begin' }
-  /** Keep this behind the other parts. They may be as large as the database: they belong on the disk. */
+  /** Append the chunk to the spool, which is on disk because it can be as large as the database. */
   | ({ readonly type: 'keep' } & FileChunk)
-  /** Apply the parts that are kept, and this one, as one change. */
+  /** Apply the spooled chunks and this one as a single changeset. */
   | ({ readonly type: 'apply' } & FileChunk);
 
 export interface Applied {
   readonly epochs: Epochs;
-  /** What the sender is told. */
+  /** The response to the submitter. */
   readonly answer: string;
-  /** Undefined: the entry changes nothing. */
+  /** Undefined if the entry has no effect. */
   readonly action: Action | undefined;
 }
 
-/** What the log answers. `over`: what was asked didn't count, as that epoch is the present one. */
+/** A parsed response. `counts`: accepted. `over`: rejected, with the current epoch and its primary. */
 export type LogResponse =
   | { readonly type: 'counts'; readonly epoch: number }
   | { readonly type: 'over'; readonly epoch: number; readonly node: number };
 
-/** What a part may hold, so that the log takes it with all that stands around it. */
+/** The maximum content of a chunk, which leaves space for the rest of the log entry. */
 export const MAX_CONTENT_LENGTH = MAX_LARGE_VALUE_COST - 128;
 
-/** Entries have one spelling only: parsers of JSON differ, and the answers of all nodes must not. */
+/** Entries have one canonical form, because JSON parsers differ and all nodes must respond identically. */
 const NUMBER = '(0|[1-9]\\d{0,15})';
 const FROM_ONE = '([1-9]\\d{0,15})';
 const HOLD = new RegExp(
@@ -106,7 +107,7 @@ const COUNTS = new RegExp(`^\\{"counts":${NUMBER}\\}$`);
 const OVER = new RegExp(`^\\{"over":${NUMBER},"node":${NUMBER}\\}$`);
 const NO_CONTENT = /[^\w-]/;
 
-/** The answer to everything else that somebody logs. */
+/** The response to any other value. It is replicated state, so its text must not change. */
 const FOREIGN = JSON.stringify({
   error: 'this log belongs to a program that is kept: use another cluster for other values',
 });
@@ -121,7 +122,7 @@ export function formatChunk({ epoch, no, is_last, content, file = 0 }: Chunk): s
   return `{"hold":${epoch},"no":${no},${which}"${is_last ? 'pages' : 'part'}":"${content}"}`;
 }
 
-/** Asks whether this is still the present epoch. An epoch that was never there asks for the present one. */
+/** Formats a request that checks whether `epoch` is current. Any other epoch yields the current one. */
 export function formatEpochCheck(epoch: number): string {
   return `{"holds":${epoch}}`;
 }
@@ -143,7 +144,7 @@ export function parseChunk(text: string): Chunk | undefined {
   return isExact && !NO_CONTENT.test(content) ? part : undefined;
 }
 
-/** Reads what the log has answered; undefined: it is no answer to an entry of a kept program. */
+/** Returns undefined if `text` is not a response to a replication entry. */
 export function parseResponse(text: string): LogResponse | undefined {
   const [counts] = numbersOf(COUNTS, text) ?? [];
   if (counts !== undefined) return { type: 'counts', epoch: counts };
@@ -157,7 +158,7 @@ function numbersOf(form: RegExp, text: string): number[] | undefined {
   return numbers?.every(Number.isSafeInteger) === true ? numbers : undefined;
 }
 
-/** What one value of the log does to the state. `session`: who has sent it. Any text at all has an answer. */
+/** Applies one log value, submitted by `session`. Every possible text has a response. */
 export function applyEntry(epochs: Epochs, value: string, session: number): Applied {
   const hold = parseHold(value);
   if (hold !== undefined) return applyHold(epochs, hold);
@@ -166,7 +167,7 @@ export function applyEntry(epochs: Epochs, value: string, session: number): Appl
   return unchanged(epochs, respondToEpochCheck(epochs, value));
 }
 
-/** Answers a value that was asked beside the log, and changes nothing. */
+/** Responds to a read-only request. */
 export function respondToEpochCheck(epochs: Epochs, value: string): string {
   const [asked] = numbersOf(EPOCH_CHECK, value) ?? [];
   if (asked === undefined) return FOREIGN;
@@ -174,8 +175,8 @@ export function respondToEpochCheck(epochs: Epochs, value: string): string {
 }
 
 /**
- * R1: epoch e + 1 begins only while the epoch is e. Who asks again for the epoch that it has got is told so again. A node that was started with
- * fewer databases than the log has, or with more, can't go on with the program.
+ * R1: epoch e + 1 starts only while the epoch is e. Repeating the entry of the current epoch succeeds without
+ * effect. A node with a different number of databases than the log cannot be promoted.
  */
 function applyHold(epochs: Epochs, hold: Hold): Applied {
   const { epoch, node, session, files = 1 } = hold;
@@ -189,7 +190,7 @@ function applyHold(epochs: Epochs, hold: Hold): Applied {
   return { epochs: begun, answer: counts(begun), action };
 }
 
-/** R2: a part counts in its epoch only, from the session that holds it, and as the next in turn. */
+/** R2: a chunk is accepted only in its epoch, from the primary's session, and in sequence. */
 function applyChunk(epochs: Epochs, part: Chunk, session: number): Applied {
   const { epoch, no, is_last, content, file = 0 } = part;
   if (file >= epochs.files) return unchanged(epochs, over(epochs));
@@ -197,7 +198,7 @@ function applyChunk(epochs: Epochs, part: Chunk, session: number): Applied {
   const isEarlier = mutants.earlier_epoch_counts && epoch < epochs.epoch;
   if (!(epoch === epochs.epoch && isHolder) && !isEarlier) return unchanged(epochs, over(epochs));
   if (!isEarlier && !mutants.order_unchecked) {
-    // Its sender hasn't heard that it counts, and has sent it again.
+    // A retry of the last accepted chunk, whose response was lost.
     if (no === epochs.no) return unchanged(epochs, counts(epochs));
     if (no !== epochs.no + 1) return unchanged(epochs, over(epochs));
   }
@@ -222,14 +223,14 @@ function over({ epoch, node }: Epochs): string {
   return `{"over":${epoch},"node":${node}}`;
 }
 
-/** The state as a line of text, to be saved beside the copy and the parts that are kept. */
+/** Serializes the state as one line, to be stored with the replica and its spooled chunks. */
 export function saveEpochs(epochs: Epochs): string {
   const { epoch, node, session, no, unfinished, has_files, files } = epochs;
   const more = files === 1 ? {} : { files };
   return JSON.stringify({ epoch, node, session, no, unfinished, has_files, ...more });
 }
 
-/** Reads what `saveEpochs` has written, in this release or an earlier one. Throws RangeError when it is anything else. */
+/** Parses the output of `saveEpochs` of this or an earlier release. Throws a RangeError on other input. */
 export function loadEpochs(text: string): Epochs {
   const { epoch, node, session, no, unfinished, has_files, files } = { ...NO_EPOCH, ...parseObject(text) };
   const numbers = [epoch, node, session, no, unfinished, files];
@@ -253,5 +254,5 @@ function notSaved(text: string): RangeError {
   return new RangeError(`this is no saved state of a kept program: ${JSON.stringify(text.slice(0, 80))}`);
 }
 
-/** So many parts of a large change are on their way to the log at a time. */
+/** The maximum number of chunks of a changeset that are submitted concurrently. */
 export const MAX_CHUNKS_IN_FLIGHT = 8;

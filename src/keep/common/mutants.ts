@@ -1,43 +1,43 @@
 /**
- * Deliberate mistakes in the rules of a kept program, one switch each, to prove that its model would see them (docs/reference/mutants.md). Only
- * tests turn them.
+ * Switches that inject bugs into the replication rules, to prove that the model tests detect them
+ * (docs/reference/mutants.md). Only tests enable them.
  */
 export const mutants = {
-  /** R1: an epoch begins though another one with its number has begun. */
+  /** R1: two epochs start with the same number. */
   epoch_begins_twice: false,
-  /** R2: a change of an earlier epoch counts. */
+  /** R2: a chunk of an earlier epoch is accepted. */
   earlier_epoch_counts: false,
-  /** R2: a change counts whoever has sent it. */
+  /** R2: a chunk is accepted from any session. */
   any_session_counts: false,
-  /** R2: a change counts whatever its number is: also when it comes a second time, behind later ones. */
+  /** R2: a chunk is accepted out of sequence, including a duplicate after later chunks. */
   order_unchecked: false,
-  /** What an earlier epoch has left of an unfinished change becomes a part of the next change. */
+  /** An incomplete changeset of an earlier epoch becomes part of the next changeset. */
   unfinished_parts_stay: false,
-  /** R3: the program is started as soon as the log has answered, and not when this node's copy has got there. */
+  /** R3: the program starts on the log's response, before the local replica has reached the epoch. */
   copy_not_awaited: false,
-  /** R3: a node that was started again goes on in the epoch of its earlier life. */
+  /** R3: a restarted node resumes the epoch from before its restart. */
   earlier_life_holds: false,
-  /** R4: what the program says leaves when its database was looked at, and not when the log has answered. */
+  /** R4: output is released after the poll, without waiting for the log's response. */
   answer_not_awaited: false,
-  /** R4: what came after a question leaves with the answer to it. */
+  /** R4: output buffered after an epoch check is released by the response to that check. */
   earlier_question_counts: false,
-  /** R4: the log is only asked whether the epoch lasts, though there are commits that it doesn't have. */
+  /** R4: only the epoch is checked although there are unreplicated commits. */
   commits_not_awaited: false,
-  /** R4: what is said after commits were looked for goes with those that were found, though there are later ones. */
+  /** R4: output buffered after a poll is released with its round although there are later commits. */
   later_words_unchecked: false,
-  /** R4: an answer that comes after its question was given up is taken for one to the present question. */
+  /** R4: a late response to an abandoned epoch check is used for the current one. */
   late_answer_counts: false,
   /** R4: a poll that could not determine the commits is treated as one that found none. */
   blocked_poll_releases: false,
-  /** R4: a request that has failed counts as answered. */
+  /** R4: a failed request is treated as accepted. */
   error_counts: false,
-  /** After an error a change is sent again with what was committed since, under the same number. */
+  /** A retry includes later commits under the same sequence number. */
   other_change_repeated: false,
-  /** R5: the program begins with the files that an earlier epoch has left there. */
+  /** R5: the program starts on the files left by an earlier epoch. */
   own_files_read: false,
-  /** R6: the program speaks on when the log has said that its epoch is over. */
+  /** R6: output is still released after the log has reported the end of the epoch. */
   end_ignored: false,
-  /** R7: the next program is started while the one before is still there. */
+  /** R7: a new run starts before the previous one has exited. */
   earlier_program_stays: false,
 };
 
@@ -45,7 +45,7 @@ export type Mutant = keyof typeof mutants;
 
 export const MUTANTS = Object.keys(mutants) as readonly Mutant[];
 
-/** Runs `act` with one deliberate mistake. */
+/** Runs `act` with one mutant enabled. */
 export function withMutant<T>(mutant: Mutant, act: () => T): T {
   mutants[mutant] = true;
   try {

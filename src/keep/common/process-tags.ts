@@ -2,14 +2,16 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { allProcesses } from './processes.js';
 
-/** Whatever a kept program starts inherits this from it, also what leaves its session and closes all its files. */
+/** Every descendant of the program inherits this variable, even if it calls setsid and closes its files. */
 const NAME = 'PAXOSD_KEPT';
 
-/** The same for one run of the program: another node on this machine may start the next one, with the same database. */
+/** Identifies one run, because another node on this machine may start the next one on the same database. */
 const RUN = 'PAXOSD_KEPT_RUN';
 const RUN_BYTES = 8;
 
-/** The environment by which the processes of a program are known, and the word in it that is this run's own. */
+/**
+ * Returns the environment that tags the program's processes, and the entry in it that is unique to this run.
+ */
 export function newProcessTag(database: string): {
   readonly env: Readonly<Record<string, string>>;
   readonly mark: string;
@@ -18,18 +20,18 @@ export function newProcessTag(database: string): {
   return { env: { [NAME]: database, [RUN]: run }, mark: `${RUN}=${run}` };
 }
 
-/** The processes of the program that has this database. */
+/** Returns the processes of the program that uses `database`. */
 export function taggedFor(database: string): number[] {
   return taggedWith(`${NAME}=${database}`);
 }
 
-/** The processes with this word in their environment. */
+/** Returns the processes whose environment contains the entry `mark`. */
 export function taggedWith(mark: string): number[] {
   const word = `\0${mark}\0`;
   return allProcesses().filter((pid) => pid !== process.pid && environmentOf(pid).includes(word));
 }
 
-/** As the system has it, with a NUL around each word; empty if the process has ended, or is another user's. */
+/** Returns the entries delimited by NULs; empty if the process has exited or belongs to another user. */
 function environmentOf(pid: number): string {
   try {
     return `\0${readFileSync(`/proc/${pid}/environ`, 'utf8')}`;
@@ -38,13 +40,13 @@ function environmentOf(pid: number): string {
   }
 }
 
-/** Ends them all, wherever they are. Whether there were none. */
+/** Kills the processes. Returns true if there were none. */
 export function killAll(pids: readonly number[]): boolean {
   for (const pid of pids) {
     try {
       process.kill(pid, 'SIGKILL');
     } catch {
-      // It has ended by itself.
+      // The process has already exited.
     }
   }
   return pids.length === 0;

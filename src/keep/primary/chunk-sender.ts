@@ -7,20 +7,21 @@ import { MAX_CHUNKS_IN_FLIGHT } from '../common/log-entries.js';
 type Send = Extract<ProgramEffect, { type: 'send' }>;
 
 export interface ChunkSenderOptions {
-  /** The log's answer; undefined: there was none. */
+  /** Resolves to the log's response, or to undefined if there was none. */
   readonly request: (text: string) => Promise<string | undefined> | undefined;
   readonly databases: Pick<ChangeCapture, 'part' | 'count'>;
 }
 
 /**
- * Brings the parts of one change to the log. A large one may have thousands, and a disk may need as long for one as for
- * many. So the next ones leave before their turn comes. They count in their order only: if one counts, all before it do.
+ * Submits the chunks of one changeset. A large one has thousands, and a disk may flush many as fast as one,
+ * so later chunks are pipelined. The log accepts chunks only in sequence: accepting one implies all earlier
+ * ones.
  */
 export class ChunkSender {
   readonly #options: ChunkSenderOptions;
-  /** What left before its turn, by the number of the part. */
+  /** The pipelined requests, by chunk index. */
   readonly #early = new Map<number, Promise<string | undefined>>();
-  /** The last part that has left, and the last one that counts, with what the log has answered. */
+  /** The last chunk sent, the last chunk accepted, and the response to the latter. */
   #last = -1;
   #counted = -1;
   #answer: string | undefined;
@@ -29,7 +30,7 @@ export class ChunkSender {
     this.#options = options;
   }
 
-  /** Resolves to the log's answer. Rejects with a RangeError if the part can't be had any more. */
+  /** Resolves to the log's response. Rejects with a RangeError if the chunk is no longer available. */
   async send(effect: Send): Promise<string | undefined> {
     const { part } = effect;
     if (part <= this.#counted) return this.#answer;
@@ -49,8 +50,9 @@ export class ChunkSender {
   }
 
   /**
-   * This part has come too early, or the log has later ones already. It takes the next one in turn, and confirms the last one that counts: one of
-   * those that have left is that, as long as the epoch lasts.
+   * Finds the log's position after a chunk arrived out of sequence. The log accepts the next chunk in
+   * sequence and confirms the last accepted one, so one of the sent chunks succeeds while the epoch is
+   * current.
    */
   async #resynchronize(effect: Send): Promise<string | undefined> {
     let answer: string | undefined;
@@ -58,7 +60,8 @@ export class ChunkSender {
       answer = await this.#request(effect, part);
       if (answer === undefined) return undefined;
       if (!this.#counts(part, answer)) continue;
-      // Those behind it have come too early as well, and so would each that follows them. They leave again when they are back.
+      // The later chunks were also out of sequence, as their successors would be. Resend them once their
+      // requests have completed.
       await Promise.all(this.#early.values());
       for (let next = part + 1; next <= this.#last; next++)
         this.#early.set(next, this.#request(effect, next));
@@ -76,7 +79,7 @@ export class ChunkSender {
     return request(text) ?? Promise.resolve(undefined);
   }
 
-  /** Others have their turn in between: to make a part takes some ms. */
+  /** Yields to the event loop between chunks, because encoding one takes milliseconds. */
   async #sendAhead(effect: Send): Promise<void> {
     const { databases } = this.#options;
     const end = Math.min(effect.part + MAX_CHUNKS_IN_FLIGHT, databases.count);

@@ -2,8 +2,8 @@ import { MAX_CHUNKS_IN_FLIGHT } from '../common/log-entries.js';
 import type { Changeset } from '../sqlite/captured-changeset.js';
 
 /**
- * The parts of one change on their way to the log, as text. A change may be as large as the database. So each part is made when it is asked for
- * the first time, in its turn, and only the last ones can be had again.
+ * The encoded chunks of one changeset. A changeset can be as large as the database, so chunks are encoded on
+ * first use, in order, and only the most recent ones are retained for retries.
  */
 export class ChunkWindow {
   readonly length: number;

@@ -4,24 +4,25 @@ import { InProcessClient, type Session } from '../../server/common/in-process-cl
 import { openSession } from '../../server/http/requests/request-forwarder.js';
 import type { ReplicationPeers } from '../../server/members/replication-peers.js';
 
-/** Between two tries to get a session. */
+/** The delay between attempts to open a session. */
 const RETRY_MS = 50;
 
-/** The log has that much time to answer; the holder asks again. */
+/** The timeout of a log request. The state machine retries afterwards. */
 const TIMEOUT_MS = 5_000;
 
 type Node = Pick<ReplicationPeers, 'leads' | 'servers' | 'shown_cluster' | 'credentials' | 'ownClient'>;
 
 /**
- * A node's line to the log of the program that it keeps, in one session of its own. A usual client finds the leader, and sees to all that goes
- * wrong. The node that runs the program usually leads; as soon as it is answered then, a client within the node goes on with the session.
+ * A node's client of the replication log, with its own session. A network client finds the leader and handles
+ * failures. The primary is usually the leader; in that case an in-process client takes over the session after
+ * the first response.
  */
 export class LogClient {
   readonly #node: Node;
   readonly #newClient: (session?: Session) => Client;
   readonly #onSession: (session: number) => void;
   #client: Client | InProcessClient;
-  /** Requests that the usual client has to end yet. */
+  /** The number of pending requests of the network client. */
   #open = 0;
   #session = 0;
   #closed = false;
@@ -38,7 +39,7 @@ export class LogClient {
     void this.#introduce(this.#client);
   }
 
-  /** `onSession`: all that is logged goes by this session from now on. */
+  /** `onSession` is called with each new session, which all later requests use. */
   static async open(node: Node, onSession: (session: number) => void): Promise<LogClient> {
     const { Client } = await import('paxosd/client');
     const options = {
@@ -61,7 +62,7 @@ export class LogClient {
     }
   }
 
-  /** Whether the session is another one than before. */
+  /** Reports a change of session. */
   #poll(): void {
     const { session } = this.#client;
     if (session === undefined || session.id === this.#session) return;
@@ -69,12 +70,12 @@ export class LogClient {
     this.#onSession(session.id);
   }
 
-  /** The log's answer to a question that changes nothing; undefined: there was none. */
+  /** Submits a read-only request. Resolves to undefined if there was no response. */
   read(text: string): Promise<string | undefined> {
     return this.#ask(text, true);
   }
 
-  /** The answer to a value that was logged; undefined: there was none, and the value may be logged all the same. */
+  /** Submits a log entry. Resolves to undefined if there was no response; the entry may still be chosen. */
   request(text: string): Promise<string | undefined> {
     return this.#ask(text, false);
   }
@@ -87,13 +88,13 @@ export class LogClient {
     try {
       this.#client = this.#newClient(client.session);
     } catch {
-      // The client file can't be read. The closed client keeps the session until the next try.
+      // The client file is unreadable. The closed client retains the session until the next attempt.
       return this.#renewCredentials().then(() => undefined);
     }
     return this.#askOverSocket(this.#client, text, read);
   }
 
-  /** The key may have been exchanged. A client looks at its file for each connection. */
+  /** The cluster key may have been rotated. A client rereads its file for each connection. */
   async #renewCredentials(): Promise<void> {
     await this.#node.credentials().catch(() => undefined);
   }

@@ -2,30 +2,37 @@ import { NO_EPOCH, formatEpochCheck, parseResponse, formatHold, type Epochs } fr
 import { mutants } from '../common/mutants.js';
 
 /**
- * Decides on each node whether the kept program runs there, and when it is heard (docs/explanation/sqlite-replication.md, by whose numbers R3 to R7 the rules
- * are named here). `step` takes the state of a node's holder and an event, changes the state, and returns effects, which are carried
- * out in their order. It reads no clock and waits for nothing.
+ * Decides on each node whether the managed program runs there, and when its output is released. R3 to R7
+ * refer to the rules in docs/explanation/sqlite-replication.md. `step` applies an event to the state and
+ * returns effects, which the caller executes in order. It reads no clock and never waits.
  *
- * A node makes one holder when it starts, and tells it of
+ * A node creates one state at startup and dispatches these events:
  *
- * - `session`: the session of this node with the log, when there is another one. All that a holder has logged goes by that session.
- * - `epoch`: this node's copy has carried out the deed `begin`, or was loaded. Copies of other nodes have no say in it.
- * - `members`: whether this node leads, and who could run the program, the best first: members that are heard, have the whole log, run
- *   with the same command, and aren't failing, each with its session. This node belongs to them like the others. To be told at each
- *   change; until the copies have files, only members are able with whose own files the program may begin.
- * - `prepared`: what `prepare` has asked for is there. `unprepared`: it can't be had here for now, as the disk is full, or another program
- *   has the port.
- * - `said`: bytes of the program were read, or the end of one of its connections, and wait under the number `no`, which grows.
- * - `looked`: what `look` has found: so many parts of a change, each no longer than `MAX_CONTENT_LENGTH`; 0: no new commit. The node
- *   keeps them until the next `look`, as each may have to be sent again. `is_latest`: nothing was committed since, up to now.
- * - `answered`, `failed`: how an `ask`, `send` or `call` has ended. After `failed` it may have happened, or may happen later. `is_latest`: as above.
- * - `move`: another node is to go on with the program, with all that it has committed; nobody waits for its silence then. If `to` is this node
- *   itself, the program ends in the same way, and nobody is called.
- * - `lost-track`: nobody can say any more what the program has committed; a missed commit is one reason.
- * - `ended`: the program has ended, and no process of its group is left. It comes once for each `start`, also if that has failed.
- * - `timer`: the time of a `set-timer` is over.
+ * - `session`: this node has a new log session. Every entry that it submits is bound to that session.
+ * - `epoch`: the local replica has executed a `begin` action or loaded a snapshot. Other replicas are
+ *   irrelevant.
+ * - `members`: whether this node is the leader, and the eligible members with their sessions, best first,
+ *   including this node. An eligible member is reachable, has the whole log, runs the same command and is not
+ *   failing. Until the replicas have files, its own files must also be valid initial databases. Dispatched on
+ *   every change.
+ * - `prepared`, `unprepared`: `prepare` has succeeded, or cannot succeed for now, for example because the
+ *   disk is full or the port is in use.
+ * - `output`: the proxy has buffered bytes or the end of a connection under the increasing number `no`.
+ * - `polled`: the result of `poll`. `parts` is the number of chunks in the changeset, each at most
+ *   `MAX_CONTENT_LENGTH` long, or 0 without a new commit. The caller retains the chunks for retries until the
+ *   next `poll`. `blocked` means that the commits cannot be determined yet: the round releases no output and
+ *   at most confirms the epoch. `is_latest`: nothing has been committed since the poll.
+ * - `answered`, `failed`: the outcome of an `ask`, `send` or `call`. A failed request may have taken effect,
+ *   or may do so later. `is_latest` is as above.
+ * - `move`: switch over to `to` with all commits, without waiting for a failover timeout. If `to` is this
+ *   node, the program stops in the same way and no node is promoted.
+ * - `restart`: stop the running program and start it again in the same epoch. This does not count as a
+ *   failure.
+ * - `lost-track`: the program's commits can no longer be determined, for example after a missed commit.
+ * - `ended`: the program and its whole process group have exited. Occurs once per `start`, even a failed one.
+ * - `timer`: a `set-timer` has expired.
  *
- * What `isFailing` says belongs into what this node tells other members.
+ * The node must include the result of `isFailing` in its report to the other members.
  */
 export type ProgramEvent =
   | { readonly type: 'session'; readonly session: number }
@@ -50,24 +57,24 @@ export type ProgramEvent =
 
 export type ProgramEffect =
   /**
-   * Put this node's copy, as it is now or later, in the place of all files that the program has left; or with `is_first` leave the
-   * files as they are, and begin to follow them from nothing. Wait until the program's port is free. Takes the place of an earlier
-   * `prepare`.
+   * Replace the program's files with the local replica, at its current or a later state. With `is_first`,
+   * leave the files in place and capture them in full. Then wait until the program's port is free. Supersedes
+   * an earlier `prepare`.
    */
   | { readonly type: 'prepare'; readonly epoch: number; readonly is_first: boolean }
-  /** Start the program with the files that are there. The front speaks with processes of this start only. */
+  /** Start the program on the existing files. The proxy connects only to processes of this run. */
   | { readonly type: 'start' }
-  /** Stop all processes of the program where they are, and have them go on. For those to whom it speaks past the front. */
+  /** Suspend or resume all processes of the program. This limits output that bypasses the proxy. */
   | { readonly type: 'freeze' }
   | { readonly type: 'thaw' }
   | { readonly type: 'kill' }
-  /** Tell the program to end, and kill it if it takes too long. */
+  /** Ask the program to exit, and kill it after a grace period. */
   | { readonly type: 'stop' }
-  /** Look for commits after those that were `confirmed`. It must begin now, and see all that was committed before. */
+  /** Capture the commits after those `confirmed`. The poll must start now and see every earlier commit. */
   | { readonly type: 'poll'; readonly ask: number }
-  /** Read beside the log, linearizably: `text` asks it whether an epoch lasts. */
+  /** Submit the epoch check `text` as a linearizable read-only request. */
   | { readonly type: 'ask'; readonly ask: number; readonly text: string }
-  /** Log a part of what was found last, counted from 0, with this epoch and number. */
+  /** Submit chunk `part` (from 0) of the last captured changeset, with this epoch and sequence number. */
   | {
       readonly type: 'send';
       readonly ask: number;
@@ -76,21 +83,24 @@ export type ProgramEffect =
       readonly part: number;
       readonly is_last: boolean;
     }
-  /** Log `text`, by which another epoch begins. */
+  /** Submit `text`, the entry that starts a new epoch. */
   | { readonly type: 'call'; readonly ask: number; readonly text: string }
-  /** All that was found last counts, and may be copied into the database file. */
+  /** The last captured changeset is replicated and may be checkpointed. */
   | { readonly type: 'confirmed' }
-  /** What waits up to this number leaves, in its order. */
+  /** Release the buffered output up to this number, in order. */
   | { readonly type: 'release'; readonly upto: number }
-  /** Drop what waits, cut all connections to the program, and take no new ones; `start` takes them again. */
+  /** Discard buffered output, close all connections to the program, and open none until `start`. */
   | { readonly type: 'disconnect' }
   | { readonly type: 'set-timer'; readonly timer: ProgramTimer; readonly after_ms: number }
   | { readonly type: 'clear-timer'; readonly timer: ProgramTimer };
 
 /**
- * `look`: commits are looked for though the program has said nothing. `again`: a request that failed is repeated. `doubt`: the log has
- * not confirmed the epoch for long. `takeover`: nobody able has held for long. `steady`: failures of the program are forgotten. `able`: what
- * was in the way of its files or its port may be gone.
+ * - `poll`: poll for commits that produced no output.
+ * - `retry`: repeat a failed request.
+ * - `freeze`: the log has not confirmed the epoch in time.
+ * - `failover`: the cluster has had no eligible primary for `FAILOVER_DELAY_MS`.
+ * - `steady`: reset the failure count.
+ * - `prepare`: try again to obtain the files and the port.
  */
 export type ProgramTimer = 'poll' | 'retry' | 'freeze' | 'failover' | 'steady' | 'prepare';
 
@@ -99,11 +109,14 @@ export interface Member {
   readonly session: number;
 }
 
-/** A program whose epoch wasn't confirmed for so long is frozen; a member that was silent for longer isn't able to run it. */
+/**
+ * The program is frozen if its epoch is unconfirmed for this long. A member that is unreachable for longer
+ * (`FAILOVER_MS`) is ineligible.
+ */
 export const FREEZE_MS = 300;
 const FAILOVER_MS = 400;
 
-/** Both, where leaders have so much time: on slow machines they get more, and so do programs. */
+/** Scales both timeouts with the leader timeout, which is raised on slow machines. */
 export function timeoutsFor(leader_timeout_ms: number): {
   readonly freeze_ms: number;
   readonly failover_ms: number;
@@ -112,76 +125,78 @@ export function timeoutsFor(leader_timeout_ms: number): {
   return { freeze_ms: (failover_ms * FREEZE_MS) / FAILOVER_MS, failover_ms };
 }
 
-/** A node that has just begun to lead may not have heard from everybody yet. */
+/** Gives a new leader time to receive the reports of all members. */
 export const FAILOVER_DELAY_MS = 200;
 
-/** A program that has failed so often within that time is left to another node, or has a rest. */
+/** After this many failures within `STEADY_MS`, the program fails over or its restart is delayed. */
 const MAX_FAILURES = 3;
 const STEADY_MS = 60_000;
 
-/** What is in the way of its files or its port may be gone soon: a node on this machine that was stopped for a moment goes on, and ends its program. */
+/**
+ * The obstacle is often temporary: a briefly suspended node on this machine resumes and stops its program.
+ */
 const PREPARE_RETRY_MS = 3_000;
 
 type Stage =
-  /** For the end of an earlier program. */
+  /** Waiting for an earlier run to exit. */
   | 'waiting'
-  /** The files and the port. */
+  /** Obtaining the files and the port. */
   | 'preparing'
-  /** They can't be had for now. */
+  /** The files or the port are unavailable for now. */
   | 'unprepared'
-  /** That the epoch lasts, and that the log has all that is in the files. Then the program is started. */
+  /** Confirming that the epoch is current and the files are fully replicated. The program starts next. */
   | 'confirming'
   | 'running'
   /** The program is stopping, to be started again in this epoch. */
   | 'restarting'
   /** The program has failed too often. */
   | 'resting'
-  /** It was told to end, as another node is to go on with it. */
+  /** The program is stopping for a switchover. */
   | 'leaving'
-  /** It has ended, and the log gets the rest. */
+  /** The program has exited, and its last commits are being replicated. */
   | 'left';
 
-/** An epoch that this node holds. */
+/** The state of an epoch in which this node is the primary. */
 export interface PrimaryState {
   readonly epoch: number;
   readonly is_first: boolean;
   stage: Stage;
-  /** Number of the last part that counts. */
+  /** The sequence number of the last accepted chunk. */
   no: number;
-  /** The last number under which something waits, and the bytes of all that was said. */
+  /** The numbers of the last buffered output and of the last released output. */
   output: number;
   released: number;
   round: SyncRound | undefined;
-  /** Commits are to be looked for though nothing waits. */
+  /** Whether a poll is due even without buffered output. */
   is_due: boolean;
-  /** Looks since the log was asked last. */
+  /** The number of polls since the log last confirmed the epoch. */
   polls: number;
-  /** Who goes on with the program, if somebody wants that. */
+  /** The target of a requested switchover. */
   target: Member | undefined;
 }
 
 export interface ProgramState {
   readonly node: number;
-  /** How many databases the program has here. */
+  /** The number of databases configured on this node. */
   readonly files: number;
   readonly freeze_ms: number;
   session: number;
-  /** As this node's copy has them. */
+  /** The epoch state of the local replica. */
   epochs: Epochs;
-  /** The last epoch that this node has held. */
+  /** The last epoch in which this node was the primary. */
   last_held: number;
   leads: boolean;
   eligible: readonly Member[];
-  /** The epoch that this node holds, as far as it has heard. */
+  /** Defined while this node considers itself the primary. */
   primary: PrimaryState | undefined;
   program: 'none' | 'running' | 'frozen' | 'dying';
-  /** How often the program has failed here within the time of `steady`. */
+  /** The number of local failures since the `steady` timer was set. */
   failures: number;
-  /** Whether its files or its port could not be had here a moment ago. */
+  /** Whether `prepare` failed recently. */
   is_unprepared: boolean;
-  /** The number of the last request to the log. */
+  /** The ID of the last poll or log request. */
   asks: number;
-  /** The request by which this node has called a holder. */
+  /** The pending request to promote a member. */
   call: (Member & { readonly ask: number; readonly epoch: number }) | undefined;
   awaits_failover: boolean;
 }
@@ -206,7 +221,7 @@ export function newProgramState(node: number, { files = 1, freeze_ms = FREEZE_MS
   };
 }
 
-/** What follows from an event. */
+/** Applies `event` to `state` and returns the effects to execute. */
 export function step(state: ProgramState, event: ProgramEvent): ProgramEffect[] {
   const out: ProgramEffect[] = [];
   handle(state, out, event);
@@ -267,9 +282,12 @@ function handle(state: ProgramState, out: ProgramEffect[], event: ProgramEvent):
   }
 }
 
-/* --- who holds ----------------------------------------------------------------------------------------------------- */
+/* --- Choice of the primary --- */
 
-/** R3: only this node's own copy says that it holds. An epoch of an earlier life has another session, and is nobody's. */
+/**
+ * R3: only the local replica can make this node the primary. An epoch from before a restart of the node has
+ * another session and is never resumed.
+ */
 function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): void {
   const { primary, node, session } = state;
   if (primary !== undefined && epochs.epoch > primary.epoch) endEpoch(state, out);
@@ -290,7 +308,7 @@ function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): voi
   };
 }
 
-/** R6: nothing that waits is ever said, and the program ends. */
+/** R6: discards the buffered output and kills the program. */
 function endEpoch(state: ProgramState, out: ProgramEffect[]): void {
   state.primary = undefined;
   out.push({ type: 'disconnect' });
@@ -300,7 +318,7 @@ function endEpoch(state: ProgramState, out: ProgramEffect[]): void {
   out.push({ type: 'kill' });
 }
 
-/** Another holder is called when the present one has not been able to run the program for a while, or has given it up. */
+/** Schedules a failover while the primary is ineligible or has abandoned its epoch. */
 function watchPrimary(state: ProgramState, out: ProgramEffect[]): void {
   if (!isPrimaryMissing(state)) {
     if (state.awaits_failover) out.push({ type: 'clear-timer', timer: 'failover' });
@@ -334,13 +352,13 @@ function call(state: ProgramState, out: ProgramEffect[], { node, session }: Memb
   out.push({ type: 'call', ask, text: formatHold({ epoch, node, session, files }) });
 }
 
-/* --- when the program runs ----------------------------------------------------------------------------------------- */
+/* --- Program lifecycle --- */
 
-/** Takes the next step towards a program that runs, and to the log for what waits. */
+/** Takes the next step towards starting the program, and starts a sync round if one is needed. */
 function advancePrimary(state: ProgramState, out: ProgramEffect[]): void {
   const { primary, program } = state;
   if (primary === undefined) return;
-  // R7: what an earlier program says, or writes into its files, is of no epoch that lasts.
+  // R7: the output and writes of an earlier run belong to no current epoch.
   if (primary.stage === 'waiting' && (program === 'none' || mutants.earlier_program_stays)) {
     primary.stage = 'preparing';
     out.push({ type: 'prepare', epoch: primary.epoch, is_first: primary.is_first });
@@ -353,7 +371,7 @@ function advancePrimary(state: ProgramState, out: ProgramEffect[]): void {
     poll(state, out, primary);
 }
 
-/** Before another node goes on with it, the program ends, and the log gets everything. */
+/** Prepares a switchover: stops the program, then replicates its remaining commits. */
 function leave({ program }: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
   if (primary.stage === 'running') {
     primary.stage = 'leaving';
@@ -386,7 +404,7 @@ function startProgram(state: ProgramState, out: ProgramEffect[], primary: Primar
   out.push({ type: 'start' });
 }
 
-/** A program that has ended by itself goes on in the same epoch, with its own files, as on any machine. */
+/** A program that exits by itself is restarted in the same epoch on its own files, as on a single machine. */
 function onEnded(state: ProgramState, out: ProgramEffect[]): void {
   const { primary } = state;
   state.program = 'none';
@@ -400,27 +418,27 @@ function countFailures(state: ProgramState, out: ProgramEffect[], more: number):
   state.failures += more;
 }
 
-/** Whether the program ends here in order: to call another holder meanwhile would cut it off. */
+/** Whether an orderly shutdown is in progress, which a promotion of another member would interrupt. */
 export function isLeaving({ primary }: ProgramState): boolean {
   return primary?.stage === 'leaving' || primary?.stage === 'left';
 }
 
-/** Whether another node should run the program, if there is one. */
+/** Whether another node should be preferred as the primary. */
 export function isFailing(state: ProgramState): boolean {
   return state.is_unprepared || hasFailed(state) || hasOtherFiles(state);
 }
 
-/** Whether this node was started with fewer databases than the log has, or with more. */
+/** Whether this node was started with a different number of databases than the log has. */
 export function hasOtherFiles({ epochs, files }: ProgramState): boolean {
   return epochs.epoch > 0 && epochs.files !== files;
 }
 
-/** Whether the program was started here so often for nothing that it has to rest. */
+/** Whether the program has failed here so often that restarts are suspended. */
 export function hasFailed({ failures }: ProgramState): boolean {
   return failures >= MAX_FAILURES;
 }
 
-/* --- what others say ----------------------------------------------------------------------------------------------- */
+/* --- Log responses and timers --- */
 
 function onResponse(
   state: ProgramState,
@@ -443,7 +461,7 @@ function onResponse(
   onAccepted(state, out, primary, is_latest);
 }
 
-/** The epoch lasts, and what was sent counts. */
+/** The log has confirmed the epoch and accepted the chunk, if one was sent. */
 function onAccepted(
   state: ProgramState,
   out: ProgramEffect[],
@@ -459,7 +477,7 @@ function onAccepted(
   if (primary.stage === 'confirming' && primary.round === undefined) startProgram(state, out, primary);
 }
 
-/** Nobody knows whether it has happened. The program's epoch lasts until the log says otherwise. */
+/** The outcome of the request is unknown. The epoch continues until the log reports its end. */
 function onFailed(state: ProgramState, out: ProgramEffect[], ask: number): void {
   const { primary, call } = state;
   if (call?.ask === ask) state.call = undefined;
@@ -495,9 +513,9 @@ function onTimer(state: ProgramState, out: ProgramEffect[], timer: ProgramTimer)
 }
 
 /**
- * When the kept program is heard (docs/explanation/sqlite-replication.md, R4). What it says waits for one way to the log and back: somebody looks for commits,
- * and sends them to the log, or asks it whether the epoch lasts. There is never more than one under way. What the program says or
- * commits meanwhile shares the next.
+ * One cycle of polling for commits and then replicating them, or checking the epoch if there are none (R4).
+ * Output is buffered until the round that covers it completes. At most one round is in progress; output and
+ * commits that occur meanwhile share the next one.
  */
 export interface SyncRound {
   /** The last output that the round covers. */
@@ -505,24 +523,24 @@ export interface SyncRound {
   /** Whether the poll could not determine the commits. The round then only confirms the epoch. */
   readonly is_blocked: boolean;
   readonly type: 'poll' | 'ask' | 'send';
-  /** Undefined between an error and the next try. */
+  /** The ID of the pending request; undefined between a failure and the retry. */
   readonly ask: number | undefined;
-  /** Of the change that was found, `part` is sent. */
+  /** The index of the chunk being sent, out of `parts`. */
   readonly part: number;
   readonly parts: number;
-  /** Whether the program had ended for another node before. */
+  /** Whether the program had exited for a switchover before the round started. */
   readonly is_last: boolean;
-  /** Up to there only connections have ended, behind what this trip covers. */
+  /** The outputs after `output` and up to this number are only ends of connections. */
   readonly ends: number;
 }
 
-/** What the program commits without speaking is logged after that. */
+/** Polling replicates commits that produce no output. */
 const POLL_INTERVAL_MS = 50;
 
-/** So many looks that find nothing to ask about, then the log is asked all the same whether the epoch lasts. */
+/** An idle primary checks its epoch after this many empty polls. */
 const POLLS_PER_EPOCH_CHECK = 2;
 
-/** Between an error of the log and the next try. */
+/** The delay before a failed log request is retried. */
 const RETRY_MS = 50;
 
 function onOutput(primary: PrimaryState, no: number, bytes: number): void {
@@ -536,12 +554,12 @@ function hasBufferedOutput({ output, released }: PrimaryState): boolean {
   return output > released;
 }
 
-/** Whether the program has said more than the trip under way covers: only then `is_latest` makes a difference. */
+/** Whether there is output that the current round does not cover. Only then does `is_latest` matter. */
 export function hasOutputSincePoll(primary: PrimaryState | undefined): boolean {
   return primary?.round !== undefined && primary.output > primary.round.output;
 }
 
-/** R4: commits are looked for after the bytes were read, and the log is asked after that. */
+/** R4: the poll follows the buffering of the output, and the log request follows the poll. */
 function poll(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
   const ask = ++state.asks;
   const { output } = primary;
@@ -552,8 +570,9 @@ function poll(state: ProgramState, out: ProgramEffect[], primary: PrimaryState):
 }
 
 /**
- * Goes on with what was found: so many parts of a change. `is_latest`: it is also all that was committed up to now, so what the program has said
- * meanwhile goes with it. Most programs say a page in two or three pieces, some microseconds apart.
+ * Continues the round with the result of its poll. With `is_latest` nothing was committed since, so the round
+ * also covers the output buffered meanwhile. Most programs write a response in two or three pieces,
+ * microseconds apart.
  */
 function onPolled(
   state: ProgramState,
@@ -591,15 +610,18 @@ function sendPart(state: ProgramState, out: ProgramEffect[], primary: PrimarySta
   });
 }
 
-/** Whether this is the request to the log that is under way. An answer after an error is none to what was asked since. */
+/**
+ * Whether `ask` is the pending log request. A late response to a failed request is invalid for a later one.
+ */
 function isAwaited({ round }: PrimaryState, ask: number): boolean {
   if (round === undefined || round.type === 'poll') return false;
   return round.ask === ask || (mutants.late_answer_counts && round.type === 'ask');
 }
 
 /**
- * The log has answered that the epoch lasts, and that what was sent counts. The end of a connection says no more of the database than that all was
- * committed before it; so it needs no answer that was asked for later, if nothing was committed since the look (`is_latest`).
+ * Continues the round after the log has accepted its request. The end of a connection reveals only that the
+ * earlier commits happened, so it needs no later epoch check if nothing was committed since the poll
+ * (`is_latest`).
  */
 function onAcknowledged(
   state: ProgramState,
@@ -631,13 +653,15 @@ function endRound(out: ProgramEffect[], primary: PrimaryState): void {
   out.push({ type: 'set-timer', timer: 'poll', after_ms: POLL_INTERVAL_MS });
 }
 
-/** After an error of the log. */
 function scheduleRetry(out: ProgramEffect[], primary: PrimaryState): void {
   if (primary.round !== undefined) primary.round = { ...primary.round, ask: undefined };
   out.push({ type: 'set-timer', timer: 'retry', after_ms: RETRY_MS });
 }
 
-/** A question comes anew, for all that waits by now. A part is sent as it was, under its number: it may count already. */
+/**
+ * An epoch check restarts with a new poll, which covers all output buffered by now. A chunk is resent
+ * unchanged under the same number, because the log may already have accepted it.
+ */
 function retry(state: ProgramState, out: ProgramEffect[], primary: PrimaryState): void {
   const { round } = primary;
   if (round === undefined || round.ask !== undefined) return;

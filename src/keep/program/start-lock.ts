@@ -4,21 +4,21 @@ import { listenerOn } from './health.js';
 import type { WorkingFiles } from './working-files.js';
 import type { Program } from './supervisor.js';
 
-/** Between two looks whether the files and the ports of the program are free. */
+/** The interval between checks of the program's files and ports. */
 const FREE_MS = 10;
 
-/** If that takes longer, another node has to run the program. */
+/** If they stay in use for longer, another node must run the program. */
 const MAX_FREE_MS = 3_000;
 
 export interface StartLockOptions {
   readonly files: Pick<WorkingFiles, 'lock' | 'unlock' | 'lock_path'>;
   readonly program: Pick<Program, 'clear'>;
   readonly run: string;
-  /** At which the program listens on this machine. */
+  /** The program's local ports. */
   readonly ports: readonly number[];
 }
 
-/** What the program needs for itself on this machine: its files and its ports. */
+/** Obtains exclusive use of the program's files and ports on this machine. */
 export class StartLock {
   readonly #options: StartLockOptions;
   #lock: number | undefined;
@@ -28,8 +28,8 @@ export class StartLock {
   }
 
   /**
-   * Resolves when no process of an earlier program is left, and nobody listens at the ports; to false if nobody waits for that any more.
-   * Rejects when that takes too long.
+   * Resolves to true when no process of an earlier run remains and the ports are free, or to false once
+   * `isWanted` returns false. Rejects after `MAX_FREE_MS`.
    */
   async becomesFree(isWanted: () => boolean): Promise<boolean> {
     const { files, program, run, ports } = this.#options;
@@ -52,14 +52,14 @@ export class StartLock {
     return false;
   }
 
-  /** A descriptor that is to be handed on to the program, and closed here then; undefined if the place isn't free. */
+  /** Returns the lock descriptor, if held. The caller passes it to the program and then closes it. */
   take(): number | undefined {
     const lock = this.#lock;
     this.#lock = undefined;
     return lock;
   }
 
-  /** Another node on this machine may want to run the program. */
+  /** Releases the lock, so that another node on this machine can run the program. */
   leave(): void {
     const lock = this.take();
     if (lock !== undefined) this.#options.files.unlock(lock);

@@ -9,15 +9,15 @@ import { killAll, taggedFor, taggedWith, newProcessTag } from '../common/process
 /** `unconfirmed`: the epoch may have ended. Otherwise the path of a database whose WAL is too long. */
 type FreezeReason = 'unconfirmed' | `wal ${string}`;
 
-/** Runs the program that is kept, in a process group of its own; what it prints goes to the log. */
+/** Runs the managed program in its own process group and logs its standard output and error. */
 export class Program {
   readonly #command: CommandOptions;
   readonly #database: string;
   readonly #log: Log;
   #child: AppChild | undefined;
-  /** The word by which the processes of its last run are known; undefined: it hasn't run yet. */
+  /** The process tag of the last run; undefined before the first. */
   #mark: string | undefined;
-  /** What was asked of it while its process was being made. */
+  /** Records a stop or kill that was requested while the process was being spawned. */
   #is_ending = false;
   /** The program runs only while this is empty. */
   readonly #freezes = new Set<FreezeReason>();
@@ -29,8 +29,8 @@ export class Program {
   }
 
   /**
-   * What is wrong with its command; undefined if it can be started. A file that is missing here would show only when another machine has died, and
-   * this one is to go on.
+   * Returns why the command cannot be started, or undefined. Without this check, a missing file would be
+   * noticed only at failover.
    */
   async fault(): Promise<string | undefined> {
     const checked = await checkCommand(this.#command);
@@ -41,7 +41,7 @@ export class Program {
       : `--run: ${missing} does not exist. Install the program on every machine`;
   }
 
-  /** Starts it, with a lock that all its processes inherit. `onEnded` is called once, also if it can't be started. */
+  /** Starts the program, whose processes inherit `lock`. Calls `onEnded` once, even if the start fails. */
   async start(lock: number, onEnded: (reason: string) => void): Promise<void> {
     this.#is_ending = false;
     this.#freezes.clear();
@@ -59,7 +59,7 @@ export class Program {
       onEnded(checked.ok ? 'was stopped before it started' : checked.text);
       return;
     }
-    // What Python prints is shown at once.
+    // PYTHONUNBUFFERED makes the output of Python programs appear in the log immediately.
     const { mark, env: marked } = newProcessTag(this.#database);
     this.#mark = mark;
     const env = { PYTHONUNBUFFERED: '1', ...inheritedEnvironment(this.#command), ...marked };
@@ -99,7 +99,7 @@ export class Program {
     if (!this.is_frozen) this.#child?.thaw();
   }
 
-  /** Tells it to end, and ends it if it takes too long. */
+  /** Asks the program to exit, and kills it after a grace period. */
   stop(): void {
     this.#is_ending = true;
     this.#freezes.clear();
@@ -114,15 +114,15 @@ export class Program {
   }
 
   /**
-   * Ends what its last run has left outside its process group; and what earlier lives of the node have, which only those may end who have the lock.
-   * Whether nothing was left, as far as can be told.
+   * Kills the processes of the last run that left its process group. With the lock, also kills those from
+   * before a restart of the node. Returns true if none were found.
    */
   clear(has_lock: boolean): boolean {
     try {
       const own = this.#mark === undefined ? [] : taggedWith(this.#mark);
       return killAll(has_lock ? taggedFor(this.#database) : own);
     } catch {
-      // The node has no descriptor left to look at the processes.
+      // The node has no free descriptor to read /proc.
       return false;
     }
   }

@@ -2,41 +2,41 @@ import { closeSync, openSync, readFileSync, rmSync, statSync, writeSync } from '
 import { loadEpochs, type Epochs } from '../common/log-entries.js';
 import { statOf } from '../common/processes.js';
 
-/** How far the files of a copy have got. */
+/** The log position of a replica's files. */
 export interface Position {
-  /** The first entry that they don't have. */
+  /** The first entry that is not applied. */
   readonly entry: number;
   readonly epochs: Epochs;
-  /** Size of the parts that are kept of a change that isn't whole yet. */
+  /** The size of the spooled chunks of an incomplete changeset. */
   readonly parts_bytes: number;
 }
 
-/** What stands in the file, in a line. A shorter line may have the end of an older one behind it. */
+/** The first line of the position file. The remainder of an older, longer line may follow it. */
 interface Note extends Position {
   readonly boot: string;
-  /** The node for which the copy was run, by `lifeOf`. */
+  /** The `processIdentity` of the node that ran the replica. */
   readonly node: string;
-  /** By number of the database. */
+  /** Indexed by database. */
   readonly files: readonly Stamp[];
 }
 
-/** By which a file is known again. */
+/** Identifies a file and its version. */
 interface Stamp {
   readonly id: string;
-  /** Changes with its content; absent: the content was about to change. */
+  /** Changes with the content; absent if a write was about to start. */
   readonly state?: string;
 }
 
-/** Another one each time that the system starts. */
+/** Changes at every boot. */
 const BOOT_ID = '/proc/sys/kernel/random/boot_id';
 
 /**
- * Notes beside a copy how far it has got. So when a node starts again, its copy goes on with the files that are there, and needn't load a saved
- * state, which is as large as the database.
+ * Records the position of a replica, so that a restarted node can reuse its files instead of loading a
+ * snapshot as large as the database.
  *
- * Nothing of that is flushed. What a process has written stays when it is killed, but not when the machine dies: so a note counts until the
- * system starts anew. It says of which files it speaks, and how they were; if somebody has changed them since, it doesn't count. Nor does it for
- * a copy that has ended while its node went on: there was something wrong with that one.
+ * Nothing is flushed. Writes survive a process crash but not a machine crash, so a record is valid only until
+ * the next boot. It is also invalid if the files have changed since, or if the replica process exited while
+ * its node kept running, which indicates a fault in the replica.
  */
 export class PositionFile {
   readonly #path: string;
@@ -44,10 +44,10 @@ export class PositionFile {
   readonly #node: string;
   readonly #boot: string;
   #file: number | undefined;
-  /** As they were when something was noted last. */
+  /** The stamps at the time of the last record. */
   #stamps: readonly Required<Stamp>[] = [];
 
-  /** `pathOf`: of the database of this number. `node`: the process for which the copy is run, by `lifeOf`. */
+  /** `pathOf` maps a database index to its path. `node` is the `processIdentity` of the parent node. */
   constructor(path: string, pathOf: (number: number) => string, node: string) {
     this.#path = path;
     this.#pathOf = pathOf;
@@ -55,7 +55,7 @@ export class PositionFile {
     this.#boot = textOf(BOOT_ID);
   }
 
-  /** Undefined if nobody can say that the files are whole. */
+  /** Returns undefined unless the files are known to be intact. */
   read(): Position | undefined {
     const note = readNote(this.#path);
     if (note === undefined || this.#boot === '' || note.boot !== this.#boot || note.node === this.#node)
@@ -67,7 +67,7 @@ export class PositionFile {
     return note.files.length === note.epochs.files && note.files.every(isSame) ? note : undefined;
   }
 
-  /** `is_changing`: the files are about to get the entry, and may have any part of it from now on. */
+  /** With `is_changing`, the entry is about to be written, so the files may contain any part of it. */
   note({ entry, epochs, parts_bytes }: Position, is_changing = false): void {
     const is_known = is_changing && this.#stamps.length === epochs.files;
     if (!is_known) this.#stamps = Array.from({ length: epochs.files }, (_, i) => stampOf(this.#pathOf(i)));
@@ -77,7 +77,7 @@ export class PositionFile {
     writeSync(this.#file, `${JSON.stringify(note)}\n`, 0);
   }
 
-  /** The files are of no use for another copy. */
+  /** Deletes the record, so that no later replica process reuses the files. */
   forget(): void {
     if (this.#file !== undefined) closeSync(this.#file);
     this.#file = undefined;
@@ -86,10 +86,10 @@ export class PositionFile {
   }
 }
 
-/** Where the moment of its start stands in what the system says of a process, behind the program's name. */
+/** The index of the start time among the fields of /proc/PID/stat that follow the command name. */
 const STARTED = 19;
 
-/** A process, by its number and the moment of its start: in a container each node has the same number as the one before. */
+/** Identifies a process by PID and start time, because a container reuses the same PID at each start. */
 export function processIdentity(pid: number): string {
   return `${pid} ${statOf(pid)[STARTED] ?? ''}`.trimEnd();
 }
@@ -104,7 +104,7 @@ function readNote(path: string): Note | undefined {
   }
 }
 
-/** Empty if it can't be read. */
+/** Returns an empty string if the file is unreadable. */
 function textOf(path: string): string {
   try {
     return readFileSync(path, 'utf8');

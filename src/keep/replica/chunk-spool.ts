@@ -4,18 +4,18 @@ import type { FileChunk } from '../common/log-entries.js';
 import { linesOf } from '../common/lines.js';
 
 /**
- * The parts of a change that isn't whole yet, at a copy. They may be as large as the database, so they wait in a file, one in each line: its
- * content, and before it the number of its database, if that isn't the first.
+ * Stores the chunks of an incomplete changeset on a replica. They can be as large as the database, so they
+ * are spooled to a file, one per line. The content is prefixed with the database index unless that is 0.
  */
 export class ChunkSpool {
   readonly #path: string;
   readonly #database: (number: number) => number;
-  /** By number of the database, with all parts of the file; undefined: the file has to be read for that. */
+  /** The checks of all spooled chunks, by database index; undefined if they must be rebuilt from the file. */
   #checks: Map<number, ChangesetCheck> | undefined;
-  /** Whether there may be a file. */
+  /** Whether the spool file may exist. */
   #has_file = true;
 
-  /** `database`: the open file of the one with this number. */
+  /** `database` maps a database index to its file descriptor. */
   constructor(path: string, database: (number: number) => number) {
     this.#path = path;
     this.#database = database;
@@ -31,24 +31,27 @@ export class ChunkSpool {
     });
   }
 
-  /** The change that ends with this part, by number of the database. Throws a ChangeError if it doesn't fit one of them. */
+  /**
+   * Returns the changeset that ends with `last`, by database index. Throws a ChangesetError if it does not
+   * match one of the databases.
+   */
   check(last: FileChunk): Map<number, CheckedChangeset> {
     const checks = this.#take(last);
-    // The last part of a change that was refused may come again.
+    // The last chunk of a rejected changeset may be submitted again.
     this.#checks = undefined;
     const checked = new Map<number, CheckedChangeset>();
     for (const [number, check] of checks) checked.set(number, check.end(this.#bytesOf(number, last)));
     return checked;
   }
 
-  /** The change is written, or will never be whole. */
+  /** Discards the spool after the changeset was written or abandoned. */
   drop(): void {
     if (this.#has_file) rmSync(this.#path, { force: true });
     this.#has_file = false;
     this.#checks = new Map();
   }
 
-  /** Other files take the places of this one, and of the databases. */
+  /** Drops cached state because the spool file and the databases are being replaced. */
   forget(): void {
     this.#has_file = true;
     this.#checks = undefined;

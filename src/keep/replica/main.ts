@@ -1,6 +1,6 @@
 /**
- * The application that a node runs for a kept program: `node copy-program.js FOLDER`. It is a process of its own, so that writing pages never
- * holds up the node.
+ * The replica process, which a node runs as its application: `node main.js FOLDER`. It is a separate process
+ * so that page writes never block the node.
  */
 import { runApp, type AppHandler } from 'paxosd/client';
 import { Replica } from './replica.js';
@@ -9,7 +9,7 @@ const [folder = ''] = process.argv.slice(2);
 const copy = new Replica(folder);
 const handle: AppHandler = (value, { id, entry }) => {
   const answer = copy.answer(value, id, entry);
-  // Somebody waits for the answer, and nobody for the rest.
+  // The response is on the critical path; the page writes are not.
   setImmediate(() => copy.finish());
   return answer;
 };

@@ -38,54 +38,58 @@ import { MAX_CHUNKS_IN_FLIGHT } from '../common/log-entries.js';
 import { loadSnapshot, saveSnapshot, sizeOf, type ReplicaFiles } from './snapshot.js';
 import type { Log } from '../../common/logging.js';
 
-/** The files of a kept copy, in a folder of its own. */
+/** The files in a replica's directory. */
 export const REPLICA_FILES = {
-  /** The database, as the log has it; the first one, if there are several. */
+  /** The first replicated database. */
   database: 'data.db',
-  /** The epoch that the copy has got to; absent while it isn't known. In a folder by itself: whoever watches that isn't woken for each change. */
+  /**
+   * The replica's epoch; absent while unknown. It has its own directory so that watchers are not woken by
+   * every changeset.
+   */
   epoch: join('told', 'epoch.json'),
-  /** Parts of a change that isn't whole yet, one in each line. */
+  /** The chunks of an incomplete changeset, one per line. */
   parts: 'parts',
-  /** How far the copy has got; absent while another one can't go on with its files. */
+  /** The applied position; absent while the files cannot be reused. */
   position: 'position',
-  /** Changes that didn't fit, one in each line: its epoch and number. */
+  /** The epoch and sequence number of each changeset that failed its check, one per line. */
   unfit: 'unfit',
 } as const;
 
-/** Where a copy has the database of this number. */
+/** Returns the path of the replica's database with this index. */
 export function replicaPath(folder: string, number: number): string {
   return join(folder, number === 0 ? REPLICA_FILES.database : `data-${number + 1}.db`);
 }
 
-/** How large the databases of a copy are together. */
+/** Returns the total size of the replica's databases. */
 export function replicaBytes(folder: string): number {
   const sizes = Array.from({ length: MAX_FILES }, (_, number) => sizeOf(replicaPath(folder, number)));
   return sizes.reduce((sum, bytes) => sum + bytes, 0);
 }
 
 /**
- * The copy of a kept program's database: what a node's application does with the log of such a program (docs/explanation/sqlite-replication.md). All that it needs
- * is in the log, or in a saved state; so the files of an earlier life are thrown away, unless `position.ts` says that they are whole.
+ * Applies the replication log to local copies of the program's databases
+ * (docs/explanation/sqlite-replication.md). The log and snapshots contain everything needed, so files from an
+ * earlier run are discarded unless `PositionFile` shows that they are intact.
  */
 export class Replica {
   readonly #folder: string;
-  /** Those that were opened, by number. */
+  /** The descriptors of the open databases, by index. */
   readonly #databases: (number | undefined)[] = [];
   readonly #spares: SpareCopy[] = [];
-  /** Those that come for the first time, by number. */
+  /** The writers of the initial changeset, by database index. */
   #arriving: (InitialDatabaseWriter | undefined)[] = [];
-  /** The parts of a later change, until its last one comes. */
+  /** The chunks of any later changeset, until its last one arrives. */
   readonly #parts: ChunkSpool;
   #epochs: Epochs = NO_EPOCH;
   readonly #unfit: Set<string>;
-  /** Writes the change of the present value; and what else is left to be done of it. */
+  /** The deferred work for the current entry: the changeset write, and all that `finish` must do. */
   #write: (() => void) | undefined;
   #rest: (() => void) | undefined;
   readonly #position: PositionFile;
-  /** The first entry that it needs; 0: it has to begin with a saved state, or with the whole log. */
+  /** The first entry needed; 0 if the replica must start from a snapshot or the whole log. */
   readonly first: number;
 
-  /** `node`: the process for which it is run. */
+  /** `node` is the `processIdentity` of the parent node. */
   constructor(folder: string, node = processIdentity(process.ppid)) {
     this.#folder = folder;
     mkdirSync(dirname(this.#path('epoch')), { recursive: true });
@@ -107,14 +111,14 @@ export class Replica {
     this.#database(0);
   }
 
-  /** Goes on with the files that are there. Gives back the first entry that they lack, or 0 if they can't be used. */
+  /** Reuses the existing files. Returns the first entry that they lack, or 0 if they are unusable. */
   #resume(): number {
     const position = this.#position.read();
     const parts = this.#path('parts');
     if (position === undefined || sizeOf(parts) < position.parts_bytes) return 0;
     const { entry, epochs, parts_bytes } = position;
     try {
-      // This tells, too, what the system could not write since.
+      // The flush also reports any writeback error since the last run.
       for (let number = 0; number < epochs.files; number++) fdatasyncSync(this.#database(number));
     } catch {
       return 0;
@@ -128,14 +132,16 @@ export class Replica {
     return entry;
   }
 
-  /** Carries out a value of the log, which came by this session, and gives back the answer. */
+  /** Applies a log entry completely and returns the response. */
   handle(value: string, session: number, entry: number): string {
     const answer = this.answer(value, session, entry);
     this.finish();
     return answer;
   }
 
-  /** Gives back the answer, as soon as that is certain. Whatever is left to be done has its time until `finish`, or until the next value. */
+  /**
+   * Returns the response as soon as it is determined. Writes are deferred until `finish` or the next entry.
+   */
   answer(value: string, session: number, entry: number): string {
     this.finish();
     const before = this.#epochs;
@@ -158,7 +164,7 @@ export class Replica {
     if (rest !== undefined) this.#invalidateOnError(rest);
   }
 
-  /** After an error nobody knows how the files are. */
+  /** After an error the state of the files is unknown. */
   #invalidateOnError<T>(act: () => T): T {
     try {
       return act();
@@ -168,7 +174,7 @@ export class Replica {
     }
   }
 
-  /** Until there is a whole database, another copy would have nothing to go on with. */
+  /** Records the position, but only once there is a complete database to reuse. */
   #note(entry: number, epochs: Epochs, is_changing = false): void {
     const parts_bytes = epochs.unfinished === 0 ? 0 : sizeOf(this.#path('parts'));
     if (epochs.has_files) this.#position.note({ entry, epochs, parts_bytes }, is_changing);
@@ -191,8 +197,8 @@ export class Replica {
   }
 
   /**
-   * Throws at the first time: somebody may have spoilt this copy, and it begins anew from what the log has. A change that doesn't fit then
-   * either fits no copy. So it counts nowhere, and its holder hears that its epoch is over.
+   * Throws on the first failure: this replica may be corrupt, so it is rebuilt from the log. A changeset that
+   * fails again matches no replica. All of them reject it, and the response ends the primary's epoch.
    */
   #refuse(error: ChangesetError): string {
     const { epoch, no } = this.#epochs;
@@ -204,12 +210,16 @@ export class Replica {
     return respondToEpochCheck(this.#epochs, formatEpochCheck(0));
   }
 
-  /** A holder goes on only when its last change counts. If that was refused here, it is this copy that is wrong, and nobody may go on with it. */
+  /**
+   * A primary continues only after its last changeset was accepted. If this replica rejected that changeset,
+   * it has diverged and must not be used.
+   */
   #checkRefused(value: string, session: number): void {
     const { epoch, no, session: holder, has_files } = this.#epochs;
     if (session !== holder || !this.#unfit.has(`${epoch} ${no + 1}`)) return;
     const part = parseChunk(value);
-    // The first change may be refused at any part, when others are on their way behind it; a later one at its last part only.
+    // The initial changeset can be rejected at any chunk, with others in flight; a later one only at its last
+    // chunk.
     const in_flight = has_files ? 1 : MAX_CHUNKS_IN_FLIGHT;
     if (part?.epoch === epoch && part.no > no + in_flight)
       throw new ChangesetError(
@@ -232,14 +242,14 @@ export class Replica {
     else this.#write = this.#apply(action);
   }
 
-  /** A part of the first change, which has the whole databases. */
+  /** Writes a chunk of the initial changeset, which contains the entire databases. */
   #arrive({ type, file, content }: Exclude<Action, { type: 'begin' }>): void {
     const database = (this.#arriving[file] ??= new InitialDatabaseWriter(this.#database(file)));
     database.take(Buffer.from(content, 'base64url'));
     if (type === 'keep') return;
     for (const one of this.#arriving) one?.end();
     this.#arriving = [];
-    // From now on any member can go on with the program.
+    // From now on any member can be promoted.
     this.#publishEpoch();
   }
 
@@ -248,7 +258,7 @@ export class Replica {
     for (const file of this.#databases) if (file !== undefined) ftruncateSync(file);
   }
 
-  /** All databases get the whole change, or none of them anything. Gives back what writes it. */
+  /** Checks the changeset against all databases before any is modified. Returns a function that writes it. */
   #apply(last: FileChunk): () => void {
     const checked = this.#parts.check(last);
     return () => {
@@ -268,7 +278,7 @@ export class Replica {
     ));
   }
 
-  /** The node waits for the epoch that names it. A new file in the place of the old one tells that something has changed. */
+  /** Publishes the epoch to the node, which detects the change by the replacement of the file. */
   #publishEpoch(): void {
     if (this.#epochs.has_files)
       for (let number = 0; number < this.#epochs.files; number++) this.#spare(number).poll();
@@ -294,10 +304,10 @@ export class Replica {
     this.#arriving = arrived.map((one, number) =>
       one === null ? undefined : new InitialDatabaseWriter(this.#database(number), one),
     );
-    // Earlier releases have kept the parts of the first change, too.
+    // Earlier releases also spooled the chunks of the initial changeset.
     if (!epochs.has_files)
       for (const content of linesOf(this.#path('parts'))) this.#arrive({ type: 'keep', file: 0, content });
-    // Not before it has all: a copy without an epoch holds none.
+    // Set last, so that an incomplete replica is never promoted.
     this.#epochs = epochs;
     this.#publishEpoch();
   }
@@ -307,7 +317,7 @@ export class Replica {
     return { parts: this.#path('parts'), databases };
   }
 
-  /** Closes the databases: others take their places. */
+  /** Closes the databases before they are replaced. */
   #forget(): void {
     this.#parts.forget();
     for (const spare of this.#spares.splice(0)) spare.close();
@@ -327,14 +337,14 @@ export class Replica {
   }
 }
 
-/** What a node knows of its own copy. */
+/** The state that a replica publishes to its node. */
 export interface ReplicaState {
   readonly epochs: Epochs;
-  /** Another one when the copy has begun anew, or has got to another epoch. */
+  /** Changes when the replica is rebuilt or reaches another epoch. */
   readonly version: string;
 }
 
-/** What the copy in this folder has told last; undefined while it tells nothing. */
+/** Returns the state last published by the replica in `folder`, or undefined if there is none. */
 export function readReplicaState(folder: string): ReplicaState | undefined {
   const path = join(folder, REPLICA_FILES.epoch);
   try {
@@ -345,7 +355,10 @@ export function readReplicaState(folder: string): ReplicaState | undefined {
   }
 }
 
-/** Tells when the copy in this folder has told something. Undefined if the system refuses that: it has few watches, and other programs may have them all. */
+/**
+ * Calls `onChange` when the replica publishes its state. Returns undefined if the watch cannot be created,
+ * for example because other programs have exhausted the inotify limit.
+ */
 export function watchReplicaState(folder: string, onChange: () => void): FSWatcher | undefined {
   const told = dirname(join(folder, REPLICA_FILES.epoch));
   try {
@@ -357,8 +370,9 @@ export function watchReplicaState(folder: string, onChange: () => void): FSWatch
 }
 
 /**
- * Puts the copy's databases to these paths, in their order; one that nobody has made yet leaves its path empty. False if the copy isn't at the
- * beginning of that epoch, or hasn't stood still: nobody writes to it then, but when the copy itself begins anew.
+ * Copies or moves the replica's databases to `paths`, in order. A database that does not exist yet leaves no
+ * file. Returns false if the replica is not in `epoch` or has changed meanwhile. At the start of an epoch,
+ * only a rebuild of the replica modifies its files.
  */
 export async function checkOutReplica(
   folder: string,

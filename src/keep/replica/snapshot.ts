@@ -13,12 +13,17 @@ import type { InitialProgress } from '../sqlite/changeset.js';
 import { loadEpochs, saveEpochs, type Epochs } from '../common/log-entries.js';
 
 /**
- * The saved state of a copy: the length of what stands before the databases; the epochs in a line; if there are several databases, or they are still
- * arriving, a line that says more; the parts of a change that isn't whole yet, each in a line, the last one without an end; and the databases.
+ * The header of a replica snapshot. A snapshot consists of:
+ *
+ * 1. The length of everything between this field and the databases.
+ * 2. A line with the epoch state.
+ * 3. A line with `More`, if there are several databases or the initial changeset is incomplete.
+ * 4. The spooled chunks, one per line, without a final newline.
+ * 5. The databases.
  */
 export interface SnapshotHeader {
   readonly epochs: Epochs;
-  /** How much there is of each database, as long as the first change isn't whole; undefined: it is, or its parts are kept. */
+  /** The progress of each database during the initial changeset; undefined if that is complete or spooled. */
   readonly arrived: readonly (InitialProgress | null)[] | undefined;
 }
 
@@ -29,16 +34,16 @@ interface More {
 
 export interface ReplicaFiles {
   readonly parts: string;
-  /** Those that nobody has made yet are missing, or empty. */
+  /** A database that the program has not created yet is missing or empty. */
   readonly databases: readonly string[];
 }
 
 const LENGTH_BYTES = 8;
 
-/** The first two lines are shorter. */
+/** An upper bound on the size of the first two lines. */
 const MAX_LINES_BYTES = 4_096;
 
-/** Read at a time of a file that is copied. */
+/** The read size for copying files. */
 const CHUNK_BYTES = 1 << 20;
 
 export async function saveSnapshot(
@@ -52,7 +57,7 @@ export async function saveSnapshot(
   const lines = [saveEpochs(epochs), ...(has_more ? [JSON.stringify(more)] : [])].join('\n');
   const parts_bytes = sizeOf(parts);
   const length = Buffer.alloc(LENGTH_BYTES);
-  // Behind the last part is no end of a line, and one stands before the first.
+  // The newline after the last chunk is omitted and one precedes the first, so the size is unchanged.
   length.writeBigUInt64LE(BigInt(lines.length + parts_bytes));
   writeFileSync(path, Buffer.concat([length, Buffer.from(lines)]), { mode: 0o600 });
   if (parts_bytes > 0) {
@@ -63,7 +68,7 @@ export async function saveSnapshot(
     await appendRange(database, { start: 0, end: sizes[i] ?? 0 }, path);
 }
 
-/** Puts all of it to new files. `filesOf`: where, for so many databases. */
+/** Extracts a snapshot into new files. `filesOf` returns the paths for a number of databases. */
 export async function loadSnapshot(
   path: string,
   filesOf: (count: number) => ReplicaFiles,
@@ -104,13 +109,13 @@ function readHead(path: string): {
     return text;
   };
   const epochs = loadEpochs(line());
-  // No part begins like this.
+  // No chunk starts with a brace.
   const has_more = at < databases_at && bytes[at] === '{'.charCodeAt(0);
   const more = has_more ? (JSON.parse(line()) as More) : undefined;
   return { epochs, more, parts_at: at, databases_at };
 }
 
-/** Appends a stretch of one file to another, which is made if it isn't there. */
+/** Appends a byte range of one file to another, which is created if necessary. */
 function appendRange(
   path: string,
   { start, end }: { readonly start: number; readonly end: number },
@@ -121,7 +126,7 @@ function appendRange(
   return pipeline(from, createWriteStream(to, { flags: 'a', mode: 0o600 }));
 }
 
-/** 0 if there is no such file. */
+/** Returns 0 if the file does not exist. */
 export function sizeOf(path: string): number {
   return statSync(path, { throwIfNoEntry: false })?.size ?? 0;
 }

@@ -12,34 +12,36 @@ import {
 } from 'node:fs';
 import { writeAt } from '../sqlite/pages.js';
 
-/** A smaller database is copied in the moment in which a program is to begin with it. */
+/** A smaller database has no spare copy and is copied at promotion. */
 export const MIN_SPARE_BYTES = 32 * 2 ** 20;
 
-/** So much is copied at a time, with a pause behind it for whoever wants the processor and the disk. */
+/** The size of one copy step. A pause follows each step, to leave CPU and disk time for other work. */
 const CHUNK_BYTES = 1 << 20;
 const PAUSE_MS = 10;
 
-/** After a failure; usually the disk is full. */
+/** The delay after a failure, which is usually a full disk. */
 const RETRY_MS = 600_000;
 
 /**
- * A second copy of a large database, which gets all changes as well. A program begins with it when this node takes over: that takes no time, while
- * to copy the database would take seconds for each GiB. It is made beside everything else, and has its name when it is whole. Who takes it moves it away.
+ * A second copy of a large replica database that receives every changeset. At promotion it is renamed into
+ * place, whereas copying would take seconds per GiB. It is built in the background and gets its final name
+ * when complete.
  */
 export class SpareCopy {
   readonly #database: string;
   readonly #from: number;
   readonly #path: string;
   #to: number | undefined;
-  /** How much was copied; undefined: all. */
+  /** The number of bytes copied; undefined when complete. */
   #copied: number | undefined;
   #timer: NodeJS.Timeout | undefined;
-  /** Where the file system shares what is equal, any copy is made at once, and nobody needs a twin. */
+  /** False on a file system with reflinks, where any copy is instant. */
   #is_needed = true;
 
   /**
-   * `from`: the database, as it is open. `is_equal`: if there is a twin from before, it has all that the database has, but for the change that
-   * comes next. Whoever was killed in between may have cut off one of them, and not the other.
+   * `from` is the descriptor of the database. `is_equal` means that an existing spare matches the database
+   * except for the next changeset. A crash during that changeset may have truncated only one of the two
+   * files.
    */
   constructor(database: string, from: number, is_equal = false) {
     this.#database = database;
@@ -50,7 +52,9 @@ export class SpareCopy {
     else this.#drop();
   }
 
-  /** To be called before a change. The database may have become large, or somebody has taken the twin, and then the next one is made. */
+  /**
+   * Call before each changeset. Starts a new spare if the database has become large or the spare was taken.
+   */
   poll(): void {
     if (this.#to !== undefined && this.#copied === undefined && !isAt(this.#path, this.#to)) this.#drop();
     const is_due = this.#to === undefined && this.#timer === undefined && this.#is_needed;
@@ -80,7 +84,7 @@ export class SpareCopy {
     }, ms).unref();
   }
 
-  /** Nothing that fails here may disturb the copy itself. */
+  /** A failure of the spare must not affect the replica. */
   #attempt(work: () => void): void {
     try {
       work();
@@ -118,7 +122,7 @@ export class SpareCopy {
   }
 }
 
-/** Where the twin of this database is as soon as it is whole. */
+/** Returns the path of the completed spare copy of `database`. */
 export function sparePath(database: string): string {
   return `${database}.twin`;
 }
@@ -138,13 +142,13 @@ function isAt(path: string, file: number): boolean {
   return statSync(path, { throwIfNoEntry: false })?.ino === fstatSync(file).ino;
 }
 
-/** Moves the twin of a database to this path, if there is a whole one. */
+/** Moves the completed spare copy of `database` to `path`. Returns whether that succeeded. */
 export function takeSpare(database: string, path: string): boolean {
   try {
     renameSync(sparePath(database), path);
     return true;
   } catch {
-    // There is none, or the path is in another file system.
+    // There is no spare, or `path` is on another file system.
     return false;
   }
 }

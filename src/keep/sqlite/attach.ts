@@ -25,7 +25,7 @@ import { ALL_OF_DATABASE, Hold, OPEN } from './locks.js';
 import { recoverIndex } from './wal-index-recovery.js';
 import { WalIndex } from './wal-index.js';
 
-/** A database with the locks that let us follow it. */
+/** An open database with the locks needed to tail its WAL. */
 export interface Attached {
   readonly db: number;
   readonly shm: number;
@@ -37,15 +37,17 @@ export interface Attached {
   readonly was_switched: boolean;
 }
 
-/** Where pages are encrypted nobody but the program can read their size. It doesn't matter as long as the `-wal` is empty. */
+/** The page size of an encrypted database is unreadable. It is irrelevant while the WAL is empty. */
 const USUAL_PAGE_BYTES = 4_096;
 const MIN_PAGE_BYTES = 512;
 
-/** SQLite holds the locks that are in our way for moments: while a checkpoint copies, a transaction commits, or a connection closes. */
+/**
+ * SQLite holds conflicting locks only briefly: during a checkpoint, a commit or the close of a connection.
+ */
 export const TIMEOUT_MS = 10_000;
 const RETRY_MS = 5;
 
-/** Tries again as long as locks are in the way. */
+/** Retries `attempt` while it fails on a conflicting lock, for up to `timeout_ms`. */
 export async function withRetry<T>(timeout_ms: number, attempt: () => T): Promise<T> {
   const end_ms = performance.now() + timeout_ms;
   for (;;) {
@@ -59,8 +61,8 @@ export async function withRetry<T>(timeout_ms: number, attempt: () => T): Promis
 }
 
 /**
- * Takes the locks by which a database is followed. One with a rollback journal is turned to WAL mode first. With `is_logged` it is a copy of
- * what the log has, and nobody has opened it yet.
+ * Takes the locks needed to tail the WAL, first switching a rollback-journal database to WAL mode. With
+ * `is_logged`, the file must be a fresh copy of the replica that no process has opened.
  */
 export function attach(path: string, is_logged: boolean): Attached {
   const db = openDatabase(path);
@@ -97,23 +99,23 @@ export function attach(path: string, is_logged: boolean): Attached {
 }
 
 /**
- * Gives the locks back. If no program has the database open, the `-shm` file goes, too, as it does when the last connection closes
- * (walformat.html, "File Lifecycles").
+ * Releases the locks. If no process has the database open, also deletes the `-shm` file, as SQLite's last
+ * connection does (walformat.html, "File Lifecycles").
  */
 export function detach(path: string, { db, shm }: Attached): void {
   if (tryLockRange(db, ALL_OF_DATABASE, 'exclusive')) {
     try {
-      // Another database may lie there by now.
+      // The path may belong to another database by now.
       if (statSync(`${path}-shm`).ino === fstatSync(shm).ino) unlinkSync(`${path}-shm`);
     } catch {
-      // It is of no use, and does no harm: the next one who opens the database makes it anew.
+      // A leftover file is harmless: the next connection rebuilds it.
     }
   }
   closeSync(shm);
   closeSync(db);
 }
 
-/** It gets the owner and the rights of the database, so that the program can open it as well. */
+/** Opens the `-shm` file. A new one gets the database's owner and mode, so that the program can open it. */
 function openIndex(path: string, db: number, may_create: boolean): number {
   const { mode, uid, gid } = fstatSync(db);
   const rights = mode & 0o777;
@@ -132,7 +134,7 @@ function foreign(path: string): KeepError {
   return new KeepError('foreign', `${path} is no SQLite database. ${advice}.`);
 }
 
-/** What stands in a `-shm` file counts only as long as somebody has it open. We are the first, so it is made anew from the `-wal`. */
+/** Rebuilds the wal-index from the WAL, because its contents are valid only while a process has it open. */
 function makeIndex(path: string, shm: number): void {
   const wal = openToUse(`${path}-wal`, constants.O_RDONLY);
   try {

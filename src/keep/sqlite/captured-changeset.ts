@@ -2,9 +2,9 @@ import { encodeChangeset, chunkCount, type ChangedPage, type PageChanges } from 
 import type { Frames, WalFile } from './wal-frames.js';
 import { readPage } from './pages.js';
 
-/** What was committed since the last change, or the whole database. */
+/** The commits since the previous changeset, or the entire database. */
 export interface Changeset extends PageChanges {
-  /** The change as bytes for the log, in parts of at most `MAX_PART_BYTES`. */
+  /** The encoded changeset, in chunks of at most `MAX_CHUNK_BYTES`. */
   readonly parts: Iterable<Buffer>;
   readonly chunk_count: number;
 }
@@ -15,37 +15,39 @@ export interface Sources {
   readonly wal: WalFile;
 }
 
-/** Where in the files a change lies. */
+/** The location of a changeset in the database files. */
 export interface FrameRange {
   readonly page_size: number;
-  /** Pages that the database had before, 0 if the change is the whole database; and those that it has afterwards. */
+  /** The database size in pages before (0 for an initial changeset) and after. */
   readonly old_size: number;
   readonly size: number;
-  /** The change has the frames behind `from`, up to `to`. With `to` 0 all is in the database file. */
+  /**
+   * The changeset covers the frames after `from` up to `to`. If `to` is 0, all pages are in the main file.
+   */
   readonly frames: Frames;
   readonly from: number;
   readonly to: number;
-  /** Whether the database file has what stood in a page before, if no frame has. */
+  /** Whether the main file has the previous content of pages that have no earlier frame. */
   readonly is_before_in_file: boolean;
 }
 
-/** A smaller change is turned into bytes at once, so that the files may change after that. */
+/** A changeset up to this size is encoded immediately, so that the files may change afterwards. */
 const MAX_SMALL_PAGES = 256;
 
-/** A change that was taken from the files of a program. */
+/** A changeset read from the program's database files. */
 export class CapturedChangeset implements Changeset {
   readonly page_size: number;
   readonly size: number;
   readonly parts: Iterable<Buffer>;
   readonly chunk_count: number;
   readonly frames: Frames;
-  /** How many frames there were when it was taken. */
+  /** The number of frames at the time of capture. */
   readonly frame_count: number;
-  /** Whether it needs the files no more. */
+  /** Whether the changeset is already encoded and no longer depends on the files. */
   readonly is_small: boolean;
   readonly #files: Sources;
   readonly #range: FrameRange;
-  /** The pages that were there before, and were written. Those by which the database has grown belong to the change, written or not. */
+  /** The existing pages that were modified. Pages added by growth are always included, written or not. */
   readonly #written: Uint32Array;
   #is_over = false;
 
@@ -66,7 +68,7 @@ export class CapturedChangeset implements Changeset {
       : { [Symbol.iterator]: () => encodeChangeset(this) };
   }
 
-  /** From now on the program's files may have something else. */
+  /** Forbids further reads, because the files may change from now on. */
   end(): void {
     this.#is_over = true;
   }
@@ -91,7 +93,7 @@ export class CapturedChangeset implements Changeset {
     }
   }
 
-  /** From this frame, or without one from the database file. */
+  /** Reads a page from `frame`, or from the main file if there is no frame. */
   #readPage(number: number, frame: number | undefined, page: Buffer): void {
     if (this.#is_over) throw new Error('A change has to be read before it is confirmed.');
     if (frame === undefined) readPage(this.#files.db, number, page);

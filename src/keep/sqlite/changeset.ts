@@ -2,79 +2,82 @@ import { fstatSync, ftruncateSync } from 'node:fs';
 import { crc32, deflateRawSync, inflateRawSync } from 'node:zlib';
 import { PageWriter, readPage, writeAt } from './pages.js';
 
-/** A page of a database that a change has altered. Both buffers are used again for the next page. */
+/** A modified page. Both buffers are reused for the next page. */
 export interface ChangedPage {
   /** SQLite counts pages from 1. */
   readonly number: number;
-  /** What all copies have there; undefined if they have nothing, or it isn't known. */
+  /** The content on the replicas; undefined if the page is new or its content is unknown. */
   readonly before: Buffer | undefined;
   readonly after: Buffer;
 }
 
-/** From one state of a database to a later one. */
+/** The difference between two states of a database. */
 export interface PageChanges {
   /** In bytes. */
   readonly page_size: number;
-  /** Pages that the database has afterwards. */
+  /** The resulting database size in pages. */
   readonly size: number;
-  /** In the order of their numbers, with every page by which the database has grown. */
+  /** In ascending order, including every page by which the database has grown. */
   readonly pages: Iterable<ChangedPage>;
 }
 
-/** Why a change was not applied. The copy is as it was before. */
+/** A changeset was rejected. The replica is unchanged. */
 export class ChangesetError extends Error {
   override readonly name = 'ChangeError';
 }
 
-/** A part has at most this many bytes, so that it makes at most 900 KB in base64, and fits into a value of the log. */
+/** The maximum chunk size: 900 KB in base64, which fits into a log value. */
 export const MAX_CHUNK_BYTES = 675_000;
 
 /**
- * What a part begins with: the format, whether it is the last one, its number from 0, and the size of pages; then, in the last one alone, pages
- * that the database has afterwards, and a checksum. Numbers are little-endian.
+ * The chunk header: format, last-chunk flag, chunk index from 0, page size and, in the last chunk only, the
+ * resulting database size in pages and a checksum. Numbers are little-endian.
  */
 const FORMAT = 1;
 const PART = { format: 0, is_last: 1, number: 2, page_size: 6, size: 10, sum: 14 } as const;
 const CHUNK_HEADER_BYTES = 18;
 
-/** Behind that, deflated: for each page its number and how many stretches of it differ, and each of these; or 0 stretches, and the whole page. */
+/**
+ * The deflated body has, for each page, its number, the count of changed ranges, and the ranges. A count of 0
+ * is followed by the whole page.
+ */
 const PAGE_HEADER_BYTES = 6;
-/** Where a stretch begins and how long it is, counted in words. */
+/** The offset and length of a range, in words. */
 const RANGE_HEADER_BYTES = 4;
 const WORD_BYTES = 4;
 
-/** Bytes of a part before they are deflated; what can't be deflated grows by a thousandth at most. */
+/** The maximum body size before compression. Incompressible data grows by at most 0.1%. */
 const MAX_INFLATED_BYTES = MAX_CHUNK_BYTES - 1_000;
 
-/** Most changes are small, and most of the time would go into memory that isn't needed for them. */
+/** Most changesets are small, and allocating zlib's default buffers would dominate their cost. */
 const SMALL_BODY_BYTES = 4_096;
 const DEFLATED = { level: 1 };
 const DEFLATED_SMALL = { level: 1, windowBits: 12, memLevel: 4, chunkSize: SMALL_BODY_BYTES };
 
 /**
- * An ordinary write has fewer bytes than this. To deflate and inflate them would be the dearest step of a change, and save
- * some 40 bytes: so they stand in the one kind of block that deflates nothing (RFC 1951, 3.2.4).
+ * A typical write is smaller than this. Compression would be its most expensive step and save about 40 bytes,
+ * so it is encoded as a stored block (RFC 1951, 3.2.4).
  */
 const MAX_STORED_BYTES = 1_024;
 const STORED = { kind: 0, length: 1, complement: 3, bytes: 5 } as const;
 const LAST_STORED_BLOCK = 1;
 
-/** A change of no more pages is written from memory; of a larger one they are worked out twice. */
+/** A changeset with up to this many pages is written from memory; a larger one is decoded twice. */
 const MAX_REMEMBERED_PAGES = 64;
 
-/** Two stretches with so few equal words between them are cheaper as one. */
+/** Ranges separated by at most this many equal words are cheaper to merge. */
 const MAX_EQUAL_WORDS = 2;
 
-/** More than that isn't worth the headers. */
+/** If more of a page differs, the whole page is encoded. */
 const MAX_DIFFERENT_SHARE = 3 / 4;
 
 const MIN_PAGE_BYTES = 512;
 const MAX_PAGE_BYTES = 65_536;
 
-/** A part is made here, in one go. */
+/** A shared buffer. Each chunk is built in it synchronously. */
 const BODY = Buffer.allocUnsafeSlow(MAX_INFLATED_BYTES);
 
-/** The change as bytes, in parts. All but the last have the same number of pages, so each takes about as long to make. */
+/** Encodes a changeset as chunks. All but the last have the same number of pages, and so a similar cost. */
 export function* encodeChangeset({ page_size, size, pages }: PageChanges): Generator<Buffer> {
   const most = pagesPerChunk(page_size);
   let count = 0;
@@ -104,12 +107,12 @@ export function* encodeChangeset({ page_size, size, pages }: PageChanges): Gener
   yield part(true);
 }
 
-/** How many parts `encodeChange` makes of so many pages. */
+/** Returns the number of chunks that `encodeChangeset` produces for this many pages. */
 export function chunkCount(pages: number, page_size: number): number {
   return Math.max(1, Math.ceil(pages / pagesPerChunk(page_size)));
 }
 
-/** So many fit, though each is whole. */
+/** Assumes the worst case, in which every page is encoded whole. */
 function pagesPerChunk(page_size: number): number {
   return Math.floor(MAX_INFLATED_BYTES / (PAGE_HEADER_BYTES + page_size));
 }
@@ -131,7 +134,7 @@ function addToSum(sum: number, number: number, page: Buffer): number {
   return crc32(page, (sum ^ number) >>> 0);
 }
 
-/** Writes a page into `BODY` from `start` on, and gives back where it ends. */
+/** Writes a page into `BODY` at `start` and returns the end offset. */
 function encodePage({ number, before, after }: ChangedPage, start: number): number {
   const ranges = before === undefined ? undefined : changedRanges(before, after);
   let at = BODY.writeUInt16LE(ranges?.length ?? 0, BODY.writeUInt32LE(number, start));
@@ -143,7 +146,7 @@ function encodePage({ number, before, after }: ChangedPage, start: number): numb
   return at;
 }
 
-/** The stretches of words that differ, each from its first word to behind its last one; undefined if the whole page is cheaper. */
+/** Returns the half-open ranges of words that differ, or undefined if the whole page is cheaper. */
 function changedRanges(before: Buffer, after: Buffer): [from: number, to: number][] | undefined {
   const [a, b] = [wordsOf(before), wordsOf(after)];
   const ranges: [number, number][] = [];
@@ -155,7 +158,7 @@ function changedRanges(before: Buffer, after: Buffer): [from: number, to: number
   }
   const words = ranges.reduce((sum, [from, to]) => sum + 1 + to - from, 0);
   const is_worth_it = words <= b.length * MAX_DIFFERENT_SHARE;
-  // A page that was written again as it was has one empty stretch, as 0 stretches mean the whole page.
+  // An unchanged page gets one empty range, because 0 ranges means the whole page.
   return is_worth_it ? (last === undefined ? [[0, 0]] : ranges) : undefined;
 }
 
@@ -167,19 +170,20 @@ function wordsOf(page: Buffer): Int32Array {
 const OTHER_SUM =
   'the pages would have another checksum than they should. This copy differs from the one that the change was made for';
 
-/** A change that fits the copy for which it was checked. */
+/** A changeset that was verified against a replica. */
 export interface CheckedChangeset {
-  /** So long is the database afterwards, and before. */
+  /** The database size after and before the changeset. */
   readonly bytes: number;
   readonly old_bytes: number;
-  /** The pages as they are then; undefined if there are many. */
+  /** The resulting pages; undefined if there are more than `MAX_REMEMBERED_PAGES`. */
   readonly pages: ReadonlyMap<number, Buffer> | undefined;
   readonly parts: Iterable<Buffer>;
 }
 
 /**
- * Finds out whether a change fits a copy of the database, an open file. It reads each part as it comes, so that the last one is answered as soon as
- * any other. It writes nothing: the checksum is compared with what the pages would be.
+ * Verifies a changeset against an open replica database without writing: the checksum is compared with the
+ * pages that would result. Chunks are decoded on arrival, so the last one is acknowledged as fast as the
+ * others.
  */
 export class ChangesetCheck {
   readonly #fd: number;
@@ -197,7 +201,10 @@ export class ChangesetCheck {
     });
   }
 
-  /** Refuses nothing yet: all copies refuse a change at its last part, also one that has loaded the others with a saved state. */
+  /**
+   * Defers any rejection to `end`. All replicas must reject a changeset at its last chunk, including one that
+   * loaded the earlier chunks from a snapshot.
+   */
   take(part: Buffer): void {
     try {
       if (this.#refusal === undefined) this.#reader.take(part);
@@ -207,7 +214,10 @@ export class ChangesetCheck {
     }
   }
 
-  /** Throws a ChangeError if the change doesn't fit, whatever its bytes are. `parts`: the same once more, which `writeChange` may go through. */
+  /**
+   * Throws a ChangesetError if the changeset is malformed or does not match. `parts` must yield the same
+   * chunks again, for `writeChangeset`.
+   */
   end(parts: Iterable<Buffer>): CheckedChangeset {
     if (this.#refusal !== undefined) throw this.#refusal;
     const { page_size, size, sum } = this.#reader.end();
@@ -219,7 +229,7 @@ export class ChangesetCheck {
   }
 }
 
-/** Gives a copy a change that was checked. One that was interrupted by a crash can be checked and written once more. */
+/** Writes a verified changeset. One that was interrupted by a crash can be verified and written again. */
 export function writeChangeset(fd: number, change: CheckedChangeset, spare?: Mirror): void {
   const { bytes, old_bytes, pages, parts } = change;
   const write = (offset: number, run: Buffer): void => {
@@ -240,7 +250,7 @@ function writeParts(fd: number, parts: Iterable<Buffer>, writer: PageWriter): vo
   writer.flush();
 }
 
-/** Gets what is written to a copy, too. */
+/** Receives the same writes as the replica. */
 interface Mirror {
   write(offset: number, bytes: Buffer): void;
   truncate(bytes: number): void;
@@ -250,23 +260,23 @@ function refusal(reason: string, options?: ErrorOptions): ChangesetError {
   return new ChangesetError(`The change can't be applied to the copy of the database: ${reason}.`, options);
 }
 
-/** What the last part says. */
+/** The header fields of the last chunk. */
 interface Outcome {
   readonly page_size: number;
   readonly size: number;
   readonly sum: number;
 }
 
-/** Where somebody stands who reads parts in turn. */
+/** The position of a sequential chunk reader. */
 export interface ChunkProgress {
-  /** How many were read, and the last page in them. */
+  /** The number of chunks read, and the last page in them. */
   readonly parts: number;
   readonly last_page: number;
-  /** What the last part said; absent: it is still to come. */
+  /** Absent until the last chunk is read. */
   readonly outcome?: Outcome | undefined;
 }
 
-/** Shows each page as it is after the change. */
+/** Decodes chunks and passes each resulting page to `show`. */
 class ChunkReader {
   readonly #fd: number;
   readonly #show: (number: number, page: Buffer) => void;
@@ -312,15 +322,15 @@ class ChunkReader {
   }
 }
 
-/** How much of a database has arrived. */
+/** The progress of an initial changeset. */
 export interface InitialProgress extends ChunkProgress {
   readonly pages: number;
   readonly sum: number;
 }
 
 /**
- * Writes a database that a copy doesn't have yet, each part as it comes: it may be large, and nobody reads it before its end. Both throw a
- * ChangeError if it isn't what it should be; what was written is of no use then.
+ * Writes the initial changeset chunk by chunk, because it can be large and the database is not read until it
+ * is complete. `take` and `end` throw a ChangesetError on invalid input, which leaves the file unusable.
  */
 export class InitialDatabaseWriter {
   readonly #writer: PageWriter;
@@ -377,7 +387,7 @@ function inflate(part: Buffer): Buffer {
   }
 }
 
-/** Gives back the number of the last page. */
+/** Decodes the pages of one chunk and returns the number of the last. */
 function readPages(
   fd: number,
   bytes: Buffer,

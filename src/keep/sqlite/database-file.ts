@@ -4,14 +4,14 @@ import { tryLockRange, unlockRange } from '../../journal/native-lock.js';
 import { KeepError } from '../common/errors.js';
 import { ALL_OF_DATABASE, BEFORE_SHARED, SHARED } from './locks.js';
 
-/** The beginning of a database file (fileformat2.html, "The Database Header"). Numbers are big-endian. */
+/** Offsets in the database header (fileformat2.html, "The Database Header"). Numbers are big-endian. */
 const HEADER = { page_size: 16, write_version: 18, read_version: 19, changes: 24, valid_for: 92 } as const;
 const HEADER_BYTES = 100;
 export const MAGIC = 'SQLite format 3\0';
 const ROLLBACK = 1;
 const WAL = 2;
 
-/** How a database is made safe against crashes. */
+/** SQLite's mechanism for atomic commits. */
 export type JournalMode = 'rollback' | 'wal';
 
 export function openDatabase(path: string): number {
@@ -22,7 +22,7 @@ export function openDatabase(path: string): number {
   throw new KeepError('foreign', `${path} is no file. Name a SQLite database.`);
 }
 
-/** Undefined if there is no such file. */
+/** Opens a file, or returns undefined if it does not exist. */
 export function openToUse(path: string, flags: number, mode?: number): number | undefined {
   try {
     return openSync(path, flags, mode);
@@ -34,7 +34,7 @@ export function openToUse(path: string, flags: number, mode?: number): number | 
   }
 }
 
-/** Takes the lock that every connection has, so that nobody leaves WAL mode or deletes the `-wal`. */
+/** Takes the shared lock of a connection, so that no process can leave WAL mode or delete the WAL. */
 export function lockShared(path: string, db: number): void {
   if (tryLockRange(db, SHARED, 'shared')) return;
   throw new KeepError(
@@ -43,7 +43,7 @@ export function lockShared(path: string, db: number): void {
   );
 }
 
-/** What the header says of the journal; undefined if this is no SQLite database, or its pages are encrypted. */
+/** Returns the journal mode in the header; undefined if the file is encrypted or not a SQLite database. */
 export function readMode(path: string, db: number): JournalMode | undefined {
   const header = readHeader(db);
   if (header.length === 0)
@@ -63,16 +63,16 @@ function readHeader(db: number): Buffer {
   return header.subarray(0, readSync(db, header, 0, HEADER_BYTES, 0));
 }
 
-/** In bytes, as the header has it. */
+/** Returns the page size in the header, in bytes. */
 export function readPageSize(db: number): number {
   const noted = readHeader(db).readUInt16BE(HEADER.page_size);
   return noted === 1 ? 65_536 : noted;
 }
 
 /**
- * Turns a database with a rollback journal to WAL mode, as `PRAGMA journal_mode=WAL` does (fileformat2.html, "File format version numbers").
- * We have the shared lock, before and afterwards. Idle programs have none. When they read again they compare the change counter, and then take
- * the new mode from the header, without noticing.
+ * Switches a rollback-journal database to WAL mode, like `PRAGMA journal_mode=WAL` (fileformat2.html, "File
+ * format version numbers"). The caller holds the shared lock before and after. Idle connections hold no lock;
+ * on their next read they detect the new change counter and adopt the mode from the header.
  */
 export function switchToWalMode(path: string, db: number): void {
   if (!tryLockRange(db, ALL_OF_DATABASE, 'exclusive')) {
@@ -85,7 +85,7 @@ export function switchToWalMode(path: string, db: number): void {
   const header = readHeader(db);
   const changes = header.readUInt32BE(HEADER.changes);
   const next = (changes + 1) >>> 0;
-  // The number of pages in the header counts only if these two are equal.
+  // The page count in the header is valid only if these two fields are equal.
   if (header.readUInt32BE(HEADER.valid_for) === changes) header.writeUInt32BE(next, HEADER.valid_for);
   header.writeUInt32BE(next, HEADER.changes);
   header[HEADER.write_version] = WAL;
@@ -97,8 +97,8 @@ export function switchToWalMode(path: string, db: number): void {
 }
 
 /**
- * Refuses a database whose last transaction was cut off by a crash, when nobody writes to it: the journal has what was there before
- * (fileformat2.html, "The Rollback Journal").
+ * Rejects a database with a hot journal, which holds the original pages of a transaction interrupted by a
+ * crash (fileformat2.html, "The Rollback Journal"). The caller must exclude writers.
  */
 export function requireNoHotJournal(path: string): void {
   const journal = findJournal(path);
@@ -109,7 +109,7 @@ export function requireNoHotJournal(path: string): void {
   );
 }
 
-/** A journal that says something. One that was used up is empty, or begins with zeros. */
+/** Returns the path of a journal with content. A finished journal is empty or starts with zeros. */
 export function findJournal(path: string): string | undefined {
   return [`${path}-journal`, `${path}-wal`].find((journal) => {
     const fd = openToUse(journal, constants.O_RDONLY);

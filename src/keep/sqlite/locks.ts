@@ -2,24 +2,28 @@ import { tryLockRange, unlockRange, type ByteRange } from '../../journal/native-
 import { UNUSED_MARK, type WalIndex } from './wal-index.js';
 
 /**
- * What SQLite locks in the database file (`os.h`, "PENDING_BYTE"). Each open connection in WAL mode has a shared lock on SHARED. Who has that
- * exclusively may delete the `-wal`, and leave WAL mode (walformat.html, "How the various locks are used").
+ * SQLite's lock range in the main file (`os.h`, "PENDING_BYTE"). Every connection in WAL mode holds a shared
+ * lock on it. An exclusive lock permits deleting the WAL and leaving WAL mode (walformat.html, "How the
+ * various locks are used").
  */
 export const SHARED: ByteRange = { offset: 0x40000002, length: 510 };
-/** Only for rollback journals: a writer waits for readers to end, and a writer is at work. */
+/** The PENDING and RESERVED locks, used only with rollback journals. */
 export const BEFORE_SHARED: ByteRange = { offset: 0x40000000, length: 2 };
 export const ALL_OF_DATABASE: ByteRange = { offset: 0x40000000, length: 512 };
 
-/** What SQLite locks in the `-shm` file (walformat.html, "WAL Locks"). A program without patience fails if it doesn't get the first one. */
+/**
+ * SQLite's locks in the `-shm` file (walformat.html, "WAL Locks"). A writer without a busy timeout fails if
+ * `WRITE` is held.
+ */
 const WRITE = byte(120);
 const CHECKPOINT = byte(121);
-/** Readers: who has the first place ignores the `-wal`; the other four have a mark each. */
+/** The read locks. A reader in slot 0 ignores the WAL; each of the other four slots has a read mark. */
 const READERS = [byte(123), byte(124), byte(125), byte(126), byte(127)] as const;
 const [READ_FILE] = READERS;
-/** Whoever has the file open (`os_unix.c`, "UNIX_SHM_DMS"). */
+/** Held by every process that has the file open (`os_unix.c`, "UNIX_SHM_DMS"). */
 export const OPEN = byte(128);
 
-/** Places with a mark. */
+/** The number of slots with a read mark. */
 const PLACES = 4;
 
 function byte(offset: number): ByteRange {
@@ -27,26 +31,27 @@ function byte(offset: number): ByteRange {
 }
 
 /**
- * The locks by which no frame of the `-wal` is overwritten before it was read.
+ * The locks that prevent WAL frames from being overwritten before they are read. The states are:
  *
- * `holding`: a shared lock on the first place for readers. Nobody can copy frames into the database file, and a `-wal` that isn't copied
- * can't begin anew.
- *
- * `aside`: a checkpoint of the program waits for that lock, and all writers wait for the checkpoint. So the lock is given up for a shared one
- * on another place, with a mark: up to there frames may be copied, and the `-wal` still can't begin anew.
- *
- * `returning`: both, until somebody has read to the end.
+ * - `holding`: a shared lock on read slot 0. No other process can checkpoint, so the WAL cannot be reset.
+ * - `aside`: a checkpoint of the program is waiting for that lock and blocking all writers. The lock is
+ *   exchanged for another slot with a read mark. Frames up to the mark can be checkpointed, but the WAL still
+ *   cannot be reset.
+ * - `returning`: both locks, until the WAL has been read to its end.
  */
 export class Hold {
   readonly #shm: number;
   readonly #index: WalIndex;
   #state: 'holding' | 'aside' | 'returning' = 'holding';
-  /** The place that is locked beside the first one, or instead of it; it wanders, as a checkpoint may be waiting for the last one. */
+  /**
+   * The slot locked in addition to or instead of slot 0. It rotates, because a checkpoint may be waiting for
+   * the previous one.
+   */
   #place = 0;
   #last_place = 0;
-  /** How often in a row a checkpoint of somebody else was met. */
+  /** The number of consecutive checks that found another process checkpointing. */
   #met = 0;
-  /** How often in a row the copies in the wal-index differed. */
+  /** The number of consecutive checks that found the two wal-index headers different. */
   #torn = 0;
 
   constructor(shm: number, index: WalIndex) {
@@ -54,17 +59,17 @@ export class Hold {
     this.#index = index;
   }
 
-  /** False while somebody copies frames. */
+  /** Takes read slot 0. Returns false during a checkpoint. */
   begin(): boolean {
     return tryLockRange(this.#shm, READ_FILE, 'shared');
   }
 
-  /** Whether the database file stands still, as nobody but us can write to it. */
+  /** Whether other processes are prevented from checkpointing into the main file. */
   get isHolding(): boolean {
     return this.#state !== 'aside';
   }
 
-  /** All that was committed has been read: the `-wal` may begin anew. */
+  /** Signals that all commits have been read, so the WAL may be reset. */
   readToEnd(): void {
     if (this.#state !== 'returning') return;
     unlockRange(this.#shm, this.#placeLock());
@@ -72,8 +77,9 @@ export class Hold {
   }
 
   /**
-   * Lets checkpoints of the program pass; to be called every few ms. `frames` is the end of the `-wal`, as it was read; checkpoints begin to
-   * pass when the log has all of it. Gives back whether it has to go on soon.
+   * Lets the program's checkpoints proceed; call every few milliseconds. `frames` is the end of the WAL as
+   * last read. A checkpoint is admitted only once all of it is replicated. Returns whether to call again
+   * soon.
    */
   yieldToCheckpoint(salts: bigint, frames: number, is_logged: boolean): boolean {
     if (this.#state === 'holding') this.#beginYield(salts, frames, is_logged);
@@ -84,10 +90,10 @@ export class Hold {
 
   #beginYield(salts: bigint, frames: number, is_logged: boolean): void {
     this.#met = this.#isCheckpointRunning() ? this.#met + 1 : 0;
-    // Automatic checkpoints take that lock for a moment and give up at once. Only one that waits is met twice.
+    // An automatic checkpoint holds the lock briefly and gives up. Only a waiting one is seen twice.
     if (this.#met < 2 || !is_logged || !this.#takePlace(frames)) return;
-    // A checkpoint copies up to the last commit that it knew of when it looked at the marks. If there was none after our mark until now,
-    // it knows of none, or looks at the marks later.
+    // A checkpoint copies up to the last commit that it knew when it read the marks. If no commit follows
+    // this mark yet, the checkpoint either knows of none or reads the marks later.
     if (this.#isEnd(salts, frames)) {
       unlockRange(this.#shm, READ_FILE);
       this.#state = 'aside';
@@ -102,7 +108,7 @@ export class Hold {
     this.#met = 0;
   }
 
-  /** Whether nothing was committed behind these frames. */
+  /** Whether nothing was committed after `frames`. */
   #isEnd(salts: bigint, frames: number): boolean {
     return this.#index.refresh() && this.#index.salts === salts && this.#index.frames === frames;
   }
@@ -122,7 +128,7 @@ export class Hold {
     return false;
   }
 
-  /** Takes a place with this mark, as a reader does; false if other readers have all four. */
+  /** Takes a read slot with this mark, as a reader does. Returns false if all four are in use. */
   #takePlace(frames: number): boolean {
     for (let i = 0; i < PLACES; i++) {
       this.#last_place = (this.#last_place % PLACES) + 1;
@@ -140,9 +146,10 @@ export class Hold {
   }
 
   /**
-   * Mends what a writer has left that was killed while it published a commit; to be called again soon if this is true. SQLite does that by itself, but
-   * older releases (3.15 is one) want all locks for it, ours too, and their programs would fail with `locking protocol`. Only a dead writer
-   * leaves it so for two looks, and then nobody else can write.
+   * Repairs the wal-index header after a writer was killed while publishing a commit. Returns whether to call
+   * again soon. SQLite repairs it too, but older releases such as 3.15 need every lock for that, including
+   * this one, and would fail with `locking protocol`. Only a dead writer leaves the header torn for two
+   * checks, and then no other process can write.
    */
   repair(): boolean {
     this.#torn = this.#index.refresh() && this.#index.isTorn ? this.#torn + 1 : 0;
@@ -156,8 +163,8 @@ export class Hold {
   }
 
   /**
-   * Runs `copy` while nobody else copies and nobody reads the database file alone; `copy` is given how many of the first `frames` frames
-   * readers allow to copy. Does nothing if others are in the way: there is a next time.
+   * Runs `copy` while other checkpoints and readers in slot 0 are excluded. It receives how many of the first
+   * `frames` frames the read marks allow it to copy. Does nothing on a lock conflict; the caller retries.
    */
   copying(frames: number, copy: (frames: number) => void): void {
     if (this.#state !== 'holding' || !tryLockRange(this.#shm, CHECKPOINT, 'exclusive')) return;
@@ -166,7 +173,7 @@ export class Hold {
       const allowed = this.#allowed(frames);
       if (allowed <= this.#index.copied || !tryLockRange(this.#shm, READ_FILE, 'exclusive')) return;
       try {
-        // Under both locks the -wal can't begin anew. It may have done so a moment before.
+        // Both locks prevent a WAL reset, but one may have happened just before.
         if (this.#index.refresh()) copy(allowed);
       } finally {
         tryLockRange(this.#shm, READ_FILE, 'shared');
@@ -176,7 +183,7 @@ export class Hold {
     }
   }
 
-  /** What a checkpoint may copy: no frame behind the mark of a reader. Marks that nobody uses are moved out of the way. */
+  /** Limits a checkpoint to the lowest read mark in use. Unused marks are advanced or cleared. */
   #allowed(frames: number): number {
     let allowed = frames;
     for (let place = 1; place <= PLACES; place++) {

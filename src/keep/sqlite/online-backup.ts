@@ -30,8 +30,8 @@ import { resolveLinks } from './paths.js';
 const CHUNK_BYTES = 1024 * 1024;
 
 /**
- * Writes what a database holds now into a new file, while its program goes on: all that was committed when the copying began, and nothing that
- * came later. Resolves to the number of bytes.
+ * Copies a live database to a new file, with exactly the commits that preceded the start of the copy.
+ * Resolves to the size in bytes.
  */
 export async function backUpDatabase(named: string, target: string): Promise<number> {
   const path = resolveLinks(named);
@@ -40,7 +40,7 @@ export async function backUpDatabase(named: string, target: string): Promise<num
   let followed: WalReader;
   try {
     if (existsSync(target)) throw exists(target);
-    // With this lock nobody changes the journal mode.
+    // This lock prevents a change of the journal mode.
     await withRetry(TIMEOUT_MS, () => lockShared(path, db));
     if (readMode(path, db) === 'rollback') {
       requireNoCrash(path, db);
@@ -61,7 +61,9 @@ function exists(target: string): KeepError {
   return new KeepError('exists', `${target} exists already. Name a new file, or remove that one.`);
 }
 
-/** A journal beside the database is that of a writer, who waits with writing to the database until we are done; or a crash has left it. */
+/**
+ * A journal belongs either to a live writer, which the shared lock keeps out of the main file, or to a crash.
+ */
 function requireNoCrash(path: string, db: number): void {
   if (findJournal(path) === undefined || !tryLockRange(db, BEFORE_SHARED, 'exclusive')) return;
   try {
@@ -71,13 +73,13 @@ function requireNoCrash(path: string, db: number): void {
   }
 }
 
-/** The file gets its name when it is whole. Who may not read the database may not read the copy. */
+/** Writes a temporary file with the database's permissions, and names it `target` when complete. */
 function writeNew(target: string, rights: number, write: (file: number) => number): number {
   const part = `${target}.part`;
   const file = openToUse(part, constants.O_RDWR | constants.O_CREAT, rights);
   if (file === undefined) throw new KeepError('missing', `There is no folder for ${target}. Make it first.`);
   try {
-    // Two who write there at once would mix what they copy, also in the file that has its name already.
+    // Concurrent backups to one target would mix their data, even after the file has its final name.
     if (!tryClaim(file) || !isAt(part, file))
       throw new KeepError(
         'in-use',
@@ -104,12 +106,12 @@ function writeNew(target: string, rights: number, write: (file: number) => numbe
   }
 }
 
-/** Whether that name is still the name of this open file. */
+/** Whether `path` still refers to the open file. */
 function isAt(path: string, file: number): boolean {
   return statSync(path, { throwIfNoEntry: false })?.ino === fstatSync(file).ino;
 }
 
-/** Never in the place of another file, where the file system can do that. */
+/** Never replaces an existing file, provided that the file system supports hard links. */
 function giveName(part: string, target: string): void {
   try {
     linkSync(part, target);

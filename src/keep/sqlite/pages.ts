@@ -1,21 +1,21 @@
 import { readSync, writeSync } from 'node:fs';
 
-/** Pages that are written at once take the system a quarter of the time that they take one by one. More gain nothing. */
+/** Batched page writes take a quarter of the time of single ones. Larger batches gain nothing. */
 const MAX_RUN_BYTES = 256 * 1024;
 
-/** Reads a page of a database file. What lies behind the end of the file is zero. */
+/** Reads a page of a database file. Bytes beyond the end of the file read as zero. */
 export function readPage(fd: number, number: number, page: Buffer): void {
   const length = readSync(fd, page, 0, page.length, (number - 1) * page.length);
   if (length < page.length) page.fill(0, length);
 }
 
-/** A disk that gets full may take a part first, and refuse the rest. */
+/** Writes all of `bytes`. A nearly full disk may cause a short write before it fails. */
 export function writeAt(fd: number, offset: number, bytes: Buffer): void {
   for (let done = 0; done < bytes.length;)
     done += writeSync(fd, bytes, done, bytes.length - done, offset + done);
 }
 
-/** Writes pages of a database file, neighbours together. */
+/** Writes pages of a database file, batching adjacent ones. */
 export class PageWriter {
   readonly #write: (offset: number, bytes: Buffer) => void;
   readonly #run = Buffer.allocUnsafe(MAX_RUN_BYTES);
@@ -26,7 +26,7 @@ export class PageWriter {
     this.#write = write;
   }
 
-  /** The page may wait here until `flush`. */
+  /** The page may be buffered until `flush`. */
   add(number: number, page: Buffer): void {
     const offset = (number - 1) * page.length;
     if (offset !== this.#offset + this.#length || this.#length + page.length > MAX_RUN_BYTES) {

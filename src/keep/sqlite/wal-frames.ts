@@ -1,33 +1,33 @@
 import { closeSync, openSync, readSync } from 'node:fs';
 import { KeepError } from '../common/errors.js';
 
-/** Of the `-wal` file (fileformat2.html, "WAL File Format"). Numbers in it are big-endian. */
+/** The layout of the WAL (fileformat2.html, "WAL File Format"). Numbers are big-endian. */
 export const WAL_HEADER_BYTES = 32;
 export const FRAME_HEADER_BYTES = 24;
 export const FRAME = { page: 0, size: 4, salts: 8, sums: 16 } as const;
 
-/** Where a frame begins; SQLite counts frames from 1. */
+/** Returns the file offset of a frame. SQLite numbers frames from 1. */
 export function frameOffset(frame: number, page_size: number): number {
   return WAL_HEADER_BYTES + (frame - 1) * (FRAME_HEADER_BYTES + page_size);
 }
 
-/** What a frame says of itself. */
+/** The parsed header of a WAL frame. */
 export interface FrameHeader {
   readonly page: number;
-  /** Pages that the database has afterwards, if this frame ends a transaction; otherwise 0. */
+  /** The resulting database size in pages for a commit frame; otherwise 0. */
   readonly size: number;
   readonly sums: readonly [number, number];
 }
 
 /**
- * What was read of the `-wal` since it last began anew. When all frames are in the database file and nobody reads them, the next writer begins
- * at the first frame again, under new salts (fileformat2.html, "WAL Reset").
+ * The frames read from one generation of the WAL. Once all frames are checkpointed and have no readers, the
+ * next writer restarts at frame 1 with new salts (fileformat2.html, "WAL Reset").
  */
 export class Frames {
   readonly salts: bigint;
-  /** So many frames are in changes that were taken. Those behind them were read ahead. */
+  /** The number of frames in captured changesets. Later frames were read ahead. */
   count = 0;
-  /** For each frame its page, and the frame that had this page before; 0: none. */
+  /** For each frame, its page and the previous frame of that page (0 if none). */
   readonly #pages: number[] = [];
   readonly #earlier: number[] = [];
   /** The last frame of each page. */
@@ -39,7 +39,7 @@ export class Frames {
     this.salts = salts;
   }
 
-  /** How many frames were read, and the last of them. */
+  /** The number of frames read. */
   get read(): number {
     return this.#pages.length;
   }
@@ -49,8 +49,8 @@ export class Frames {
   }
 
   /**
-   * Frames that end a transaction. SQLite has counted as many or fewer: if it is told that disks spoil what lies beside a write, it repeats such a
-   * frame until a sector is full.
+   * The number of commit frames. SQLite's commit count can be lower: without powersafe overwrite, it repeats
+   * a commit frame to fill the sector.
    */
   get commits(): number {
     return this.#commits;
@@ -64,14 +64,16 @@ export class Frames {
     this.#last = header;
   }
 
-  /** The last one of the first `count` frames that has this page. */
+  /** Returns the latest frame of `page` among the first `count` frames. */
   latestOf(page: number, count: number): number | undefined {
     let frame = this.#latest.get(page) ?? 0;
     while (frame > count) frame = this.#earlier[frame - 1] ?? 0;
     return frame === 0 ? undefined : frame;
   }
 
-  /** The pages of the frames behind `from` and up to `to`, each once and in their order; none behind the page `last`. */
+  /**
+   * Returns the distinct pages of the frames after `from` up to `to`, sorted, omitting pages above `last`.
+   */
   pagesBetween(from: number, to: number, last = Infinity): Uint32Array {
     const pages: number[] = [];
     for (let i = from; i < to; i++) {
@@ -82,7 +84,7 @@ export class Frames {
   }
 }
 
-/** The `-wal` file of a database, opened when there is one. Nobody deletes it as long as we have a lock on the database. */
+/** The `-wal` file, opened on first use. The shared lock on the database prevents its deletion. */
 export class WalFile {
   readonly #path: string;
   #fd: number | undefined;
@@ -96,7 +98,7 @@ export class WalFile {
     if (this.#fd !== undefined) closeSync(this.#fd);
   }
 
-  /** Undefined if the frame isn't of this life of the file. */
+  /** Returns undefined if the frame belongs to another generation of the WAL. */
   readHeader(frame: number, page_size: number, salts: bigint): FrameHeader | undefined {
     const header = this.#header;
     this.#read(header, frameOffset(frame, page_size));

@@ -11,17 +11,21 @@ import {
 } from './wal-index.js';
 
 /**
- * Makes the wal-index of a database that nobody has open, as the first program that opens it would (walformat.html, "Recovery"). Releases of SQLite
- * up to 2016 want all locks for that, ours too, and fail with `locking protocol`; so it has to be there before the program starts.
+ * Builds the wal-index of a database that no process has open, as its first connection would (walformat.html,
+ * "Recovery"). SQLite releases up to 2016 need every lock for recovery, including those of `Hold`, and fail
+ * with `locking protocol`. The index must therefore exist before the program starts.
  */
 
-/** Of the header of a `-wal` file (fileformat2.html, "WAL File Format"). */
+/** Offsets in the WAL header (fileformat2.html, "WAL File Format"). */
 const HEADER = { magic: 0, version: 4, page_size: 8, salts: 16, sums: 24 } as const;
 
-/** The lowest bit says whether checksums are made of big-endian numbers. */
+/** The lowest bit is set if checksums use big-endian words. */
 const MAGIC = 0x377f0682;
 
-/** Hash tables (walformat.html, "WAL-Index Hash Tables"): numbers of pages, in the order of frames, then 8,192 places of two bytes. */
+/**
+ * Each block has page numbers in frame order, then 8,192 two-byte hash slots (walformat.html, "WAL-Index Hash
+ * Tables").
+ */
 const PLACES = 8_192;
 const TABLE_BYTES = PLACES * 2;
 const PAGES_IN_BLOCK = (INDEX_BLOCK_BYTES - TABLE_BYTES) / 4;
@@ -100,7 +104,9 @@ function hasSums(bytes: Buffer, offset: number, [sum1, sum2]: Sums): boolean {
   return bytes.readUInt32BE(offset) === sum1 && bytes.readUInt32BE(offset + 4) === sum2;
 }
 
-/** Blocks with hash tables, by which programs find the last frame of a page. The first one leaves room for the header. */
+/**
+ * Builds the hash tables that map a page to its latest frame. The first block leaves space for the header.
+ */
 function withTables(pages: readonly number[]): Buffer {
   const blocks = Math.floor((pages.length + PAGES_IN_HEADER - 1) / PAGES_IN_BLOCK) + 1;
   const index = Buffer.alloc(blocks * INDEX_BLOCK_BYTES);

@@ -2,22 +2,22 @@ import { readSync, writeSync } from 'node:fs';
 import { KeepError } from '../common/errors.js';
 
 /**
- * The first 136 bytes of the `-shm` file, which SQLite calls the wal-index (sqlite.org/walformat.html, "The WAL-Index Header"). Numbers in
- * it have the byte order of the machine, and all machines that a node runs on have the same.
+ * The header of the `-shm` file, or wal-index (sqlite.org/walformat.html, "The WAL-Index Header"). It uses
+ * native byte order, which is little-endian on all supported platforms.
  */
 export const INDEX_HEADER_BYTES = 136;
 
 /** The file grows by blocks of this size; the header is a part of the first one. */
 export const INDEX_BLOCK_BYTES = 32_768;
 
-/** Of the header itself there are two copies, each with a checksum over what stands before it. */
+/** The header is stored twice. Each copy ends with a checksum of its preceding bytes. */
 const COPY_BYTES = 48;
 const CHECKED_BYTES = 40;
 
-/** The only format there is in released versions. */
+/** The only format in released versions of SQLite. */
 export const WAL_VERSION = 3_007_000;
 
-/** A read mark that nobody uses. */
+/** The value of an unused read mark. */
 export const UNUSED_MARK = 0xffffffff;
 
 /** Offsets in a copy. */
@@ -33,19 +33,19 @@ const COPY = {
   checksum: 40,
 } as const;
 
-/** Offsets behind the copies ("Checkpoint Information and Locks"). */
+/** Offsets after the two copies ("Checkpoint Information and Locks"). */
 const COPIED = 96;
 const MARKS = 100;
 const ATTEMPTED = 128;
 
-/** A writer needs less than a microsecond for both copies. It may lose the processor meanwhile, but then one of them is whole. */
+/** A writer updates both copies within a microsecond. If it is preempted, one of them is still valid. */
 const MAX_READS = 10_000;
 
-/** Reads and writes the head of the wal-index, in which programs tell each other what they have committed. */
+/** Reads and writes the wal-index header, through which SQLite connections publish their commits. */
 export class WalIndex {
   readonly #fd: number;
   readonly #bytes = Buffer.alloc(INDEX_HEADER_BYTES);
-  /** Where the copy begins that counts. */
+  /** The offset of the valid copy. */
   #at = 0;
 
   constructor(fd: number) {
@@ -53,9 +53,10 @@ export class WalIndex {
   }
 
   /**
-   * Takes over what stands there now; false if no program has made it yet. A writer notes each commit in the second copy, then in the first,
-   * and only then tells the program ("write in the reverse order", in SQLite's wal.c). So the first copy that is whole has all that any program
-   * was told, wherever the writer was stopped or killed.
+   * Rereads the header. Returns false if it is not initialized. A writer records a commit in the second copy,
+   * then in the first, and only then returns to the program ("write in the reverse order" in SQLite's wal.c).
+   * The first valid copy therefore includes every acknowledged commit, wherever the writer was suspended or
+   * killed.
    */
   refresh(): boolean {
     const bytes = this.#bytes;
@@ -75,7 +76,7 @@ export class WalIndex {
     );
   }
 
-  /** Whether the copies differed: a writer was just publishing a commit, or died over it. */
+  /** Whether the copies differed, because a writer was publishing a commit or died while doing so. */
   get isTorn(): boolean {
     const [first, second] = [
       this.#bytes.subarray(0, COPY_BYTES),
@@ -84,7 +85,7 @@ export class WalIndex {
     return !first.equals(second);
   }
 
-  /** Makes both copies what the one has that counts. Only for those who have the lock for writers. */
+  /** Overwrites both copies with the valid one. Requires the write lock. */
   repair(): void {
     const whole = Buffer.from(this.#bytes.subarray(this.#at, this.#at + COPY_BYTES));
     writeSync(this.#fd, Buffer.concat([whole, whole]), 0, 2 * COPY_BYTES, 0);
@@ -104,7 +105,7 @@ export class WalIndex {
     return this.#bytes.readUInt32LE(this.#at + offset);
   }
 
-  /** Counts the commits, modulo 2^32. It begins anew when SQLite has had to make the wal-index again. */
+  /** The commit counter, modulo 2^32. It restarts when SQLite rebuilds the wal-index. */
   get changes(): number {
     return this.#number(COPY.changes);
   }
@@ -114,7 +115,7 @@ export class WalIndex {
     return this.#number(COPY.frames);
   }
 
-  /** Pages that the database has after the last commit in the `-wal`. */
+  /** The database size in pages after the last commit in the WAL. */
   get size(): number {
     return this.#number(COPY.size);
   }
@@ -125,42 +126,42 @@ export class WalIndex {
     return noted === 1 ? 65_536 : noted;
   }
 
-  /** The random numbers under which the `-wal` was begun. */
+  /** The random salts that identify this generation of the WAL. */
   get salts(): bigint {
     return this.#bytes.readBigUInt64LE(this.#at + COPY.salts);
   }
 
-  /** The checksum of the last frame, as the frame itself has it. */
+  /** Whether these are the checksums of the last committed frame. */
   hasSums(sum1: number, sum2: number): boolean {
     return this.#number(COPY.sums) === sum1 && this.#number(COPY.sums + 4) === sum2;
   }
 
-  /** How many frames were copied into the database file. */
+  /** The number of checkpointed frames (`nBackfill`). */
   get copied(): number {
     return this.#bytes.readUInt32LE(COPIED);
   }
 
-  /** How many frames somebody has begun to copy, at least; some of their pages may be in the database file. */
+  /** The number of frames that a checkpoint has attempted. Some of their pages may be in the main file. */
   get attempted(): number {
     return Math.max(this.copied, this.#bytes.readUInt32LE(ATTEMPTED));
   }
 
-  /** How far readers with the lock of this number allow copying; from 1 to 4. */
+  /** Returns the read mark of a slot from 1 to 4, which limits checkpoints. */
   mark(place: number): number {
     return this.#bytes.readUInt32LE(MARKS + 4 * place);
   }
 
-  /** Only for those who have the exclusive lock of that place. */
+  /** Requires the exclusive lock on the slot. */
   setMark(place: number, frames: number): void {
     this.#write(MARKS + 4 * place, frames);
   }
 
-  /** Only for those who have the lock for checkpoints. */
+  /** Requires the checkpoint lock. */
   setAttempted(frames: number): void {
     this.#write(ATTEMPTED, frames);
   }
 
-  /** Only for those who have the lock for checkpoints. */
+  /** Requires the checkpoint lock. */
   setCopied(frames: number): void {
     this.#write(COPIED, frames);
   }
@@ -171,18 +172,18 @@ export class WalIndex {
   }
 }
 
-/** What a new wal-index says of a `-wal`. */
+/** The WAL properties that a new wal-index records. */
 export interface IndexContents {
   readonly frames: number;
   readonly size: number;
   readonly page_size: number;
   readonly is_big_endian: boolean;
-  /** Eight bytes each, as they stand in the `-wal`. */
+  /** Eight bytes each, as stored in the WAL. */
   readonly salts: Buffer;
   readonly sums: Sums;
 }
 
-/** The header of a wal-index that was just made, as SQLite makes it ("Recovery"). */
+/** Builds the header of a new wal-index as SQLite does ("Recovery"). */
 export function newIndexHeader(contents?: IndexContents): Buffer {
   const bytes = Buffer.alloc(INDEX_HEADER_BYTES);
   bytes.writeUInt32LE(WAL_VERSION, COPY.version);
@@ -220,7 +221,7 @@ function isValidCopy(bytes: Buffer, at: number): boolean {
 /** SQLite's checksum: two numbers of 32 bits. */
 export type Sums = readonly [sum1: number, sum2: number];
 
-/** Goes on with a checksum over more bytes, a multiple of eight (fileformat2.html, "Checksum Algorithm"). */
+/** Extends a checksum over `bytes`, a multiple of eight long (fileformat2.html, "Checksum Algorithm"). */
 export function sumsOf(bytes: Buffer, [begin1, begin2]: Sums = [0, 0]): Sums {
   let sum1 = begin1;
   let sum2 = begin2;

@@ -12,7 +12,9 @@ import { ALL_OF_DATABASE } from './locks.js';
 import { resolveLinks } from './paths.js';
 import { WriteGuard } from './write-guard.js';
 
-/** How often we look whether a checkpoint of the program waits for us, and how often when one does, or we copy. */
+/**
+ * The intervals between checks for a waiting checkpoint of the program: when idle, and during checkpoints.
+ */
 const IDLE_MS = 30;
 const BUSY_MS = 1;
 
@@ -20,24 +22,24 @@ const BUSY_MS = 1;
 const MIN_COPIED_FRAMES = 500;
 
 /**
- * Frames that are copied at a time: all that there are, usually, so that the `-wal` can begin anew. After a large transaction others have their turn
- * in between: this process, and readers of the database.
+ * The checkpoint batch size. It usually covers the whole WAL, so that the WAL can be reset. After a large
+ * transaction, the event loop and the database's readers run between batches.
  */
 const MAX_COPIED_FRAMES = 1_000;
 
 /**
- * So many frames are read in one go. A transaction such as VACUUM may have hundreds of thousands, and a node that reads all of them before it does
- * anything else is silent for so long that another one leads.
+ * The read batch size. A transaction such as VACUUM can have hundreds of thousands of frames, and reading
+ * them at once would block the node until it lost the leadership.
  */
 const FRAMES_PER_TURN = 1_000;
 
 /**
- * A program that never stops writing always has something that the log doesn't have yet. From here on that is copied as well, as the `-wal`
- * begins anew only when all is copied.
+ * A program that writes continuously always has unreplicated frames. Beyond this WAL length they are
+ * checkpointed too, because the WAL is reset only after a complete checkpoint.
  */
 const LONG_WAL_FRAMES = 4_000;
 
-/** That is done in one go, and so not while more than this is left to be copied, as after a large transaction. */
+/** An early checkpoint is synchronous, so it is skipped if more frames than this remain to be copied. */
 const MAX_EARLY_FRAMES = 2 * LONG_WAL_FRAMES;
 
 /** A database without commits for this long is checkpointed, so that a copy of the main file alone is current. */
@@ -68,37 +70,37 @@ export interface WalReaderOptions {
 }
 
 /**
- * Follows a SQLite database in WAL mode, from outside the program that writes it, and says what each commit has changed.
+ * Tails the WAL of a SQLite database from outside the writing process and captures its commits as changesets.
  *
- *     const database = await FollowedDatabase.open('notes/data.db', { is_logged: true });
- *     // … start the program; then, before anything that it says may leave, and every 50 ms:
- *     if (database.look()) {
+ *     const database = await WalReader.open('notes/data.db', { is_logged: true });
+ *     // Start the program. Then, before releasing any output and every 50 ms:
+ *     if (database.poll()) {
  *       while (database.readAhead()) await turn();
  *       const change = database.take();
  *       if (change !== undefined) {
- *         for (const part of change.parts) await log(part); // ChangeCheck in change.ts takes the parts together
+ *         for (const part of change.parts) await log(part); // ChangesetCheck reassembles the chunks
  *         database.confirm(change);
  *       }
  *     }
- *     database.close(); // when the program has ended
+ *     database.close(); // after the program has exited
  *
- * `open` takes the locks, and turns a rollback journal to WAL mode. With `is_logged` the file is a fresh copy of what the log has, no program has
- * opened it yet, and changes count from there. Without, the first change is the whole database, whoever has it open.
+ * - `open` takes the locks and switches a rollback journal to WAL mode. With `is_logged`, the file is a
+ *   fresh, unopened copy of the replica, and changesets are relative to it. Otherwise the first changeset is
+ *   the entire database, which may be in use.
+ * - `poll` returns whether there are commits that `take` has not returned. It is cheap and synchronous.
+ *   SQLite publishes a commit before returning to the program, so if the result is false and all changesets
+ *   are confirmed, every commit that preceded the buffered output is replicated.
+ * - `readAhead` reads a batch of the frames that `poll` found and returns whether more remain, so that the
+ *   caller can yield during a large transaction.
+ * - `take` returns all new commits as one changeset. Read its chunks before confirming it: they come from the
+ *   program's files, which are stable only until then. Several changesets may be outstanding; confirm them in
+ *   order.
+ * - `confirm` marks a changeset and all earlier ones as replicated. Their frames can then be checkpointed, by
+ *   this class or by the program. An unconfirmed changeset blocks the program's FULL, RESTART and TRUNCATE
+ *   checkpoints until its busy timeout.
  *
- * `look` says whether anything was committed that `take` hasn't given back; cheap and synchronous. SQLite publishes a commit before it returns to
- * the program. So after "no" the log has all that the program had committed before it said what you hold back, if all was confirmed.
- *
- * `readAhead` reads some of what `look` has seen, and says whether there is more. After a large transaction others can have their turn in between.
- *
- * `take` gives all that was committed when it was called, as one change. Go through its parts before you confirm it: they are read from
- * the program's files, which stand still beneath them until then. Confirm changes in the order in which they were taken; another may be taken
- * before.
- *
- * `confirm` says that the log has a change and all before it. Then frames are copied into the database file, and checkpoints that the program
- * waits for may pass. If a change is never confirmed, the program's next FULL, RESTART or TRUNCATE checkpoint waits as long as it is patient.
- *
- * All of them throw a KeepError, whose message says what to do. If its `endsEpoch` is true, some commit isn't known and won't be: what the
- * program says from then on must not leave, and the program has to be started again from the log's state. Its files are of no use then.
+ * Failures throw a KeepError. If its `endsEpoch` is true, a commit is irrecoverably unknown: no further
+ * output may be released, the files are unusable, and the program must restart from the replicated state.
  */
 export class WalReader {
   /** The database with symbolic links resolved. */
@@ -108,23 +110,23 @@ export class WalReader {
   readonly #shm: Identity;
   readonly #files: Attached;
   readonly #wal: WalFile;
-  /** Which file it is: another one at its path is another database. */
+  /** Detects that the file at the path was replaced. */
   readonly #identity: Identity;
-  /** What was taken of the `-wal`. */
+  /** The WAL generation of the last captured changeset. */
   #frames: Frames;
-  /** What was read ahead: these frames, or those of a `-wal` that has begun anew since. */
+  /** The generation being read ahead: `#frames`, or a newer one after a WAL reset. */
   #ahead: Frames;
-  /** Up to which of these frames the log has all. */
+  /** The number of replicated frames in `#frames`. */
   #logged = 0;
-  /** Whether copying has begun, and goes on until all is copied that the log has. */
+  /** Whether a checkpoint is in progress. It continues until all replicated frames are copied. */
   #is_copying = false;
-  /** SQLite's count of commits when something was taken last. */
+  /** SQLite's commit counter at the last capture. */
   #commits: number;
-  /** Bytes that the database had then; undefined if nothing was taken. */
+  /** The database size in bytes at the last capture; undefined before the initial changeset. */
   #length: number | undefined;
-  /** What was taken and isn't confirmed yet. */
+  /** The captured changesets that are not yet confirmed. */
   #open: CapturedChangeset[] = [];
-  /** Why the database can't be followed any longer. */
+  /** The error that has ended the epoch. */
   #failure: KeepError | undefined;
   #timer: NodeJS.Timeout | undefined;
   /** When a changeset was last taken. */
@@ -252,7 +254,7 @@ export class WalReader {
     return index.frames > 0 || index.changes !== this.#commits;
   }
 
-  /** Another text when `look` has seen another commit. */
+  /** A token that changes whenever `poll` finds a new commit. */
   get seen(): string {
     const { salts, frames, changes } = this.#files.index;
     return `${salts} ${frames} ${changes}`;
@@ -269,7 +271,7 @@ export class WalReader {
     return this.takeSeen();
   }
 
-  /** Takes what `look` has seen last, and no later commit. To be called at once. */
+  /** Captures only the commits found by the last `poll`. Call it immediately after that poll. */
   takeSeen(): Changeset | undefined {
     try {
       return this.#take();
@@ -306,7 +308,7 @@ export class WalReader {
     return failure;
   }
 
-  /** Takes over what the program has published. */
+  /** Rereads the wal-index and verifies that the files were not replaced or modified. */
   #refresh(): void {
     if (this.#failure !== undefined) throw this.#failure;
     // The path as the user named it, so that a changed symbolic link is noticed.
@@ -347,11 +349,11 @@ export class WalReader {
     const from = frames.count;
     const page_size = this.#pageSize;
     if (!this.#readToEnd(frames)) {
-      // The -wal has begun anew meanwhile.
+      // The WAL was reset during the read.
       if (!index.refresh() || index.salts === frames.salts) throw this.#damaged();
       return this.#take();
     }
-    // If others have copied frames that weren't taken, the database file no longer has what stood there before.
+    // If another process has checkpointed uncaptured frames, the main file lacks the previous page contents.
     const is_before_in_file = hold.isHolding && index.attempted <= from;
     frames.count = frames.read;
     if (frames !== this.#frames) this.#reset(frames);
@@ -362,7 +364,7 @@ export class WalReader {
     const old_size = (this.#length ?? 0) / page_size;
     const size = index.frames > 0 ? index.size : Math.ceil(fstatSync(db).size / page_size);
     this.#length = size * page_size;
-    // If all of a whole database is in the file, the next writer may begin the -wal anew.
+    // If an initial changeset is fully checkpointed, the next writer may reset the WAL.
     const to = is_complete && index.copied === index.frames ? 0 : frames.count;
     const range = { page_size, old_size, size, frames, from, to, is_before_in_file };
     const change = new CapturedChangeset({ db, wal: this.#wal }, range);
@@ -372,7 +374,7 @@ export class WalReader {
     return change;
   }
 
-  /** Copies a long `-wal` to its end, with what the log doesn't have yet. */
+  /** Checkpoints a long WAL to its end, including unreplicated frames. */
   #checkpointEarly(): void {
     const { count } = this.#frames;
     if (count < LONG_WAL_FRAMES || count - this.#files.index.copied > MAX_EARLY_FRAMES) return;
@@ -382,7 +384,7 @@ export class WalReader {
     while (this.#checkpoint(count)) continue;
   }
 
-  /** What was read of the life that the `-wal` had at the last look. */
+  /** The frames read from the WAL generation that the last poll found. */
   get #present(): Frames {
     const { salts } = this.#files.index;
     if (salts === this.#frames.salts) return this.#frames;
@@ -390,7 +392,7 @@ export class WalReader {
     return this.#ahead;
   }
 
-  /** Reads the rest of the frames; false if they are gone. */
+  /** Reads the remaining frames. Returns false if they were overwritten. */
   #readToEnd(frames: Frames): boolean {
     const { index } = this.#files;
     if (!this.#readUpTo(frames, index.frames) || frames.read !== index.frames) return false;
@@ -398,7 +400,7 @@ export class WalReader {
     return last === undefined || read === count || (last.size === index.size && index.hasSums(...last.sums));
   }
 
-  /** Whether these frames are still there. */
+  /** Reads the frame headers up to `last`. Returns false if they were overwritten. */
   #readUpTo(frames: Frames, last: number): boolean {
     const page_size = this.#pageSize;
     while (frames.read < last) {
@@ -414,9 +416,9 @@ export class WalReader {
     return index.pageSize === 0 ? page_size : index.pageSize;
   }
 
-  /** The `-wal` has begun anew: there must be no commit between what was taken and its first frame. */
+  /** Adopts a new WAL generation, after verifying that no commit was missed before its first frame. */
   #reset(frames: Frames): void {
-    // The count is smaller, if anything, when SQLite had to make the wal-index anew after a crash.
+    // Rebuilding the wal-index after a crash can only lower the counter.
     const commits = (this.#files.index.changes - this.#commits) | 0;
     if (this.#length !== undefined && commits > frames.commits) {
       throw new KeepError(
@@ -430,8 +432,8 @@ export class WalReader {
   }
 
   /**
-   * Copies frames into the database file, if there are enough of them; whether it did. If the disk is full they stay in the `-wal`, which is as good, and
-   * are tried again.
+   * Checkpoints a batch if enough frames are pending, and returns whether it copied any. If the disk is full,
+   * the frames remain valid in the WAL and are retried later.
    */
   #checkpoint(frames: number): boolean {
     const { index, hold } = this.#files;
@@ -453,7 +455,10 @@ export class WalReader {
     return index.copied !== from;
   }
 
-  /** Does what a checkpoint does, under its locks (fileformat2.html, "Checkpoint Algorithm"); but for flushes, as nobody needs these files after a crash. */
+  /**
+   * Copies frames under the checkpoint locks (fileformat2.html, "Checkpoint Algorithm"). It omits the
+   * flushes, because these files are not needed after a crash.
+   */
   #copy(frames: number): void {
     const { index, db } = this.#files;
     if (index.salts !== this.#frames.salts) return;
@@ -475,7 +480,7 @@ export class WalReader {
     this.#timer = setTimeout(() => this.#tick(), delay_ms).unref();
   }
 
-  /** Lets checkpoints of the program pass, and goes on with copying. */
+  /** Admits the program's checkpoints and continues this reader's own. */
   #tick(): void {
     const { hold } = this.#files;
     const is_logged = this.#length !== undefined && this.#open.length === 0;
@@ -495,7 +500,7 @@ export class WalReader {
   }
 }
 
-/** Which file something is, whatever its name. */
+/** Identifies a file independently of its name. */
 interface Identity {
   readonly dev: number;
   readonly ino: number;

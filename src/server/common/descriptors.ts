@@ -3,17 +3,17 @@ import { DEFAULT_LISTENER_LIMITS, type ListenerLimits } from '../../net/clients/
 import type { AgentOptions } from './options.js';
 
 /**
- * Descriptors that a node takes for itself: some 30 for the program, its journal and its sockets, 16 for the application, 16
- * for snapshots that it lends, and a few for each other member.
+ * The descriptors reserved for the node: about 30 for the runtime, journal and sockets, 16 for the
+ * application, 16 for snapshot transfers, and a few per member.
  */
 const OWN_DESCRIPTORS = 112;
 
-/** Of those that are left, one of so many is for the connections that come over HTTP, within these bounds. */
+/** HTTP connections get one in this many of the remaining descriptors, within these bounds. */
 const HTTP_SHARE = 16;
 const MIN_HTTP_CONNECTIONS = 8;
 const MAX_HTTP_CONNECTIONS = 1_024;
 
-/** One of so many is for connections that have no place, within these bounds: strangers, and clients that are turned away. */
+/** Unauthenticated connections and rejected clients get one in this many, within these bounds. */
 const PASSING_SHARE = 8;
 const MIN_PASSING = 8;
 const MAX_PASSING = 96;
@@ -21,18 +21,20 @@ const MAX_PASSING = 96;
 /** The proxy of a managed program may use this share of the available descriptors. */
 const PROXY_SHARE = 3 / 4;
 
-/** How the connections of a node share the files that it may have open: without a descriptor its journal can't go on. */
+/**
+ * Connection limits derived from the limit on open files. Running out of descriptors would stop the journal.
+ */
 export interface Shares {
   readonly listener: ListenerLimits;
-  /** Connections to the address of `--http`. Each may need another one, by which its request is passed on. */
+  /** The limit on `--http` connections. Each may need a second connection to forward its request. */
   readonly http_connections: number;
-  /** What to tell the operator, if fewer clients find a place than was said. */
+  /** A warning for the operator if the connection limit is lower than configured. */
   readonly warning: string | undefined;
 }
 
-/** How many files the system lets this process have open at a time. Node has raised the limit as far as it may. */
+/** Returns the limit on open files. Node.js has already raised it to the hard limit. */
 function descriptorLimit(): number {
-  // The platform's own report would tell it too, after it has asked a name server for every socket.
+  // `process.report` also has the limit, but performs a DNS lookup for every socket.
   try {
     const limit = Number(/^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1]);
     return Number.isNaN(limit) ? Infinity : limit;
@@ -41,7 +43,9 @@ function descriptorLimit(): number {
   }
 }
 
-/** Shares them out: no stranger, however many connections it makes, may take what the node needs itself. */
+/**
+ * Divides the descriptors so that no number of incoming connections can exhaust those that the node needs.
+ */
 export function shareDescriptors(
   {
     limits: wanted,
@@ -82,7 +86,7 @@ function within(share: number, least: number, most: number): number {
 }
 
 function warningFor(descriptors: number, places: number, wanted: number): string {
-  // With its share for HTTP and for strangers, and rounded up to what people set.
+  // Includes the shares for HTTP and unauthenticated connections, rounded up to a customary value.
   const enough = 1_024 * Math.ceil((1.25 * wanted + OWN_DESCRIPTORS) / 1_024);
   const who = places === 1 ? 'one connection finds' : `${places} connections find`;
   return (

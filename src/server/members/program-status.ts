@@ -2,28 +2,28 @@ import { formatAddress } from '../../core/types/address.js';
 import type { Durations } from '../../common/durations.js';
 import type { ReplicationMember } from './replication-peers.js';
 
-/** How a reason begins if the kept program is at fault. */
+/** The prefix of a readiness failure that is caused by the managed program. */
 export const NOT_RUNNING = 'the program is not running';
 
-/** What the keeper of this node says of the program that the cluster keeps, for people and in figures. */
+/** This node's status and statistics for the managed program. */
 export interface ProgramReport {
-  /** The program's command, and its database, as the user has named them. */
+  /** The program's command and database, as specified by the user. */
   readonly program: string;
   readonly file: string;
-  /** Size of this node's copy of the database. */
+  /** The size of the local replica. */
   readonly bytes: number;
-  /** Size of the file in which SQLite collects what the program commits here; 0 where it doesn't run. */
+  /** The size of the program's WAL; 0 if it does not run here. */
   readonly wal_bytes: number;
-  /** The epoch that this node's copy has got to; 0: the program has never run. */
+  /** The epoch of the local replica; 0 if the program has never run. */
   readonly epoch: number;
   /** How often this node has started the program. */
   readonly starts: number;
-  /** What of the program isn't kept, a line for each; empty where it doesn't run. */
+  /** One line per unreplicated file; empty if the program does not run here. */
   readonly unkept: readonly string[];
-  /** For how long what the program said here has waited for the log: all of it, and lately. */
+  /** The time that output was buffered on this node: in total, and recently. */
   readonly held_back: Durations;
   readonly lately: HeldBack | null;
-  /** What keeps the program from running here, or has ended it last; undefined: nothing is known. */
+  /** Why the program cannot run here or last exited; undefined if no reason is known. */
   readonly problem: string | undefined;
   /** Why this node is not ready, apart from a missing primary; undefined if nothing is known. */
   readonly obstacle?: string | undefined;
@@ -42,36 +42,40 @@ export interface HeldBack {
   readonly p99_ms: number;
 }
 
-/** The program that a cluster keeps, as one of its nodes sees it: a part of `/status`. */
+/** The `kept` section of `/status`: the managed program as seen by one node. */
 export interface KeptStatus extends Omit<
   ProgramReport,
   'wal_bytes' | 'held_back' | 'lately' | 'problem' | 'obstacle'
 > {
-  /** The address of the node at which the program runs; null: it runs nowhere, as far as this one has heard. */
+  /** The address of the primary; null if this node knows of none. */
   readonly runs_on: string | null;
-  /** For how long it runs there; null: it runs nowhere, or did so before this node listened. */
+  /**
+   * How long the program has run there; null if there is no primary or this node did not observe the start.
+   */
   readonly since_ms: number | null;
-  /** At this node: where clients of the program come in. */
+  /** The proxy addresses of this node. */
   readonly ports: readonly string[];
-  /** How long the program's answers waited for the log within the last minutes; null: there were none, or it runs elsewhere. */
+  /**
+   * The buffering time of responses in the last minutes; null if there were none or this is not the primary.
+   */
   readonly held_back: HeldBack | null;
-  /** Why the program doesn't run; null: it does, or this node knows of no reason. */
+  /** Why the program is unavailable; null if it is available or no reason is known. */
   readonly problem: string | null;
 }
 
-/** The program runs at a node where it didn't run before. */
+/** Describes a start of the program on a new primary. */
 export interface ProgramMoved {
-  /** The member at which it ran last; null: none is known. */
+  /** The previous primary; null if unknown. */
   readonly from: number | null;
-  /** Since that member was heard last, if it has fallen silent; null: it had ended the program before. */
+  /** The time since the last contact with that member; null if it had stopped the program itself. */
   readonly after_ms: number | null;
 }
 
 export interface ProgramWatchOptions {
-  /** This node's number among the members. */
+  /** This node's member ID. */
   readonly self: number;
   readonly now_ms: () => number;
-  /** The program runs at this node from now on. */
+  /** Called when the program starts running on this node. */
   readonly onRuns: (moved: ProgramMoved) => void;
 }
 
@@ -79,16 +83,16 @@ interface Place {
   readonly member: number;
   readonly epoch: number;
   readonly session: number;
-  /** When it was heard last with the program. */
+  /** When the member last reported that it runs the program. */
   heard_ms: number;
-  /** Undefined: the program may have run there before this node listened. */
+  /** Undefined if this node did not observe the start. */
   readonly since_ms: number | undefined;
 }
 
-/** Follows where the program runs. */
+/** Tracks which member runs the program. */
 export class ProgramWatch {
   readonly #options: ProgramWatchOptions;
-  /** What each member said last: the epoch in which the program runs there, or 0. */
+  /** The epoch in which each member last reported running the program, or 0. */
   #said: ReadonlyMap<number, number> = new Map();
   #last: Place | undefined;
 
@@ -96,7 +100,7 @@ export class ProgramWatch {
     this.#options = options;
   }
 
-  /** To be called often: notes what has changed. */
+  /** Records any change of the primary. Call it frequently. */
   look(members: readonly ReplicationMember[]): void {
     const { self, now_ms, onRuns } = this.#options;
     const now = now_ms();
@@ -115,7 +119,7 @@ export class ProgramWatch {
     this.#said = new Map(members.map(({ node, runs }) => [node, runs]));
   }
 
-  /** For how long the program runs at this member; null: nobody has seen it begin. */
+  /** Returns how long the program has run on `member`; null if the start was not observed. */
   since_ms(member: number): number | null {
     const place = this.#last;
     if (place?.member !== member || place.since_ms === undefined) return null;
@@ -123,7 +127,7 @@ export class ProgramWatch {
   }
 }
 
-/** The member at which the program runs. One that has fallen silent may still name an earlier epoch. */
+/** Returns the reachable member that runs the latest epoch. An unreachable one may have a stale report. */
 export function primaryAmong(members: readonly ReplicationMember[]): ReplicationMember | undefined {
   return members
     .filter(({ runs, is_present }) => runs > 0 && is_present)
@@ -141,7 +145,7 @@ function movedFrom(
 ): ProgramMoved {
   if (before === undefined) return { from: null, after_ms: null };
   const there = members.find(({ node }) => node === before.member);
-  // In another session it is a later life of that node, which has never run the program.
+  // A different session means that the node has restarted and has not run the program since.
   const has_ended = there?.session === before.session && there.runs === 0;
   const is_over = has_ended || before.member === self;
   return { from: before.member, after_ms: is_over ? null : Math.round(now_ms - before.heard_ms) };
@@ -172,7 +176,9 @@ export function keptStatus(
   };
 }
 
-/** Why clients of a program that the cluster keeps wouldn't be answered; undefined: they would, or it keeps none. */
+/**
+ * Returns why the program's clients cannot be served; undefined if they can or there is no managed program.
+ */
 export function whyNotServed(kept: Pick<KeptStatus, 'runs_on' | 'problem'> | undefined): string | undefined {
   if (kept === undefined) return undefined;
   if (kept.runs_on !== null) return kept.problem ?? undefined;

@@ -24,20 +24,20 @@ import { target as catchUpTarget } from '../../core/liveness/catchup.js';
 
 import { CAUGHT_UP_ENTRIES } from './member-list.js';
 
-/** How a member stands to the program that the cluster keeps. */
+/** A member's report on the managed program, sent in its greeting. */
 export type ReplicationReport = NonNullable<Greeting['keeps']>;
 
-/** A member with a part in keeping the program. */
+/** A member that takes part in replicating the program. */
 export interface ReplicationMember extends ReplicationReport {
-  /** Its number among the members, from 1. */
+  /** The member ID, from 1. */
   readonly node: number;
   readonly address: Address;
   readonly role: Role;
-  /** Whether it answers now. */
+  /** Whether the member is reachable. */
   readonly is_present: boolean;
   /** 0 for this node itself. */
   readonly heard_ms_ago: number;
-  /** How many entries it lacked when it said last how far it is. */
+  /** The number of entries that the member lacked at its last progress report. */
   readonly behind: number;
 }
 
@@ -50,29 +50,31 @@ export interface ReplicationPeersOptions {
   /** Why the replica process, which is this node's application, is not working; undefined if it is. */
   readonly whyNoReplica: () => string | undefined;
   readonly handover: Pick<Members['handover'], 'transfer' | 'is_under_way'>;
-  /** Where nodes listen for clients, this one first. */
+  /** The client addresses of the nodes, this node first. */
   readonly servers: () => readonly string[];
-  /** The path of a client file by which this node may log what the program changes; empty: the cluster has no key. */
+  /**
+   * Resolves to the client file that authorizes this node to submit changesets; empty without a cluster key.
+   */
   readonly credentials: () => Promise<string>;
-  /** The program runs at this node from now on. */
+  /** Called when the program starts running on this node. */
   readonly onRuns: (moved: ProgramMoved) => void;
   readonly now_ms: () => number;
 }
 
-/** The part of this node that runs the program. */
+/** The component of this node that runs the program. */
 export interface LocalProgram {
   readonly report: () => ProgramReport;
-  /** Ends the program here, and has that member go on with it. Resolves when it doesn't run here any more, or won't end in time. */
+  /** Switches over to `target`. Resolves when the program has stopped here, or on a timeout. */
   readonly moveTo: (target: SwitchoverTarget) => Promise<void>;
 }
 
-/** Between two looks whether another member has started the program. */
+/** The interval between checks for the completion of a switchover. */
 const POLL_MS = 20;
 
 /** A greeting must fit into one datagram. */
 const MAX_PROBLEM_LENGTH = 200;
 
-/** What the members tell one another of the program that the cluster keeps (docs/explanation/sqlite-replication.md). */
+/** Exchanges reports on the managed program between members (docs/explanation/sqlite-replication.md). */
 export class ReplicationPeers {
   readonly #options: ReplicationPeersOptions;
   #last = '';
@@ -87,33 +89,33 @@ export class ReplicationPeers {
     this.#watch = new ProgramWatch({ self: this.self, now_ms, onRuns });
   }
 
-  /** This node can run the program from now on. */
+  /** Registers the component that runs the program on this node. */
   attach(keeper: LocalProgram): void {
     this.#keeper = keeper;
   }
 
-  /** Looks where the program runs now. */
+  /** Updates the record of the current primary. */
   look(): void {
     this.#watch.look(this.members);
   }
 
-  /** What the keeper says; undefined: this node keeps no program. */
+  /** The local report; undefined if this node has no managed program. */
   get report(): ProgramReport | undefined {
     return this.#keeper?.report();
   }
 
-  /** The program as `/status` shows it; undefined: this node keeps none. */
+  /** The `kept` section of `/status`; undefined if this node has no managed program. */
   get status(): KeptStatus | undefined {
     const { report, members, self } = this;
     return report && keptStatus(report, members, self, (member) => this.#watch.since_ms(member));
   }
 
-  /** This node's number among the members, from 1. */
+  /** This node's member ID, from 1. */
   get self(): number {
     return this.#options.state.config.self + 1;
   }
 
-  /** The name that the cluster got when it was rebuilt from another one's log; undefined: it wasn't. */
+  /** The name that the cluster received when it was rebuilt from another cluster's log, if it was. */
   get cluster(): string | undefined {
     return this.#options.state.config.cluster;
   }
@@ -123,7 +125,7 @@ export class ReplicationPeers {
     return this.#options.state.config.shown;
   }
 
-  /** A leader that was silent for so long is replaced. */
+  /** A leader that is unreachable for this long is replaced. */
   get leader_timeout_ms(): number {
     return this.#options.state.config.leader_timeout_ms;
   }
@@ -132,7 +134,7 @@ export class ReplicationPeers {
     return this.#options.state.proposer.reign !== undefined;
   }
 
-  /** How many members vote. */
+  /** The number of voting members. */
   get voters(): number {
     return this.#options.state.learner.membership.members.filter(({ role }) => role === 'voter').length;
   }
@@ -175,12 +177,12 @@ export class ReplicationPeers {
     return this.#options.credentials();
   }
 
-  /** A client within this node, which goes on with that session. */
+  /** Returns an in-process client that continues `session`. */
   ownClient(session: Session): InProcessClient {
     return new InProcessClient(this.#options.driver, session);
   }
 
-  /** Tells the others how this node stands to the program. */
+  /** Sends this node's report to the other members if it has changed. */
   tell(report: ReplicationReport): void {
     const own = { ...report, problem: report.problem?.slice(0, MAX_PROBLEM_LENGTH) };
     const text = JSON.stringify(own);
@@ -205,12 +207,12 @@ export class ReplicationPeers {
     });
   }
 
-  /** The member at which the program runs; undefined: it runs nowhere, as far as this node has heard. */
+  /** The member that runs the program; undefined if this node knows of none. */
   get holder(): ReplicationMember | undefined {
     return primaryAmong(this.members);
   }
 
-  /** Has the program, which runs here, go on at this member, or at the best other one. */
+  /** Switches over from this node to member `wanted`, or to the best other member. */
   async move(wanted: number | undefined): Promise<SwitchoverOutcome> {
     const { self } = this;
     if (wanted === self) return { ok: true, member: self };
@@ -238,7 +240,7 @@ export class ReplicationPeers {
     }
   }
 
-  /** Has the member lead that runs the program: what it says waits for the leader. */
+  /** Transfers the leadership to the primary, whose output waits for the leader's responses. */
   async handLeadTo(node: number): Promise<void> {
     const { state, handover } = this.#options;
     const member = state.learner.membership.members.find(({ id }) => id === node);
