@@ -219,8 +219,13 @@ describe('paxosd start refuses', function () {
     await writeFile(path('plain'), '#!/bin/sh\n', { mode: 0o644 });
     expectRefusal(await start('--app', path('plain')), 2, '--app:', 'chmod +x');
     const kept = ['--keep', path('data.db'), '--front', '38090=38000', '--run'];
-    expectRefusal(await start(...kept, 'python3', ...kept.slice(0, 2)), 2, '--keep:', 'is named twice');
-    expectRefusal(await start('--keep', path('.'), ...kept.slice(2), 'python3'), 2, '--keep:', 'is a folder');
+    expectRefusal(await start(...kept, 'python3', ...kept.slice(0, 2)), 2, '--keep:', 'is listed twice');
+    expectRefusal(
+      await start('--keep', path('.'), ...kept.slice(2), 'python3'),
+      2,
+      '--keep:',
+      'is a directory',
+    );
     expectRefusal(await start(...kept, 'python3', '--call', 'pay=true'), 2, '--call:', 'which is kept');
     expectRefusal(
       await start(...kept, 'no-such-program 38000'),
@@ -228,11 +233,7 @@ describe('paxosd start refuses', function () {
       '--run: no such program',
       'no-such-program',
     );
-    expectRefusal(
-      await start(...kept, 'python3 no/notes.py 38000'),
-      2,
-      '--run: there is no no/notes.py here',
-    );
+    expectRefusal(await start(...kept, 'python3 no/notes.py 38000'), 2, '--run: no/notes.py does not exist');
     expectRefusal(
       await start(...kept, 'cat a | cat'),
       2,

@@ -100,19 +100,19 @@ describe('keep, a change', () => {
     for (const part of parts) expect(part.length).to.be.at.most(MAX_CHUNK_BYTES);
     expect(apply([], parts).equals(Buffer.concat(after))).to.equal(true);
     const [first, second, third] = parts as [Buffer, Buffer, Buffer];
-    expectRefused([], [first, second], 'its last part is missing');
-    expectRefused([], [first, third], 'part 2 is missing');
-    expectRefused([], [second, third], 'part 1 is missing');
-    expectRefused([], [...parts, third], 'there are parts behind the last one');
-    expectRefused([], [], 'its last part is missing');
+    expectRefused([], [first, second], 'its last chunk is missing');
+    expectRefused([], [first, third], 'chunk 2 is missing');
+    expectRefused([], [second, third], 'chunk 1 is missing');
+    expectRefused([], [...parts, third], 'a chunk follows the last chunk');
+    expectRefused([], [], 'its last chunk is missing');
   });
 
   it('is refused by a copy that differs from the one it was made for', () => {
     const before = [pageOf(1), pageOf(2), pageOf(3)];
     const after = [pageOf(1), Buffer.from(pageOf(2)).fill(9, 0, 8), pageOf(3)];
     const parts = partsOf(before, after);
-    expectRefused([pageOf(1), pageOf(4), pageOf(3)], parts, 'This copy differs from the one');
-    expectRefused([pageOf(1)], parts, 'it leaves out pages at the end');
+    expectRefused([pageOf(1), pageOf(4), pageOf(3)], parts, 'This replica differs from the database');
+    expectRefused([pageOf(1)], parts, 'it omits pages at the end');
   });
 
   it('of any bytes at all is refused without harm', () => {
@@ -148,11 +148,11 @@ describe('keep, a change', () => {
     const [part = Buffer.alloc(0)] = partsOf([], [pageOf(1)]);
     const large = Buffer.from(part);
     large.writeUInt32LE(0xffffffff, 10);
-    expectRefused([], [large], 'it leaves out pages at the end');
+    expectRefused([], [large], 'it omits pages at the end');
     const odd = Buffer.from(part);
     odd.writeUInt32LE(1000, 6);
-    expectRefused([], [odd], 'no database has pages of 1000 bytes');
+    expectRefused([], [odd], 'the page size 1000 is invalid');
     const zeros = deflateRawSync(Buffer.alloc(10_000_000));
-    expectRefused([], [Buffer.concat([part.subarray(0, 18), zeros])], 'its bytes are damaged');
+    expectRefused([], [Buffer.concat([part.subarray(0, 18), zeros])], 'its compressed data is corrupt');
   });
 });

@@ -193,6 +193,6 @@ describe('keep, epochs', () => {
       '{"epoch":1,"has_files":1}',
       saveEpochs(epochs).slice(1),
     ])
-      expect(() => loadEpochs(text), text).to.throw(RangeError, 'no saved state of a kept program');
+      expect(() => loadEpochs(text), text).to.throw(RangeError, 'cannot parse the saved epoch state');
   });
 });

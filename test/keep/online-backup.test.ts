@@ -106,18 +106,18 @@ describe('keep, a copy of a database', () => {
     const path = sqlite.path();
     const target = sqlite.path();
     const { program } = sqlite;
-    await expectRefused(path, target, 'missing', 'There is no');
+    await expectRefused(path, target, 'missing', 'the file does not exist');
     writeFileSync(path, 'no database '.repeat(100));
-    await expectRefused(path, target, 'foreign', 'is no SQLite database');
+    await expectRefused(path, target, 'foreign', 'is not a SQLite database');
     const database = sqlite.path();
     await program.run(database, 'create table t (v)');
     await program.close(database);
-    await expectRefused(database, path, 'exists', 'exists already');
-    await expectRefused(database, join(target, 'x.db'), 'missing', 'Make it first');
+    await expectRefused(database, path, 'exists', 'already exists');
+    await expectRefused(database, join(target, 'x.db'), 'missing', 'Create it first');
     const journal = sqlite.path();
     copyFileSync(database, journal);
     writeFileSync(`${journal}-journal`, Buffer.from('d9d505f920a163d7', 'hex'));
-    await expectRefused(journal, target, 'interrupted', 'Start its program once');
+    await expectRefused(journal, target, 'interrupted', 'Start the program once');
     const future = readFileSync(database).fill(3, 18, 20);
     writeFileSync(path, future);
     await expectRefused(path, target, 'unsupported', 'Use journal_mode=WAL');
@@ -159,7 +159,7 @@ describe('keep, a copy of a database', () => {
     const refused = await runToEnd(paxosd('copy', path, `${path}.copy`));
     expect(refused.code).to.equal(1);
     expect(refused.stderr).to.equal(
-      `paxosd: ${path}.copy exists already. Name a new file, or remove that one.\n`,
+      `paxosd: ${path}.copy already exists. Remove it or specify another file.\n`,
     );
     await sqlite.program.close(path);
   });

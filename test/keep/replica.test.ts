@@ -101,7 +101,7 @@ describe('keep, the copy of a node', () => {
     const [, last] = partsOf(2);
     const wrong = formatChunk({ epoch: 1, no: 2, is_last: false, content: 'nonsense' });
     const log = [HOLD, change(1, undefined, 'one'), wrong];
-    expect(() => applyEntry(...log, last)).to.throw(ChangesetError, 'it is no change');
+    expect(() => applyEntry(...log, last)).to.throw(ChangesetError, 'its format is invalid');
     const [counts, over] = ['{"counts":1}', '{"over":1,"node":1}'];
     expect(applyEntry(...log, last, last)).to.deep.equal([counts, counts, counts, over, over]);
     const copy = new Replica(folder);

@@ -73,7 +73,7 @@ describe('keep, databases of all shapes', () => {
     // Commits that come meanwhile go into the next change.
     await sqlite.program.run(one.path, 'update t set v = 1 where k < 1000');
     one.apply(change);
-    expect(() => [...change.parts]).to.throw('before it is confirmed');
+    expect(() => [...change.parts]).to.throw('after it was confirmed');
     await one.expectEqual(sqlite.program);
   });
 

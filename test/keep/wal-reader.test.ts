@@ -385,12 +385,12 @@ describe('keep, a followed database', () => {
 
   it('is refused if it is none, or not yet', async () => {
     const path = sqlite.path();
-    await expectRefused(path, 'missing', 'There is no');
-    await expectRefused(sqlite.folder, 'foreign', 'is a folder');
+    await expectRefused(path, 'missing', 'the file does not exist');
+    await expectRefused(sqlite.folder, 'foreign', 'is a directory');
     writeFileSync(path, '');
-    await expectRefused(path, 'empty', 'Wait until its program has made a table');
+    await expectRefused(path, 'empty', 'Wait until its program has created a table');
     writeFileSync(path, 'a text that is no database'.repeat(100));
-    await expectRefused(path, 'foreign', 'is no SQLite database');
+    await expectRefused(path, 'foreign', 'is not a SQLite database');
     expect(existsSync(`${path}-shm`), 'there is a -shm').to.equal(false);
   });
 
@@ -406,7 +406,7 @@ describe('keep, a followed database', () => {
     await program.run(path, 'rollback');
     await program.close(path);
     writeFileSync(`${path}-journal`, Buffer.from('d9d505f920a163d7', 'hex'));
-    await expectRefused(path, 'interrupted', 'Start its program once');
+    await expectRefused(path, 'interrupted', 'Start the program once');
   });
 
   it('is refused as a copy of what the log has if a program has opened it', async () => {

@@ -251,7 +251,7 @@ function parseObject(text: string): Partial<Epochs> {
 }
 
 function notSaved(text: string): RangeError {
-  return new RangeError(`this is no saved state of a kept program: ${JSON.stringify(text.slice(0, 80))}`);
+  return new RangeError(`cannot parse the saved epoch state: ${JSON.stringify(text.slice(0, 80))}`);
 }
 
 /** The maximum number of chunks of a changeset that are submitted concurrently. */

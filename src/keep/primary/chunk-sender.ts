@@ -73,7 +73,7 @@ export class ChunkSender {
   #request(effect: Send, part: number): Promise<string | undefined> {
     const { databases, request } = this.#options;
     const found = databases.part(part);
-    if (found === undefined) throw new RangeError(`part ${part} can't be had`);
+    if (found === undefined) throw new RangeError(`chunk ${part} is no longer available`);
     const no = effect.no + part - effect.part;
     const text = formatChunk({ epoch: effect.epoch, no, is_last: part === databases.count - 1, ...found });
     return request(text) ?? Promise.resolve(undefined);

@@ -19,13 +19,13 @@ export class ChunkWindow {
   part(number: number): string {
     if (number === this.#count && number < this.length) this.#make();
     const part = this.#made.get(number);
-    if (part === undefined) throw new RangeError(`there is no part ${number} now`);
+    if (part === undefined) throw new RangeError(`chunk ${number} is outside the send window`);
     return part;
   }
 
   #make(): void {
     const next = this.#parts.next();
-    if (next.done === true) throw new RangeError('the change has fewer parts than it should');
+    if (next.done === true) throw new RangeError('the changeset has fewer chunks than expected');
     this.#made.set(this.#count++, next.value.toString('base64url'));
     this.#made.delete(this.#count - 1 - MAX_CHUNKS_IN_FLIGHT);
   }

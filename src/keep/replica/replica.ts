@@ -223,7 +223,7 @@ export class Replica {
     const in_flight = has_files ? 1 : MAX_CHUNKS_IN_FLIGHT;
     if (part?.epoch === epoch && part.no > no + in_flight)
       throw new ChangesetError(
-        'This copy of the database differs from the others, and so does the state that it began with. ' +
+        'This replica has diverged from the others, and so has the state that it was rebuilt from. ' +
           'Replace this node: paxosd replace.',
       );
   }

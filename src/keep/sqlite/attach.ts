@@ -79,14 +79,14 @@ export function attach(path: string, is_logged: boolean): Attached {
     if (!tryLockRange(shm, OPEN, 'shared') || !hold.begin() || !index.refresh()) {
       throw new KeepError(
         'in-use',
-        `${path} is being opened or checkpointed by its program. Try again when the program is less busy.`,
+        `cannot lock ${path}: another process is opening or checkpointing it. Try again when the program is less busy.`,
       );
     }
     if (is_logged && (!is_first || index.frames > 0)) {
       throw new KeepError(
         'unsupported',
-        `${path} isn't as the log has it: a program has opened it. Copy it anew, without a -wal beside it, and start the program ` +
-          'afterwards.',
+        `cannot replicate ${path}: another process has opened it, so it may differ from the replica. ` +
+          'Copy it again without a -wal file before starting the program.',
       );
     }
     const page_size = pageSize(path, db, mode, is_logged, index);
@@ -131,7 +131,7 @@ function openIndex(path: string, db: number, may_create: boolean): number {
 
 function foreign(path: string): KeepError {
   const advice = 'If its pages are encrypted, start its program first, with journal_mode=WAL';
-  return new KeepError('foreign', `${path} is no SQLite database. ${advice}.`);
+  return new KeepError('foreign', `${path} is not a SQLite database. ${advice}.`);
 }
 
 /** Rebuilds the wal-index from the WAL, because its contents are valid only while a process has it open. */

@@ -95,7 +95,7 @@ export class CapturedChangeset implements Changeset {
 
   /** Reads a page from `frame`, or from the main file if there is no frame. */
   #readPage(number: number, frame: number | undefined, page: Buffer): void {
-    if (this.#is_over) throw new Error('A change has to be read before it is confirmed.');
+    if (this.#is_over) throw new Error('cannot read a changeset after it was confirmed');
     if (frame === undefined) readPage(this.#files.db, number, page);
     else this.#files.wal.readPage(frame, page);
   }

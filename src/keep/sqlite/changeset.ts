@@ -168,7 +168,7 @@ function wordsOf(page: Buffer): Int32Array {
 }
 
 const OTHER_SUM =
-  'the pages would have another checksum than they should. This copy differs from the one that the change was made for';
+  'checksum mismatch. This replica differs from the database that the changeset was captured from';
 
 /** A changeset that was verified against a replica. */
 export interface CheckedChangeset {
@@ -222,7 +222,7 @@ export class ChangesetCheck {
     if (this.#refusal !== undefined) throw this.#refusal;
     const { page_size, size, sum } = this.#reader.end();
     const [bytes, old_bytes] = [size * page_size, fstatSync(this.#fd).size];
-    if (bytes > old_bytes + this.#count * page_size) throw refusal('it leaves out pages at the end');
+    if (bytes > old_bytes + this.#count * page_size) throw refusal('it omits pages at the end');
     if (sum !== this.#sum) throw refusal(OTHER_SUM);
     const pages = this.#count === this.#pages.size ? this.#pages : undefined;
     return { bytes, old_bytes, pages, parts };
@@ -257,7 +257,7 @@ interface Mirror {
 }
 
 function refusal(reason: string, options?: ErrorOptions): ChangesetError {
-  return new ChangesetError(`The change can't be applied to the copy of the database: ${reason}.`, options);
+  return new ChangesetError(`cannot apply the changeset to the replica: ${reason}.`, options);
 }
 
 /** The header fields of the last chunk. */
@@ -302,22 +302,22 @@ class ChunkReader {
   }
 
   take(part: Buffer): void {
-    if (this.#outcome !== undefined) throw refusal('there are parts behind the last one');
+    if (this.#outcome !== undefined) throw refusal('a chunk follows the last chunk');
     if (part.length < CHUNK_HEADER_BYTES || part[PART.format] !== FORMAT)
-      throw refusal('it is no change, or one of a later release');
-    if (part.readUInt32LE(PART.number) !== this.#parts++) throw refusal(`part ${this.#parts} is missing`);
+      throw refusal('its format is invalid or from a later release');
+    if (part.readUInt32LE(PART.number) !== this.#parts++) throw refusal(`chunk ${this.#parts} is missing`);
     const page_size = part.readUInt32LE(PART.page_size);
     const page = (this.#page ??= Buffer.alloc(requirePageSize(page_size)));
-    if (page.length !== page_size) throw refusal('its parts differ in the size of pages');
+    if (page.length !== page_size) throw refusal('its chunks have different page sizes');
     this.#last_page = readPages(this.#fd, inflate(part), page, this.#last_page, this.#show);
     if (part[PART.is_last] !== 0)
       this.#outcome = { page_size, size: part.readUInt32LE(PART.size), sum: part.readUInt32LE(PART.sum) };
   }
 
   end(): Outcome {
-    if (this.#outcome === undefined) throw refusal('its last part is missing');
+    if (this.#outcome === undefined) throw refusal('its last chunk is missing');
     if (this.#outcome.size === 0 || this.#last_page > this.#outcome.size)
-      throw refusal('it has pages behind the end of the database');
+      throw refusal('it has pages beyond the end of the database');
     return this.#outcome;
   }
 }
@@ -365,14 +365,14 @@ export class InitialDatabaseWriter {
 
   end(): void {
     const { size, sum } = this.#reader.end();
-    if (size !== this.#pages) throw refusal('it leaves out pages');
+    if (size !== this.#pages) throw refusal('it omits pages');
     if (sum !== this.#sum) throw refusal(OTHER_SUM);
   }
 }
 
 function requirePageSize(bytes: number): number {
   if (bytes >= MIN_PAGE_BYTES && bytes <= MAX_PAGE_BYTES && (bytes & (bytes - 1)) === 0) return bytes;
-  throw refusal(`no database has pages of ${bytes} bytes`);
+  throw refusal(`the page size ${bytes} is invalid`);
 }
 
 function inflate(part: Buffer): Buffer {
@@ -383,7 +383,7 @@ function inflate(part: Buffer): Buffer {
   try {
     return inflateRawSync(body, { maxOutputLength: MAX_INFLATED_BYTES });
   } catch (error) {
-    throw refusal('its bytes are damaged', { cause: error });
+    throw refusal('its compressed data is corrupt', { cause: error });
   }
 }
 
@@ -400,7 +400,7 @@ function readPages(
   const take = (length: number): number => {
     const from = at;
     at += length;
-    if (at > bytes.length) throw refusal('a page is cut off');
+    if (at > bytes.length) throw refusal('a page is truncated');
     return from;
   };
   while (at < bytes.length) {
@@ -417,7 +417,7 @@ function readPages(
       const where = take(RANGE_HEADER_BYTES);
       const offset = bytes.readUInt16LE(where) * WORD_BYTES;
       const from = take(bytes.readUInt16LE(where + 2) * WORD_BYTES);
-      if (offset + at - from > page.length) throw refusal('it writes behind the end of a page');
+      if (offset + at - from > page.length) throw refusal('it writes beyond the end of a page');
       bytes.copy(page, offset, from, at);
     }
     show(number, page);

@@ -16,10 +16,10 @@ export type JournalMode = 'rollback' | 'wal';
 
 export function openDatabase(path: string): number {
   const fd = openToUse(path, constants.O_RDWR | constants.O_NONBLOCK);
-  if (fd === undefined) throw new KeepError('missing', `There is no ${path}.`);
+  if (fd === undefined) throw new KeepError('missing', `cannot open ${path}: the file does not exist.`);
   if (fstatSync(fd).isFile()) return fd;
   closeSync(fd);
-  throw new KeepError('foreign', `${path} is no file. Name a SQLite database.`);
+  throw new KeepError('foreign', `${path} is not a regular file. Specify a SQLite database.`);
 }
 
 /** Opens a file, or returns undefined if it does not exist. */
@@ -29,8 +29,8 @@ export function openToUse(path: string, flags: number, mode?: number): number | 
   } catch (error) {
     if (hasCode(error, 'ENOENT')) return undefined;
     if (hasCode(error, 'EISDIR'))
-      throw new KeepError('foreign', `${path} is a folder. Name a SQLite database.`);
-    throw new KeepError('unreadable', `${path} can't be opened: ${describeError(error)}.`, { cause: error });
+      throw new KeepError('foreign', `${path} is a directory. Specify a SQLite database.`);
+    throw new KeepError('unreadable', `cannot open ${path}: ${describeError(error)}.`, { cause: error });
   }
 }
 
@@ -39,7 +39,7 @@ export function lockShared(path: string, db: number): void {
   if (tryLockRange(db, SHARED, 'shared')) return;
   throw new KeepError(
     'in-use',
-    `A program has ${path} for itself. If it always does, take "locking_mode=EXCLUSIVE" out of its settings.`,
+    `cannot open ${path}: another process holds an exclusive lock. If this persists, remove locking_mode=EXCLUSIVE from the program's settings.`,
   );
 }
 
@@ -47,14 +47,14 @@ export function lockShared(path: string, db: number): void {
 export function readMode(path: string, db: number): JournalMode | undefined {
   const header = readHeader(db);
   if (header.length === 0)
-    throw new KeepError('empty', `${path} is empty. Wait until its program has made a table in it.`);
+    throw new KeepError('empty', `${path} is empty. Wait until its program has created a table in it.`);
   if (header.length < HEADER_BYTES || header.toString('latin1', 0, MAGIC.length) !== MAGIC) return undefined;
   const version = Math.max(header[HEADER.write_version] ?? 0, header[HEADER.read_version] ?? 0);
   if (version === ROLLBACK) return 'rollback';
   if (version === WAL) return 'wal';
   throw new KeepError(
     'unsupported',
-    `${path} has format ${version} of SQLite's databases, and only 1 and 2 are known. Use journal_mode=WAL.`,
+    `${path} has SQLite file format ${version}; only 1 and 2 are supported. Use journal_mode=WAL.`,
   );
 }
 
@@ -78,7 +78,7 @@ export function switchToWalMode(path: string, db: number): void {
   if (!tryLockRange(db, ALL_OF_DATABASE, 'exclusive')) {
     throw new KeepError(
       'in-use',
-      `${path} has to be turned to journal_mode=WAL, and its program reads or writes all the time. Set that in the program.`,
+      `cannot switch ${path} to WAL mode: it is continuously in use. Set journal_mode=WAL in the program.`,
     );
   }
   requireNoHotJournal(path);
@@ -105,7 +105,7 @@ export function requireNoHotJournal(path: string): void {
   if (journal === undefined) return;
   throw new KeepError(
     'interrupted',
-    `A crash has left ${journal}, so ${path} isn't whole. Start its program once, which repairs that.`,
+    `cannot read ${path}: a crash left the hot journal ${journal}. Start the program once to recover the database.`,
   );
 }
 

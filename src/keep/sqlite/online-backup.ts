@@ -58,7 +58,7 @@ export async function backUpDatabase(named: string, target: string): Promise<num
 }
 
 function exists(target: string): KeepError {
-  return new KeepError('exists', `${target} exists already. Name a new file, or remove that one.`);
+  return new KeepError('exists', `${target} already exists. Remove it or specify another file.`);
 }
 
 /**
@@ -77,13 +77,14 @@ function requireNoCrash(path: string, db: number): void {
 function writeNew(target: string, rights: number, write: (file: number) => number): number {
   const part = `${target}.part`;
   const file = openToUse(part, constants.O_RDWR | constants.O_CREAT, rights);
-  if (file === undefined) throw new KeepError('missing', `There is no folder for ${target}. Make it first.`);
+  if (file === undefined)
+    throw new KeepError('missing', `cannot write ${target}: its directory does not exist. Create it first.`);
   try {
     // Concurrent backups to one target would mix their data, even after the file has its final name.
     if (!tryClaim(file) || !isAt(part, file))
       throw new KeepError(
         'in-use',
-        `${target} is being written by another copy. Wait for it, or name a new file.`,
+        `cannot write ${target}: another backup is writing it. Wait for that backup or specify another file.`,
       );
   } catch (error) {
     closeSync(file);
@@ -97,7 +98,7 @@ function writeNew(target: string, rights: number, write: (file: number) => numbe
     return bytes;
   } catch (error) {
     if (error instanceof KeepError) throw error;
-    throw new KeepError('unreadable', `${target} can't be written: ${describeError(error)}.`, {
+    throw new KeepError('unreadable', `cannot write ${target}: ${describeError(error)}.`, {
       cause: error,
     });
   } finally {
@@ -134,7 +135,7 @@ function copyFile(db: number, file: number): number {
 
 function copyPages(database: WalReader, file: number): number {
   const change = database.take();
-  if (change === undefined) throw new Error('The first change is the whole database.');
+  if (change === undefined) throw new Error('the WAL reader returned no initial changeset');
   const { page_size, size, pages } = change;
   const writer = new PageWriter((offset, bytes) => writeAt(file, offset, bytes));
   for (const { number, after } of pages) writer.add(number, after);

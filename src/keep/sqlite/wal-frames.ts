@@ -119,8 +119,8 @@ export class WalFile {
     if (readSync(this.#fd, into, 0, into.length, offset) === into.length) return;
     throw new KeepError(
       'damaged',
-      `${this.#path} is shorter than the program's SQLite says. Has somebody cut it off? The program has to begin again ` +
-        'from what the log has.',
+      `cannot read ${this.#path}: it is shorter than the wal-index records and may have been truncated. ` +
+        'The program must restart from the replicated state.',
     );
   }
 }

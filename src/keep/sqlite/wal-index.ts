@@ -71,8 +71,8 @@ export class WalIndex {
     }
     throw new KeepError(
       'damaged',
-      'The -shm file of the database is damaged: neither copy of its header has the right checksum. Stop the program; SQLite ' +
-        'makes the file anew at the next start.',
+      'cannot read the -shm file of the database: both copies of its header have an invalid checksum. ' +
+        'Stop the program; SQLite rebuilds the file at the next start.',
     );
   }
 
@@ -96,8 +96,7 @@ export class WalIndex {
     if (version === WAL_VERSION) return;
     throw new KeepError(
       'unsupported',
-      `The program's SQLite writes a -wal file of format ${version}, and only ${WAL_VERSION} can be followed. Have it ` +
-        'use journal_mode=WAL.',
+      `the program writes WAL format ${version}; only ${WAL_VERSION} is supported. Use journal_mode=WAL.`,
     );
   }
 

@@ -301,7 +301,7 @@ export class WalReader {
     const failure =
       error instanceof KeepError
         ? error
-        : new KeepError('unreadable', `The files of ${this.path} can't be used: ${describeError(error)}.`, {
+        : new KeepError('unreadable', `cannot access the files of ${this.path}: ${describeError(error)}.`, {
             cause: error,
           });
     if (failure.endsEpoch) this.#failure = failure;
@@ -321,8 +321,8 @@ export class WalReader {
       throw this.#fail(
         new KeepError(
           'replaced',
-          `${this.path} was deleted, or replaced by another file, which can't be followed. Have the program write into the ` +
-            'database that is there, by SQL or by the backup functions of SQLite.',
+          `cannot replicate ${this.path}: it was deleted or replaced by another file. ` +
+            'The program must modify the existing database, with SQL or the SQLite backup API.',
         ),
       );
     }
@@ -338,8 +338,8 @@ export class WalReader {
   #damaged(): KeepError {
     return new KeepError(
       'damaged',
-      `The -wal and -shm files of ${this.path} contradict each other. Has somebody deleted or copied them? The program has ` +
-        'to begin again from what the log has.',
+      `the -wal and -shm files of ${this.path} are inconsistent and may have been deleted or overwritten. ` +
+        'The program must restart from the replicated state.',
     );
   }
 
@@ -423,8 +423,8 @@ export class WalReader {
     if (this.#length !== undefined && commits > frames.commits) {
       throw new KeepError(
         'missed',
-        `${commits - frames.commits} transactions of ${this.path} were overwritten before they were read. The program has to ` +
-          'begin again from what the log has. This must not happen: please report it.',
+        `${commits - frames.commits} transactions of ${this.path} were overwritten before they were read. ` +
+          'The program must restart from the replicated state. This is a bug in paxosd; please report it.',
       );
     }
     this.#frames = frames;

@@ -88,9 +88,9 @@ function within(share: number, least: number, most: number): number {
 function warningFor(descriptors: number, places: number, wanted: number): string {
   // Includes the shares for HTTP and unauthenticated connections, rounded up to a customary value.
   const enough = 1_024 * Math.ceil((1.25 * wanted + OWN_DESCRIPTORS) / 1_024);
-  const who = places === 1 ? 'one connection finds' : `${places} connections find`;
+  const allowed = places === 1 ? '1 connection' : `${places} connections`;
   return (
-    `this node may have ${descriptors} files open, so that only ${who} a place, and not ${wanted}: raise the limit to ${enough} ` +
-    `before it starts ("ulimit -n ${enough}", LimitNOFILE= for systemd, --ulimit nofile= for containers), or say --max-connections ${places}`
+    `the limit of ${descriptors} open files allows only ${allowed} instead of ${wanted}: raise the limit to ${enough} ` +
+    `before starting the node ("ulimit -n ${enough}", LimitNOFILE= for systemd, --ulimit nofile= for containers), or set --max-connections ${places}`
   );
 }

@@ -27,7 +27,7 @@ describe('server, descriptors', () => {
   it('are said to be too few, with what to set', () => {
     const { listener, warning } = shareDescriptors({ http: HTTP }, 256);
     expect(warning)
-      .to.include(`only ${listener.max_connections} connections find a place, and not 2048`)
+      .to.include(`only ${listener.max_connections} connections instead of 2048`)
       .and.include('ulimit -n 3072');
     expect(shareDescriptors({ http: HTTP }, 3072).warning).to.equal(undefined);
     expect(shareDescriptors({}, 20)).to.have.nested.property('listener.max_connections', 1);
