@@ -54,7 +54,10 @@ export class Eligibility {
     for (const [i, volume] of this.#volumes.entries()) await volume.poll(paths[i]);
   }
 
-  /** Checks a node that is not the primary. `is_replica`: the program runs elsewhere, so any database here is stale. */
+  /**
+   * Checks a node that is not the primary. `is_replica`: the program runs elsewhere, so any database here is
+   * stale.
+   */
   async pollStandby(is_replica: boolean): Promise<void> {
     const { folder, ports, files, program, log } = this.#options;
     try {

@@ -41,7 +41,10 @@ import { readReplicaState, watchReplicaState } from './replica/replica.js';
 import { sizeOf } from './replica/snapshot.js';
 import { Stats } from './stats.js';
 
-/** Polling intervals: the other members; the replica, in case inotify is unavailable; this machine's eligibility. */
+/**
+ * Polling intervals: the other members; the replica, in case inotify is unavailable; this machine's
+ * eligibility.
+ */
 const MEMBERS_MS = 50;
 const REPLICA_MS = 200;
 const MACHINE_MS = 1_000;
@@ -82,7 +85,9 @@ export interface ProgramManagerOptions {
 }
 
 /**
- * Runs a program on one node of the cluster at a time and replicates its databases (docs/explanation/sqlite-replication.md). `step` makes the decisions; this class executes its effects and feeds the results back as events.
+ * Runs a program on one node of the cluster at a time and replicates its databases
+ * (docs/explanation/sqlite-replication.md). `step` makes the decisions; this class executes its effects and
+ * feeds the results back as events.
  */
 export class ProgramManager {
   readonly #options: ProgramManagerOptions;
@@ -142,7 +147,9 @@ export class ProgramManager {
     this.#eligibility = new Eligibility({ folder, paths, ports, files, program, log });
   }
 
-  /** Opens the proxy ports, where clients wait from now on. Rejects with a `ListenError` or an `OptionError`. */
+  /**
+   * Opens the proxy ports, where clients wait from now on. Rejects with a `ListenError` or an `OptionError`.
+   */
   async open(): Promise<void> {
     const { fronts, files, max_connections, is_renamed, log } = this.#options;
     if (is_renamed) this.#names.confirm();

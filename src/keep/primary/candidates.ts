@@ -11,7 +11,10 @@ const TRANSFER_MS = 2_000;
 /** The reason that delays the first start is logged after this time, and then at this interval. */
 const LOG_MS = 10_000;
 
-/** A member that has been unreachable for this long is assumed to have exited, as when all nodes are stopped together. */
+/**
+ * A member that has been unreachable for this long is assumed to have exited, as when all nodes are stopped
+ * together.
+ */
 const GONE_MS = 1_000;
 
 /** Determines which members can become the primary, and which one is. */
@@ -44,7 +47,10 @@ export class Candidates {
     return up.length >= quorumSize(voters);
   }
 
-  /** Returns the eligible members, best first: those without a known problem, then this node, then by replication lag. */
+  /**
+   * Returns the eligible members, best first: those without a known problem, then this node, then by
+   * replication lag.
+   */
   eligible({ has_files }: Epochs): Member[] {
     const voters = this.#reachable.filter(({ role }) => role === 'voter');
     const suitable = has_files ? voters : this.#firstPrimaries(voters);
@@ -59,7 +65,10 @@ export class Candidates {
       .map(({ node, session }) => ({ node, session }));
   }
 
-  /** The first primary must have the initial databases, so all voters must have reported theirs. Returns the reason to wait otherwise. */
+  /**
+   * The first primary must have the initial databases, so all voters must have reported theirs. Returns the
+   * reason to wait otherwise.
+   */
   #firstPrimaries(voters: readonly ReplicationMember[]): readonly ReplicationMember[] | string {
     const missing = this.#peers.voters - voters.length;
     if (missing > 0)

@@ -10,7 +10,10 @@ import { resolveLinks } from '../sqlite/paths.js';
 import { WalReader, type FilePosition } from '../sqlite/wal-reader.js';
 import { ChunkWindow } from './chunk-window.js';
 
-/** The time that one poll waits for a lock, and the delay before a blocked poll returns. Both are far below the freeze timeout. */
+/**
+ * The time that one poll waits for a lock, and the delay before a blocked poll returns. Both are far below
+ * the freeze timeout.
+ */
 const ATTACH_MS = 20;
 const BLOCKED_MS = 20;
 
@@ -31,7 +34,8 @@ const MAX_SAMPLES = 100;
 const NOTHING_YET = new Set(['missing', 'empty']);
 
 /**
- * When to attach to a database that the program has just created. Attaching takes an exclusive lock for a moment, which makes the migrations of a program without a busy timeout fail.
+ * When to attach to a database that the program has just created. Attaching takes an exclusive lock for a
+ * moment, which makes the migrations of a program without a busy timeout fail.
  */
 export type AttachMode = 'later' | 'when-quiet' | 'now';
 
@@ -95,14 +99,18 @@ export class ChangeCapture {
     return (this.#is_opened ||= this.readers.some(({ path }) => existsSync(`${path}-wal`)));
   }
 
-  /** Attaches to fresh copies of the replica. A missing file is a database that the program has not created yet. */
+  /**
+   * Attaches to fresh copies of the replica. A missing file is a database that the program has not created
+   * yet.
+   */
   async follow(): Promise<void> {
     for (const [file, path] of this.#options.paths.entries())
       if (sizeOf(path) > 0) this.#add(file, await WalReader.open(path, { is_logged: true }));
   }
 
   /**
-   * Captures the new commits and returns their number of chunks. `blocked` means that the commits cannot be determined yet, so no output may be released. Returns undefined if the epoch has ended.
+   * Captures the new commits and returns their number of chunks. `blocked` means that the commits cannot be
+   * determined yet, so no output may be released. Returns undefined if the epoch has ended.
    */
   async poll(mode: AttachMode = 'now'): Promise<number | 'blocked' | undefined> {
     this.#pending = [];
@@ -197,7 +205,8 @@ export class ChangeCapture {
   }
 
   /**
-   * Returns which databases have new commits. A program may write to one database data that it read from another, so the sample is valid only if two consecutive passes agree. Returns undefined if none do.
+   * Returns which databases have new commits. A program may write to one database data that it read from
+   * another, so the sample is valid only if two consecutive passes agree. Returns undefined if none do.
    */
   #sample(): (boolean | undefined)[] | undefined {
     const readers = this.#readers;

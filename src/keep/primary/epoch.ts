@@ -10,7 +10,9 @@ import type { WalReader } from '../sqlite/wal-reader.js';
 import { ChangeCapture, isQuiet, lastWrite_ms, type AttachMode } from './capture.js';
 import { WalThrottle } from './wal-throttle.js';
 
-/** A new database that is still being written this long after the program began to listen is attached anyway. */
+/**
+ * A new database that is still being written this long after the program began to listen is attached anyway.
+ */
 const MAX_ATTACH_DELAY_MS = 3_000;
 
 /** The settings and drivers that cannot share a database in WAL mode. */
@@ -165,7 +167,10 @@ export class PrimaryEpoch {
     return this.#run?.needs_restart === true && this.#options.paths.every(isQuiet);
   }
 
-  /** Whether to restart the program, so that one that cannot start on a replicated database fails now and not at a failover. */
+  /**
+   * Whether to restart the program, so that one that cannot start on a replicated database fails now and not
+   * at a failover.
+   */
   takeRestart(isIdle: () => boolean): boolean {
     const run = this.#run;
     if (run?.is_checked !== true || !this.#is_restart_due || !this.#options.isRunning() || !isIdle())

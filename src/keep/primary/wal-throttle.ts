@@ -6,13 +6,17 @@ const MIB = 2 ** 20;
 /** A program that keeps committing to a WAL of this size is paused. */
 export const WAL_LIMIT_BYTES = 32 * MIB;
 
-/** If the WAL was not reset after a pause, because of a long read, the next pause waits for this much growth. */
+/**
+ * If the WAL was not reset after a pause, because of a long read, the next pause waits for this much growth.
+ */
 const RETRY_BYTES = 8 * MIB;
 
 /** How long to try to stop the program between two transactions. */
 const CATCH_MS = 1_000;
 
-/** A checkpoint that makes no progress for this long is blocked by a reader, which cannot finish while paused. */
+/**
+ * A checkpoint that makes no progress for this long is blocked by a reader, which cannot finish while paused.
+ */
 const STALL_MS = 200;
 
 export interface WalThrottleOptions {
@@ -24,7 +28,9 @@ export interface WalThrottleOptions {
 }
 
 /**
- * Bounds the WAL of one database. SQLite resets a WAL only if all of it is checkpointed when a transaction begins, and the node checkpoints only replicated frames. So a program that writes continuously without responding is paused until replication has caught up.
+ * Bounds the WAL of one database. SQLite resets a WAL only if all of it is checkpointed when a transaction
+ * begins, and the node checkpoints only replicated frames. So a program that writes continuously without
+ * responding is paused until replication has caught up.
  */
 export class WalThrottle {
   readonly #options: WalThrottleOptions;
@@ -55,7 +61,10 @@ export class WalThrottle {
     }
   }
 
-  /** The program is stopped before the write lock is taken, so that it never gets `SQLITE_BUSY`. The lock holds back other writers. */
+  /**
+   * The program is stopped before the write lock is taken, so that it never gets `SQLITE_BUSY`. The lock
+   * holds back other writers.
+   */
   async #stopBetweenTransactions(): Promise<boolean> {
     const { reader, freeze, thaw, isActive } = this.#options;
     const end_ms = performance.now() + CATCH_MS;
@@ -63,7 +72,8 @@ export class WalThrottle {
       freeze();
       await pause(1);
       if (!isActive()) break;
-      // A program that is always in a transaction is paused anyway, which at least limits it to the speed of replication.
+      // A program that is always in a transaction is paused anyway, which at least limits it to the speed of
+      // replication.
       if (reader.tryBlockWriters() || performance.now() > end_ms) return true;
       thaw();
       await pause(1);

@@ -9,7 +9,9 @@ const RECORD = 'order.json';
 const DIGEST_LENGTH = 6;
 
 /**
- * Checks the `--keep` arguments against this node's earlier runs and against the other members. The log identifies databases by position only, so a different order would swap them. Directories may differ between machines and between runs.
+ * Checks the `--keep` arguments against this node's earlier runs and against the other members. The log
+ * identifies databases by position only, so a different order would swap them. Directories may differ between
+ * machines and between runs.
  */
 export class DatabaseNames {
   readonly #folder: string;
@@ -46,7 +48,9 @@ export class DatabaseNames {
     );
   }
 
-  /** Records the names, once the program has opened these files or the primary is seen to use the same names. */
+  /**
+   * Records the names, once the program has opened these files or the primary is seen to use the same names.
+   */
   confirm(): void {
     if (this.#is_confirmed) return;
     this.#is_confirmed = true;
@@ -58,7 +62,10 @@ export class DatabaseNames {
     }
   }
 
-  /** Whether another member's `digests` are these names in another order, and this node's order is unconfirmed. */
+  /**
+   * Whether another member's `digests` are these names in another order, and this node's order is
+   * unconfirmed.
+   */
   conflictsWith(digests: string | undefined): boolean {
     const sorted = (text = ''): string => text.split(',').sort().join();
     return !this.#is_confirmed && digests !== this.digests && sorted(digests) === sorted(this.digests);

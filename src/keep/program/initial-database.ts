@@ -18,7 +18,8 @@ const CHANGING = 'changing';
 const QUIET_MS = 500;
 
 /**
- * Returns a digest of the committed state of a database, including its WAL, or an empty string if there is no database. Rejects with a `KeepError` if it is too large.
+ * Returns a digest of the committed state of a database, including its WAL, or an empty string if there is no
+ * database. Rejects with a `KeepError` if it is too large.
  */
 export async function digestOf(path: string, signal: AbortSignal): Promise<string> {
   if (!hasDatabase(path)) return '';
@@ -42,7 +43,10 @@ function hasDatabase(path: string): boolean {
   return sizeOf(path) > 0 && !isPlaceholder(path);
 }
 
-/** Tracks which databases this machine has until the log has one, so that the first primary is a member that has them. */
+/**
+ * Tracks which databases this machine has until the log has one, so that the first primary is a member that
+ * has them.
+ */
 export class InitialDatabases {
   #stamps: string | undefined;
   #read_ms = Infinity;

@@ -6,11 +6,15 @@ import { resolveLinks } from '../sqlite/paths.js';
 import type { FilePosition } from '../sqlite/wal-reader.js';
 
 /**
- * `running`: the node is the primary, or was when it crashed. `unconfirmed`: the primary cannot reach a majority. `stopped`: the node shut down without a switchover. `superseded`: the epoch has ended.
+ * `running`: the node is the primary, or was when it crashed. `unconfirmed`: the primary cannot reach a
+ * majority. `stopped`: the node shut down without a switchover. `superseded`: the epoch has ended.
  */
 export type EpochState = 'running' | 'unconfirmed' | 'stopped' | 'superseded';
 
-/** The contents of `DATABASE.held`: which node last used the working file, and how much of the file is in the log. */
+/**
+ * The contents of `DATABASE.held`: which node last used the working file, and how much of the file is in the
+ * log.
+ */
 export interface Marker {
   /** The name of the node's journal, which is unique to one data directory of one cluster. */
   readonly journal: string;
@@ -18,7 +22,9 @@ export interface Marker {
   /** The number of entries that the node knew to be chosen when the epoch began. */
   readonly entry: number;
   readonly state: EpochState;
-  /** Whether no other path can have a newer working file: there is one voter, or all nodes share this path. */
+  /**
+   * Whether no other path can have a newer working file: there is one voter, or all nodes share this path.
+   */
   readonly is_only_copy: boolean;
   /** The node's lock file, which is the marker of the first database. */
   readonly lock: string;
@@ -44,7 +50,10 @@ export function readMarker(database: string): Marker | undefined {
   }
 }
 
-/** Updates a marker in place, because the start lock belongs to its inode. A lost update only makes a later check more cautious. */
+/**
+ * Updates a marker in place, because the start lock belongs to its inode. A lost update only makes a later
+ * check more cautious.
+ */
 export class MarkerWriter {
   readonly #fd: number;
   #line = '';
@@ -70,7 +79,9 @@ export class MarkerWriter {
   }
 }
 
-/** Whether a working file has the cluster's current data. `last-known`: it had them when its node was stopped. */
+/**
+ * Whether a working file has the cluster's current data. `last-known`: it had them when its node was stopped.
+ */
 export type Freshness =
   | { readonly type: 'current' | 'last-known' }
   | { readonly type: 'stale'; readonly reason: string };

@@ -9,7 +9,10 @@ const LISTENING = '0A';
 export const LOOPBACK_HOSTS = ['127.0.0.1', '::1'] as const;
 export type LoopbackHost = (typeof LOOPBACK_HOSTS)[number];
 
-/** The bound addresses that accept a connection to each host; the first match wins. `/proc` prints them in host byte order. */
+/**
+ * The bound addresses that accept a connection to each host; the first match wins. `/proc` prints them in
+ * host byte order.
+ */
 const ACCEPTED_BY = {
   '127.0.0.1': [
     ['tcp', /^(0100007F|7F000001)$/],
@@ -41,7 +44,10 @@ export class PortOwner {
     this.#database = database;
   }
 
-  /** `session` is the pid of the program's first process. Returns undefined if the node is out of file descriptors. */
+  /**
+   * `session` is the pid of the program's first process. Returns undefined if the node is out of file
+   * descriptors.
+   */
   belongsTo(session: number, host: LoopbackHost = '127.0.0.1'): boolean | undefined {
     const [now_ms, key] = [performance.now(), `${session} ${host}`];
     if (this.#cached?.key === key && this.#cached.until_ms >= now_ms) return this.#cached.is_own;
@@ -73,7 +79,9 @@ function isOwn(sockets: readonly string[], session: number, database: string): b
 /** The last listener that `isUsedByOther` found on each port. */
 const listeners = new Map<number, { readonly socket: string; readonly is_other: boolean }>();
 
-/** Whether a process that no node started listens on `port`. Another node on this machine may be the primary. */
+/**
+ * Whether a process that no node started listens on `port`. Another node on this machine may be the primary.
+ */
 export function isUsedByOther(port: number): boolean {
   const [socket] = socketsAt(port, '127.0.0.1');
   if (socket === undefined) return false;
@@ -99,7 +107,8 @@ export function socketsAt(port: number, host: LoopbackHost): string[] {
 }
 
 /**
- * Yields the columns of each listening socket. These rows come first, after the heading. The rest lists every recent connection, and reading it on a busy machine would block the node long enough to cause an election.
+ * Yields the columns of each listening socket. These rows come first, after the heading. The rest lists every
+ * recent connection, and reading it on a busy machine would block the node long enough to cause an election.
  */
 export function* listeningIn(table: Iterable<string>): Generator<string[]> {
   let is_first = true;

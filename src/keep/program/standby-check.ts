@@ -11,7 +11,8 @@ import { bytesWithJournals, discardedPath } from './set-aside.js';
 const MIB = 2 ** 20;
 
 /**
- * Returns why the replica in `folder` could not be copied to the resolved `paths` at a failover, or undefined if it could.
+ * Returns why the replica in `folder` could not be copied to the resolved `paths` at a failover, or undefined
+ * if it could.
  */
 export async function whyNoCheckout(
   folder: string,

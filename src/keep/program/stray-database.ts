@@ -21,9 +21,12 @@ export interface StraySearch {
 }
 
 /**
- * Finds a database that the program writes in place of the replicated ones, as happens with a wrong `--keep` path or working directory. It searches the program's open files, its working directory, and the directories of `--keep` and of the paths in `--run`.
+ * Finds a database that the program writes in place of the replicated ones, as happens with a wrong `--keep`
+ * path or working directory. It searches the program's open files, its working directory, and the directories
+ * of `--keep` and of the paths in `--run`.
  *
- * If the replicated databases have tables, the other one must have a table of the same name. This excludes caches and the databases of other programs.
+ * If the replicated databases have tables, the other one must have a table of the same name. This excludes
+ * caches and the databases of other programs.
  */
 export function findStrayDatabase(search: StraySearch): string | undefined {
   const { databases, started_ms } = search;
@@ -71,7 +74,9 @@ function filesIn(directory: string): string[] {
   }
 }
 
-/** Returns the table names near the start of a database and its WAL, where SQLite stores the schema as text. */
+/**
+ * Returns the table names near the start of a database and its WAL, where SQLite stores the schema as text.
+ */
 function tablesIn(path: string): string[] {
   const text = headOf(path, SCHEMA_BYTES) + headOf(`${path}-wal`, SCHEMA_BYTES);
   const names = [...text.matchAll(/CREATE TABLE ["'`[]?(\w+)/g)].map(([, name = '']) => name);

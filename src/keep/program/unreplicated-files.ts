@@ -50,7 +50,10 @@ interface Database {
   written_ms: number;
 }
 
-/** Warns about data of the running program that is not replicated, such as other files below the databases' directories. */
+/**
+ * Warns about data of the running program that is not replicated, such as other files below the databases'
+ * directories.
+ */
 export class UnreplicatedFiles {
   readonly #options: UnreplicatedFilesOptions;
   readonly #databases: readonly Database[];
@@ -151,7 +154,10 @@ export class UnreplicatedFiles {
     );
   }
 
-  /** Searches breadth first, and names one modified file for each entry of `root`. `named` is `root` as the user wrote it. */
+  /**
+   * Searches breadth first, and names one modified file for each entry of `root`. `named` is `root` as the
+   * user wrote it.
+   */
   async #scan(root: string, named: string): Promise<void> {
     const directories = [root];
     let count = 0;

@@ -43,7 +43,8 @@ const DEFAULT_MODE = 0o600;
 const LAST_COMMIT_MS = 1_000;
 
 /**
- * `replicated`: the log has every commit in the file. `unacknowledged`: the file also has the commits that were in progress when its epoch ended. `unknown`: anything else, which is the user's data.
+ * `replicated`: the log has every commit in the file. `unacknowledged`: the file also has the commits that
+ * were in progress when its epoch ended. `unknown`: anything else, which is the user's data.
  */
 type Contents = 'replicated' | 'unacknowledged' | 'unknown';
 
@@ -100,7 +101,10 @@ export class WorkingFile {
     }
   }
 
-  /** Whether the database was edited in place after its node shut down as the primary of `epoch` or a later one. */
+  /**
+   * Whether the database was edited in place after its node shut down as the primary of `epoch` or a later
+   * one.
+   */
   async wasEditedOffline(epoch: number): Promise<boolean> {
     const { path } = this;
     const marker = readMarker(path);
@@ -112,7 +116,9 @@ export class WorkingFile {
   }
 
   /**
-   * Empties the path. Does nothing and returns false if the file must be moved aside but was modified within `quiet_ms`, because it may still be being written. Throws a `KeepError` if another process has the database open, or if too many databases have been moved aside.
+   * Empties the path. Does nothing and returns false if the file must be moved aside but was modified within
+   * `quiet_ms`, because it may still be being written. Throws a `KeepError` if another process has the
+   * database open, or if too many databases have been moved aside.
    */
   async clear(quiet_ms = 0): Promise<boolean> {
     const { path } = this;
@@ -186,7 +192,10 @@ export class WorkingFile {
     return `${this.path}.fresh`;
   }
 
-  /** Moves the staged file, if there is one, to the cleared path. `mode` applies if the path has never had a file. */
+  /**
+   * Moves the staged file, if there is one, to the cleared path. `mode` applies if the path has never had a
+   * file.
+   */
   async install(mode = DEFAULT_MODE): Promise<void> {
     const { path, staging_path } = this;
     if (!existsSync(staging_path)) return;

@@ -32,7 +32,8 @@ export interface WorkingFilesOptions {
 /**
  * The databases that the program opens. Each epoch starts with fresh copies of the replica (R5).
  *
- * The marker of the first database is also the start lock. The program's processes inherit it, so it is held until the last of them exits. This keeps nodes that share a machine and a path from disturbing each other.
+ * The marker of the first database is also the start lock. The program's processes inherit it, so it is held
+ * until the last of them exits. This keeps nodes that share a machine and a path from disturbing each other.
  */
 export class WorkingFiles {
   readonly #options: WorkingFilesOptions;
@@ -107,7 +108,8 @@ export class WorkingFiles {
   }
 
   /**
-   * Replaces the files with copies of the replica. Returns false if the replica is not at the start of `epoch` or changed during the copy. `modes` are the file modes on the previous primary.
+   * Replaces the files with copies of the replica. Returns false if the replica is not at the start of
+   * `epoch` or changed during the copy. `modes` are the file modes on the previous primary.
    */
   async replace(epoch: number, modes: readonly number[] = []): Promise<boolean> {
     const { folder } = this.#options;
@@ -135,7 +137,9 @@ export class WorkingFiles {
     }
   }
 
-  /** Replaces any database on a replica with a placeholder, unless another node on this machine is using it. */
+  /**
+   * Replaces any database on a replica with a placeholder, unless another node on this machine is using it.
+   */
   async retire(quiet_ms = QUIET_MS): Promise<void> {
     const files = this.#files.filter((file) => file.has_data);
     const lock = files.length === 0 ? undefined : this.lock();

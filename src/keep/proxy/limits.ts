@@ -1,4 +1,7 @@
-/** A connection may always buffer this much of the program's output, so stalled clients cannot block the others. */
+/**
+ * A connection may always buffer this much of the program's output, so stalled clients cannot block the
+ * others.
+ */
 export const MIN_BUFFER_BYTES = 64 * 1024;
 
 /** Above the minimum, output is limited for each connection and for all connections together. */

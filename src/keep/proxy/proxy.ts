@@ -52,11 +52,16 @@ export interface ProxyOptions {
   readonly upstream: () => Upstream | undefined;
   /** Whether the local listener belongs to the program (R7). */
   readonly isProgram: () => boolean;
-  /** Called for each read from the local program, and with 0 bytes at its end. `send` passes it to the client. */
+  /**
+   * Called for each read from the local program, and with 0 bytes at its end. `send` passes it to the client.
+   */
   readonly onOutput: (bytes: number, send: () => void) => void;
 }
 
-/** The TCP proxy behind one `--front`. It forwards any protocol, and passes the local program's output through the output gate. */
+/**
+ * The TCP proxy behind one `--front`. It forwards any protocol, and passes the local program's output through
+ * the output gate.
+ */
 export class ProxyServer {
   readonly #options: ProxyOptions;
   readonly #server: Server;
@@ -104,7 +109,10 @@ export class ProxyServer {
     for (const [client, connection] of this.#clients) if (connection !== undefined) client.resetAndDestroy();
   }
 
-  /** Called periodically. Tests the route to a new primary, and resets connections to an earlier one, which may be off. */
+  /**
+   * Called periodically. Tests the route to a new primary, and resets connections to an earlier one, which
+   * may be off.
+   */
   poll(): void {
     const upstream = this.#options.upstream();
     if (upstream === undefined) return;
@@ -168,7 +176,10 @@ export class ProxyServer {
     return undefined;
   }
 
-  /** While the upstream is unreachable, only one attempt runs at a time. Thousands of clients may be waiting after a failover. */
+  /**
+   * While the upstream is unreachable, only one attempt runs at a time. Thousands of clients may be waiting
+   * after a failover.
+   */
   async #connect(upstream: Upstream): Promise<Socket | undefined> {
     if (this.#dial.epoch !== upstream.epoch) this.#dial = newDialState(upstream.epoch);
     const state = this.#dial;
@@ -183,13 +194,18 @@ export class ProxyServer {
     return undefined;
   }
 
-  /** The program may have exited during the connection attempt, and another process may have taken its port. */
+  /**
+   * The program may have exited during the connection attempt, and another process may have taken its port.
+   */
   #isCurrent({ type, epoch }: Upstream): boolean {
     const now = this.#options.upstream();
     return now?.type === type && now.epoch === epoch && (type === 'there' || this.#options.isProgram());
   }
 
-  /** Passes the program's output through `onOutput`. A read counts against the limits until the kernel has taken it. */
+  /**
+   * Passes the program's output through `onOutput`. A read counts against the limits until the kernel has
+   * taken it.
+   */
   #gate(program: Socket, client: Socket): void {
     const { onOutput, limits } = this.#options;
     let buffered_bytes = 0;

@@ -5,7 +5,8 @@ import { FRAME_HEADER_BYTES, frameOffset } from './wal-frames.js';
 import { scanWal, type CommittedFrames } from './wal-index-recovery.js';
 
 /**
- * Reads the committed state of a database without taking locks or changing its files. The state is the main file overlaid with the committed frames of its WAL.
+ * Reads the committed state of a database without taking locks or changing its files. The state is the main
+ * file overlaid with the committed frames of its WAL.
  */
 
 /** Bytes read in one turn of the event loop. A multiple of every page size. */

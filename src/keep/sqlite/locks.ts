@@ -113,7 +113,10 @@ export class Hold {
     return this.#index.refresh() && this.#index.salts === salts && this.#index.frames === frames;
   }
 
-  /** Takes the write lock; false while a write transaction is open. A writer without a busy timeout fails while it is held. */
+  /**
+   * Takes the write lock; false while a write transaction is open. A writer without a busy timeout fails
+   * while it is held.
+   */
   tryLockWriters(): boolean {
     return tryLockRange(this.#shm, WRITE, 'exclusive');
   }

@@ -6,7 +6,8 @@ import { KeepError } from '../common/errors.js';
 const MAX_LINKS = 40;
 
 /**
- * Returns the path under which SQLite opens a database, and next to which it puts `-wal` and `-shm`. Unlike `realpath`, this also resolves dangling links and missing directories.
+ * Returns the path under which SQLite opens a database, and next to which it puts `-wal` and `-shm`. Unlike
+ * `realpath`, this also resolves dangling links and missing directories.
  */
 export function resolveLinks(path: string, depth = 0): string {
   if (depth > MAX_LINKS)

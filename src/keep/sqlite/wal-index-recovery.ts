@@ -58,7 +58,10 @@ export function scanWalSync(wal: number): CommittedFrames | undefined {
   }
 }
 
-/** Verifies the checksums of a WAL, and yields now and then so that the caller can pause. Returns undefined if its header is invalid. */
+/**
+ * Verifies the checksums of a WAL, and yields now and then so that the caller can pause. Returns undefined if
+ * its header is invalid.
+ */
 export function* scanWal(wal: number): Generator<undefined, CommittedFrames | undefined> {
   const header = Buffer.alloc(WAL_HEADER_BYTES);
   if (readSync(wal, header, 0, WAL_HEADER_BYTES, 0) < WAL_HEADER_BYTES) return undefined;

@@ -42,7 +42,9 @@ const LONG_WAL_FRAMES = 4_000;
 /** An early checkpoint is synchronous, so it is skipped if more frames than this remain to be copied. */
 const MAX_EARLY_FRAMES = 2 * LONG_WAL_FRAMES;
 
-/** A database without commits for this long is checkpointed, so that a copy of the main file alone is current. */
+/**
+ * A database without commits for this long is checkpointed, so that a copy of the main file alone is current.
+ */
 const IDLE_CHECKPOINT_MS = 1_000;
 
 /** `verify` repeats its comparison for this long, because the replica may lag. */
@@ -61,7 +63,9 @@ export interface FilePosition {
 }
 
 export interface WalReaderOptions {
-  /** Whether the file is a fresh copy of the replica. Otherwise the first changeset is the entire database. */
+  /**
+   * Whether the file is a fresh copy of the replica. Otherwise the first changeset is the entire database.
+   */
   readonly is_logged: boolean;
   /** How long to wait for the locks that SQLite holds briefly. */
   readonly timeout_ms?: number;
@@ -174,20 +178,27 @@ export class WalReader {
     return { stamp: this.#guard.stamp, is_logged, salts: String(this.#frames.salts), frames: this.#logged };
   }
 
-  /** The committed size of the WAL, and the numbers of frames that are not yet in the log and in the main file. */
+  /**
+   * The committed size of the WAL, and the numbers of frames that are not yet in the log and in the main
+   * file.
+   */
   get wal(): { readonly bytes: number; readonly unlogged: number; readonly uncopied: number } {
     const { salts, frames, copied } = this.#files.index;
     const logged = salts === this.#frames.salts ? this.#logged : 0;
     return { bytes: frames * this.#pageSize, unlogged: frames - logged, uncopied: frames - copied };
   }
 
-  /** Whether the last `poll` found the main file modified by another process. Nothing may be taken until `verify` has cleared it. */
+  /**
+   * Whether the last `poll` found the main file modified by another process. Nothing may be taken until
+   * `verify` has cleared it.
+   */
   get is_modified(): boolean {
     return this.#guard.is_modified && this.#length !== undefined;
   }
 
   /**
-   * Starts to compare the database with `replica`, which has all confirmed changesets. If they are equal, only the timestamp has changed, as after `touch`. Otherwise the next `poll` throws.
+   * Starts to compare the database with `replica`, which has all confirmed changesets. If they are equal,
+   * only the timestamp has changed, as after `touch`. Otherwise the next `poll` throws.
    */
   verify(replica: string): void {
     if (this.#is_verifying) return;

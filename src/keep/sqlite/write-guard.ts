@@ -9,7 +9,8 @@ import { scanWalSync } from './wal-index-recovery.js';
 const BACKDATE_MS = 2_000;
 
 /**
- * Detects writes that the wal-index does not announce, and that would therefore not be replicated: writes to the main file (`cp`, sql.js), and commits to the WAL by a SQLite without shared memory (node-sqlite3-wasm).
+ * Detects writes that the wal-index does not announce, and that would therefore not be replicated: writes to
+ * the main file (`cp`, sql.js), and commits to the WAL by a SQLite without shared memory (node-sqlite3-wasm).
  */
 export class WriteGuard {
   readonly #path: string;
@@ -17,7 +18,9 @@ export class WriteGuard {
   /** The stamp of the main file after the last write that is accounted for. */
   stamp: string;
   is_modified = false;
-  /** The state of the wal-index and the WAL, until the first commit shows that the program uses the wal-index. */
+  /**
+   * The state of the wal-index and the WAL, until the first commit shows that the program uses the wal-index.
+   */
   #unproven: { readonly changes: number; wal: string } | undefined;
 
   constructor(path: string, files: Attached) {
@@ -48,13 +51,18 @@ export class WriteGuard {
     return this.#current === this.stamp;
   }
 
-  /** Returns a function that accepts the main file as it is now, to be called once its contents are verified. */
+  /**
+   * Returns a function that accepts the main file as it is now, to be called once its contents are verified.
+   */
   beginCheck(): () => void {
     const stamp = this.#current;
     return () => (this.stamp = stamp);
   }
 
-  /** Sets `is_modified` from the main file's `stats`, and throws if the WAL has a commit that the wal-index lacks. */
+  /**
+   * Sets `is_modified` from the main file's `stats`, and throws if the WAL has a commit that the wal-index
+   * lacks.
+   */
   check(stats: BigIntStats): void {
     const { hold, index } = this.#files;
     this.is_modified = hold.isHolding && stampOf(stats) !== this.stamp;
