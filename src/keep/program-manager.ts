@@ -10,7 +10,7 @@ import type { ReplicationPeers } from '../server/members/replication-peers.js';
 import { Eligibility } from './eligibility.js';
 import { Candidates } from './primary/candidates.js';
 import { ChunkSender } from './primary/chunk-sender.js';
-import { PrimaryEpoch, WAL_ADVICE } from './primary/epoch.js';
+import { PrimaryEpoch, WAL_ADVICE, type PrimaryEpochOptions } from './primary/epoch.js';
 import { LogClient } from './primary/log-client.js';
 import {
   hasFailed,
@@ -98,6 +98,7 @@ export class ProgramManager {
   readonly #lock: StartLock;
   readonly #eligibility: Eligibility;
   readonly #unreplicated: UnreplicatedFiles;
+  readonly #unopened: PrimaryEpochOptions['unopened'] = { since_ms: undefined };
   readonly #initial = new InitialDatabases();
   readonly #gate = new OutputGate((waited_ms) => this.#stats.released(waited_ms));
   readonly #proxies: ProxyServer[] = [];
@@ -339,6 +340,7 @@ export class ProgramManager {
       files: this.#files,
       names: this.#names,
       program: this.#program,
+      unopened: this.#unopened,
       isRunning: () =>
         isCurrent() && this.#state.primary?.stage === 'running' && this.#program.pid !== undefined,
       hasOutput: () => !this.#gate.is_empty,

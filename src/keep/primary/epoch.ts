@@ -29,6 +29,8 @@ export interface PrimaryEpochOptions {
   readonly files: WorkingFiles;
   readonly names: DatabaseNames;
   readonly program: Program;
+  /** Outlives the epoch: the Unix time of the first start since the program last opened a replicated database here. */
+  readonly unopened: { since_ms: number | undefined };
   readonly log: Log;
   /** Whether the program is running and has not been asked to stop. */
   readonly isRunning: () => boolean;
@@ -39,8 +41,7 @@ export interface PrimaryEpochOptions {
 /** One run of the program. */
 interface Run {
   readonly health: ProgramHealth;
-  /** Unix time. */
-  readonly started_ms: number;
+
   listening_ms: number | undefined;
   written_ms: number;
   /** Whether a poll has checked the program's files since it began to listen. */
@@ -107,10 +108,11 @@ export class PrimaryEpoch {
   }
 
   started(health: Omit<ProgramHealthOptions, 'program' | 'run' | 'database' | 'log'>): void {
-    const { program, run, paths, log } = this.#options;
+    const { program, run, paths, log, unopened } = this.#options;
+    unopened.since_ms ??= Date.now();
     this.#run = {
       health: new ProgramHealth({ ...health, program, run, log, database: paths[0] ?? '' }),
-      started_ms: Date.now(),
+
       listening_ms: undefined,
       written_ms: 0,
       is_checked: false,
@@ -146,13 +148,12 @@ export class PrimaryEpoch {
   }
 
   #findStray(): string | undefined {
-    const { files, run: command, program, hasOutput } = this.#options;
-    const [run, { pid }] = [this.#run, program];
-    if (run === undefined || pid === undefined) return undefined;
-    const is_due = hasOutput() || this.awaits_poll || this.capture.is_blocked;
-    return is_due
-      ? findStrayDatabase({ databases: files.paths, run: command, pid, started_ms: run.started_ms })
-      : undefined;
+    const { files, run, program, hasOutput, unopened } = this.#options;
+    const { since_ms } = unopened;
+    if (since_ms === undefined || !(hasOutput() || this.awaits_poll || this.capture.is_blocked))
+      return undefined;
+    // The output of a program that has exited may still be waiting.
+    return findStrayDatabase({ databases: files.paths, run, pid: program.pid, since_ms });
   }
 
   #onAttached({ path, was_switched }: WalReader): void {
@@ -189,7 +190,10 @@ export class PrimaryEpoch {
       if (written_ms !== run.written_ms) run.health.noteProgress();
       run.written_ms = written_ms;
     }
-    if (this.is_serving && this.capture.is_opened) names.confirm();
+    if (run !== undefined && this.capture.is_opened) {
+      names.confirm();
+      this.#options.unopened.since_ms = undefined;
+    }
     for (const reader of this.capture.readers) {
       const throttle =
         this.#throttles.get(reader) ??

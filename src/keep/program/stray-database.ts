@@ -15,9 +15,10 @@ export interface StraySearch {
   /** The resolved `--keep` paths, none of which the program has opened. */
   readonly databases: readonly string[];
   readonly run: string;
-  /** The program's first process, and its start as Unix time. */
-  readonly pid: number;
-  readonly started_ms: number;
+  /** The program's first process; undefined if it has exited. */
+  readonly pid: number | undefined;
+  /** Only writes after this Unix time count. */
+  readonly since_ms: number;
 }
 
 /**
@@ -29,10 +30,10 @@ export interface StraySearch {
  * caches and the databases of other programs.
  */
 export function findStrayDatabase(search: StraySearch): string | undefined {
-  const { databases, started_ms } = search;
+  const { databases, since_ms } = search;
   const tables = new Set(databases.flatMap(tablesIn));
   const isWritten = (path: string): boolean =>
-    [path, `${path}-wal`].some((file) => (statOf(file)?.mtimeMs ?? 0) >= started_ms - CLOCK_TICK_MS);
+    [path, `${path}-wal`].some((file) => (statOf(file)?.mtimeMs ?? 0) >= since_ms - CLOCK_TICK_MS);
   const isBackup = (path: string): boolean =>
     databases.some((database) => existsSync(database) && basename(path).startsWith(`${basename(database)}.`));
   return [...candidates(search)].find(
@@ -47,7 +48,7 @@ export function findStrayDatabase(search: StraySearch): string | undefined {
 }
 
 function candidates({ databases, run, pid }: StraySearch): Set<string> {
-  const cwd = linkTarget(`/proc/${pid}/cwd`);
+  const cwd = (pid !== undefined && linkTarget(`/proc/${pid}/cwd`)) || process.cwd();
   const named = run.split(/[\s='":?]+/).map((word) => resolve(cwd, word));
   const directories = new Set([
     cwd,
@@ -56,7 +57,7 @@ function candidates({ databases, run, pid }: StraySearch): Set<string> {
       .filter((path) => existsSync(path))
       .map((path) => (statOf(path)?.isFile() === true ? dirname(path) : path)),
   ]);
-  const open = [...sessionProcesses(pid)].flatMap((one) => openFilesOf(one) ?? []);
+  const open = [...(pid === undefined ? [] : sessionProcesses(pid))].flatMap((one) => openFilesOf(one) ?? []);
   return new Set([
     ...open.filter((path) => path.startsWith('/')),
     ...named,

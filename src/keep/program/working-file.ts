@@ -15,7 +15,7 @@ import { tryLockRange } from '../../journal/native-lock.js';
 import { KeepError } from '../common/errors.js';
 import { describeProcesses, processesWithOpen } from '../common/processes.js';
 import { sizeOf } from '../replica/snapshot.js';
-import { areEqual, committedBlocks, readCommittedFrames } from '../sqlite/committed-state.js';
+import { areEqual, committedBlocks, mainBlocks, readCommittedFrames } from '../sqlite/committed-state.js';
 import { ALL_OF_DATABASE } from '../sqlite/locks.js';
 import { isSameFile, resolveLinks, stampAt } from '../sqlite/paths.js';
 import { markerPath, readMarker, type Marker } from './marker.js';
@@ -174,6 +174,10 @@ export class WorkingFile {
     const { path } = this;
     // `committedBlocks` does not see a rollback journal, or a WAL whose database is missing.
     if (other === undefined || sizeOf(path) === 0 || sizeOf(`${path}-journal`) > 0) return false;
+    // If the main file was replaced beneath a WAL, the WAL may hide its contents.
+    const stamp = readMarker(path)?.file?.stamp;
+    const is_replaced = stamp !== undefined && stamp !== stampAt(path) && sizeOf(`${path}-wal`) > 0;
+    if (is_replaced && !(await areEqual(mainBlocks(path), mainBlocks(other)))) return false;
     return areEqual(committedBlocks(path), committedBlocks(other));
   }
 

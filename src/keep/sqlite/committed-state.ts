@@ -38,7 +38,15 @@ export interface WalOverlay {
 
 /** Yields the database in blocks, as a full checkpoint would leave the main file. The buffer is reused. */
 export async function* committedBlocks(path: string, known?: WalOverlay): AsyncGenerator<Buffer> {
-  const overlay = known ?? overlayOf(await readCommittedFrames(path));
+  yield* blocksOf(path, known ?? overlayOf(await readCommittedFrames(path)));
+}
+
+/** Yields the main file alone, in the same blocks. */
+export function mainBlocks(path: string): AsyncGenerator<Buffer> {
+  return blocksOf(path, undefined);
+}
+
+async function* blocksOf(path: string, overlay: WalOverlay | undefined): AsyncGenerator<Buffer> {
   const [db, wal] = [path, `${path}-wal`].map((file) => openToUse(file, constants.O_RDONLY));
   try {
     if (db === undefined) return;
