@@ -1,8 +1,12 @@
 import { expect } from 'chai';
 
+import { isRetiredFile, namedFiles, publicNamesOf, retiredNames } from './retired-names.js';
 import { checkedFiles, countWords, isOverLimit } from './wording.js';
 
-describe('wording (CONTRIBUTING.md, "Writing")', () => {
+describe('wording (CONTRIBUTING.md, "Writing")', function () {
+  // Parses every source file.
+  this.timeout(60_000);
+
   it('is counted in comments and messages, but not in identifiers or code spans', () => {
     const text = "/** Nobody goes\n * on without `heard`. */\nconst what = f('heard', `it said ${x} so`);";
     expect(countWords('a.ts', text)).to.deep.equal({ words: 7, markers: ['Nobody', 'goes on', 'said'] });
@@ -19,9 +23,45 @@ describe('wording (CONTRIBUTING.md, "Writing")', () => {
     expect(isOverLimit({ words: 1000, markers: markers(11) })).to.equal(true);
   });
 
-  it.skip('is within the limit in every page and source file', () => {
+  it('is within the limit in every page and source file', () => {
     const files = checkedFiles();
     expect(files).to.include.members(['README.md', 'src/core/agent.ts', 'clients/go/client.go']);
     expect(files.filter((file) => isOverLimit(countWords(file)))).to.deep.equal([]);
+  });
+});
+
+describe('retired names (retired-names.txt)', function () {
+  this.timeout(60_000);
+  const retired = retiredNames();
+
+  it('are recognized in directories and in the file name style of each language', () => {
+    const names = new Set(['black-box']);
+    const files = ['src/black-box.ts', 'src/black-box/a.ts', 'clients/black_box.py', 'clients/BlackBox.java'];
+    expect(files.filter((file) => !isRetiredFile(file, names))).to.deep.equal([]);
+    expect(isRetiredFile('src/black-box-reader.ts', names)).to.equal(false);
+  });
+
+  it('are compared with the exports of each language', () => {
+    const script = 'const a = 1; export { a as B }; export type C = 1; export function d() {}';
+    expect(publicNamesOf('a.ts', script)).to.have.members(['B', 'C', 'd']);
+    expect(publicNamesOf('a.py', 'class A:\n  x = 1\ndef b(): pass\nC = A')).to.have.members(['A', 'b', 'C']);
+    expect(publicNamesOf('a.go', 'type A int\nfunc B() {}\nfunc c() {}')).to.have.members(['A', 'B']);
+    expect(publicNamesOf('a.rs', 'pub struct A;\npub fn b() {}\nfn c() {}')).to.have.members(['A', 'b']);
+    expect(publicNamesOf('A.java', 'public final class A {}\nclass B {}')).to.have.members(['A']);
+  });
+
+  it('are not used as file names', () => {
+    expect(retired).to.include('vigil');
+    expect(namedFiles()).to.include.members(['src/core/agent.ts', 'clients/go/client.go']);
+    expect(namedFiles().filter((file) => isRetiredFile(file, retired))).to.deep.equal([]);
+  });
+
+  it('are not exported', () => {
+    const found = namedFiles().flatMap((file) =>
+      publicNamesOf(file)
+        .filter((name) => retired.has(name))
+        .map((name) => `${file}: ${name}`),
+    );
+    expect(found).to.deep.equal([]);
   });
 });
