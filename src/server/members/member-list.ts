@@ -32,8 +32,8 @@ export interface MemberList {
   readonly leader: number | null;
   readonly members: readonly MemberStatus[];
   /**
-   * The number of reachable voters, and how many more may fail without losing quorum (negative if quorum is
-   * lost).
+   * The number of reachable voters, and how many may fail while a quorum and an eligible member remain
+   * (negative if quorum is lost).
    */
   readonly answering: number;
   readonly may_fail: number;

@@ -141,7 +141,7 @@ function members({ members: all, self, answering, may_fail }: MemberList): Metri
     gauge('voters_answering', 'Reachable voters.', answering),
     gauge(
       'voters_to_spare',
-      'Voters that may fail without losing quorum; negative if quorum is lost.',
+      'Voters that may fail while a quorum and an eligible member remain; negative if quorum is lost.',
       may_fail,
     ),
     {
