@@ -10,7 +10,7 @@ import type { ReplicationPeers } from '../server/members/replication-peers.js';
 import { Eligibility } from './eligibility.js';
 import { Candidates } from './primary/candidates.js';
 import { ChunkSender } from './primary/chunk-sender.js';
-import { PrimaryEpoch, WAL_ADVICE, type PrimaryEpochOptions } from './primary/epoch.js';
+import { PrimaryEpoch, WAL_ADVICE } from './primary/epoch.js';
 import { LogClient } from './primary/log-client.js';
 import {
   hasFailed,
@@ -40,6 +40,7 @@ import { ProxyServer, type Upstream } from './proxy/proxy.js';
 import { readReplicaState, watchReplicaState } from './replica/replica.js';
 import { sizeOf } from './replica/snapshot.js';
 import { Stats } from './stats.js';
+import { StrayDatabases } from './program/stray-database.js';
 
 /**
  * Polling intervals: the other members; the replica, in case inotify is unavailable; this machine's
@@ -73,6 +74,8 @@ export interface ProgramManagerOptions {
   /** The program's databases as absolute paths, and as the user named them. */
   readonly files: readonly string[];
   readonly names: readonly string[];
+  /** Databases of the program that need not be replicated, as absolute paths. */
+  readonly ignored: readonly string[];
   /** Whether names that differ from those of the last run are intended. */
   readonly is_renamed: boolean;
   /** Whether all nodes run on this machine with the same paths. */
@@ -98,7 +101,7 @@ export class ProgramManager {
   readonly #lock: StartLock;
   readonly #eligibility: Eligibility;
   readonly #unreplicated: UnreplicatedFiles;
-  readonly #unopened: PrimaryEpochOptions['unopened'] = { since_ms: undefined };
+  readonly #strays: StrayDatabases;
   readonly #initial = new InitialDatabases();
   readonly #gate = new OutputGate((waited_ms) => this.#stats.released(waited_ms));
   readonly #proxies: ProxyServer[] = [];
@@ -144,6 +147,12 @@ export class ProgramManager {
       isOwn: (marker) => this.#isOwn(marker),
     }));
     const program = (this.#program = new Program(run, paths[0] ?? '', options.log));
+    this.#strays = new StrayDatabases({
+      paths: () => files.paths,
+      ignored: options.ignored,
+      run,
+      pid: () => program.pid,
+    });
     this.#lock = new StartLock({ files, program, run, ports });
     this.#eligibility = new Eligibility({ folder, paths, ports, files, program, log });
   }
@@ -269,8 +278,7 @@ export class ProgramManager {
       case 'send':
         return void this.#send(effect);
       case 'confirmed':
-        this.#epoch?.capture.confirm();
-        this.#epoch?.record('running');
+        this.#epoch?.confirm();
         return this.#unreplicated.committed();
       case 'release':
         return this.#gate.release(effect.upto);
@@ -328,11 +336,16 @@ export class ProgramManager {
     }
   }
 
-  #newEpoch(number: number, { journal, committed, voters }: ReplicationPeers): PrimaryEpoch {
+  #newEpoch(number: number, peers: ReplicationPeers): PrimaryEpoch {
     const { folder, files: paths, run, is_shared, log } = this.#options;
     const isCurrent = (): boolean => this.#state.primary?.epoch === number;
     return new PrimaryEpoch({
-      marker: { journal, epoch: number, entry: committed, is_only_copy: is_shared || voters === 1 },
+      number,
+      cluster: () => ({
+        journal: peers.journal,
+        entry: peers.committed,
+        is_only_copy: is_shared || peers.voters === 1,
+      }),
       paths,
       folder,
       run,
@@ -340,7 +353,7 @@ export class ProgramManager {
       files: this.#files,
       names: this.#names,
       program: this.#program,
-      unopened: this.#unopened,
+      strays: this.#strays,
       isRunning: () =>
         isCurrent() && this.#state.primary?.stage === 'running' && this.#program.pid !== undefined,
       hasOutput: () => !this.#gate.is_empty,

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { copyFileSync, cpSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { WAL_LIMIT_BYTES } from '../../src/keep/primary/wal-throttle.js';
@@ -164,6 +164,67 @@ db.close()`);
     await eventually('the commit', () => readFileSync(one.path).includes('\x0fx') || undefined);
     await one.node.process.end('SIGTERM');
     expect(await write).to.equal('reset');
+  });
+
+  it('serves a program with a cache, and withholds writes to a misspelled second database', async () => {
+    const {
+      list: [one],
+    } = await machines(1);
+    const [cache, second] = [join(one.folder, 'cache.db'), join(one.folder, 'two.db')];
+    one.onStartup(`
+for path in ['${cache}', '${second}']: sqlite3.connect(path).execute('create table if not exists c (v)')
+plain = connect
+def connect():
+    db = plain()
+    db.executescript("attach '${cache}' as cache; attach '${second}' as two")
+    return db`);
+    await one.node.start(...one.flags(), '--keep', join(one.folder, 'tow.db'), '--keep-ignore', cache);
+    await one.sql("insert into t values ('replicated')");
+    await one.sql("insert into cache.c values ('ignored')");
+    const write = one.sql("insert into two.c values ('x')").then(
+      () => 'acknowledged',
+      () => 'reset',
+    );
+    await one.notReady(/writes to .*two\.db, .* has not opened .*tow\.db/);
+    await one.node.process.end('SIGTERM');
+    expect(await write).to.equal('reset');
+  });
+
+  it('keeps the working file if the data directory is put back from an older copy', async () => {
+    const {
+      all,
+      list: [one],
+    } = await machines(1);
+    const older = join(all.folder, 'older');
+    await one.node.start(...one.flags());
+    await one.rows();
+    await one.node.process.end('SIGTERM');
+    cpSync(one.node.directory, older, { recursive: true });
+    await one.node.start(...one.flags());
+    for (let i = 0; i < 20; i++) await one.sql("insert into t values ('newer')");
+    await one.node.process.end('SIGTERM');
+    rmSync(one.node.directory, { recursive: true });
+    cpSync(older, one.node.directory, { recursive: true });
+    await one.node.start(...one.flags());
+    expect(await one.rows()).to.deep.equal([]);
+    expect(readFileSync(`${one.path}.before-1`).includes('newer')).to.equal(true);
+  });
+
+  it('finishes a large migration while a second database is not attached yet', async () => {
+    const {
+      list: [one],
+    } = await machines(1);
+    const second = join(one.folder, 'two.db');
+    editByHand(one.path, 'create table t (v)');
+    one.onStartup(`
+import time
+if not os.path.exists('${second}'):
+    sqlite3.connect('${second}').execute('create table c (v)')
+    for size in [${WAL_LIMIT_BYTES}, 1, 1]:
+        connect().execute('insert into t values (zeroblob(?))', [size])
+        time.sleep(0.2)`);
+    await one.node.start(...one.flags(), '--keep', second);
+    expect(await one.sql('select count(*) from t')).to.deep.equal([3]);
   });
 
   it('bounds the WAL of a program that writes continuously without responding', async () => {

@@ -165,6 +165,14 @@ describe('keep, working files', function () {
       expect(await rows(`${machine.path}.before-1`)).to.deep.equal(['replicated', 'offline']);
     });
 
+  it('do not prevent a start if a reader has checkpointed the unreplicated commits of a shutdown', async () => {
+    const machine = await primary();
+    await insertAndCrash(machine.path, 'unacknowledged');
+    machine.end('stopped');
+    expect(await rows(machine.path)).to.have.length(2);
+    expect(await machine.files.fault()).to.equal(undefined);
+  });
+
   it('are moved aside with their WAL, also after a crash between the two renames', async () => {
     for (const is_interrupted of [false, true]) {
       const machine = await primary();

@@ -19,6 +19,7 @@ export interface KeepFlags {
   readonly frontMaxConnections?: number;
   readonly startTimeoutMs?: number;
   readonly keepRenamed?: true;
+  readonly keepIgnore?: readonly string[];
 }
 
 /**
@@ -56,6 +57,11 @@ export function addKeepFlags(command: Command): Command {
       '--start-timeout-ms <ms>',
       `time for the program to accept a connection or write to its database before failover (default: ${DEFAULT_START_TIMEOUT_MS})`,
       positiveInteger('--start-timeout-ms'),
+    )
+    .option(
+      '--keep-ignore <file>',
+      'file that the program writes and that need not be replicated, such as a cache; repeatable',
+      (file: string, before?: readonly string[]) => [...(before ?? []), file],
     )
     .option('--keep-renamed', 'accept --keep file names that differ from those this node has used before');
 }
@@ -148,6 +154,7 @@ export function programManagerFrom(
     folder: replicaFolder(data_dir),
     files: keep.map((file) => resolve(file)),
     names: keep,
+    ignored: (flags.keepIgnore ?? []).map((file) => resolve(file)),
     run,
     fronts: front,
     is_renamed: flags.keepRenamed === true,
@@ -163,6 +170,7 @@ export function keepArguments(flags: KeepFlags, node: number): string[] {
   const { keep, run, front = [] } = flags;
   if (keep === undefined || run === undefined) return [];
   const optional = [
+    ...(flags.keepIgnore ?? []).flatMap((file) => ['--keep-ignore', file]),
     ...(flags.frontMaxConnections === undefined
       ? []
       : ['--front-max-connections', String(flags.frontMaxConnections)]),

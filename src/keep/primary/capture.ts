@@ -9,6 +9,7 @@ import type { Changeset } from '../sqlite/captured-changeset.js';
 import { resolveLinks } from '../sqlite/paths.js';
 import { WalReader, type FilePosition } from '../sqlite/wal-reader.js';
 import { ChunkWindow } from './chunk-window.js';
+import type { Stray } from '../program/stray-database.js';
 
 /**
  * The time that one poll waits for a lock, and the delay before a blocked poll returns. Both are far below
@@ -44,8 +45,8 @@ export interface ChangeCaptureOptions {
   readonly paths: readonly string[];
   /** Returns the same database in this node's replica. */
   readonly replicaOf: (file: number) => string;
-  /** Called while the program has opened none of the databases. Returns one that it writes instead. */
-  readonly findStray: () => string | undefined;
+  /** See `StrayDatabases.find`. */
+  readonly findStray: (unopened: readonly string[], is_all: boolean) => Stray | undefined;
   readonly log: Log;
   /** A database that did not come from the log was attached. */
   readonly onAttached: (reader: WalReader) => void;
@@ -65,7 +66,8 @@ export class ChangeCapture {
   readonly #readers: (WalReader | undefined)[] = [];
   #pending: PendingChangeset[] = [];
   #is_stopped = false;
-  #is_opened = false;
+  /** The databases that the program is known to have opened, by number. */
+  readonly #opened = new Set<number>();
   #progress_ms = 0;
   #blocked:
     | { readonly since_ms: number; readonly reason: string | undefined; is_logged: boolean }
@@ -94,9 +96,20 @@ export class ChangeCapture {
     return this.#blocked?.is_logged === true ? this.#blocked.reason : undefined;
   }
 
-  /** Whether the program has opened one of the databases. SQLite creates the WAL at the first read. */
-  get is_opened(): boolean {
-    return (this.#is_opened ||= this.readers.some(({ path }) => existsSync(`${path}-wal`)));
+  /** The databases that the program has not opened. SQLite creates the WAL at the first read. */
+  get unopened(): string[] {
+    return this.#options.paths.flatMap((path, file) => {
+      const reader = this.#readers[file];
+      if (reader === undefined) return [resolveLinks(path)];
+      if (this.#opened.has(file) || existsSync(`${reader.path}-wal`)) this.#opened.add(file);
+      return this.#opened.has(file) ? [] : [reader.path];
+    });
+  }
+
+  #findStray(): Stray | undefined {
+    const { unopened } = this;
+    const { paths, findStray } = this.#options;
+    return unopened.length === 0 ? undefined : findStray(unopened, unopened.length === paths.length);
   }
 
   /**
@@ -154,17 +167,17 @@ export class ChangeCapture {
         if (!NOTHING_YET.has(error.code)) return { reason: error.message };
       }
     }
-    return this.is_opened ? undefined : this.#checkForStray();
+    return this.#checkForStray();
   }
 
   #checkForStray(): Blocked | undefined {
-    const stray = this.#options.findStray();
+    const stray = this.#findStray();
     if (stray === undefined) return undefined;
     const reason =
-      `the program writes to ${stray}, which is not replicated, and has not opened ${this.#options.paths.join(' or ')}. ` +
-      'Make --keep name the file that the program opens, and check its working directory';
-    // With no database at all, the program may still create the right one.
-    if (this.readers.length === 0) return { reason };
+      `the program writes to ${stray.path}, which is not replicated, and has not opened ${stray.instead_of}. ` +
+      'Make --keep name the file that the program opens, or add --keep-ignore for a file that need not be replicated';
+    // The program may still create the right database.
+    if (sizeOf(stray.instead_of) === 0) return { reason };
     throw new KeepError('bypassed', reason);
   }
 
@@ -192,8 +205,9 @@ export class ChangeCapture {
 
   /** Whether it is certain that nothing was committed since the last poll. */
   get is_latest(): boolean {
-    if (this.is_blocked || !this.is_opened) return false;
+    if (this.is_blocked) return false;
     try {
+      if (this.#findStray() !== undefined) return false;
       return this.#options.paths.every((path, file) => {
         const reader = this.#readers[file];
         return reader === undefined ? sizeOf(path) === 0 : !reader.poll() && !reader.is_modified;

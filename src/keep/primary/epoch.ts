@@ -2,7 +2,7 @@ import type { Log } from '../../common/logging.js';
 import type { DatabaseNames } from '../program/database-names.js';
 import { ProgramHealth, type ProgramHealthOptions } from '../program/health.js';
 import type { EpochState, Marker } from '../program/marker.js';
-import { findStrayDatabase } from '../program/stray-database.js';
+import type { Stray, StrayDatabases } from '../program/stray-database.js';
 import type { Program } from '../program/supervisor.js';
 import type { WorkingFiles } from '../program/working-files.js';
 import { replicaPath } from '../replica/replica.js';
@@ -21,7 +21,9 @@ export const WAL_ADVICE =
   'locking_mode=EXCLUSIVE and nolock from its SQLite settings; for Prisma, set PRISMA_SCHEMA_DISABLE_ADVISORY_LOCK=1';
 
 export interface PrimaryEpochOptions {
-  readonly marker: Omit<Marker, 'file' | 'lock' | 'state'>;
+  readonly number: number;
+  /** Returns the current values of the marker's fields that describe the cluster. */
+  readonly cluster: () => Pick<Marker, 'journal' | 'entry' | 'is_only_copy'>;
   /** The `--keep` paths, and the directory of the replica. */
   readonly paths: readonly string[];
   readonly folder: string;
@@ -29,8 +31,7 @@ export interface PrimaryEpochOptions {
   readonly files: WorkingFiles;
   readonly names: DatabaseNames;
   readonly program: Program;
-  /** Outlives the epoch: the Unix time of the first start since the program last opened a replicated database here. */
-  readonly unopened: { since_ms: number | undefined };
+  readonly strays: StrayDatabases;
   readonly log: Log;
   /** Whether the program is running and has not been asked to stop. */
   readonly isRunning: () => boolean;
@@ -58,22 +59,25 @@ export class PrimaryEpoch {
   readonly #throttles = new Map<WalReader, WalThrottle>();
   #run: Run | undefined;
   #is_prepared = false;
+  /** The commit index when the log last accepted a changeset of this epoch. */
+  #entry: number;
 
   constructor(options: PrimaryEpochOptions) {
     const { paths, folder, log, onLost } = options;
     this.#options = options;
+    this.#entry = options.cluster().entry;
     this.capture = new ChangeCapture({
       paths,
       log,
       onLost,
       replicaOf: (file) => replicaPath(folder, file),
-      findStray: () => this.#findStray(),
+      findStray: (unopened, is_all) => this.#findStray(unopened, is_all),
       onAttached: (reader) => this.#onAttached(reader),
     });
   }
 
   get number(): number {
-    return this.#options.marker.epoch;
+    return this.#options.number;
   }
 
   get health(): ProgramHealth | undefined {
@@ -108,8 +112,8 @@ export class PrimaryEpoch {
   }
 
   started(health: Omit<ProgramHealthOptions, 'program' | 'run' | 'database' | 'log'>): void {
-    const { program, run, paths, log, unopened } = this.#options;
-    unopened.since_ms ??= Date.now();
+    const { program, run, paths, log, strays } = this.#options;
+    strays.started();
     this.#run = {
       health: new ProgramHealth({ ...health, program, run, log, database: paths[0] ?? '' }),
 
@@ -135,7 +139,10 @@ export class PrimaryEpoch {
     // A program whose responses are withheld still gets requests: one of them may make it open its database.
     if (was_listening && (typeof chunks === 'number' || this.capture.problem !== undefined)) {
       run.is_checked = true;
-      run.has_served ||= !this.#is_restart_due;
+      if (!run.has_served && !this.#is_restart_due) {
+        run.has_served = true;
+        this.#options.strays.served();
+      }
     }
     return chunks;
   }
@@ -147,13 +154,11 @@ export class PrimaryEpoch {
     return performance.now() - run.listening_ms < MAX_ATTACH_DELAY_MS ? 'when-quiet' : 'now';
   }
 
-  #findStray(): string | undefined {
-    const { files, run, program, hasOutput, unopened } = this.#options;
-    const { since_ms } = unopened;
-    if (since_ms === undefined || !(hasOutput() || this.awaits_poll || this.capture.is_blocked))
-      return undefined;
-    // The output of a program that has exited may still be waiting.
-    return findStrayDatabase({ databases: files.paths, run, pid: program.pid, since_ms });
+  /** Also checks the output of a program that has exited. */
+  #findStray(unopened: readonly string[], is_all: boolean): Stray | undefined {
+    const { strays, hasOutput } = this.#options;
+    const is_due = hasOutput() || this.awaits_poll || this.capture.is_blocked;
+    return is_due ? strays.find(unopened, is_all) : undefined;
   }
 
   #onAttached({ path, was_switched }: WalReader): void {
@@ -181,6 +186,13 @@ export class PrimaryEpoch {
     return true;
   }
 
+  /** The log has accepted everything that the last poll captured. */
+  confirm(): void {
+    this.capture.confirm();
+    this.#entry = this.#options.cluster().entry;
+    this.record('running');
+  }
+
   /** Called periodically. */
   tick(): void {
     const { paths, names, program, isRunning } = this.#options;
@@ -190,9 +202,9 @@ export class PrimaryEpoch {
       if (written_ms !== run.written_ms) run.health.noteProgress();
       run.written_ms = written_ms;
     }
-    if (run !== undefined && this.capture.is_opened) {
+    if (run !== undefined && this.capture.unopened.length === 0) {
       names.confirm();
-      this.#options.unopened.since_ms = undefined;
+      this.#options.strays.reset();
     }
     for (const reader of this.capture.readers) {
       const throttle =
@@ -201,7 +213,8 @@ export class PrimaryEpoch {
           reader,
           freeze: () => program.freeze(`wal ${reader.path}`),
           thaw: () => program.thaw(`wal ${reader.path}`),
-          isActive: isRunning,
+          // A blocked capture may be waiting for the program, and replicates nothing meanwhile.
+          isActive: () => isRunning() && !this.capture.is_blocked,
         });
       this.#throttles.set(reader, throttle);
       void throttle.poll();
@@ -211,7 +224,10 @@ export class PrimaryEpoch {
   /** Updates the markers, which decide later whether the working files can be deleted. */
   record(state: EpochState): void {
     if (this.#is_prepared)
-      this.#options.files.record({ ...this.#options.marker, state }, this.capture.positions);
+      this.#options.files.record(
+        { ...this.#options.cluster(), epoch: this.number, entry: this.#entry, state },
+        this.capture.positions,
+      );
   }
 
   /** Releases the files, once the program has exited. At a shutdown they are checkpointed first. */

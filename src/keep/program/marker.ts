@@ -19,7 +19,7 @@ export interface Marker {
   /** The name of the node's journal, which is unique to one data directory of one cluster. */
   readonly journal: string;
   readonly epoch: number;
-  /** The number of entries that the node knew to be chosen when the epoch began. */
+  /** The number of entries that the node knew to be chosen after the last replicated commit. */
   readonly entry: number;
   readonly state: EpochState;
   /**

@@ -3,6 +3,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { linkTarget, openFilesOf, sessionProcesses } from '../common/processes.js';
 import { MAGIC } from '../sqlite/database-file.js';
 import { markerPath } from './marker.js';
+import { resolveLinks } from '../sqlite/paths.js';
 
 /** Bounds on the search, which blocks the event loop. */
 const MAX_FILES_PER_DIRECTORY = 500;
@@ -11,43 +12,99 @@ const SCHEMA_BYTES = 256 * 1024;
 /** File timestamps come from a coarser clock than `Date.now`. */
 const CLOCK_TICK_MS = 20;
 
-export interface StraySearch {
-  /** The resolved `--keep` paths, none of which the program has opened. */
-  readonly databases: readonly string[];
+/** Once the program has opened one of its databases, the list of other databases is refreshed at this interval. */
+const SEARCH_MS = 1_000;
+
+/** Tables that a framework creates in every database. */
+const BOOKKEEPING = /^sqlite_|migrat|schema|version|metadata/i;
+
+export interface StrayDatabasesOptions {
+  /** Returns the resolved `--keep` paths. */
+  readonly paths: () => readonly string[];
+  /** The `--keep-ignore` paths. */
+  readonly ignored: readonly string[];
   readonly run: string;
-  /** The program's first process; undefined if it has exited. */
-  readonly pid: number | undefined;
-  /** Only writes after this Unix time count. */
-  readonly since_ms: number;
+  /** Returns the program's first process, or undefined if it has exited. */
+  readonly pid: () => number | undefined;
+}
+
+/** A database that the program writes, and the replicated one that it has not opened. */
+export interface Stray {
+  readonly path: string;
+  readonly instead_of: string;
 }
 
 /**
- * Finds a database that the program writes in place of the replicated ones, as happens with a wrong `--keep`
- * path or working directory. It searches the program's open files, its working directory, and the directories
- * of `--keep` and of the paths in `--run`.
+ * Finds a database that the program writes in place of a replicated one, as happens with a wrong `--keep` path
+ * or working directory. It searches the program's open files, its working directory, and the directories of
+ * `--keep` and of the paths in `--run`.
  *
- * If the replicated databases have tables, the other one must have a table of the same name. This excludes
- * caches and the databases of other programs.
+ * If the replicated database has tables, the other one must have most of them. If it has none yet, the other
+ * one must have been written since clients were first admitted. Both rules exclude most caches.
  */
-export function findStrayDatabase(search: StraySearch): string | undefined {
-  const { databases, since_ms } = search;
-  const tables = new Set(databases.flatMap(tablesIn));
-  const isWritten = (path: string): boolean =>
-    [path, `${path}-wal`].some((file) => (statOf(file)?.mtimeMs ?? 0) >= since_ms - CLOCK_TICK_MS);
-  const isBackup = (path: string): boolean =>
-    databases.some((database) => existsSync(database) && basename(path).startsWith(`${basename(database)}.`));
-  return [...candidates(search)].find(
-    (path) =>
-      statOf(path)?.isFile() === true &&
-      isWritten(path) &&
-      !existsSync(markerPath(path)) &&
-      !isBackup(path) &&
-      headOf(path, MAGIC.length) === MAGIC &&
-      (tables.size === 0 || tablesIn(path).some((table) => tables.has(table))),
-  );
+export class StrayDatabases {
+  readonly #options: StrayDatabasesOptions;
+  /** Unix times of the first start and the first client since all databases were last open. They outlive an epoch. */
+  #started_ms: number | undefined;
+  #served_ms: number | undefined;
+  #others: readonly string[] = [];
+  #searched_ms = -Infinity;
+
+  constructor(options: StrayDatabasesOptions) {
+    this.#options = options;
+  }
+
+  started(): void {
+    this.#started_ms ??= Date.now() - CLOCK_TICK_MS;
+  }
+
+  /** Clients are admitted from now on. */
+  served(): void {
+    this.#served_ms ??= Date.now() - CLOCK_TICK_MS;
+    this.#searched_ms = -Infinity;
+  }
+
+  /** The program has opened all of its replicated databases. */
+  reset(): void {
+    this.#started_ms = this.#served_ms = undefined;
+  }
+
+  /** `unopened` are the resolved paths that the program has not opened. `is_all`: it has opened none. */
+  find(unopened: readonly string[], is_all: boolean): Stray | undefined {
+    if (this.#started_ms === undefined) return undefined;
+    if (is_all || performance.now() - this.#searched_ms >= SEARCH_MS) this.#search();
+    for (const path of this.#others) {
+      const written_ms = Math.max(...[path, `${path}-wal`].map((file) => statOf(file)?.mtimeMs ?? 0));
+      if (written_ms < this.#started_ms) continue;
+      const instead_of = unopened.find((database) => this.#replaces(path, written_ms, database));
+      if (instead_of !== undefined) return { path, instead_of };
+    }
+    return undefined;
+  }
+
+  #replaces(path: string, written_ms: number, database: string): boolean {
+    if ((statOf(database)?.size ?? 0) === 0) return written_ms >= (this.#served_ms ?? Infinity);
+    // A backup that a start script has made.
+    if (basename(path).startsWith(`${basename(database)}.`)) return false;
+    const [tables, others] = [tablesIn(database), tablesIn(path)];
+    return 2 * [...tables].filter((table) => others.has(table)).length > tables.size;
+  }
+
+  #search(): void {
+    const { paths, ignored, run, pid } = this.#options;
+    const excluded = new Set(ignored.map((path) => resolveLinks(path)));
+    this.#searched_ms = performance.now();
+    this.#others = [...candidates(paths(), run, pid())].filter(
+      (path) =>
+        statOf(path)?.isFile() === true &&
+        headOf(path, MAGIC.length) === MAGIC &&
+        !excluded.has(resolveLinks(path)) &&
+        !existsSync(markerPath(resolveLinks(path))),
+    );
+  }
 }
 
-function candidates({ databases, run, pid }: StraySearch): Set<string> {
+function candidates(databases: readonly string[], run: string, pid: number | undefined): Set<string> {
   const cwd = (pid !== undefined && linkTarget(`/proc/${pid}/cwd`)) || process.cwd();
   const named = run.split(/[\s='":?]+/).map((word) => resolve(cwd, word));
   const directories = new Set([
@@ -78,10 +135,10 @@ function filesIn(directory: string): string[] {
 /**
  * Returns the table names near the start of a database and its WAL, where SQLite stores the schema as text.
  */
-function tablesIn(path: string): string[] {
+function tablesIn(path: string): Set<string> {
   const text = headOf(path, SCHEMA_BYTES) + headOf(`${path}-wal`, SCHEMA_BYTES);
   const names = [...text.matchAll(/CREATE TABLE ["'`[]?(\w+)/g)].map(([, name = '']) => name);
-  return names.filter((name) => !name.startsWith('sqlite_'));
+  return new Set(names.filter((name) => !BOOKKEEPING.test(name)));
 }
 
 function headOf(path: string, bytes: number): string {

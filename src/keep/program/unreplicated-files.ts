@@ -33,6 +33,8 @@ const OWN_SUFFIX = /^(\.held|\.fresh|(\.discarded|\.before-\d+)?(-wal|-shm|-jour
 
 export interface UnreplicatedFilesOptions {
   readonly run: string;
+  /** The `--keep-ignore` files, as absolute paths. */
+  readonly ignored?: readonly string[];
   /** The databases as absolute paths, and as the user named them. */
   readonly files: readonly string[];
   readonly names: readonly string[];
@@ -192,8 +194,8 @@ export class UnreplicatedFiles {
 
   #isOwn(path: string): boolean {
     if (path === dirname(resolve(this.#options.folder))) return true;
-    return this.#databases.some(
-      ({ file }) => path.startsWith(file) && OWN_SUFFIX.test(path.slice(file.length)),
+    return [...this.#options.files, ...(this.#options.ignored ?? [])].some(
+      (file) => path.startsWith(file) && OWN_SUFFIX.test(path.slice(file.length)),
     );
   }
 }

@@ -109,7 +109,8 @@ export class WorkingFile {
     const { path } = this;
     const marker = readMarker(path);
     if (marker?.state !== 'stopped' || (marker.epoch < epoch && !marker.is_only_copy)) return false;
-    if (!isSameFile(stampAt(path), marker.file?.stamp ?? '')) return false;
+    // Even a reader changes a file that has unreplicated commits, by checkpointing them.
+    if (marker.file?.is_logged !== true || !isSameFile(stampAt(path), marker.file.stamp)) return false;
     return (
       (await contentsByMarker(path, marker)) === 'unknown' && !(await this.#equals(this.#options.replica))
     );

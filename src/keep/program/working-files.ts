@@ -82,7 +82,7 @@ export class WorkingFiles {
         return (
           `--keep: ${path} was modified while the node was stopped, and the cluster does not have those changes. ` +
           `Rename it to ${path}.edited, together with its -wal file if there is one, and start the node. ` +
-          `To keep the changes, then run on the primary: sqlite3 ${path} ".restore ${path}.edited"`
+          `To replace the cluster's database with it, including any later writes, run on the primary: sqlite3 ${path} ".restore ${path}.edited"`
         );
     }
     return undefined;

@@ -55,7 +55,7 @@ const VERIFY_RETRY_MS = 100;
 export interface FilePosition {
   /** The stamp of the main file after the last checkpoint. */
   readonly stamp: string;
-  /** Whether everything in the main file is in the log. */
+  /** Whether every commit that the reader has seen is in the log. */
   readonly is_logged: boolean;
   /** The generation of the WAL, and the number of its frames that are in the log. */
   readonly salts: string;
@@ -174,7 +174,7 @@ export class WalReader {
   }
 
   get position(): FilePosition {
-    const is_logged = this.#length !== undefined && this.#open.length === 0;
+    const is_logged = this.#length !== undefined && this.#open.length === 0 && this.wal.unlogged === 0;
     return { stamp: this.#guard.stamp, is_logged, salts: String(this.#frames.salts), frames: this.#logged };
   }
 
@@ -249,6 +249,7 @@ export class WalReader {
   /** Leaves a self-contained main file at shutdown, as SQLite's last connection does. */
   finish(): void {
     const { db, index } = this.#files;
+    if (!index.refresh()) return;
     while (this.requestCheckpoint()) continue;
     if (this.#failure !== undefined || this.is_modified || !tryLockRange(db, ALL_OF_DATABASE, 'exclusive'))
       return;

@@ -1,0 +1,51 @@
+import { expect } from 'chai';
+import { mkdirSync, utimesSync } from 'node:fs';
+import { join } from 'node:path';
+import { StrayDatabases } from '../../src/keep/program/stray-database.js';
+import { needsPython } from '../support/python.js';
+import { useSqlite } from './support.js';
+
+describe('keep, a database that the program writes instead of the replicated one', () => {
+  needsPython();
+  const sqlite = useSqlite();
+
+  function setUp() {
+    const folder = sqlite.path();
+    mkdirSync(folder);
+    const database = join(folder, 'data.db');
+    const strays = new StrayDatabases({
+      paths: () => [database],
+      ignored: [],
+      run: 'program',
+      pid: () => undefined,
+    });
+    strays.started();
+    const create = async (name: string, ...tables: string[]): Promise<string> => {
+      for (const table of tables) await sqlite.program.run(join(folder, name), `create table ${table} (v)`);
+      return join(folder, name);
+    };
+    return { strays, create, find: () => strays.find([database], true)?.path };
+  }
+
+  it('is recognized by its tables, which a cache does not share and a backup may', async () => {
+    const { create, find } = setUp();
+    await create('data.db.held', 'unrelated');
+    await create('data.db', 'schema_migrations', 'users', 'posts');
+    await create('cache.db', 'schema_migrations', 'entries');
+    await create('data.db.bak', 'users', 'posts');
+    expect(find()).to.equal(undefined);
+    const other = await create('date.db', 'users', 'posts');
+    expect(find()).to.equal(other);
+  });
+
+  it('counts only once clients write to it, if the replicated one does not exist yet', async () => {
+    const { strays, create, find } = setUp();
+    const sessions = await create('sessions.db', 'sessions');
+    expect(find()).to.equal(undefined);
+    strays.served();
+    utimesSync(sessions, 1, 1);
+    expect(find()).to.equal(undefined);
+    await create('sessions.db', 'more');
+    expect(find()).to.equal(sessions);
+  });
+});
