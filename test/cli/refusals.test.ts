@@ -226,7 +226,12 @@ describe('paxosd start refuses', function () {
       '--keep:',
       'is a directory',
     );
-    expectRefusal(await start(...kept, 'python3', '--call', 'pay=true'), 2, '--call:', 'which is kept');
+    expectRefusal(
+      await start(...kept, 'python3', '--call', 'pay=true'),
+      2,
+      '--call:',
+      'cannot be combined with --run',
+    );
     expectRefusal(
       await start(...kept, 'no-such-program 38000'),
       2,

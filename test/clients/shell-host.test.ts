@@ -37,10 +37,11 @@ describe('a script that uses the shell’s client, and does other things, too', 
     afterEach(() => leader.stop());
 
     const run = (script: string, ...args: readonly string[]): RunningProgram =>
-      new RunningProgram({ ...SHELL, command: () => ['bash', '-c', `${LIBRARY}\n${script}`] }, 'driver', [
-        'script',
-        ...args,
-      ]);
+      new RunningProgram(
+        { ...SHELL, command: () => ['bash', '--norc', '-c', `${LIBRARY}\n${script}`] },
+        'driver',
+        ['script', ...args],
+      );
 
     const expectLines = async (script: string, lines: readonly string[]): Promise<void> => {
       const { code, stdout, stderr } = await run(script, leader.servers.join(',')).ended();

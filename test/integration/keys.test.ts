@@ -70,7 +70,7 @@ describe('integration: a cluster that gets a key', function () {
     /** Resolves when every node has taken over a file with so many keys. */
     const taken = async (count: number, work: Load): Promise<void> => {
       const line = new RegExp(
-        `key file reloaded; now using key ${Array(count).fill('\\w{8}').join(' and ')}`,
+        `key file reloaded; now using key ${Array(count).fill('\\w{8}').join(' and ')}"`,
       );
       const look = (): true | undefined => all.nodes.every(({ output }) => line.test(output)) || undefined;
       await eventually(`${count} keys on every node`, look, { timeout_ms: 60_000 });
@@ -89,7 +89,7 @@ describe('integration: a cluster that gets a key', function () {
     await taken(1, renewed);
     const late = all.client({ credentials: old, timeout_ms: 2_000 });
     const refused: unknown = await late.request('{}').catch((error: unknown) => error);
-    expect(String(refused)).to.match(/request a new token|doesn't fit/);
+    expect(String(refused)).to.match(/request a new token|does not match/);
     await renewed.stop();
     for (const node of all.nodes) expect(node.output).to.not.match(/px[kt]1\.\w{8}/);
   });

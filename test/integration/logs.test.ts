@@ -38,7 +38,7 @@ describe('integration: logs', function () {
       ours(of('send', 'AcceptRequest')),
       vote('receive'),
       (line) => line.code === 'committed' && Number(line['committed']) > entry,
-      of('app-response', 'answered'),
+      of('app-response', 'responded'),
       ours(of('reply', 'ClientResponse')),
     ]);
     expect(led, JSON.stringify(at_leader.slice(-30))).to.satisfy((places: number[]) =>

@@ -66,7 +66,7 @@ describe('integration: members that come and go', function () {
       all,
       `remove ${one} ${ask}`,
       `change-refused: member 4 is joining, and only one change can run at a time; wait with "paxosd members --wait @${first}", ` +
-        `or give it up with "paxosd remove 4 ${ask}"`,
+        `or cancel it with "paxosd remove 4 ${ask}"`,
     );
     expect((await all.command('remove', '4', '--ask', leader.name)).code).to.equal(0);
     expect((await waiting.over('the change')).code).to.equal(0);

@@ -4,7 +4,7 @@ import { closeSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync } f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PortOwner } from '../../src/keep/program/port-owner.js';
-import { newProcessTag } from '../../src/keep/common/process-tags.js';
+import { taggedFor, newProcessTag } from '../../src/keep/common/process-tags.js';
 import { Program } from '../../src/keep/program/supervisor.js';
 import { eventually, isAlive, isOnPath } from '../support/process.js';
 import { needsPython } from '../support/python.js';
@@ -84,6 +84,8 @@ describe('keep, what a program has started', () => {
   it('ends before the next one starts, if its node could not end it', async () => {
     const database = join(folder, 'data.db');
     const { pid = 0 } = spawn('sleep', ['60'], { env: { ...process.env, ...newProcessTag(database).env } });
+    // A process has no readable environment until its exec has finished.
+    await eventually('the tag to be visible', () => taggedFor(database).includes(pid) || undefined);
     const next = new Program('true', database, () => {});
     expect(next.clear(false), 'another node may have it').to.equal(true);
     expect(next.clear(true)).to.equal(false);

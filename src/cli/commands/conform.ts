@@ -145,7 +145,8 @@ async function examine<Of extends Harness, One extends Check<Of>>(
   }
   const [file] = command;
   if (file === undefined) throw new RangeError('missing command: specify the program to test after "--"');
-  if (!isThere(file)) throw new RangeError(`cannot run "${file}": program not found`);
+  if (!isThere(file))
+    throw new RangeError(`cannot run "${file}": program not found; check the command after "--"`);
   onStopSignals(
     () => {
       endAll();
