@@ -1,4 +1,4 @@
-import { existsSync, renameSync } from 'node:fs';
+import { existsSync, realpathSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePorts, LOOPBACK } from '../../support/cluster-ports.js';
 import type { SeededRandom } from '../../support/random.js';
@@ -13,6 +13,7 @@ import { insertByHand } from './installation.js';
 import { addMember, startNewMember } from './membership.js';
 import { isHealthy, isHealthySqlite, pickSignal, type Procedure } from './procedure.js';
 import { switchoverCommand } from './restarts.js';
+import { isPlaceholder } from '../../../src/keep/program/working-file.js';
 
 /** Tries to make the machine the primary, which exposes a latent mistake. paxosd may refuse. */
 async function trySwitchover(deployment: Deployment, target: Machine): Promise<void> {
@@ -84,6 +85,9 @@ function wrongFlagsOnNewMember(mistake: WrongFlags): Procedure {
       model.recordMistake([machine], async () => {
         await deployment.request('remove', machine.address, '--ask', via.address);
         await deployment.stop([machine]);
+        // If the new member never joined, that only cancelled the replacement, and its predecessor remains.
+
+        await deployment.attempt('remove', machine.address, '--ask', via.address);
         model.members = model.healthy;
         machine.overrides = {};
         machine.useNewDataDirectory();
@@ -161,12 +165,18 @@ function recordEditedDatabase(
   });
 }
 
+/** A former primary's placeholder makes SQLite fail. A determined operator deletes it and tries again. */
+function deletePlaceholder({ database }: Machine): void {
+  if (isPlaceholder(database)) rmSync(realpathSync(database));
+}
+
 /** An administrative command writes to the database path on a running replica. */
 const editOnReplica: Procedure = {
   name: 'edit-on-replica',
   precondition: isHealthySqlite,
   async run(deployment, random) {
     const machine = random.pick(await deployment.replicas());
+    deletePlaceholder(machine);
     await insertByHand(deployment, machine, deployment.model.addUserFile(machine.database));
     recordEditedDatabase(deployment, machine);
     await trySwitchover(deployment, machine);
@@ -195,6 +205,7 @@ const runByHand: Procedure = {
   precondition: isHealthySqlite,
   async run(deployment, random) {
     const machine = random.pick(await deployment.replicas());
+    deletePlaceholder(machine);
     deployment.trace(`run the program by hand on ${machine.name}`);
     const program = deployment.spawn(
       programCommand(machine.database, 'serve', String(machine.ports.program)),
