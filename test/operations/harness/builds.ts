@@ -8,8 +8,11 @@ export const RELEASES = { '0.1.0': '53c6164', '0.2.0': 'a690255', '0.3.0': '788e
 
 export type Release = keyof typeof RELEASES;
 
-/** Complete checkouts with their own dependencies: release 0.1.0 needs packages that the project no longer has. */
-const RELEASE_CACHE = join(PROJECT, 'node_modules/.cache/paxosd-release-checkouts');
+/**
+ * Complete checkouts with their own dependencies: release 0.1.0 needs packages that the project no longer has. They
+ * must not be below a `node_modules`, where TypeScript cannot resolve a package's own name.
+ */
+const RELEASE_CACHE = join(PROJECT, 'data/release-checkouts');
 
 const BUILD_TIMEOUT_MS = 600_000;
 
