@@ -105,16 +105,8 @@ export function memberList(
   unfit: string | undefined,
   extras: MemberListExtras = {},
 ): MemberList {
-  const {
-    version,
-    standby,
-    keeps,
-    unanswered = '',
-    underWay,
-    waitsFor,
-    neighbours = [],
-    clockAhead_ms,
-  } = extras;
+  const { version, standby, keeps, clockAhead_ms } = extras;
+  const { unanswered = '', underWay, waitsFor, neighbours = [] } = extras;
   const { config, learner } = state;
   const { members, voters } = learner.membership;
   const leader = knownLeader(state);
