@@ -9,6 +9,7 @@ import { freePorts } from '../support/cluster-ports.js';
 import type { Cluster, TestNode } from '../support/cluster.js';
 import { eventually, PROJECT } from '../support/process.js';
 import { needsPython } from '../support/python.js';
+import { itIfEvery } from '../faults/support/mode.js';
 
 const HAS_IPV6 = Object.values(networkInterfaces()).some((all) =>
   all?.some(({ address }) => address === '::1'),
@@ -210,7 +211,7 @@ def connect():
     expect(readFileSync(`${one.path}.before-1`).includes('newer')).to.equal(true);
   });
 
-  it('finishes a large migration while a second database is not attached yet', async () => {
+  itIfEvery('finishes a large migration while a second database is not attached yet', async () => {
     const {
       list: [one],
     } = await machines(1);
@@ -227,7 +228,7 @@ if not os.path.exists('${second}'):
     expect(await one.sql('select count(*) from t')).to.deep.equal([3]);
   });
 
-  it('bounds the WAL of a program that writes continuously without responding', async () => {
+  itIfEvery('bounds the WAL of a program that writes continuously without responding', async () => {
     const {
       list: [one],
     } = await machines(1);
