@@ -18,9 +18,22 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   snapshots: ['core', 'common', 'wire', 'journal'],
   driver: ['core', 'journal'],
   net: ['core', 'common', 'keys', 'wire'],
-  server: ['core', 'common', 'process', 'recording', 'keys', 'wire', 'journal', 'snapshots', 'driver', 'net'],
+  'backup/store': ['common', 'process'],
+  server: [
+    'core',
+    'common',
+    'process',
+    'recording',
+    'keys',
+    'wire',
+    'journal',
+    'snapshots',
+    'driver',
+    'net',
+    'backup/store',
+  ],
   keep: ['core', 'common', 'process', 'journal', 'net', 'server'],
-  backup: ['core', 'common', 'keys', 'wire', 'journal', 'snapshots', 'net', 'server'],
+  backup: ['core', 'common', 'keys', 'wire', 'journal', 'snapshots', 'net', 'backup/store', 'server'],
   conform: ['core', 'wire'],
   top: ['core', 'common', 'wire', 'journal', 'net', 'server'],
   // Runs in browsers, so it must not depend on Node.js.
@@ -39,6 +52,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'server',
     'keep',
     'backup',
+    'backup/store',
     'conform',
     'top',
   ],
@@ -193,7 +207,9 @@ describe('code base, imports (docs/explanation/architecture.md)', () => {
 
   it('match the tables in the architecture page', () => {
     const rows = [
-      ...read('docs/explanation/architecture.md').matchAll(/^\| `src\/(\w+)` *\|[^|]*\| ([^|;]*?) *[|;]/gm),
+      ...read('docs/explanation/architecture.md').matchAll(
+        /^\| `src\/([\w/]+)` *\|[^|]*\| ([^|;]*?) *[|;]/gm,
+      ),
     ];
     const modules = rows.map(([, module = '', may = '']) => [module, may.split(', ')] as const);
     const documented = { core: ['nothing'], conform: ['core types', 'wire'] };

@@ -66,5 +66,7 @@ function resolved(file: string, specifier: string, is_type_only: boolean): Impor
 export function moduleOf(file: string): string | undefined {
   const [first, second, third] = file.split('/');
   if (first !== 'src' || second === undefined) return undefined;
+  // The object store is a module of its own, because the server uses it too.
+  if (file.startsWith('src/backup/store/')) return 'backup/store';
   return third === undefined ? 'top' : second;
 }

@@ -1,0 +1,127 @@
+import { randomBytes } from 'node:crypto';
+import { link, mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+
+import { describeError, errorCode, hasCode } from '../../common/errors.js';
+import {
+  checkKey,
+  noRequests,
+  REQUEST_TIMEOUT_MS,
+  StoreError,
+  type Listing,
+  type ObjectStore,
+  type Operation,
+  type PutOptions,
+  type PutResult,
+  type RequestOptions,
+  type StoredObject,
+} from './object-store.js';
+
+/** No key starts with a dot, so a temporary file is never mistaken for an object. */
+const TEMPORARY = '.upload-';
+/** A temporary file of this age was left by a crash. */
+const ABANDONED_MS = 24 * 3_600_000;
+
+/** Stores each object as a file, written by flush and rename. */
+export class DirectoryStore implements ObjectStore {
+  readonly requests = noRequests();
+
+  constructor(readonly url: string) {}
+
+  put(key: string, body: Uint8Array, options: PutOptions = {}): Promise<PutResult> {
+    return this.#run('put', key, options, async () => {
+      const path = join(this.url, checkKey(key));
+      const directory = dirname(path);
+      const created = await mkdir(directory, { recursive: true, mode: 0o750 });
+      if (created !== undefined)
+        for (let child = directory; child.length >= created.length; child = dirname(child))
+          await syncDirectory(dirname(child));
+      const temporary = join(directory, TEMPORARY + randomBytes(8).toString('hex'));
+      try {
+        const file = await open(temporary, 'wx', 0o640);
+        await file
+          .writeFile(body)
+          .then(() => file.sync())
+          .finally(() => file.close());
+        await (options.if_absent ? link : rename)(temporary, path);
+      } catch (error) {
+        if (options.if_absent && hasCode(error, 'EEXIST')) return 'exists';
+        throw error;
+      } finally {
+        await rm(temporary, { force: true });
+      }
+      await syncDirectory(directory);
+      return 'stored';
+    });
+  }
+
+  get(key: string, options: RequestOptions = {}): Promise<Buffer | undefined> {
+    return this.#run('get', key, options, () => readFile(join(this.url, checkKey(key))).catch(ifMissing));
+  }
+
+  list(prefix: string, options: RequestOptions = {}): Promise<Listing> {
+    return this.#run('list', prefix, options, async () => {
+      const objects: StoredObject[] = [];
+      await this.#walk('', prefix, objects);
+      return { objects: objects.sort((a, b) => (a.key < b.key ? -1 : 1)), date_ms: Date.now() };
+    });
+  }
+
+  delete(key: string, options: RequestOptions = {}): Promise<void> {
+    return this.#run('delete', key, options, () => rm(join(this.url, checkKey(key)), { force: true }));
+  }
+
+  async #walk(directory: string, prefix: string, objects: StoredObject[]): Promise<void> {
+    const entries = await readdir(join(this.url, directory), { withFileTypes: true }).catch(ifMissing);
+    for (const entry of entries ?? []) {
+      const key = directory + entry.name;
+      if (entry.isDirectory()) {
+        const is_relevant = key.startsWith(prefix) || prefix.startsWith(`${key}/`);
+        if (is_relevant && entry.name !== 'lost+found') await this.#walk(`${key}/`, prefix, objects);
+        continue;
+      }
+      const stats = key.startsWith(prefix) ? await stat(join(this.url, key)).catch(ifMissing) : undefined;
+      if (stats === undefined) continue;
+      if (!entry.name.startsWith(TEMPORARY)) objects.push({ key, bytes: stats.size });
+      else if (Date.now() - stats.mtimeMs > ABANDONED_MS)
+        await rm(join(this.url, key)).catch(() => undefined);
+    }
+  }
+
+  /** Applies the deadline, because a network file system can hang. */
+  async #run<T>(
+    operation: Operation,
+    key: string,
+    options: RequestOptions,
+    act: () => Promise<T>,
+  ): Promise<T> {
+    const { timeout_ms = REQUEST_TIMEOUT_MS, signal } = options;
+    const failure = (cause: string, code: string, is_transient = false): StoreError =>
+      new StoreError(`cannot ${operation} ${join(this.url, key)}: ${cause}`, code, is_transient);
+    if (signal?.aborted) throw failure('the operation was aborted', 'Aborted');
+    this.requests[operation]++;
+    let timer: NodeJS.Timeout | undefined;
+    const deadline = new Promise<never>((_, reject) => {
+      timer = setTimeout(
+        () => reject(failure(`no result within ${timeout_ms} ms`, 'Timeout', true)),
+        timeout_ms,
+      );
+    });
+    try {
+      return await Promise.race([act(), deadline]);
+    } catch (error) {
+      throw error instanceof StoreError ? error : failure(describeError(error), errorCode(error as Error));
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+}
+
+function ifMissing(error: unknown): undefined {
+  if (!hasCode(error, 'ENOENT')) throw error;
+}
+
+async function syncDirectory(path: string): Promise<void> {
+  const directory = await open(path, 'r');
+  await directory.sync().finally(() => directory.close());
+}

@@ -1,0 +1,255 @@
+/** An S3 client for four operations. It sends only plain, signed requests, which every provider accepts. */
+import { createHash } from 'node:crypto';
+import { request as httpRequest, type IncomingHttpHeaders } from 'node:http';
+import { request as httpsRequest } from 'node:https';
+
+import { errorCode } from '../../common/errors.js';
+import { CredentialSource, type Environment } from './credentials.js';
+import { isRegion, type S3Location } from './location.js';
+import {
+  checkKey,
+  noRequests,
+  REQUEST_TIMEOUT_MS,
+  StoreError,
+  type Listing,
+  type ObjectStore,
+  type Operation,
+  type PutOptions,
+  type PutResult,
+  type RequestOptions,
+  type StoredObject,
+} from './object-store.js';
+
+interface Request extends RequestOptions {
+  readonly operation: Operation;
+  /** The object's key, or the prefix of a listing. */
+  readonly key: string;
+  readonly query?: Record<string, string>;
+  readonly headers?: Record<string, string>;
+  readonly body?: Uint8Array;
+}
+
+interface Response {
+  readonly status: number;
+  readonly headers: IncomingHttpHeaders;
+  readonly body: Buffer;
+}
+
+const METHODS = { put: 'PUT', get: 'GET', list: 'GET', delete: 'DELETE' } as const;
+/** Bounds memory if the URL names foreign objects. */
+const MAX_RESPONSE_BYTES = 256 << 20;
+
+const CHECK_KEYS = 'Check the access key ID and the secret access key';
+const RENEW = 'Renew the credentials';
+const REMEDIES: Readonly<Record<string, string>> = {
+  AccessDenied: 'Allow s3:PutObject, s3:GetObject, s3:DeleteObject and s3:ListBucket for these credentials',
+  InvalidAccessKeyId: CHECK_KEYS,
+  SignatureDoesNotMatch: CHECK_KEYS,
+  ExpiredToken: RENEW,
+  InvalidToken: RENEW,
+  InvalidTokenId: RENEW,
+  NoSuchBucket: 'Create the bucket, or correct its name',
+  RequestTimeTooSkewed: "Correct this machine's clock",
+};
+const TRANSIENT_CODES = [
+  'RequestTimeout',
+  'ConditionalRequestConflict',
+  'OperationAborted',
+  'IncompleteBody',
+];
+
+export class S3Store implements ObjectStore {
+  readonly url: string;
+  readonly requests = noRequests();
+  readonly #credentials: CredentialSource;
+  readonly #signingKeys = new Map<string, ArrayBuffer>();
+  readonly #region: string;
+  /** The URL of the bucket, without a trailing slash. */
+  readonly #base: string;
+
+  constructor(
+    private readonly location: S3Location,
+    env: Environment,
+    /** The size of a listing's pages; 1,000 is the maximum of S3. */
+    private readonly page_keys = 1000,
+  ) {
+    this.url = location.url;
+    this.#credentials = new CredentialSource(env);
+    const regions = [location.region, env['AWS_REGION'], env['AWS_DEFAULT_REGION']];
+    this.#region = regions.find((region) => region !== undefined && isRegion(region)) ?? 'us-east-1';
+    this.#base = bucketUrl(location, this.#region);
+  }
+
+  async put(key: string, body: Uint8Array, options: PutOptions = {}): Promise<PutResult> {
+    const { if_absent = false } = options;
+    // Buckets with Object Lock require Content-MD5.
+    const headers = {
+      'content-md5': createHash('md5').update(body).digest('base64'),
+      ...(if_absent && { 'if-none-match': '*' }),
+    };
+    const request: Request = { ...options, operation: 'put', key: checkKey(key), body, headers };
+    const response = await this.#send(request);
+    // The ETag distinguishes the store from a web server that returns 200 for everything.
+    if (response.status === 200 && response.headers.etag !== undefined) return 'stored';
+    if (if_absent && response.status === 412) return 'exists';
+    if (if_absent && response.status === 501) return 'unsupported';
+    throw this.#rejection(request, response);
+  }
+
+  async get(key: string, options: RequestOptions = {}): Promise<Buffer | undefined> {
+    const request: Request = { ...options, operation: 'get', key: checkKey(key) };
+    const response = await this.#send(request);
+    if (response.status === 200) return response.body;
+    if (isNoSuchKey(response)) return undefined;
+    throw this.#rejection(request, response);
+  }
+
+  async delete(key: string, options: RequestOptions = {}): Promise<void> {
+    const request: Request = { ...options, operation: 'delete', key: checkKey(key) };
+    const response = await this.#send(request);
+    if (response.status !== 204 && response.status !== 200 && !isNoSuchKey(response))
+      throw this.#rejection(request, response);
+  }
+
+  async list(prefix: string, options: RequestOptions = {}): Promise<Listing> {
+    const objects: StoredObject[] = [];
+    const first = {
+      'list-type': '2',
+      prefix: this.location.prefix + prefix,
+      'max-keys': `${this.page_keys}`,
+    };
+    for (let token: string | undefined; ;) {
+      const query = token === undefined ? first : { ...first, 'continuation-token': token };
+      const request: Request = { ...options, operation: 'list', key: prefix, query };
+      const response = await this.#send(request);
+      if (response.status !== 200) throw this.#rejection(request, response);
+      const xml = response.body.toString();
+      const incomplete = this.#error(request, 'the listing is incomplete', 'BadResponse', true);
+      if (!/<\/ListBucketResult>\s*$/.test(xml)) throw incomplete;
+      for (const [contents] of xml.matchAll(/<Contents>.*?<\/Contents>/gs)) {
+        const key = element(contents, 'Key');
+        if (!key?.startsWith(first.prefix)) throw incomplete;
+        objects.push({
+          key: key.slice(this.location.prefix.length),
+          bytes: Number(element(contents, 'Size')),
+        });
+      }
+      if (element(xml, 'IsTruncated') === 'false') {
+        // Directory buckets do not sort their listings.
+        objects.sort((a, b) => (a.key < b.key ? -1 : 1));
+        return { objects, date_ms: Date.parse(response.headers.date ?? '') || undefined };
+      }
+      const next = element(xml, 'NextContinuationToken');
+      if (!next || next === token) throw incomplete;
+      token = next;
+    }
+  }
+
+  async #send(request: Request): Promise<Response> {
+    const { operation, key, query = {}, body = new Uint8Array() } = request;
+    const search = Object.entries(query).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
+    const path = operation === 'list' ? `?${search.join('&')}` : this.location.prefix + key;
+    // Loaded on first use, because it loads the fetch implementation, which most nodes never need.
+    const { AwsV4Signer } = await import('aws4fetch');
+    const signed = await new AwsV4Signer({
+      ...(await this.#credentials.get()),
+      method: METHODS[operation],
+      url: `${this.#base}/${path}`,
+      headers: {
+        ...request.headers,
+        'x-amz-content-sha256': createHash('sha256').update(body).digest('hex'),
+      },
+      service: 's3',
+      region: this.#region,
+      cache: this.#signingKeys,
+    }).sign();
+    const headers: Record<string, string> = Object.fromEntries(signed.headers);
+    if (operation === 'put') headers['content-length'] = `${body.length}`;
+    this.requests[operation]++;
+    return exchange(signed.url, signed.method, headers, request).catch((error: unknown) => {
+      const cause = error as Error;
+      const code = cause.name === 'AbortError' ? 'Aborted' : errorCode(cause);
+      const text = `${cause.message || code} (${signed.url.origin})`;
+      throw this.#error(request, text, code, code !== 'Aborted');
+    });
+  }
+
+  /** Only the code is taken from the response, because its other fields can quote the credentials. */
+  #rejection(request: Request, { status, headers, body }: Response): StoreError {
+    const code = /^[\w.]{1,64}$/.exec(element(body.toString(), 'Code') ?? '')?.[0] ?? 'BadResponse';
+    if (status === 400 || status === 401 || status === 403) this.#credentials.invalidate();
+    const region = headers['x-amz-bucket-region'] ?? element(body.toString(), 'Region');
+    const is_elsewhere = typeof region === 'string' && isRegion(region) && region !== this.#region;
+    const remedy = is_elsewhere ? `Add region=${region} to the URL's parameters` : REMEDIES[code];
+    const is_transient = status >= 500 || status === 429 || status === 408 || TRANSIENT_CODES.includes(code);
+    return this.#error(request, `HTTP ${status} ${code}${remedy ? `. ${remedy}` : ''}`, code, is_transient);
+  }
+
+  #error({ operation, key }: Request, cause: string, code: string, is_transient: boolean): StoreError {
+    const { bucket, prefix } = this.location;
+    return new StoreError(`cannot ${operation} s3://${bucket}/${prefix}${key}: ${cause}`, code, is_transient);
+  }
+}
+
+/** AWS prefers the bucket in the host name, but its certificate does not cover names with dots. */
+export function bucketUrl({ bucket, endpoint }: S3Location, region: string): string {
+  if (endpoint !== undefined) return `${endpoint}/${bucket}`;
+  const host = `s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`;
+  return /^[a-z\d-]+$/.test(bucket) ? `https://${bucket}.${host}` : `https://${host}/${bucket}`;
+}
+
+function isNoSuchKey({ status, body }: Response): boolean {
+  return status === 404 && element(body.toString(), 'Code') === 'NoSuchKey';
+}
+
+const ENTITIES: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" };
+
+/** The text of the first XML element with this name. */
+function element(xml: string, name: string): string | undefined {
+  return new RegExp(`<${name}>([^<]*)</${name}>`)
+    .exec(xml)?.[1]
+    ?.replace(/&(?:#(x?[\da-f]{1,5})|(\w+));/gi, (all, number?: string, entity?: string) =>
+      number === undefined
+        ? (ENTITIES[entity ?? ''] ?? all)
+        : String.fromCodePoint(Number(`0${number}`) || 0),
+    );
+}
+
+/** Sends one request. Redirects are not followed, and a truncated response rejects. */
+function exchange(
+  url: URL,
+  method: string,
+  headers: Record<string, string>,
+  { body, signal, timeout_ms = REQUEST_TIMEOUT_MS }: Request,
+): Promise<Response> {
+  return new Promise((resolve, reject) => {
+    const request = (url.protocol === 'https:' ? httpsRequest : httpRequest)(url, {
+      method,
+      headers,
+      signal,
+    });
+    const fail = (error: Error): void => {
+      clearTimeout(timer);
+      reject(error);
+      request.destroy();
+    };
+    const timer = setTimeout(
+      () => fail(Object.assign(new Error(`no response within ${timeout_ms} ms`), { code: 'Timeout' })),
+      timeout_ms,
+    );
+    request.on('error', fail).on('response', (response) => {
+      const chunks: Buffer[] = [];
+      let bytes = 0;
+      response.on('error', fail).on('data', (chunk: Buffer) => {
+        bytes += chunk.length;
+        if (bytes <= MAX_RESPONSE_BYTES) chunks.push(chunk);
+        else fail(Object.assign(new Error('the response is too large'), { code: 'BadResponse' }));
+      });
+      response.on('end', () => {
+        clearTimeout(timer);
+        resolve({ status: response.statusCode ?? 0, headers: response.headers, body: Buffer.concat(chunks) });
+      });
+    });
+    request.end(body);
+  });
+}

@@ -1,0 +1,148 @@
+import { expect } from 'chai';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+
+import { CredentialSource } from '../../src/backup/store/credentials.js';
+import { parseLocation, type S3Location } from '../../src/backup/store/location.js';
+import { StoreError, type ObjectStore } from '../../src/backup/store/object-store.js';
+import { openStore } from '../../src/backup/store/open-store.js';
+import { bucketUrl, S3Store } from '../../src/backup/store/s3-store.js';
+import type { FaultProxy } from '../support/fault-proxy.js';
+import { describeWithMinio, Minio, S3_ENV } from '../support/minio.js';
+
+async function failure(request: Promise<unknown>): Promise<StoreError> {
+  const error = await request.then(
+    () => undefined,
+    (thrown: unknown) => thrown,
+  );
+  expect(error).to.be.instanceOf(StoreError);
+  return error as StoreError;
+}
+
+async function checkOperations(store: ObjectStore): Promise<void> {
+  const text = async (key: string): Promise<string | undefined> => (await store.get(key))?.toString();
+  expect((await store.list('')).objects).to.deep.equal([]);
+  expect(await text('a/1')).to.equal(undefined);
+  expect(await store.put('a/1', Buffer.from('one'), { if_absent: true })).to.equal('stored');
+  expect(await store.put('a/1', Buffer.from('two'), { if_absent: true })).to.equal('exists');
+  expect(await text('a/1')).to.equal('one');
+  for (const key of ['b', 'a/3/x', 'a/2', 'ab', 'a/1']) await store.put(key, Buffer.from(key));
+  await store.put('empty', Buffer.alloc(0));
+  expect([await text('a/1'), await text('empty')]).to.deep.equal(['a/1', '']);
+  await store.delete('a/2');
+  await store.delete('a/2');
+  const { objects, date_ms } = await store.list('a/');
+  expect(objects).to.deep.equal([
+    { key: 'a/1', bytes: 3 },
+    { key: 'a/3/x', bytes: 5 },
+  ]);
+  expect(date_ms).to.be.closeTo(Date.now(), 60_000);
+  const keys = (await store.list('')).objects.map(({ key }) => key);
+  expect(keys).to.deep.equal(['a/1', 'a/3/x', 'ab', 'b', 'empty']);
+  expect((await failure(store.get('../x'))).code).to.equal('InvalidKey');
+}
+
+describe('object store', () => {
+  let folder: string;
+  beforeEach(async () => (folder = await mkdtemp(join(tmpdir(), 'paxosd-store-'))));
+  afterEach(() => rm(folder, { recursive: true }));
+
+  it('parses URLs into a canonical form', () => {
+    const url = 's3://acme/a/b?endpoint=http://127.0.0.1:9&region=auto';
+    expect(parseLocation('s3://acme//a/b/?region=auto&endpoint=http://127.0.0.1:9/').url).to.equal(url);
+    expect(parseLocation(url)).to.include({ url, bucket: 'acme', prefix: 'a/b/' });
+    expect(parseLocation('file:///mnt/b/')).to.deep.equal({ kind: 'directory', url: '/mnt/b' });
+    const hosts = ['s3://acme', 's3://a.b.c'].map((text) =>
+      bucketUrl(parseLocation(text) as S3Location, 'r'),
+    );
+    expect(hosts).to.deep.equal(['https://acme.s3.r.amazonaws.com', 'https://s3.r.amazonaws.com/a.b.c']);
+  });
+
+  it('rejects invalid URLs without quoting them', () => {
+    const cases = {
+      's3://id:hunter2@acme/x': /must not contain credentials/,
+      's3://acme?endpoint=https://id:hunter2@localhost': /must not contain credentials/,
+      's3://acme?secret=hunter2': /only the parameters/,
+      's3://acme?endpoint=localhost': /https:\/\/HOST/,
+      's3://acme/../x': /prefix/,
+      's3://': /bucket name/,
+      's3:/acme': /expected s3:/,
+      'gs://acme': /not supported/,
+    };
+    for (const [url, message] of Object.entries(cases))
+      expect(() => parseLocation(url), url)
+        .to.throw(message)
+        .with.property('message')
+        .not.include('SECRET');
+  });
+
+  it('stores objects in a directory', () => checkOperations(openStore(join(folder, 'new/backup'), {})));
+
+  it('loads credentials from variables, a file or a command, in that order', async () => {
+    const file = join(folder, 'credentials');
+    const profile = (name: string): string =>
+      `[${name}]\r\naws_access_key_id = ${name}\naws_secret_access_key=s\n`;
+    await writeFile(file, profile('default') + profile('other'));
+    const id = async (env: Record<string, string>): Promise<string> =>
+      (await new CredentialSource(env).get()).accessKeyId;
+    const aws = { AWS_ACCESS_KEY_ID: 'aws', AWS_SECRET_ACCESS_KEY: 's' };
+    const json = JSON.stringify({ Version: 1, AccessKeyId: 'command', SecretAccessKey: 's' });
+    expect(await id({ ...aws, ...S3_ENV })).to.equal(S3_ENV.PAXOSD_S3_ACCESS_KEY_ID);
+    expect(await id({ ...aws, PAXOSD_S3_CREDENTIALS_FILE: file })).to.equal('default');
+    expect(await id({ ...aws, PAXOSD_S3_CREDENTIALS_COMMAND: `/bin/echo '${json}'` })).to.equal('command');
+    expect(await id({ ...aws, AWS_SHARED_CREDENTIALS_FILE: file })).to.equal('aws');
+    expect(await id({ AWS_SHARED_CREDENTIALS_FILE: file, AWS_PROFILE: 'other' })).to.equal('other');
+    expect((await failure(id({}))).message).to.include('none are configured');
+    for (const command of ['/bin/echo {SECRET', '/bin/false SECRET'])
+      expect((await failure(id({ PAXOSD_S3_CREDENTIALS_COMMAND: command }))).message).to.not.include(
+        'SECRET',
+      );
+  });
+
+  describeWithMinio('on S3', () => {
+    let minio: Minio;
+    let proxy: FaultProxy;
+    before(async () => (minio = await Minio.start()));
+    beforeEach(async () => (proxy = await minio.proxy()));
+    after(() => minio.stop());
+
+    it('stores objects and reads every page of a listing', async () => {
+      const store = new S3Store(parseLocation(minio.url('paged', proxy)) as S3Location, S3_ENV, 2);
+      await checkOperations(store);
+      expect(proxy.requests.filter(({ url }) => url.includes('continuation-token'))).to.have.length(2);
+      proxy.fault = ({ url }) => (url.includes('continuation-token') ? 'truncate' : undefined);
+      expect((await failure(store.list(''))).is_transient).to.equal(true);
+    });
+
+    it('distinguishes a missing key, a missing bucket, 501, and lost or late responses', async () => {
+      const store = openStore(minio.url('faults', proxy), S3_ENV);
+      const elsewhere = openStore(minio.url('x').replace('//bucket', '//absent'), S3_ENV);
+      expect((await failure(elsewhere.get('a'))).code).to.equal('NoSuchBucket');
+      proxy.fault = () => ({ status: 501, code: 'NotImplemented' });
+      expect(await store.put('a', Buffer.from('data'), { if_absent: true })).to.equal('unsupported');
+      proxy.fault = () => 'drop-response';
+      expect((await failure(store.put('a', Buffer.from('data')))).is_transient).to.equal(true);
+      proxy.fault = () => 'truncate';
+      expect((await failure(store.get('a'))).is_transient).to.equal(true);
+      proxy.fault = () => 'hang';
+      expect((await failure(store.get('a', { timeout_ms: 50 }))).code).to.equal('Timeout');
+      proxy.fault = () => undefined;
+      expect(String(await store.get('a'))).to.equal('data');
+    });
+
+    it('reloads credentials that the store rejects', async () => {
+      const file = join(folder, 'credentials');
+      const { PAXOSD_S3_ACCESS_KEY_ID: AccessKeyId, PAXOSD_S3_SECRET_ACCESS_KEY: SecretAccessKey } = S3_ENV;
+      await writeFile(file, JSON.stringify({ AccessKeyId, SecretAccessKey: 'outdated' }));
+      const store = openStore(minio.url('rotated', proxy), { PAXOSD_S3_CREDENTIALS_FILE: file });
+      expect((await failure(store.list(''))).message).to.match(
+        /403 SignatureDoesNotMatch\. Check the access/,
+      );
+      await writeFile(file, JSON.stringify({ AccessKeyId, SecretAccessKey }));
+      expect((await store.list('')).objects).to.deep.equal([]);
+      proxy.fault = () => ({ status: 400, code: 'ExpiredToken' });
+      expect((await failure(store.list(''))).message).to.include('Renew the credentials');
+    });
+  });
+});

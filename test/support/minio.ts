@@ -1,0 +1,84 @@
+import { existsSync } from 'node:fs';
+import { mkdir, mkdtemp, rm } from 'node:fs/promises';
+import { homedir, tmpdir } from 'node:os';
+import { join } from 'node:path';
+
+import { openStore } from '../../src/backup/store/open-store.js';
+import { freePorts, LOOPBACK } from './cluster-ports.js';
+import { FaultProxy } from './fault-proxy.js';
+import { eventually, findOnPath, Program } from './process.js';
+
+/** The location where .ci/run installs MinIO. */
+const INSTALLED = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'paxosd-minio/bin/minio');
+export const MINIO = findOnPath('minio') ?? (existsSync(INSTALLED) ? INSTALLED : undefined);
+
+/** `describe` if MinIO is installed; otherwise the suite is skipped, and its title names the reason. */
+export function describeWithMinio(title: string, body: (this: Mocha.Suite) => void): void {
+  if (MINIO === undefined) describe.skip(`${title} (needs minio)`, body);
+  else describe(title, body);
+}
+
+/** Made-up credentials, as the environment of a node or of `openStore`. */
+export const S3_ENV = {
+  PAXOSD_S3_ACCESS_KEY_ID: 'test-access-key',
+  PAXOSD_S3_SECRET_ACCESS_KEY: 'made-up-secret-for-tests',
+} as const;
+
+export const BUCKET = 'bucket';
+
+/** A MinIO server on loopback with one empty bucket. */
+export class Minio {
+  readonly #proxies: FaultProxy[] = [];
+
+  private constructor(
+    readonly port: number,
+    private readonly server: Program,
+    private readonly home: string,
+  ) {}
+
+  static async start(): Promise<Minio> {
+    if (MINIO === undefined) throw new Error('minio is not installed; see install_minio in .ci/run');
+    const home = await mkdtemp(join(tmpdir(), 'paxosd-minio-'));
+    await mkdir(join(home, 'data', BUCKET), { recursive: true });
+    const [port = 0] = await freePorts(1);
+    const env = {
+      HOME: home,
+      MINIO_ROOT_USER: S3_ENV.PAXOSD_S3_ACCESS_KEY_ID,
+      MINIO_ROOT_PASSWORD: S3_ENV.PAXOSD_S3_SECRET_ACCESS_KEY,
+      MINIO_UPDATE: 'off',
+      MINIO_BROWSER: 'off',
+      MINIO_CALLHOME_ENABLE: 'off',
+    };
+    const command = [MINIO, 'server', '--quiet', '--address', `${LOOPBACK}:${port}`, join(home, 'data')];
+    const minio = new Minio(port, new Program('minio', command, { env, cwd: home }), home);
+    const store = openStore(minio.url(''), S3_ENV);
+    try {
+      await eventually('MinIO to serve its bucket', () => store.list('').catch(() => undefined), {
+        poll_ms: 100,
+        seen: () => minio.server.stderr,
+      });
+    } catch (error) {
+      await minio.stop();
+      throw error;
+    }
+    return minio;
+  }
+
+  /** The URL of a prefix in the bucket, reached directly or through a proxy. */
+  url(prefix: string, proxy?: FaultProxy): string {
+    return `s3://${BUCKET}/${prefix}?endpoint=${proxy?.endpoint ?? `http://${LOOPBACK}:${this.port}`}`;
+  }
+
+  /** Starts a proxy in front of the server. `stop` closes it. */
+  async proxy(): Promise<FaultProxy> {
+    const proxy = await FaultProxy.start(this.port);
+    this.#proxies.push(proxy);
+    return proxy;
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.#proxies.map((proxy) => proxy.close()));
+    await this.server.end();
+    await rm(this.home, { recursive: true, force: true });
+  }
+}
