@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 
+import { TICKS_PER_TIMEOUT } from '../../src/core/clients/connections.js';
 import type { Event } from '../../src/core/types/event.js';
 import { entry, readTicket } from '../../src/core/types/ids.js';
 import { MAX_OPEN_READS, MAX_READS_SUBMITTED, FIRST_CHECK_ENTRY } from '../../src/core/types/limits.js';
@@ -119,13 +120,38 @@ describe('core, reads (spec.md, "Reads")', () => {
     expect(confirm(one, 2).told()).to.deep.equal(['2: v at 0']);
   });
 
-  it('are logged where no application answers them, and by one that is being started', () => {
+  it('are logged if there is no application, or it has no read handler', () => {
     const one = leader().step(attached(false)).client(1, read(1));
     expect(one.sent(MessageType.AcceptRequest)).to.have.length(2);
     one.step({ type: 'app-detached', expected: true }).client(1, read(2));
-    expect(one.sent(MessageType.AcceptRequest)).to.have.length(2);
+    expect(one.of('persist'), 'the next run may have a read handler').to.be.empty;
+    expect(one.step(attached(false)).sent(MessageType.AcceptRequest)).to.have.length(2);
     expect(new OneAgent().lead().client(1, hello()).client(1, read(1)).of('persist')).to.have.length(1);
   });
+
+  const UNAVAILABLE: Record<string, () => OneAgent> = {
+    'has not started yet': () => new OneAgent(0, 3, { has_app: true }).lead(1).client(1, hello()),
+    restarts: () => leader().step({ type: 'app-detached', expected: true }),
+    'has disconnected': () => leader().step({ type: 'app-detached', expected: false }),
+    'has diverged': () => leader().step({ type: 'app-attached', first: entry(0), reads_suspended: true }),
+  };
+  for (const [condition, newLeader] of Object.entries(UNAVAILABLE)) {
+    it(`wait, and are not logged, while the application ${condition}`, () => {
+      const one = newLeader().client(1, read(1, 'k'));
+      expect([...one.of('persist'), ...one.replies()]).to.be.empty;
+      expect(asked(one.step(attached()))).to.deep.equal(['k']);
+      confirm(one, 1);
+      expect(answer(one, 1, 'v').told()).to.deep.equal(['1: v at 0']);
+      expect(one.state.acceptor.length).to.equal(0);
+    });
+
+    it(`time out with a retryable error while the application ${condition}`, () => {
+      const one = newLeader().client(1, read(1));
+      const replies = Array.from({ length: TICKS_PER_TIMEOUT + 1 }, () => one.timer('requests').told());
+      expect(replies.flat()).to.deep.equal(['1: overloaded']);
+      expect(one.state.acceptor.length).to.equal(0);
+    });
+  }
 
   it('are never answered from what is kept, nor kept', () => {
     const one = leader().log('x', 1);

@@ -69,7 +69,7 @@ function onAttached(agent: AgentState, out: Outbox, event: Attached): void {
   if (!respectsSkips(skips, event.state ?? event.first))
     return out.ignore('skipped-entry', 'ignoring an application whose state includes a skipped entry');
   onAppAttached(agent, out, event.first);
-  reads.onReaderAttached(agent, out, event.reads === true);
+  reads.onReaderAttached(agent, out, event.reads === true, event.reads_suspended === true);
 }
 
 function mayServe(deciding: ActiveVersion, { first, version, state = first }: Attached): boolean {

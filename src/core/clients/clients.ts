@@ -32,7 +32,7 @@ import {
 import { mutants } from '../types/mutants.js';
 import { unusedNumber } from './numbers.js';
 import { isProposingPaused, drainSystemEntries } from './system-entries.js';
-import { servesReads, admitRead } from './reads.js';
+import { servesReads, admitRead, awaitsReadHandler } from './reads.js';
 import { awaitsTransport, whyTooLarge } from './large-values.js';
 import type { Outbox } from '../state/outbox.js';
 import { hasCapacity, isSettled, proposeNew } from '../safety/proposer.js';
@@ -90,7 +90,7 @@ function onSessionlessRead(
   if (!servesReads(agent)) {
     if (agent.proposer.reign === undefined) return redirectRequest(agent, out, connection, message);
     const text =
-      'no application on this node serves reads; open a session with {"type":11} to send the read through the log';
+      'no application on this node serves reads now; open a session with {"type":11} and send the read again';
     return fail(agent, out, connection.name, request, 'not-connected', text);
   }
   if (connection.outstanding > MAX_REQUESTS_PER_CLIENT)
@@ -119,7 +119,8 @@ function handle(
     const text = 'send a ClientConnectRequest, {"type":11}, first and wait for the ClientConn';
     return fail(agent, out, connection.name, message.request, 'not-connected', text);
   }
-  if (awaitsTransport(agent, out, connection, message)) return wait(agent, out, connection, message);
+  if (awaitsReadHandler(agent, message) || awaitsTransport(agent, out, connection, message))
+    return wait(agent, out, connection, message);
   if (reign !== undefined) return onRequest(agent, out, reign, connection, message);
   if (knownLeader(agent) === undefined) return wait(agent, out, connection, message);
   redirectRequest(agent, out, connection, message);
@@ -390,7 +391,8 @@ export function releaseWaiting(agent: ClientContext, out: Outbox): void {
     for (let next = connection.waiting[0]; next !== undefined; next = connection.waiting[0]) {
       const { reign } = agent.proposer;
       if (reign !== undefined && hasExhaustedIds(reign)) return; // the next term continues from here
-      if (lacksNumbers(agent, next.message) || awaitsTransport(agent, out, connection, next.message)) break;
+      if (lacksNumbers(agent, next.message) || awaitsReadHandler(agent, next.message)) break;
+      if (awaitsTransport(agent, out, connection, next.message)) break;
       connection.waiting.shift();
       handle(agent, out, connection, next.message);
     }
@@ -427,9 +429,10 @@ export function expireUnproposed(agent: ClientContext, out: Outbox): boolean {
   for (const connection of [...patient]) {
     while ((connection.waiting[0]?.ticks ?? 0) >= TICKS_PER_TIMEOUT) {
       const old = connection.waiting.shift();
-      const [code, what] = whyUnproposed(agent);
+      if (old === undefined) break;
+      const [code, what] = whyUnproposed(agent, old.message);
       const text = `${what} within ${agent.config.request_timeout_ms} ms; try again`;
-      if (old !== undefined) refuse(agent, out, connection, old.message, code, text);
+      refuse(agent, out, connection, old.message, code, text);
     }
     for (const waiting of connection.waiting) waiting.ticks++;
     if (connection.waiting.length === 0) patient.delete(connection);
@@ -455,9 +458,16 @@ function whyQueued({ learner, clients, config }: ClientContext): [[ErrorCode, Er
 }
 
 /** The error code and text for a message that timed out while waiting on its connection. */
-function whyUnproposed({ proposer: { reign }, learner }: ClientContext): [ErrorCode, string] {
+function whyUnproposed(
+  agent: ClientContext,
+  message: ClientConnectRequest | ClientRequest,
+): [ErrorCode, string] {
+  const { proposer, learner } = agent;
+  const { reign } = proposer;
   if (reign === undefined) return ['no-leader', 'no leader was elected'];
   if (learner.committed < reign.gap) return ['no-leader', 'the leader did not catch up with the log'];
+  if (awaitsReadHandler(agent, message))
+    return ['overloaded', 'the application did not become available for the read'];
   return ['overloaded', 'no TCP transport for large values to a majority was established'];
 }
 

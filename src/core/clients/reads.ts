@@ -10,7 +10,13 @@ import {
 } from '../types/ids.js';
 import { MAX_OPEN_READS, MAX_READS_SUBMITTED, FIRST_CHECK_ENTRY } from '../types/limits.js';
 import type { Value } from '../types/value.js';
-import { MessageType, type Heartbeat, type Prepare } from '../types/message.js';
+import {
+  MessageType,
+  type ClientConnectRequest,
+  type ClientRequest,
+  type Heartbeat,
+  type Prepare,
+} from '../types/message.js';
 import { mutants } from '../types/mutants.js';
 import { hasVoteOf, NO_VOTES, outcome, withVoteOf, withVoter, type Voters } from '../types/quorum.js';
 import { isHandingOver } from '../liveness/election.js';
@@ -49,9 +55,31 @@ const FULL_CHECK_INTERVAL = 64;
 /** How long a check waits for the previous fast quorum before it is also sent to the other voters. */
 const FAST_QUORUM_TIMEOUT_MS = 10;
 
-/** Whether a local application serves reads. Without one, reads go through the log like other requests. */
+/** Whether the local application can serve a read now. */
 export function servesReads({ clients }: Pick<AgentState, 'clients'>): boolean {
   return clients.answers.app === 'attached' && clients.reads.known;
+}
+
+/**
+ * Whether a leader must hold this message until its application is available. A logged read is executed like
+ * a write, so a read is logged only if the application is known to have no read handler, or there is no
+ * application.
+ */
+export function awaitsReadHandler(
+  { clients, learner, proposer }: ReadContext,
+  message: ClientConnectRequest | ClientRequest,
+): boolean {
+  if (message.type !== MessageType.ClientRequest || message.read !== true) return false;
+  if (proposer.reign === undefined) return false;
+  switch (clients.answers.app) {
+    case 'attached':
+      return clients.reads.is_suspended === true;
+    case 'expected':
+      return true;
+    case 'none':
+      // An application that connects on its own would receive the entry when it returns.
+      return clients.reads.known || learner.deciding !== undefined;
+  }
 }
 
 /**
@@ -308,9 +336,15 @@ function respondToRead(
 }
 
 /** Resubmits to a newly attached application the reads that its predecessor left pending. */
-export function onReaderAttached(agent: ReadContext, out: Outbox, known: boolean): void {
+export function onReaderAttached(
+  agent: ReadContext,
+  out: Outbox,
+  known: boolean,
+  is_suspended: boolean,
+): void {
   const { reads } = agent.clients;
   reads.known = known;
+  reads.is_suspended = is_suspended;
   const { asked, probe } = reads;
   const early = probe?.isAhead === true ? [...probe.reads.values()] : [];
   const open = [...asked.values(), ...early.filter((read) => read.said === undefined)];
@@ -320,7 +354,7 @@ export function onReaderAttached(agent: ReadContext, out: Outbox, known: boolean
       agent,
       out,
       'app-left',
-      'the current application does not serve reads; retry to send the read through the log',
+      'the current application does not serve reads; the read had no effect: retry',
     );
 }
 

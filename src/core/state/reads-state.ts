@@ -12,8 +12,10 @@ import type { Voters } from '../types/quorum.js';
 
 /** State of the reads that bypass the log, and of the checks that confirm them (spec.md, "Reads"). */
 export interface ReadsState {
-  /** Whether the attached application serves reads. */
+  /** Whether the attached application, or the last one, serves reads. */
   known: boolean;
+  /** Whether it has a read handler but must not serve reads, because it has diverged. */
+  is_suspended?: boolean;
   /** Reads that wait for the next leadership check or read index request, oldest first. */
   waiting: Read[];
   /** The leadership check in flight. */

@@ -101,6 +101,8 @@ export type Event =
       readonly type: 'app-attached';
       readonly first: Entry;
       readonly reads?: boolean;
+      /** Set instead of `reads` if it has a read handler that must not be used now. */
+      readonly reads_suspended?: boolean;
       readonly version?: string | undefined;
       readonly state?: Entry;
     }

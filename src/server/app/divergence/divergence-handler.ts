@@ -80,7 +80,8 @@ export class DivergenceHandler {
     const isTrusted = this.#isTrusted;
     const reads = this.#reads === true && isTrusted;
     const state = this.#state ?? first;
-    driver.dispatch({ type: 'app-attached', first, reads, version: version(), state });
+    const suspended = this.#reads === true && !isTrusted && { reads_suspended: true };
+    driver.dispatch({ type: 'app-attached', first, reads, ...suspended, version: version(), state });
     // Reporting it as busy makes other nodes preferable as leader.
     if (isTrusted !== this.#isOffered) driver.dispatch({ type: 'app-busy', busy: !isTrusted });
     this.#isOffered = isTrusted;
