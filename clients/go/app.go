@@ -27,8 +27,8 @@ type App struct {
 	// Handle receives every value of the log, in order.
 	Handle Handler
 	// Read handles a value from [Client.Read] and must not change the state. Every value below the request's
-	// entry has been applied. If Read is nil, reads are logged and passed to Handle. Some reads are logged
-	// even if it is set, so Handle must handle them too.
+	// entry has been applied. An error or a panic fails only that read. If Read is nil, reads are logged and
+	// passed to Handle.
 	Read Handler
 	// Save writes the complete state to the given snapshot file, and Load restores it from there before any
 	// value is handled. Without them, the log is never compacted and is replayed in full at every start.
@@ -242,6 +242,8 @@ func hasLine(reader *bufio.Reader) bool {
 	return bytes.IndexByte(arrived, '\n') >= 0
 }
 
+const readFailed = "the read handler failed"
+
 func (app TimedApp) take(m *message, answers io.Writer) error {
 	if m.Type == typeError {
 		fmt.Fprintln(os.Stderr, "error from the node:", string(m.Error))
@@ -269,6 +271,10 @@ func (app TimedApp) take(m *message, answers io.Writer) error {
 	var refusal AppError
 	if errors.As(err, &refusal) {
 		value = "error: " + refusal.Error()
+	} else if err != nil && m.Read {
+		// A read changes no state, so the process can continue. Clients do not receive the details.
+		fmt.Fprintf(os.Stderr, "%s: %s\n", readFailed, err)
+		value = "error: " + readFailed
 	} else if err != nil {
 		return fmt.Errorf("the handler failed at entry %d: %w", m.Entry, err)
 	} else {

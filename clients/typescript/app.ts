@@ -30,8 +30,8 @@ export type TimedHandler = (value: string, request: TimedRequest) => string | Pr
 export interface AppOptions {
   /**
    * Handles a value from `Client.read` and must not change the state. Every value below `entry` has been
-   * applied. Without this option, reads are logged and passed to the main handler. Some reads are logged even
-   * with it, so the main handler must handle them too.
+   * applied. An exception fails only that read. Without this option, reads are logged and passed to the main
+   * handler.
    */
   readonly read?: AppHandler;
   /**
@@ -66,7 +66,7 @@ export interface AppState {
 
 /**
  * Thrown by a handler to reject a value. The response is `error: MESSAGE` on every node. Any other exception
- * terminates the process.
+ * terminates the process, except in a read handler.
  */
 export class AppError extends Error {
   override readonly name = 'AppError';
@@ -339,16 +339,18 @@ function apply(
   }
   if (message.type !== MessageType.LogResponse) return undefined;
   const actions = application.later && actionsFor(message);
+  const onError = (error: unknown): string | undefined => answerLine(message, rejection(error, message));
+  const onAnswer = (answer: unknown): string | undefined =>
+    typeof answer === 'string'
+      ? answerLine(message, answer, actions)
+      : onError(new TypeError(`the handler returned ${typeof answer}, not a string`));
+  let answer: unknown;
   try {
-    const answer = answerOf(message, application, actions);
-    if (!isThenable(answer)) return answerLine(message, answer, actions);
-    return Promise.resolve(answer).then(
-      (later: unknown) => answerLine(message, later, actions),
-      (error: unknown) => answerLine(message, rejection(error, message.entry)),
-    );
+    answer = answerOf(message, application, actions);
   } catch (error) {
-    return answerLine(message, rejection(error, message.entry));
+    return onError(error);
   }
+  return isThenable(answer) ? Promise.resolve(answer).then(onAnswer, onError) : onAnswer(answer);
 }
 
 function actionsFor({ time_ms, read }: Received): PendingActions {
@@ -391,25 +393,23 @@ function isThenable(answer: unknown): answer is PromiseLike<unknown> {
   return typeof answer === 'object' && answer !== null && 'then' in answer;
 }
 
-/** Returns the response for an `AppError`. Throws for any other error. */
-function rejection(error: unknown, entry: number): string {
+/** Returns the response for an `AppError` or a failed read. Throws for any other error. */
+function rejection(error: unknown, { entry, read }: Received): string {
   if (error instanceof AppError) return `error: ${error.message}`;
-  throw failure(error, entry);
+  if (!read) throw new Error(`the handler failed at entry ${entry}`, { cause: error });
+  // A read changes no state, so the process can continue. Clients do not receive the details.
+  process.stderr.write(`${describe(new Error(READ_FAILED, { cause: error }))}\n`);
+  return `error: ${READ_FAILED}`;
 }
 
-function failure(error: unknown, entry: number): Error {
-  return new Error(`the handler failed at entry ${entry}`, { cause: error });
-}
+const READ_FAILED = 'the read handler failed';
 
 function answerLine(
   { id, no, entry, noset, read }: Received,
-  answer: unknown,
+  answer: string,
   actions?: PendingActions,
 ): string | undefined {
   actions?.close();
-  if (typeof answer !== 'string') {
-    throw failure(new TypeError(`the handler returned ${typeof answer}, not a string`), entry);
-  }
   if (noset) return undefined;
   const type = MessageType.AppResponse;
   if (actions?.isEmpty === false) {

@@ -38,8 +38,9 @@ describe('examples: programs that go by the time of the log (docs/how-to/write-a
   for (const [tool, program] of Object.entries(locks))
     itWith(tool)('a lock frees itself ten seconds after the last word of its holder', async () => {
       const app = await begin(program);
-      // After a failover a question may come through the log.
-      for (const question of ['backup', '']) expect(await app.handle(question)).to.equal('nobody');
+      for (const incomplete of ['backup', ''])
+        expect(await app.handle(incomplete)).to.match(/^(usage|nobody)/);
+      expect(await app.read('backup')).to.equal('nobody');
       expect(await app.handle('backup ann')).to.match(/^ann/);
       expect(await app.handle('backup bob')).to.match(/^ann/);
       await app.pass(9_000);
@@ -73,8 +74,7 @@ describe('examples: programs that go by the time of the log (docs/how-to/write-a
     await app.pass(15 * MINUTE_MS - 1);
     expect(await app.read('18')).to.equal('being paid');
     await app.pass(1);
-    // After a failover a question may come through the log.
-    expect(await app.handle('19')).to.equal('no such order');
+    expect(await app.handle('19')).to.equal('usage: pay ORDER');
     const states = await Promise.all(['16', '17', '18', '19'].map((order) => app.read(order)));
     expect(states).to.deep.equal(['paid', 'declined', 'given up', 'no such order']);
     expect(app.calls).to.deep.equal([['refund', '18']]);

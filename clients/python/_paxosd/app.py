@@ -30,6 +30,8 @@ from .requests import AppRequest, PendingActions, request_of
 # Maximum batching delay, so that a slow handler does not hold back earlier responses.
 _MAX_BATCH_DELAY_S = 0.01
 
+_READ_FAILED = "the read handler failed"
+
 AppHandler = Callable[[str, AppRequest], str]
 LaterHandler = Callable[[str, AppRequest], Any]
 StateFile = Callable[[str], Any]
@@ -76,8 +78,8 @@ def serve_app(
     connection closes. Raises OSError if the node is unreachable, and fails if the handler raises.
 
     read: handles a value from `Client.read` and must not change the state. Every value below
-    `request.entry` has been applied. Without it, reads are logged and passed to `handle`. Some reads
-    are logged even with it, so `handle` must handle them too.
+    `request.entry` has been applied. An exception fails only that read. Without this handler, reads
+    are logged and passed to `handle`.
 
     save, load: write the complete state to the given snapshot file, and restore it from there before
     any value is handled. Without them, the log is never compacted and is replayed in full at every
@@ -179,13 +181,17 @@ def _apply(message: Received, handlers: _Handlers) -> bytes:
     request = request_of(message, actions)
     try:
         value = _answer(message, request, handlers)
+        if not isinstance(value, str):
+            raise TypeError("the handler returned %s at entry %d, not a str" % (type(value).__name__, message.entry))
     except AppError as error:
         value, actions = "error: %s" % error, None
     except Exception as error:
-        raise RuntimeError("the handler failed at entry %d" % message.entry) from error
+        if not message.read:
+            raise RuntimeError("the handler failed at entry %d" % message.entry) from error
+        # A read changes no state, so the process can continue. Clients do not receive the details.
+        print("%s: %s" % (_READ_FAILED, traceback.format_exc()), end="", file=sys.stderr, flush=True)
+        value = "error: " + _READ_FAILED
     request._actions = None  # later alarms and calls would be lost
-    if not isinstance(value, str):
-        raise TypeError("the handler returned %s at entry %d, not a str" % (type(value).__name__, message.entry))
     if message.noset:
         return b""
     asked = {"id": message.id, "no": message.no}

@@ -31,6 +31,8 @@ impl<T: Into<String>> From<T> for AppError {
     }
 }
 
+const READ_FAILED: &str = "the read handler failed";
+
 type Handler<S> = Box<dyn FnMut(&mut S, &str, &TimedRequest) -> Result<String, AppError>>;
 type Reader<S> = Box<dyn FnMut(&S, &str, &TimedRequest) -> Result<String, AppError>>;
 type Later<S> = Box<dyn FnMut(&mut S, &str, &TimedRequest)>;
@@ -78,8 +80,8 @@ impl<S> App<S> {
     }
 
     /// Sets the handler for values from [`Client::read`](crate::Client::read). Every value below the
-    /// request's entry has been applied. Without it, reads are logged and passed to the main handler. Some
-    /// reads are logged even with it, so the main handler must handle them too.
+    /// request's entry has been applied. A panic fails only that read, unless the program is built with
+    /// `panic = "abort"`. Without this handler, reads are logged and passed to the main handler.
     #[must_use]
     pub fn reads(self, mut read: impl FnMut(&S, &str, &AppRequest) -> Result<String, AppError> + 'static) -> Self {
         self.reads_with_time(move |state, value, request| read(state, value, &request.untimed()))
@@ -166,6 +168,11 @@ impl<S> App<S> {
             (Some(read), _) if message.read => read(state, value, request),
             _ => (self.handle)(state, value, request),
         }));
+        if answer.is_err() && message.read {
+            // A read changes no state, so the process can continue. The panic hook has printed the details.
+            eprintln!("{READ_FAILED}");
+            return Ok(Err(READ_FAILED.into()));
+        }
         answer.map_err(|_| FatalError(format!("the handler failed at entry {}", message.entry)))
     }
 
@@ -284,6 +291,15 @@ fn leave(mut socket: TcpStream) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_panic_in_the_read_handler_fails_only_that_read() {
+        let mut app = App::new((), |(), _, _| Ok(String::new())).reads(|(), _, _| panic!("no such key"));
+        let message = Received { kind: kind::LOG_RESPONSE, read: true, ..Received::default() };
+        let mut answers = Vec::new();
+        app.take(&message, &mut answers).unwrap();
+        assert!(String::from_utf8(answers).unwrap().contains(r#""value":"error: the read handler failed""#));
+    }
 
     #[test]
     fn a_state_that_cannot_be_kept_ends_nothing() {

@@ -66,7 +66,8 @@ _paxosd_count_action() {
 # The first function receives each value of the log in order and stores the response in $paxosd_answer.
 # $paxosd_id, $paxosd_no and $paxosd_entry hold the session id, request number and log entry. The function
 # must be deterministic: no clock except $paxosd_time_ms, no $RANDOM, and no files that other processes
-# change. --read handles reads. --save and --load write and read the snapshot file $1.
+# change. --read handles reads, in a subshell: if it exits, only that read fails. --save and --load write and
+# read the snapshot file $1.
 #
 # --later handles an expired alarm (paxosd_later) or the result of a call (paxosd_call): $paxosd_called is the
 # name, $paxosd_outcome is done, refused or unknown, and $paxosd_printed is the output. With --later,
@@ -157,7 +158,7 @@ _paxosd_apply() {
   [[ -z $_paxosd_later ]] || _paxosd_set_time
   paxosd_unquote "${_paxosd_message[value]:-}"
   _paxosd_is_handling=1 _paxosd_is_refused=0
-  "$_paxosd_now_handling" "$REPLY"
+  if [[ -n $_paxosd_read ]]; then _paxosd_call_reader "$REPLY"; else "$_paxosd_now_handling" "$REPLY"; fi
   _paxosd_is_handling=0 _paxosd_actions=''
   [[ -z $_paxosd_noset ]] || return 0
   ((_paxosd_is_refused == 0)) || _paxosd_alarms='' _paxosd_calls=''
@@ -167,6 +168,22 @@ _paxosd_apply() {
   _paxosd_object id "$paxosd_id" no "$paxosd_no"
   _paxosd_send type 14 request "$REPLY" entry "$paxosd_entry" value "$paxosd_answer" read "$_paxosd_read" \
     later "${_paxosd_alarms:+[${_paxosd_alarms#,}]}" call "${_paxosd_calls:+[${_paxosd_calls#,}]}"
+}
+
+# Calls the read handler in a subshell, so that an exit fails only this read. The final dot proves that the
+# handler returned, and protects trailing newlines.
+_paxosd_call_reader() {
+  local _paxosd_output _paxosd_stdout
+  exec {_paxosd_stdout}>&1
+  _paxosd_output=$(
+    "$_paxosd_now_handling" "$1" >&"$_paxosd_stdout"
+    printf '%s.' "$paxosd_answer"
+  ) || _paxosd_output=''
+  exec {_paxosd_stdout}>&-
+  paxosd_answer=${_paxosd_output%.}
+  [[ -z $_paxosd_output ]] || return 0
+  echo 'the read handler failed' >&2
+  paxosd_refuse 'the read handler failed'
 }
 
 # Sets the time and the call result for an application with --later, and allows alarms and calls unless this

@@ -15,6 +15,8 @@ final class AppConnection implements AutoCloseable {
   /** Maximum batching delay, so that a slow handler does not hold back earlier responses. */
   private static final long MAX_BATCH_DELAY_NS = 10_000_000;
 
+  private static final String READ_FAILED = "the read handler failed";
+
   private final Socket socket;
   private final LineReader lines;
 
@@ -123,7 +125,11 @@ final class AppConnection implements AutoCloseable {
     } catch (AppException refusal) {
       answer.with("value", "error: " + refusal.getMessage());
     } catch (Exception | Error error) { // includes StackOverflowError
-      throw new IllegalStateException("the handler failed at entry " + message.entry(), error);
+      if (!message.read()) throw new IllegalStateException("the handler failed at entry " + message.entry(), error);
+      // A read changes no state, so the process can continue. Clients do not receive the details.
+      System.err.print(READ_FAILED + ": ");
+      error.printStackTrace();
+      answer.with("value", "error: " + READ_FAILED);
     }
     request.close();
     if (!message.noset()) answers.write(answer.toLine());

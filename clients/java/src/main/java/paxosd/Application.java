@@ -82,9 +82,8 @@ public final class Application {
   }
 
   /**
-   * Sets the handler for values from {@link Client#read(String)}, which must not change the state. Without
-   * it, reads are logged and passed to the main handler. Some reads are logged even with it, so the main
-   * handler must handle them too.
+   * Sets the handler for values from {@link Client#read(String)}, which must not change the state. An
+   * exception fails only that read. Without this handler, reads are logged and passed to the main handler.
    */
   public Application reads(Handler reader) {
     this.reader = timed(reader);
