@@ -21,6 +21,7 @@ import {
   stepDown,
   sendHeartbeat,
   becomeLeader,
+  campaignAlone,
   dropCampaign,
   failCampaign,
   stepDownAndWait,
@@ -156,6 +157,8 @@ function handle(agent: AgentState, out: Outbox, event: Event): void {
     case 'configure':
       if (!handover.mayConfigure(agent, event.configuration)) return;
       return proposer.configure(agent, out, event.configuration);
+    case 'claim':
+      return campaignAlone(agent, out, event.generation);
     case 'say':
       return proposeSystemEntry(agent, out, event.decree);
     case 'way':

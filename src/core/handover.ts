@@ -135,7 +135,7 @@ export function onTransferHeartbeat(agent: AgentState, out: Outbox, from: AgentI
   if (isMeant && proposer.candidate !== undefined && outranks(proposer.candidate.round, m.round)) return;
   onLeaderAlive(agent, out, from, m);
   if (!isMeant) return allowSuccessor(agent, out, successor);
-  if (obstacle?.bars === true || agent.catchup.installs) return;
+  if (obstacle?.bars === true || agent.catchup.installs || config.is_witness === true) return;
   out.note('info', 'called', 'starting an election at the request of the leader', { from });
   forgetLeader(agent, out);
   startElection(agent, out);

@@ -13,6 +13,7 @@ import { mutants } from './types/mutants.js';
 import * as proposer from './safety/proposer.js';
 import type { Outbox } from './state/outbox.js';
 import type { AgentState } from './state/state.js';
+import { whyNoClaim } from './safety/claim.js';
 
 /**
  * Starts and ends campaigns and leadership terms, with their timers and client state (spec.md, "Elections and
@@ -41,12 +42,31 @@ export function leaderSeen(agent: AgentState, out: Outbox, from: AgentIndex): vo
 }
 
 export function startElection(agent: AgentState, out: Outbox): void {
-  if (agent.obstacle?.bars === true) return;
+  if (agent.obstacle?.bars === true || agent.config.is_witness === true) return;
   if (agent.proposer.reign !== undefined || agent.proposer.candidate !== undefined) return;
   if (!election.isVoter(agent)) return election.scheduleElection(agent, out);
   proposer.startCampaign(agent, out);
   election.scheduleCampaignTimeout(agent, out);
   announceCampaign(agent, out, 'starting an election');
+}
+
+/**
+ * Starts a claim term: this agent has won the claim of `generation`, so it campaigns as the only voter (spec.md,
+ * "Tiebreaker"). Does nothing unless that is safe now.
+ */
+export function campaignAlone(agent: AgentState, out: Outbox, generation: number): void {
+  const isCurrent = generation === agent.learner.membership.generation || mutants.claim_outlives_generation;
+  if (!isCurrent || whyNoClaim(agent) !== undefined || election.isUsingClaim(agent)) return;
+  if (agent.obstacle?.bars === true || agent.catchup.installs) return;
+  if (election.isHandingOver(agent)) stepDown(agent, out, 'its successor has failed');
+  if (agent.proposer.candidate !== undefined) dropCampaign(agent, out);
+  election.forgetLeader(agent, out);
+  proposer.startCampaign(agent, out, true);
+  out.note('info', 'standing', 'won the tiebreaker; starting an election alone', {
+    round: agent.proposer.used,
+  });
+  if (agent.proposer.reign !== undefined) endTermForRenewal(agent, out);
+  else election.scheduleCampaignTimeout(agent, out);
 }
 
 function announceCampaign(agent: AgentState, out: Outbox, text: string): void {

@@ -18,7 +18,7 @@ import {
   MAX_SESSIONS,
   MAX_VALUE_COST,
 } from '../core/types/limits.js';
-import { isClusterName, VERSIONS_FORMAT } from '../core/types/configuration.js';
+import { isClusterName, NEWEST_FORMAT, VERSIONS_FORMAT } from '../core/types/configuration.js';
 import { indexOf, isId, readMembership, writeMembership, type Membership } from '../core/types/membership.js';
 import { FORMAT_VERSION, segmentHeader, type Members, type Stamp } from './format.js';
 import { JournalError, RESTORE_ADVICE } from './journal-error.js';
@@ -329,10 +329,15 @@ function decodeIdentity(text: string, path: string): Identity {
   const { checksum, ...body } = file;
   if (checksum !== checksumOf(body)) throw damaged(path, 'its checksum is wrong');
   const format = body['version'];
-  if (format !== FORMAT_VERSION && format !== RAISED_VERSION && format !== VERSIONS_FORMAT) {
+  if (
+    format !== FORMAT_VERSION &&
+    format !== RAISED_VERSION &&
+    format !== VERSIONS_FORMAT &&
+    format !== NEWEST_FORMAT
+  ) {
     throw foreign(
       path,
-      `it has format ${String(format)}, but this release supports formats up to ${VERSIONS_FORMAT}`,
+      `it has format ${String(format)}, but this release supports formats up to ${NEWEST_FORMAT}`,
     );
   }
   const constants = isObject(body['constants']) ? body['constants'] : {};

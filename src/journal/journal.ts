@@ -1,5 +1,5 @@
 import { EntryMap } from '../core/collections/entry-map.js';
-import { FIRST_FORMAT, FORMAT, formatFor, VERSIONS_FORMAT } from '../core/types/configuration.js';
+import { FIRST_FORMAT, FORMAT, formatFor, NEWEST_FORMAT } from '../core/types/configuration.js';
 import { JournalSummaryBuilder } from '../core/types/journal-summary.js';
 import { position, type Entry, type Position } from '../core/types/ids.js';
 import { formatAddress, sameAddress, compareAddresses, type Address } from '../core/types/address.js';
@@ -241,7 +241,7 @@ class GroupCommitJournal implements Journal {
     group.last = this.appended;
     const stored = storedEntry(record);
     if (stored) {
-      if (this.format < VERSIONS_FORMAT) group.format = Math.max(group.format, formatFor(stored.decree));
+      if (this.format < NEWEST_FORMAT) group.format = Math.max(group.format, formatFor(stored.decree));
       group.entries.push(stored);
       group.places.push(offset, group.builder.length - offset);
       this.unflushed.set(stored.entry, stored);

@@ -228,7 +228,7 @@ function describeSystemEntry({ time_ms, of, outcome, begins, calls_from }: Syste
   return `${at}; ${of} ${outcome === undefined && begins === undefined ? 'is due' : what}`;
 }
 
-function describeConfiguration({ cluster, format, list, app, skip }: ConfigurationEntry): string {
+function describeConfiguration({ cluster, format, list, app, skip, tiebreaker }: ConfigurationEntry): string {
   const members = list?.members.map(({ id, address, role, leaving }) => {
     const plan = leaving === undefined ? role : `${role}, leaves`;
     return `${id} ${formatAddress(address)} ${plan}`;
@@ -236,7 +236,8 @@ function describeConfiguration({ cluster, format, list, app, skip }: Configurati
   const who = members === undefined ? '' : `; its members are ${members.join('; ')}`;
   const version = app === undefined ? '' : `; ${describeVersion(app)}`;
   const without = skip === undefined ? '' : `; entry ${skip} is skipped`;
-  return `the cluster is ${cluster}, of format ${format}${who}${version}${without}`;
+  const bucket = tiebreaker === undefined ? '' : `; its tiebreaker is ${tiebreaker.url}`;
+  return `the cluster is ${cluster}, of format ${format}${who}${version}${without}${bucket}`;
 }
 
 function describeVersion({ version, from, void_from }: VersionChange): string {

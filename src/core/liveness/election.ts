@@ -31,6 +31,11 @@ export function isAlone({ config, learner }: Pick<AgentState, 'config' | 'learne
   return voters.length === 1 && voters[0] === config.self;
 }
 
+/** Whether this agent campaigns or leads as the winner of a claim. */
+export function isUsingClaim({ proposer: { candidate, reign } }: Pick<AgentState, 'proposer'>): boolean {
+  return (candidate ?? reign)?.electorate.is_claim === true;
+}
+
 /** Whether this agent is a voter and may therefore campaign. */
 export function isVoter({ config, learner }: Pick<AgentState, 'config' | 'learner'>): boolean {
   return learner.membership.voters.includes(config.self);

@@ -12,6 +12,7 @@ import { outranks } from '../types/round.js';
 import { applyRequest, type RequestLookup } from '../collections/sessions.js';
 import type { AgentState } from '../state/state.js';
 import type { LearnerState, Notice } from '../state/learner-state.js';
+import { arm } from '../types/tiebreaker.js';
 
 /** The result of applying an entry. */
 export interface AppliedEntry {
@@ -164,14 +165,15 @@ function applyConfiguration(learner: LearnerState, entry: Entry, decree: Decree)
   const configuration = configurationOf(decree);
   const { membership, configured } = learner;
   if (configuration === undefined) return;
-  const { no, list, app, skip, cluster, format } = configuration;
+  const { no, list, app, skip, tiebreaker, cluster, format } = configuration;
   const isRival = no === configured && mutants.last_change_counts;
   if (isRival || isNext(learner, no)) {
     // An added member starts with a later membership, but still needs the other fields of earlier entries.
     if (isRival || no > membership.no) {
       const changed = list === undefined ? { ...membership, no } : changeMembers(membership, list);
       if (changed === undefined) return;
-      learner.membership = changed;
+      const arms = tiebreaker !== undefined && list === undefined;
+      learner.membership = arms ? { ...changed, tiebreaker: arm(tiebreaker, changed.voters) } : changed;
     }
     learner.configured = no;
     if (no >= membership.no) learner.is_membership_ahead = false;

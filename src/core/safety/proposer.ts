@@ -48,6 +48,7 @@ import { fitsDatagram } from '../types/value.js';
 import { higher, nextOwnRound, outranks, compareToPromise } from '../types/round.js';
 import type { AgentState } from '../state/state.js';
 import type { Report, Candidate, LeaderState, InflightProposal } from '../state/proposer-state.js';
+import { mayLog } from './claim.js';
 
 function newReport(asked: Entry): Report {
   return { values: new Map(), length: 0, committed: entryOf(0), missing: asked, asked, drawn: 0 };
@@ -62,8 +63,11 @@ type ProposerContext = Pick<
   'config' | 'acceptor' | 'learner' | 'proposer' | 'journal' | 'loaded' | 'seen'
 >;
 
-/** Marks a new round above all seen rounds as used, and sends Prepare to the other voters. */
-export function startCampaign(agent: ProposerContext, out: Outbox): void {
+/**
+ * Marks a new round above all seen rounds as used, and sends Prepare to the other voters. With `is_claim`, the
+ * agent is the only voter of this round; the caller must have checked `whyNoClaim`.
+ */
+export function startCampaign(agent: ProposerContext, out: Outbox, is_claim = false): void {
   const { config, acceptor, learner, proposer } = agent;
   assertInvariant(proposer.candidate === undefined, 'one campaign at a time');
   const { generation, voters } = learner.membership;
@@ -77,7 +81,7 @@ export function startCampaign(agent: ProposerContext, out: Outbox): void {
   agent.seen = round;
   proposer.candidate = {
     round,
-    electorate: { generation, voters },
+    electorate: is_claim ? { generation, voters: [config.self], is_claim } : { generation, voters },
     first,
     reports: new Map(),
     complete: isUnasked ? ((2 ** voters.length - 1) as Voters) : NO_VOTES,
@@ -201,6 +205,7 @@ function promiseLast(agent: ProposerContext, out: Outbox, candidate: Candidate):
 function ownValues(agent: ProposerContext, candidate: Candidate): Map<Entry, RoundValue> {
   const { acceptor } = agent;
   const values = new Map<Entry, RoundValue>();
+  if (mutants.claim_drops_accepted && candidate.electorate.is_claim === true) return values;
   for (let e: number = highestCommitted(candidate); e < acceptor.length; e++) {
     const reported = report(agent, entryOf(e), candidate.round);
     if (reported !== undefined) values.set(entryOf(e), reported);
@@ -324,12 +329,15 @@ export function configure(agent: ProposerContext, out: Outbox, configuration: Co
   const { reign } = agent.proposer;
   const { membership, committed } = agent.learner;
   if (reign === undefined || reign.configures >= configuration.no) return;
-  const isOutdated = reign.electorate.generation !== membership.generation && !mutants.two_changes_in_reign;
+  const isExempt =
+    mutants.two_changes_in_reign || (mutants.armed_by_old_leader && 'tiebreaker' in configuration);
+  const isOutdated = reign.electorate.generation !== membership.generation && !isExempt;
   if (configuration.no !== membership.no + 1 || isOutdated) return;
   // The inherited entries may include a configuration entry, so they must be committed first.
   if (committed < reign.gap + reign.inherited.length || !hasCapacity(reign)) return;
   const { list } = configuration;
   if (list !== undefined && changeMembers(membership, list) === undefined) return;
+  if (!mayLog(agent, reign, configuration)) return;
   reign.configures = configuration.no;
   proposeNew(agent, out, reign, decreeOfConfiguration(configuration));
 }

@@ -28,6 +28,8 @@ export interface AgentConfig {
    * ready.
    */
   readonly app_follows?: boolean;
+  /** A witness votes and stores the log, but never campaigns. */
+  readonly is_witness?: boolean;
   /**
    * Starting number for read index requests. It must differ between incarnations, because responses to an
    * earlier one may still arrive.

@@ -2,8 +2,9 @@ import { readSkip, readVersionChange, type Skip, type VersionChange } from './ap
 import { NO_REQUEST, type Decree } from './decree.js';
 import { NO_CLIENT, requestNumber, type Entry } from './ids.js';
 import { systemEntryOf } from './system-entry.js';
-import { isId, readMembers, writeMember, type MemberList } from './membership.js';
+import { isId, readMembers, writeMember, type MemberList, type Membership } from './membership.js';
 import { fitsDatagram, textOf } from './value.js';
+import { readTiebreaker, type Tiebreaker } from './tiebreaker.js';
 
 /**
  * The cluster's name and format, logged once all members support configuration entries (spec.md,
@@ -30,6 +31,8 @@ export interface ConfigurationEntry extends Configuration {
   readonly app?: VersionChange;
   /** An entry to skip. */
   readonly skip?: Entry;
+  /** Names the tiebreaker, and arms it if there are two voters. */
+  readonly tiebreaker?: Tiebreaker;
 }
 
 /** Random bytes in a cluster name, enough to rule out collisions. */
@@ -49,6 +52,9 @@ export const FORMAT = 2;
 /** The format that adds application version changes, skipped entries and time entries. */
 export const VERSIONS_FORMAT = 3;
 
+/** The newest format, introduced after release 0.3.0. It adds the tiebreaker. */
+export const NEWEST_FORMAT = 4;
+
 export function decreeOfConfiguration({ no, list, skip, ...configuration }: ConfigurationEntry): Decree {
   const members = list && { next: list.next, members: list.members.map(writeMember) };
   const about = skip === undefined ? members : { app: { ...configuration.app, skip }, ...members };
@@ -64,6 +70,7 @@ export function formatFor(decree: Decree): number {
   if (decree.id !== NO_CLIENT) return FIRST_FORMAT;
   if (systemEntryOf(decree) !== undefined) return VERSIONS_FORMAT;
   const input = configurationOf(decree);
+  if (input?.tiebreaker !== undefined) return NEWEST_FORMAT;
   if (input?.app?.from !== undefined || input?.skip !== undefined) return VERSIONS_FORMAT;
   return input?.list === undefined ? FIRST_FORMAT : FORMAT;
 }
@@ -72,14 +79,16 @@ export function formatFor(decree: Decree): number {
  * The data directory format required when the log starts after this snapshot. Releases limited to earlier
  * formats would not see the configuration that it contains.
  */
-export function formatAfterSnapshot({ deciding, skips = [], time_ms }: AboutApplication): number {
+export function formatAfterSnapshot({ deciding, skips = [], time_ms, membership }: SnapshotFeatures): number {
+  if (membership?.tiebreaker !== undefined) return NEWEST_FORMAT;
   return deciding?.from === undefined && skips.length === 0 && time_ms === undefined
     ? FORMAT
     : VERSIONS_FORMAT;
 }
 
-/** The application-related fields of a snapshot. */
-interface AboutApplication {
+/** The fields of a snapshot that determine its format. */
+interface SnapshotFeatures {
+  readonly membership?: Membership;
   readonly deciding?: VersionChange | undefined;
   readonly skips?: readonly Skip[];
   readonly time_ms?: number | undefined;
@@ -96,7 +105,8 @@ export function configurationOf(decree: Decree): ConfigurationEntry | undefined 
     const skip = readSkip(app);
     if (app !== undefined && change === undefined && skip === undefined) return undefined;
     const about = { ...(change && { app: change }), ...(skip !== undefined && { skip }) };
-    const configuration = { no: decree.no, cluster, format, ...about };
+    const tiebreaker = readTiebreaker(input?.['tiebreaker']);
+    const configuration = { no: decree.no, cluster, format, ...about, ...(tiebreaker && { tiebreaker }) };
     if (members === undefined) return configuration;
     const read = readMembers(members);
     return isId(next) && read !== undefined ? { ...configuration, list: { next, members: read } } : undefined;

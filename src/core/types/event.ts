@@ -71,6 +71,8 @@ export type Event =
    * yet.
    */
   | { readonly type: 'configure'; readonly configuration: ConfigurationEntry }
+  /** This agent has won the tiebreaker's claim of this generation, and should continue alone. */
+  | { readonly type: 'claim'; readonly generation: number }
   /** Propose this system entry (time, alarm or call) if this agent leads. */
   | { readonly type: 'say'; readonly decree: Decree }
   /**

@@ -1,6 +1,7 @@
 import { formatAddress, readAddress, type Address } from './address.js';
 import { agentIndex, type AgentIndex } from './ids.js';
 import { mutants } from './mutants.js';
+import { disarm, readTiebreaker, type LoggedTiebreaker } from './tiebreaker.js';
 
 /**
  * Member roles. `joining`: becomes a voter once it has caught up. `learner`: never votes. `gone`: was a voter
@@ -22,6 +23,8 @@ export interface Member {
   readonly role: Role;
   /** Set if it is to be removed: `true`, or the id of its replacement. */
   readonly leaving?: true | number;
+  /** Set on a `joining` member that was one of two voters: when it was demoted, in Unix milliseconds. */
+  readonly demoted_ms?: number;
 }
 
 /** The voters of a round. They are fixed when the campaign starts, regardless of later log entries. */
@@ -30,6 +33,8 @@ export interface Electorate {
   readonly generation: number;
   /** Sorted by id. Votes are counted by index in this list. */
   readonly voters: readonly AgentIndex[];
+  /** Set if `voters` is only the winner of the generation's claim (spec.md, "Tiebreaker"). */
+  readonly is_claim?: true;
 }
 
 /** The members of the cluster as of some log entry. */
@@ -40,6 +45,8 @@ export interface Membership extends Electorate {
   readonly next: number;
   /** Sorted by id. */
   readonly members: readonly Member[];
+  /** Absent unless the log names a tiebreaker. */
+  readonly tiebreaker?: LoggedTiebreaker;
 }
 
 /** The members in a configuration entry: always the complete list, never a difference. */
@@ -62,10 +69,13 @@ export function changeMembers(before: Membership, { next, members }: MemberList)
     voters.filter((one) => !before.voters.includes(one)).length +
     before.voters.filter((one) => !voters.includes(one)).length;
   if (voters.length === 0 || (changes > 1 && !mutants.two_voters_at_once)) return undefined;
-  return { no: before.no + 1, generation: before.generation + changes, next, members, voters };
+  const changed = { no: before.no + 1, generation: before.generation + changes, next, members, voters };
+  const { tiebreaker } = before;
+  if (tiebreaker === undefined) return changed;
+  return { ...changed, tiebreaker: changes === 0 ? tiebreaker : disarm(tiebreaker, before.voters) };
 }
 
-function votersOf(members: readonly Member[]): AgentIndex[] {
+export function votersOf(members: readonly Member[]): AgentIndex[] {
   return members.filter(({ role }) => role === 'voter').map(indexOf);
 }
 
@@ -111,26 +121,35 @@ export function writeMember({ address, ...member }: Member): object {
 
 /** The inverse of `writeMember`; undefined for invalid input. */
 export function readMember(input: unknown): Member | undefined {
-  const { id, address, journal, role, leaving } = (input ?? {}) as Readonly<Record<string, unknown>>;
+  const { id, address, journal, role, leaving, demoted_ms } = (input ?? {}) as Readonly<
+    Record<string, unknown>
+  >;
   const known = ROLES.find((one) => one === role);
   const place = readAddress(address);
   if (!isId(id) || place === undefined || typeof journal !== 'string' || known === undefined)
     return undefined;
-  const member = { id, address: place, journal, role: known };
+  const member = { id, address: place, journal, role: known, ...(isCount(demoted_ms) && { demoted_ms }) };
   return leaving === true || isId(leaving) ? { ...member, leaving } : member;
 }
 
 /** Serializes a complete membership, for use where the log that produced it is unavailable. */
-export function writeMembership({ no, generation, next, members }: Membership): object {
-  return { no, generation, next, members: members.map(writeMember) };
+export function writeMembership({ no, generation, next, members, tiebreaker }: Membership): object {
+  return { no, generation, next, members: members.map(writeMember), ...(tiebreaker && { tiebreaker }) };
 }
 
 /** The inverse of `writeMembership`; undefined for invalid input. */
 export function readMembership(input: unknown): Membership | undefined {
-  const { no, generation, next, members } = (input ?? {}) as Readonly<Record<string, unknown>>;
+  const {
+    no,
+    generation,
+    next,
+    members,
+    tiebreaker: stored,
+  } = (input ?? {}) as Readonly<Record<string, unknown>>;
   const list = readMembers(members);
   if (!isCount(no) || !isCount(generation) || !isId(next) || list === undefined) return undefined;
-  return { no, generation, next, members: list, voters: votersOf(list) };
+  const tiebreaker = readTiebreaker(stored);
+  return { no, generation, next, members: list, voters: votersOf(list), ...(tiebreaker && { tiebreaker }) };
 }
 
 /** Parses a member list; undefined if any element is invalid. */

@@ -109,6 +109,16 @@ const KEEPS = {
   modes: optional(TEXT),
 };
 
+/** The sender's access to the tiebreaker (spec.md, "Tiebreaker"). */
+const TIEBREAKER = {
+  /** A digest of the bucket's URL. */
+  bucket: TEXT,
+  /** Why the sender could not use the bucket now; empty if its last check succeeded. */
+  problem: TEXT,
+  /** One more than the last generation in which the sender has tried to claim; 0 for none. */
+  claimed: counter(),
+};
+
 /**
  * Agent → agent: the sender's identity and its records of its peers (spec.md, "Greetings"). It detects an
  * agent that has lost data or was initialized with a different member list.
@@ -171,6 +181,10 @@ const GREETING = {
    * While the log has no time entry: the sender may have responded to clients for the entries below this one.
    */
   answered: optional(ENTRY),
+  /** The sender is a witness: it runs no application and never leads. */
+  witness: optional(FLAG),
+  /** Absent if the sender was started without a tiebreaker. */
+  tiebreaker: optional({ kind: 'object', required: true, fields: TIEBREAKER }),
 };
 
 /**

@@ -158,6 +158,34 @@ export const mutants = {
   wishes_not_saved: false,
   /** Responses that no client waits for are not requested again, although they scheduled actions. */
   silent_entries_unanswered: false,
+  /** A voter uses a claim before it has applied the arming entry. */
+  claims_unarmed: false,
+  /** The tiebreaker stays armed after a change of voters. */
+  armed_survives_change: false,
+  /** A leader elected by earlier voters arms the tiebreaker. */
+  armed_by_old_leader: false,
+  /** The former sole voter waits for an arming entry. */
+  sole_voter_must_be_armed: false,
+  /** A claim request that timed out counts as successful. */
+  claim_timeout_is_success: false,
+  /** A claim relies on the conditional PUT alone. */
+  claim_without_flags: false,
+  /** A claimant reads the flag of its peer before it writes its own. */
+  flag_read_first: false,
+  /** The claim is written without `If-None-Match`. */
+  claim_unconditional: false,
+  /** The winner deletes the claim and its flag afterwards. */
+  claim_deleted: false,
+  /** A claim is used in a later generation. */
+  claim_outlives_generation: false,
+  /** A claim is used although a change of voters is accepted and not applied. */
+  claim_ignores_pending_change: false,
+  /** A claim term does not propose the accepted entries again. */
+  claim_drops_accepted: false,
+  /** A claim term logs any change of voters. */
+  claim_term_adds_voter: false,
+  /** Two voters stay in a generation whose claim is taken. */
+  spent_claim_stays: false,
 };
 
 export type Mutant = keyof typeof mutants;

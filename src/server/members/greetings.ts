@@ -1,6 +1,6 @@
 import type { Address } from '../../core/types/address.js';
 import type { AgentIndex } from '../../core/types/ids.js';
-import { VERSIONS_FORMAT } from '../../core/types/configuration.js';
+import { NEWEST_FORMAT } from '../../core/types/configuration.js';
 import type { Greeting } from '../../core/types/message.js';
 import type { MemberMetadata, MemberMetadataMap } from '../../journal/member-metadata.js';
 import type { Log } from '../../common/logging.js';
@@ -313,7 +313,7 @@ export class Greetings {
       reached: this.#options.reached(),
       journals: journalsOf(this.#context),
       obstacle: this.#options.obstacle().slice(0, MAX_OBSTACLE_LENGTH),
-      format: VERSIONS_FORMAT,
+      format: NEWEST_FORMAT,
       ...this.#options.peerState(),
     };
   }

@@ -14,6 +14,8 @@ export type AppReport = Pick<
   | 'time_ms'
   | 'later'
   | 'answered'
+  | 'witness'
+  | 'tiebreaker'
 >;
 
 /** The application version that is about to become active. */
@@ -49,6 +51,10 @@ export interface PeerState {
   readonly standby?: Greeting['standby'];
   /** Its state with respect to the managed program, if it has one. */
   readonly keeps?: Greeting['keeps'];
+  /** Set if it was started with `--witness`. */
+  readonly witness?: true;
+  /** Its access to the tiebreaker, if it has one. */
+  readonly tiebreaker?: Greeting['tiebreaker'];
 }
 
 /** The part of `PeerState` that comes from greetings. */
@@ -67,7 +73,7 @@ export function reportedBy(
   behind: number,
 ): ReportedState {
   const { release, unfit, version, saved, silent_from, next_version, next_state, standby, keeps } = greeting;
-  const { committed } = greeting;
+  const { committed, witness, tiebreaker } = greeting;
   const said = (text: string): string | undefined => (text === '' ? undefined : text);
   return {
     committed,
@@ -77,6 +83,8 @@ export function reportedBy(
     version: said(version),
     standby,
     keeps,
+    ...(witness === true && { witness }),
+    ...(tiebreaker && { tiebreaker }),
     next: next_version === '' ? undefined : { version: next_version, state: entryBefore(next_state) },
     saved: saved > 0 ? saved : undefined,
     silent_from: entryBefore(silent_from),
