@@ -8,6 +8,7 @@ import { EchoProcess } from './echo-process.js';
 import { baselineOfOneRequest_us, measureBaseline, middleBaseline, type Baseline } from './baseline.js';
 import { Generator } from './generator.js';
 import { machineTable } from './machine.js';
+import { calls } from './measures/calls.js';
 import { catchUp } from './measures/catch-up.js';
 import { closedMeasure, shapesOf } from './measures/closed.js';
 import { core } from './measures/core.js';
@@ -43,6 +44,7 @@ const OTHERS: readonly Measure[] = [
   nodes,
   values,
   overload,
+  calls,
   kept,
   keptLarge,
   core,
