@@ -5,6 +5,7 @@ import { configurationOf, type ConfigurationEntry } from '../core/types/configur
 import { isNoOp, type Decree } from '../core/types/decree.js';
 import { EntrySet } from '../core/collections/entry-set.js';
 import type { AgentIndex, Round } from '../core/types/ids.js';
+import { roundOfBegins } from '../core/types/pending-action.js';
 import { systemEntryOf, type SystemEntry } from '../core/types/system-entry.js';
 import type { JournalRecord } from '../core/types/record.js';
 import { textOf } from '../core/types/value.js';
@@ -224,7 +225,10 @@ function describeSystemEntry({ time_ms, of, outcome, begins, calls_from }: Syste
   const since = calls_from === undefined ? '' : `, with no calls for entries below ${calls_from}`;
   const at = `the time is ${new Date(time_ms).toISOString()}${since}`;
   if (of === undefined) return at;
-  const what = begins === undefined ? `ended as "${outcome}"` : `is about to be called in round ${begins}`;
+  const what =
+    begins === undefined
+      ? `ended as "${outcome}"`
+      : `is about to be called in round ${roundOfBegins(begins)}`;
   return `${at}; ${of} ${outcome === undefined && begins === undefined ? 'is due' : what}`;
 }
 

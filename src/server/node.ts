@@ -418,6 +418,7 @@ export class Node implements StatusSource {
         this.#watches.tellMembers();
       },
       noSubstitute: () => readinessInputsOf(this.#sources).no_substitute ?? this.#whyNoApplication(),
+      drainCalls: (onDrained) => this.#scheduler.calls.drain(onDrained),
       clockAhead_ms: (member) => this.#scheduler.time.ahead_ms(member),
     });
   }

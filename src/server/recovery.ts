@@ -12,7 +12,7 @@ import { openJournal, type Journal } from '../journal/journal.js';
 import { lockDirectory } from '../journal/lock.js';
 import { readMemberMetadata, type MemberMetadataMap } from '../journal/member-metadata.js';
 import { disk } from '../journal/storage.js';
-import type { CallProgram } from './calls/call-run.js';
+import type { CallTarget } from './calls/target.js';
 import type { Log } from '../common/logging.js';
 import type { Application } from './app/application.js';
 import { openApplication } from './app/open-application.js';
@@ -62,7 +62,7 @@ export interface Recovered {
   readonly snapshots: NodeSnapshots;
   readonly application: Application;
   /** The programs that the application may call, by name. */
-  readonly programs: ReadonlyMap<string, CallProgram>;
+  readonly programs: ReadonlyMap<string, CallTarget>;
   /** Digests of the responses that clients received. */
   readonly record: ResponseDigests;
   /** The first entry for which this node has sent no response. */

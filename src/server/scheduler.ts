@@ -1,6 +1,7 @@
 import { ownRound } from '../core/liveness/election.js';
 import type { Event } from '../core/types/event.js';
 import { entry as entryOf } from '../core/types/ids.js';
+import { entryOfKey } from '../core/types/pending-action.js';
 import { AlarmScheduler } from './time/alarm-scheduler.js';
 import { callKey } from './calls/call-key.js';
 import { Calls } from './calls/calls.js';
@@ -55,7 +56,16 @@ export class Scheduler {
         // The idempotency key of a call includes the cluster name, so that must be logged first.
         return calls === undefined || calls.size === 0 || name.isLogged() ? calls : undefined;
       },
-      propose: (said) => this.due.propose(said),
+      time_ms: () => this.time.time_ms,
+      isDivergent: ({ key }) => {
+        const { divergence } = application;
+        const { reign } = state.proposer;
+        if (divergence === undefined || reign === undefined) return false;
+        // Later entries had no response before this run and this term.
+        const replayed = Math.max(divergence.replay_to, reign.gap + reign.inherited.length);
+        return entryOfKey(key) >= divergence.from && entryOfKey(key) < replayed;
+      },
+      propose: (entry) => this.due.propose(entry),
       keyOf: (call) => callKey(call, state.learner.configuration?.cluster ?? '', identity.before),
     });
   }

@@ -8,7 +8,7 @@ import { expect } from 'chai';
 import { authorityCertificate, nodeCertificate } from '../../src/keys/certificate.js';
 import { joinWords } from '../../src/process/shell-words.js';
 import { newKey } from '../keys/support.js';
-import { paxosd, PROJECT, runToEnd } from '../support/process.js';
+import { paxosd, runToEnd } from '../support/process.js';
 import { run, runWith, useWorkshop, type Outcome } from './support.js';
 
 describe('paxosd post', () => {
@@ -30,30 +30,22 @@ describe('paxosd post', () => {
 
   after(() => server.close());
 
-  /** By the command, or by that part of it which calls run. */
-  const COMMAND = paxosd('post');
-  const PART = [process.execPath, `${PROJECT}dist/src/cli/post.js`];
-
-  function send(value: string, command: string[], ...words: string[]): Promise<Outcome> {
-    const line = `printf %s ${joinWords([value])} | ${joinWords([...command, ...words])}`;
+  function send(value: string, ...words: string[]): Promise<Outcome> {
+    const line = `printf %s ${joinWords([value])} | ${joinWords(paxosd('post', ...words))}`;
     return runToEnd(['sh', '-c', line], { env: { PAXOS_CALL: '5.2.3af4868b88fae430' } });
   }
 
   it('sends standard input, prints the answer, and tells by its code what came of it', async () => {
     await writeFile(path('pay.headers'), 'Authorization: ann\n');
-    await Promise.all(
-      [COMMAND, PART].map(async (command) => {
-        const [done, refused, again] = await Promise.all([
-          send('17', command, `${url}/201`, '--headers', path('pay.headers')),
-          send('18', command, `${url}/402`),
-          send('19', command, `${url}/503`),
-        ]);
-        expect(done).to.include({ code: 0, stdout: '5.2.3af4868b88fae430, ann: 17', stderr: '' });
-        expect(refused).to.include({ code: 65, stdout: '5.2.3af4868b88fae430, nobody: 18' });
-        expect(refused.stderr).to.equal('paxosd: refused: 402 Payment Required\n');
-        expect(again).to.include({ code: 1, stdout: '', stderr: 'paxosd: 503 Service Unavailable\n' });
-      }),
-    );
+    const [done, refused, again] = await Promise.all([
+      send('17', `${url}/201`, '--headers', path('pay.headers')),
+      send('18', `${url}/402`),
+      send('19', `${url}/503`),
+    ]);
+    expect(done).to.include({ code: 0, stdout: '5.2.3af4868b88fae430, ann: 17', stderr: '' });
+    expect(refused).to.include({ code: 65, stdout: '5.2.3af4868b88fae430, nobody: 18' });
+    expect(refused.stderr).to.equal('paxosd: refused: 402 Payment Required\n');
+    expect(again).to.include({ code: 1, stdout: '', stderr: 'paxosd: 503 Service Unavailable\n' });
   });
 
   it('goes only where somebody known vouches for the server, whatever the environment says', async () => {

@@ -43,6 +43,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'call-again': 'An outbound call failed and will be retried.',
   'call-answer': 'The response to a call is not text or is too long, and is delivered as empty.',
   'call-command': 'A remark about a `--call` command.',
+  'call-drain': 'The leader waits for running calls before it stops or transfers leadership.',
   'call-output': 'A line from the standard error of a call command.',
   'call-unnamed': 'The application requested a call that has no `--call` target.',
   called: 'The leader asked this node to take over leadership.',

@@ -1,9 +1,12 @@
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { expect } from 'chai';
 import { Charges } from '../support/charges.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
 import type { TestNode } from '../support/cluster.js';
 import { scrape } from '../monitoring/promtool.js';
 import { codeSpans, readText, section, tableRows } from '../docs/markdown.js';
+import { itIfEvery } from '../faults/support/mode.js';
 import { eventually, paxosd, PROJECT, runToEnd } from '../support/process.js';
 import type { Client } from '../../clients/typescript/index.js';
 
@@ -32,8 +35,8 @@ describe('integration: calls', function () {
   const cluster = useClusters();
   let charges: Charges;
 
-  before(async () => (charges = await Charges.open()));
-  after(() => charges.close());
+  beforeEach(async () => (charges = await Charges.open()));
+  afterEach(() => charges.close());
 
   /** Resolves when an order has come to this. */
   const untilIs = (client: Client, order: string, expected: string): Promise<true> =>
@@ -73,4 +76,71 @@ describe('integration: calls', function () {
     });
     await shows(await all.leader());
   });
+
+  /** Orders through a service that responds only once `leader` has begun to wait for its calls. */
+  async function orderDuring(
+    leader: TestNode,
+    client: Client,
+    order: string,
+    action: () => Promise<unknown>,
+  ): Promise<void> {
+    const waits = (): number => leader.output.split('call-drain').length;
+    const before = waits();
+    const acted = new Promise((resolve, reject) => {
+      charges.onMoment = async (moment) => {
+        if (moment !== 'before') return;
+        action().then(resolve, reject);
+        await eventually('the wait for calls', () => (waits() > before ? true : undefined));
+      };
+    });
+    await client.request(order);
+    await acted;
+    charges.onMoment = () => undefined;
+  }
+
+  it('makes --call-once calls in round 0, and completes a running one before the node stops', async () => {
+    const all = await cluster({ nodes: 1, app: APP, flags: ['--call-once', `pay=${charges.url}`] });
+    const [node, client] = [await all.leader(), all.client()];
+    expect(await node.status()).to.include({ promised_round: 0 });
+    await client.request('17');
+    await untilIs(client, '17', 'done charged 17');
+    await orderDuring(node, client, '18', () => node.process.end('SIGTERM'));
+    await node.start();
+    await untilIs(client, '18', 'done charged 18');
+    expect([...charges.tries.values()]).to.eql([1, 1]);
+  });
+
+  itIfEvery('completes a running --call-once call before a leadership transfer', async () => {
+    const all = await cluster({ nodes: 3, app: APP, flags: ['--call-once', `pay=${charges.url}`] });
+    const [{ leader, follower }, client] = [await all.roles(), all.client()];
+    await orderDuring(leader, client, '17', async () => {
+      const { code, stderr } = await all.command('transfer-leader', follower.name, '--ask', leader.name);
+      expect(code, stderr).to.equal(0);
+    });
+    expect(await all.leader()).to.equal(follower);
+    await untilIs(client, '17', 'done charged 17');
+  });
+
+  itIfEvery(
+    'repeats no call under a new key after a different replay, even without the digests',
+    async () => {
+      const all = await cluster({ nodes: 1, app: `${APP} traced`, flags: ['--call', `pay=${charges.url}`] });
+      const [node, client] = [await all.leader(), all.client()];
+      // The service has the call, and its outcome is never logged.
+      const killed = new Promise((resolve, reject) => {
+        charges.onMoment = async (moment) => {
+          if (moment === 'after') await node.kill().then(resolve, reject);
+        };
+      });
+      await client.request('17');
+      await killed;
+      charges.onMoment = () => undefined;
+      await rm(join(node.directory, 'answers'), { force: true });
+      await node.start();
+      await eventually('the outcome', () => (node.output.includes('call-unknown') ? true : undefined));
+      await client.request('18');
+      await eventually('the next order', () => (charges.charged.size > 1 ? true : undefined));
+      expect([...charges.charged.values()].map((value) => value.split(' ')[0])).to.eql(['17', '18']);
+    },
+  );
 });

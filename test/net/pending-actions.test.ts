@@ -1,10 +1,13 @@
 import { expect } from 'chai';
 
 import { entry } from '../../src/core/types/ids.js';
+import { BEGUN_BEFORE } from '../../src/core/types/pending-action.js';
+import type { SystemEntry } from '../../src/core/types/system-entry.js';
 import {
   countActions,
   digestOfActions,
   PendingActions,
+  repeatsCall,
   type RequestedActions,
 } from '../../src/net/log/pending-actions.js';
 
@@ -128,5 +131,54 @@ describe('what a program has wished (spec.md, "Alarms")', () => {
     expect([wishes.next_ms, wishes.next_alarm_ms]).to.eql([5, 7]);
     wishes.answered(entry(3), { later: [{ value: 'soon', at_ms: 2 }] });
     expect([wishes.next_ms, wishes.next_alarm_ms]).to.eql([2, 2]);
+  });
+});
+
+describe('a replay that requests other calls than the log refers to', () => {
+  /** Replays entry 1 with these calls, then the system entries about the original calls `a` and `b`. */
+  function uncertain(values: readonly string[], logged: (key: string) => SystemEntry[]): string[] {
+    const [original, replay] = [['a', 'b'], values].map((all) => {
+      const actions = new PendingActions();
+      actions.answered(entry(1), { call: all.map((value) => ({ name: 'pay', value })) });
+      actions.answered(entry(2), { call: [{ name: 'pay', value: 'later' }] });
+      return actions;
+    });
+    const [first = ''] = original?.calls.keys() ?? [];
+    for (const system of logged(first)) replay?.applySystemEntry(system, 1);
+    return [...(replay?.calls.values() ?? [])]
+      .filter(({ begun }) => begun === BEGUN_BEFORE)
+      .map(({ value }) => value);
+  }
+  const begins = (of: string): SystemEntry[] => [{ time_ms: 1, of, begins: 4 }];
+  const doneTwice = (of: string): SystemEntry[] =>
+    Array<SystemEntry>(2).fill({ time_ms: 1, of, outcome: 'done' });
+
+  it('makes no call of that entry, whether the original was started or completed', () => {
+    expect(uncertain(['a, trace 2', 'b'], begins)).to.eql(['a, trace 2', 'b']);
+    expect(uncertain(['a, trace 2'], doneTwice)).to.eql(['a, trace 2']);
+  });
+
+  it('is not confused with a repeated outcome', () => {
+    expect(uncertain(['b', 'a'], begins)).to.eql([]);
+    expect(uncertain(['b', 'a'], doneTwice)).to.eql([]);
+  });
+});
+
+describe('the size of the pending actions', () => {
+  it('counts each action once, also after a snapshot, and returns to zero', () => {
+    const actions = new PendingActions();
+    const call = { name: 'pay', value: '€' };
+    actions.answered(entry(1), { later: [{ value: 'abc', at_ms: 5 }], call: [call, call] });
+    actions.answered(entry(2), { later: [{ value: 'abc', at_ms: 6 }] });
+    const [of = ''] = actions.calls.keys();
+    actions.applySystemEntry({ time_ms: 1, of, begins: 1 }, 1);
+    expect([actions.bytes, new PendingActions(actions.open.values()).bytes]).to.eql([521, 521]);
+    actions.applySystemEntry({ time_ms: 1, of, outcome: 'done' }, 1);
+    actions.answered(entry(5), { later: [{ value: 'abc' }] });
+    expect(actions.bytes).to.equal(0);
+    expect([
+      repeatsCall({ call: [call, call] }),
+      repeatsCall({ call: [call, { ...call, name: 'b' }] }),
+    ]).to.eql([true, false]);
   });
 });

@@ -8,6 +8,8 @@ import { runApp } from '../../clients/typescript/app.js';
 
 const orders = new Map<string, string>();
 const isFree = process.argv[2] === 'free';
+/** `traced` breaks determinism: the value of each call contains the process id. */
+const trace = process.argv[2] === 'traced' ? ` trace ${process.pid}` : '';
 
 await runApp(
   (order, request) => {
@@ -15,7 +17,7 @@ await runApp(
     if (!orders.has(order)) {
       orders.set(order, 'being paid');
       const [, name = 'pay', ms] = /^(\w+)(?:\+(\d+))?:/.exec(order) ?? [];
-      request.call(name, order, ms === undefined ? undefined : request.time_ms + Number(ms));
+      request.call(name, order + trace, ms === undefined ? undefined : request.time_ms + Number(ms));
     }
     return orders.get(order) ?? '';
   },

@@ -17,8 +17,8 @@ The variable PAXOS_CALL is sent as the Idempotency-Key header. The --headers fil
 "Authorization: Bearer …" or "Content-Type: application/json". Certificates are verified and redirects are not followed.
 A host name that resolves to a loopback, private, link-local or metadata address requires --inside; a literal address
 or localhost does not.
-Exit codes: 0 success (2xx), 65 rejected, 2 usage error, 1 unknown outcome or temporary failure (no response, 5xx, 408,
-409, 425, 429): retry with the same key.`;
+Exit codes: 0 success (2xx, 303), 65 rejected, 2 usage error, 1 unknown outcome (302) or temporary failure (no response,
+408, 409, 425, 429, 5xx except 501 and 505): retry with the same key.`;
 
 /** Shorter than the call timeout, so that the specific cause is reported. */
 const TIMEOUT_MS = 50_000;
@@ -31,7 +31,7 @@ interface PostFlags {
   readonly inside?: boolean;
 }
 
-/** `paxosd post`: the command behind an outbound call to a URL. */
+/** `paxosd post`: sends the same request as an outbound call to a URL. */
 export function addPost(program: Command): void {
   program
     .command('post')
@@ -50,7 +50,7 @@ export function addPost(program: Command): void {
 }
 
 /** Posts standard input and prints the response body. */
-export async function postTo({ url, headers: file, inside }: Service): Promise<Exit> {
+async function postTo({ url, headers: file, inside }: Service): Promise<Exit> {
   const warn = (text: string): void => standardError.write(`paxosd: ${text}\n`);
   const headers = file === undefined ? {} : await readHeaders(file, warn).catch(refuse);
   const key = process.env['PAXOS_CALL'];
@@ -65,7 +65,7 @@ export async function postTo({ url, headers: file, inside }: Service): Promise<E
   }).catch((error: unknown) => {
     throw new CommandFailure(describeError(error));
   });
-  if (outcome === 'again') throw new CommandFailure(status);
+  if (outcome === 'again' || outcome === 'unknown') throw new CommandFailure(status);
   if (outcome === 'refused') standardError.write(`paxosd: refused: ${status}\n`);
   if (answer === undefined)
     standardError.write('paxosd: response body omitted: it is not UTF-8 or exceeds 1 MiB\n');

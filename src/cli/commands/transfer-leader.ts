@@ -20,8 +20,8 @@ Clients see a short delay but no errors. A leader transfers leadership automatic
 Run this command on a member's machine, unless the nodes were started with --allow-remote-members.
 Exit codes: 0 the member is the leader, 1 rejected or failed.`;
 
-/** The leader waits a few leader timeouts for its successor. */
-const DEFAULT_TIMEOUT_MS = 10_000;
+/** The leader waits up to 20 s for running calls, and then a few leader timeouts for its successor. */
+const DEFAULT_TIMEOUT_MS = 30_000;
 
 interface TransferFlags extends AsFlag {
   readonly ask?: readonly Address[];

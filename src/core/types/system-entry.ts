@@ -21,7 +21,7 @@ export interface SystemEntry {
   readonly outcome?: CallOutcome;
   /** The response to a call. */
   readonly answer?: string;
-  /** For an at-most-once call: the round of the leader that is about to make it. */
+  /** Identifies the round of the leader that is about to make the call (`beginsOfRound`). */
   readonly begins?: number;
   /**
    * In the first time entry: clients received the responses to the entries below this before the application

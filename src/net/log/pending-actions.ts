@@ -7,6 +7,7 @@ import type { AppResponse, LogResponse } from '../../core/types/message.js';
 import { mutants } from '../../core/types/mutants.js';
 import {
   BEGUN_BEFORE,
+  entryOfKey,
   isAlarm,
   type PendingCall,
   type PendingAction,
@@ -22,6 +23,15 @@ export type ActionEvent = { readonly value: string } & Pick<LogResponse, 'called
 
 /** Number of hash digits in an action's key. */
 const HASH_DIGITS = 16;
+
+/** Approximate memory of an action in addition to its texts. */
+const ACTION_OVERHEAD_BYTES = 256;
+
+/** The actions that one response requested, retained while any of its calls is pending. */
+interface ResponseActions {
+  readonly keys: ReadonlySet<string>;
+  pending_calls: number;
+}
 
 interface Deadline {
   readonly at_ms: number;
@@ -40,6 +50,9 @@ export class PendingActions {
   /** Maps each alarm's value to its key. There is at most one alarm per value. */
   readonly #alarms = new Map<string, string>();
   readonly #calls = new Map<string, PendingCall>();
+  /** By entry. Only responses of this run are included, because a snapshot omits completed actions. */
+  readonly #responses = new Map<number, ResponseActions>();
+  #bytes = 0;
   /** May contain stale deadlines of closed or rescheduled actions. */
   #deadlines = newDeadlines();
   #sequence = 0;
@@ -57,6 +70,11 @@ export class PendingActions {
 
   get open(): ReadonlyMap<string, PendingAction> {
     return this.#open;
+  }
+
+  /** The size of all pending actions, which `--max-pending-bytes` limits. */
+  get bytes(): number {
+    return this.#bytes;
   }
 
   /** The earliest deadline, if any. */
@@ -107,15 +125,23 @@ export class PendingActions {
 
   /** Records the actions requested by the response to `entry`. */
   answered(entry: Entry, requested: RequestedActions): void {
+    const keys: string[] = [];
     for (const { value, at_ms = 0 } of requested.later ?? []) {
       this.#close(this.#alarms.get(value));
-      if (at_ms > 0) this.#add({ key: keyOf(entry, '', value), value, at_ms });
+      if (at_ms === 0) continue;
+      const key = keyOf(entry, '', value);
+      keys.push(key);
+      this.#add({ key, value, at_ms });
     }
+    const before = this.#calls.size;
     for (const { name, value, until_ms } of requested.call ?? []) {
       const key = keyOf(entry, name, value);
+      keys.push(key);
       this.#close(key);
       this.#add({ key, value, name, ...(until_ms !== undefined && { until_ms }) });
     }
+    const pending_calls = this.#calls.size - before;
+    if (pending_calls > 0) this.#responses.set(entry, { keys: new Set(keys), pending_calls });
   }
 
   /**
@@ -128,7 +154,10 @@ export class PendingActions {
     time_ms: number,
   ): ActionEvent | undefined {
     const action = this.#open.get(of);
-    if (action === undefined) return undefined;
+    if (action === undefined) {
+      this.#checkReplay(of);
+      return undefined;
+    }
     if (begins !== undefined) {
       this.#begin(action, begins);
       return undefined;
@@ -154,8 +183,23 @@ export class PendingActions {
    * version answered those entries, and its calls are unknown.
    */
   markCallsUncertain(from: Entry): void {
-    for (const call of [...this.#calls.values()])
-      if (entryOf(call.key) >= from) this.#add({ ...call, begun: BEGUN_BEFORE });
+    for (const { key } of [...this.#calls.values()]) if (entryOfKey(key) >= from) this.#markUncertain(key);
+  }
+
+  /**
+   * If the log refers to an action that the response in this run did not request, the original response was
+   * different. Its calls may have been made under other keys, so none of this response's calls may be made.
+   */
+  #checkReplay(logged: string): void {
+    const response = this.#responses.get(entryOfKey(logged));
+    if (response === undefined || response.keys.has(logged)) return;
+    for (const key of response.keys) this.#markUncertain(key);
+    this.#responses.delete(entryOfKey(logged));
+  }
+
+  #markUncertain(key: string): void {
+    const call = this.#calls.get(key);
+    if (call !== undefined) this.#add({ ...call, begun: BEGUN_BEFORE });
   }
 
   #begin(action: PendingAction, begun: number): void {
@@ -165,6 +209,7 @@ export class PendingActions {
   }
 
   #add(action: PendingAction): void {
+    if (!this.#open.has(action.key)) this.#bytes += sizeOf(action);
     this.#open.set(action.key, action);
     if (isAlarm(action)) this.#alarms.set(action.value, action.key);
     else this.#calls.set(action.key, action);
@@ -176,10 +221,17 @@ export class PendingActions {
     const action = key === undefined ? undefined : this.#open.get(key);
     if (action === undefined) return;
     this.#open.delete(action.key);
+    this.#bytes -= sizeOf(action);
     if (isAlarm(action)) this.#alarms.delete(action.value);
-    else this.#calls.delete(action.key);
+    else this.#closeCall(action.key);
     // Each reschedule of an alarm leaves a stale deadline.
     if (this.#deadlines.size > 2 * this.#open.size + MAX_CLOSED) this.#tidy();
+  }
+
+  #closeCall(key: string): void {
+    this.#calls.delete(key);
+    const response = this.#responses.get(entryOfKey(key));
+    if (response !== undefined && --response.pending_calls === 0) this.#responses.delete(entryOfKey(key));
   }
 
   #isOpen({ action }: Deadline): boolean {
@@ -217,9 +269,14 @@ function keyOf(entry: Entry, name: string, value: string): string {
   return `${entry}.${hash.slice(0, HASH_DIGITS)}`;
 }
 
-/** Returns the entry whose response requested the action. */
-function entryOf(key: string): number {
-  return Number.parseInt(key, 10);
+function sizeOf(action: PendingAction): number {
+  const name = isAlarm(action) ? '' : action.name;
+  return ACTION_OVERHEAD_BYTES + Buffer.byteLength(action.value) + Buffer.byteLength(name);
+}
+
+/** Whether a response requests the same call more than once. The repetitions are one call. */
+export function repeatsCall({ call = [] }: RequestedActions): boolean {
+  return call.length > 1 && new Set(call.map(({ name, value }) => `${name}\0${value}`)).size < call.length;
 }
 
 export function countActions({ later = [], call = [] }: RequestedActions): number {

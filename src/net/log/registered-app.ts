@@ -9,7 +9,7 @@ import { refusal, type AppProblem } from './app-problem.js';
 import { watchForHang, type Outstanding } from './hang-watch.js';
 import type { LogStreamOptions } from './log-stream.js';
 import { LogTime } from './log-time.js';
-import { countActions, digestOfActions, type PendingActions } from './pending-actions.js';
+import { countActions, digestOfActions, repeatsCall, type PendingActions } from './pending-actions.js';
 
 /**
  * Time without a response before an application is reported as hung. It equals the default request timeout.
@@ -215,9 +215,17 @@ export class RegisteredApp {
     if (countActions(message) === 0) return 0;
     // Before the time was logged, responses could not request actions, so only their values are compared.
     if (this.#time?.mayCall(message.entry) === false) return 0;
+    if (repeatsCall(message)) this.#reportRepeatedCall(message);
     if (this.wishes.is_heard) return digestOfActions(message);
     this.#reportIgnoredActions(message, 'the application did not set "later" in its ClientApp');
     return 0;
+  }
+
+  #reportRepeatedCall({ entry }: AppResponse): void {
+    const text =
+      `the response to entry ${entry} requests a call with the same name and value more than once, ` +
+      'which is one call with one outcome; give each call a distinct value';
+    this.#options.callbacks.onTrouble({ kind: 'refused', text, entry });
   }
 
   #reportIgnoredActions({ entry }: AppResponse, why: string): void {

@@ -330,6 +330,15 @@ export class Application {
     return done === undefined || done < known ? undefined : done;
   }
 
+  /**
+   * Set if the application is known to differ from the responses that clients received: `from` is the first
+   * such entry, and the entries below `replay_to` were in the log when this run began.
+   */
+  get divergence(): { readonly from: Entry; readonly replay_to: Entry } | undefined {
+    const { difference } = this.answers;
+    return difference && { from: difference.entry, replay_to: this.#replay_to };
+  }
+
   get runs(): number {
     return this.#runs;
   }

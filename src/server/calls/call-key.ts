@@ -1,4 +1,4 @@
-import type { PendingCall } from '../../core/types/pending-action.js';
+import { entryOfKey, type PendingCall } from '../../core/types/pending-action.js';
 import type { Predecessor } from '../../journal/identity.js';
 
 /**
@@ -11,7 +11,6 @@ export function callKey(
   cluster: string,
   before: readonly Predecessor[] = [],
 ): string {
-  const wished_at = Number(key.split('.', 1)[0]);
-  const owner = before.find(({ entry }) => wished_at < entry);
+  const owner = before.find(({ entry }) => entryOfKey(key) < entry);
   return `${owner?.cluster ?? cluster}.${key}`;
 }

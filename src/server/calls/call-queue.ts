@@ -1,17 +1,17 @@
 import { Heap } from '../../core/collections/heap.js';
 import type { PendingCall } from '../../core/types/pending-action.js';
-import type { CallProgram, CallRun } from './call-run.js';
 import type { SystemEntry } from '../../core/types/system-entry.js';
+import { limitsOf, type CallEnd, type CallLimits, type CallTarget, type RunningAttempt } from './target.js';
 
-/**
- * Concurrency limit per name. It is below the global limit, so that one hung service does not block the
- * others.
- */
-const MAX_BUSY = 12;
-
-/** Bounds of the exponential backoff between attempts. */
+/** Bounds of the exponential backoff between the attempts of one call. */
 const FIRST_PAUSE_MS = 1000;
 const MAX_PAUSE_MS = 300_000;
+
+/** Upper bound on the delay that a service can request with `Retry-After`. */
+const MAX_RETRY_AFTER_MS = 3_600_000;
+
+/** Minimum interval between the retries of one name while its service is failing. */
+const PROBE_INTERVAL_MS = 100;
 
 /** A log entry about a call. */
 export type CallEntry = Omit<SystemEntry, 'time_ms'>;
@@ -28,42 +28,56 @@ export interface Attempt {
   reason: string;
   /** When the first failed attempt ended. */
   failing_ms: number | undefined;
-  run: Pick<CallRun, 'end'> | undefined;
-  /** For an at-most-once call: the round in which this node proposed its start record. */
+  run: RunningAttempt | undefined;
+  /** The `begins` of the start record that this node has proposed. */
   begins: number | undefined;
   /** The entry that this node keeps proposing until it is logged. */
   proposed: CallEntry | undefined;
-  state: 'waiting' | 'busy' | 'closed';
+  /** Only a `waiting` call is in a heap, and only a `busy` one occupies a slot. */
+  state: 'waiting' | 'busy' | 'idle';
 }
 
-/** The pending calls with one name. */
+/**
+ * The pending calls with one name. Retries may occupy only half of the slots, so calls that fail or hang
+ * repeatedly never delay a first attempt.
+ */
 export class CallQueue {
-  #busy = 0;
+  readonly limits: CallLimits;
   #open = 0;
-  #limit = MAX_BUSY;
-  readonly #waiting = new Heap<Attempt>((a, b) => a.at_ms <= b.at_ms);
+  readonly #busy = new Set<Attempt>();
+  readonly #first_attempts = newHeap();
+  readonly #retries = newHeap();
+  /** The earliest time of the next retry; undefined unless the last attempt to finish has failed. */
+  #probe_ms: number | undefined;
 
   constructor(
     readonly name: string,
     /** Undefined if this node has no target for the name. */
-    readonly program: CallProgram | undefined,
-  ) {}
+    readonly target: CallTarget | undefined,
+  ) {
+    this.limits = limitsOf(target);
+  }
 
   /** Whether the name has neither a target nor pending calls. */
   get is_idle(): boolean {
-    return this.program === undefined && this.#open === 0;
+    return this.target === undefined && this.#open === 0;
   }
 
   get busy(): number {
-    return this.#busy;
+    return this.#busy.size;
   }
 
   /** When the next waiting call may start; Infinity if a running call must finish first. */
   get next_ms(): number {
-    const waiting = this.#waiting;
-    while (waiting.first?.state === 'closed') waiting.pop();
-    if (this.program === undefined || this.#busy >= this.#limit) return Infinity;
-    return waiting.first?.at_ms ?? Infinity;
+    if (this.busy >= this.limits.per_name) return Infinity;
+    return Math.min(dueOf(this.#first_attempts), this.#retry_ms);
+  }
+
+  get #retry_ms(): number {
+    let retries = 0;
+    for (const { failing_ms } of this.#busy) if (failing_ms !== undefined) retries++;
+    if (retries >= this.limits.per_name / 2) return Infinity;
+    return Math.max(dueOf(this.#retries), this.#probe_ms ?? -Infinity);
   }
 
   open(call: PendingCall, now_ms: number): Attempt {
@@ -78,40 +92,56 @@ export class CallQueue {
     const attempt: Attempt = { call, queue: this, at_ms: now_ms, state: 'waiting', ...about };
     this.#open++;
     // Without a target, nothing would ever remove it from the heap.
-    if (this.program !== undefined) this.#waiting.push(attempt);
+    if (this.target !== undefined) this.#first_attempts.push(attempt);
     return attempt;
   }
 
   /** Marks the call that `next_ms` refers to as running and returns it. */
-  take(): Attempt | undefined {
-    const attempt = this.#waiting.pop();
+  take(now_ms: number): Attempt | undefined {
+    const isRetry = this.#retry_ms < dueOf(this.#first_attempts);
+    const attempt = (isRetry ? this.#retries : this.#first_attempts).pop();
     if (attempt === undefined) return undefined;
+    if (isRetry && this.#probe_ms !== undefined) this.#probe_ms = now_ms + PROBE_INTERVAL_MS;
     attempt.state = 'busy';
-    this.#busy++;
+    this.#busy.add(attempt);
     return attempt;
   }
 
-  /**
-   * Schedules a retry and returns its delay. While a service is failing, only one call at a time probes it.
-   */
-  putBack(attempt: Attempt, reason: string, now_ms: number): number {
-    const pause_ms = Math.min(FIRST_PAUSE_MS * 2 ** (attempt.tries - 1), MAX_PAUSE_MS);
-    Object.assign(attempt, { reason, at_ms: now_ms + pause_ms, state: 'waiting', run: undefined });
+  /** Schedules a retry and returns its delay. */
+  putBack(attempt: Attempt, { reason, retry_after_ms = 0 }: CallEnd, now_ms: number): number {
+    const backoff_ms = Math.min(FIRST_PAUSE_MS * 2 ** (attempt.tries - 1), MAX_PAUSE_MS);
+    const pause_ms = Math.max(backoff_ms, Math.min(retry_after_ms, MAX_RETRY_AFTER_MS));
+    Object.assign(attempt, { reason, at_ms: now_ms + pause_ms, state: 'waiting' });
     attempt.failing_ms ??= now_ms;
-    this.#busy--;
-    this.#limit = 1;
-    this.#waiting.push(attempt);
+    this.#busy.delete(attempt);
+    this.#probe_ms ??= now_ms;
+    this.#retries.push(attempt);
     return pause_ms;
   }
 
-  /** Raises the concurrency limit after the service has responded. */
+  /** Stops pacing the retries, because the service has responded. */
   answered(): void {
-    this.#limit = Math.min(2 * this.#limit, MAX_BUSY);
+    this.#probe_ms = undefined;
+  }
+
+  /** Frees the slot of a call and schedules no further attempt. */
+  retire(attempt: Attempt): void {
+    attempt.state = 'idle';
+    this.#busy.delete(attempt);
   }
 
   close(attempt: Attempt): void {
-    if (attempt.state === 'busy') this.#busy--;
-    attempt.state = 'closed';
+    this.retire(attempt);
     this.#open--;
   }
+}
+
+function newHeap(): Heap<Attempt> {
+  return new Heap((a, b) => a.at_ms <= b.at_ms);
+}
+
+/** Returns the time of the first call in the heap that is still waiting. */
+function dueOf(heap: Heap<Attempt>): number {
+  while (heap.first?.state === 'idle') heap.pop();
+  return heap.first?.at_ms ?? Infinity;
 }

@@ -9,53 +9,17 @@ import { AppChild, STOP_GRACE_MS } from '../../process/app-child.js';
 import { logOutput } from '../../process/app-output.js';
 import { AppPipes } from '../../process/app-pipes.js';
 import { errorCode } from '../../common/errors.js';
-import { printable, type Log } from '../../common/logging.js';
+import type { Log } from '../../common/logging.js';
+import { CALL_TIMEOUT_MS, type AttemptOptions, type CallEnd, type CommandTarget } from './target.js';
 
 const openFile = promisify(open);
 const writeFile = promisify(write);
 const closeFile = promisify(close);
 
-/** Time after which a call's process is terminated. */
-export const CALL_TIMEOUT_MS = 60_000;
-
-/** How much of standard error is retained as the failure reason. */
-const MAX_REASON_LENGTH = 1000;
-
-/** The program that performs a call. */
-export interface CallProgram {
-  readonly name: string;
-  readonly file: string;
-  readonly args: readonly string[];
-  readonly env: Readonly<Record<string, string | undefined>>;
-  /** Whether it is `paxosd post`, whose standard error contains the failure reason and no secrets. */
-  readonly is_post: boolean;
-  /** Whether it must run at most once per call. */
-  readonly is_once: boolean;
-}
-
-/** The result of one attempt. */
-export interface CallEnd {
-  /** `again`: a temporary failure. */
-  readonly outcome: 'done' | 'refused' | 'again';
-  /** Its standard output without the final newline; undefined if that is too long or not UTF-8. */
-  readonly answer: string | undefined;
-  /** For example `exited with code 3` or `503 Service Unavailable`. */
-  readonly reason: string;
-  /** Whether a process was started and so may have had an effect. */
-  readonly has_begun: boolean;
-}
-
-export interface CallRunOptions {
-  readonly program: CallProgram;
-  /** The idempotency key. */
-  readonly key: string;
-  /** The program's standard input. */
-  readonly value: string;
-  readonly timeout_ms?: number;
+export interface CallRunOptions extends AttemptOptions {
+  readonly program: CommandTarget;
   readonly grace_ms?: number;
   readonly log: Log;
-  /** Called once, when the process and its process group have exited. */
-  readonly onOver: (end: CallEnd) => void;
 }
 
 /** Exit codes that indicate a permanent refusal: EX_USAGE to EX_CONFIG in sysexits.h. */
@@ -74,12 +38,14 @@ export function outcomeOfCode(code: number | undefined): CallEnd['outcome'] {
   return isRefusal ? 'refused' : 'again';
 }
 
-/** One attempt of a call: a process in its own process group, which is terminated with the node. */
+/**
+ * One attempt of a call to a command: a process in its own process group, which is terminated with the node.
+ * `onOver` is called when the entire group has exited.
+ */
 export class CallRun {
   readonly #options: CallRunOptions;
   readonly #answer: Uint8Array[] = [];
   #answer_bytes = 0;
-  #stderr = '';
   #child: AppChild | undefined;
   #timer: NodeJS.Timeout | undefined;
   #isLate = false;
@@ -155,13 +121,9 @@ export class CallRun {
       this.#open--;
       this.#finishIfDone();
     });
-    if (name === 'stderr' && !program.is_post) return logOutput(stream, name, log, program.name);
+    if (name === 'stderr') return logOutput(stream, name, log, program.name);
     stream.on('error', () => undefined);
     stream.on('data', (part: Uint8Array) => {
-      if (name === 'stderr') {
-        this.#stderr = `${this.#stderr}${Buffer.from(part).toString()}`.slice(-MAX_REASON_LENGTH);
-        return;
-      }
       this.#answer_bytes += part.length;
       if (this.#answer_bytes <= MAX_VALUE_COST) this.#answer.push(part);
     });
@@ -179,17 +141,11 @@ export class CallRun {
     this.#isOver = true;
     const { timeout_ms = CALL_TIMEOUT_MS, onOver } = this.#options;
     const { reason, code } = this.#gone;
-    const last =
-      this.#stderr
-        .trimEnd()
-        .split('\n')
-        .at(-1)
-        ?.replace(/^paxosd: (refused: )?/, '') ?? '';
     onOver({
       outcome: this.#isLate ? 'again' : outcomeOfCode(code),
       answer: this.#text(),
       has_begun: this.#child?.pid !== undefined,
-      reason: this.#isLate ? `timed out after ${timeout_ms / 1000} s` : printable(last) || reason,
+      reason: this.#isLate ? `timed out after ${timeout_ms / 1000} s` : reason,
     });
   }
 

@@ -1,17 +1,25 @@
 import { fitsDatagram } from '../../core/types/value.js';
-import { BEGUN_BEFORE, type PendingCall } from '../../core/types/pending-action.js';
+import { beginsOfRound, BEGUN_BEFORE, type PendingCall } from '../../core/types/pending-action.js';
 import { decreeOfSystemEntry, type CallOutcome } from '../../core/types/system-entry.js';
 import type { After } from '../../driver/ports.js';
-import { CallRun, type CallEnd, type CallProgram, type CallRunOptions } from './call-run.js';
+import { CallRun } from './call-run.js';
 import { Counters } from '../../common/counters.js';
-import { limitedLog, type Log } from '../../common/logging.js';
+import { limitedLog, printable, type Log } from '../../common/logging.js';
 import { CallQueue, type Attempt, type CallEntry } from './call-queue.js';
+import {
+  isTargetName,
+  type AttemptOptions,
+  type CallEnd,
+  type CallTarget,
+  type RunningAttempt,
+} from './target.js';
+import { runUrl } from './url-run.js';
 
-/** Maximum number of concurrent calls, each of which is at least one process. */
-const MAX_BUSY = 16;
+/** Maximum wait for running calls before a planned stop. Service managers commonly kill after 30 s. */
+export const DRAIN_TIMEOUT_MS = 20_000;
 
 /** Minimum interval between checks of the running calls against the pending ones. */
-const POLL_MS = 20;
+const POLL_MS = 10;
 
 /**
  * The interval between full scans grows with the number of pending calls. During an outage 100,000 may be
@@ -30,7 +38,7 @@ const MAX_SHOWN = 32;
 
 export interface CallsOptions {
   /** The call targets, by name. */
-  readonly programs: ReadonlyMap<string, CallProgram>;
+  readonly programs: ReadonlyMap<string, CallTarget>;
   /** The pending calls, by key; undefined while the application is replaying the log. */
   readonly open: () => ReadonlyMap<string, PendingCall> | undefined;
   /** Proposes an entry about a call. The proposal may be lost. */
@@ -39,11 +47,15 @@ export interface CallsOptions {
   readonly round: () => number | undefined;
   /** Returns the idempotency key of a call. */
   readonly keyOf: (call: PendingCall) => string;
+  /** Whether the application is known to have replayed the entry of this call differently. */
+  readonly isDivergent: (call: PendingCall) => boolean;
+  /** The cluster time, with which deadlines are compared. */
+  readonly time_ms: () => number;
   readonly now_ms: () => number;
   readonly after: After;
   readonly log: Log;
-  /** Replaces the process runner in tests. */
-  readonly run?: (options: CallRunOptions) => Pick<CallRun, 'end'>;
+  /** Replaces processes and connections in tests. */
+  readonly run?: (target: CallTarget, options: AttemptOptions) => RunningAttempt;
 }
 
 /** Summary of the pending calls with one name. */
@@ -72,6 +84,9 @@ export interface CallsStatus {
 /**
  * Performs the application's outbound calls while this node leads. Each call is retried, here or by the next
  * leader, with the same idempotency key until its outcome is logged.
+ *
+ * The key of a call is logged before its first attempt. An application that later replays the entry
+ * differently therefore finds a foreign key in the log, and does not repeat the call under a new one.
  */
 export class Calls {
   readonly #options: CallsOptions;
@@ -83,6 +98,8 @@ export class Calls {
   /** Time of the next full scan of the pending calls. */
   #compare_ms = -Infinity;
   readonly #ended = new Counters<string>();
+  /** The callers of `drain`. Each callback is called once no attempt is busy. */
+  readonly #drains = new Set<() => void>();
   #cancelPoll: (() => void) | undefined;
   #cancelTimer: (() => void) | undefined;
 
@@ -110,6 +127,36 @@ export class Calls {
     this.#cancelPoll = this.#cancelTimer = undefined;
     this.#compare_ms = -Infinity;
     this.#queues.clear();
+    this.#notifyDrained();
+  }
+
+  /**
+   * Starts no further attempts until the returned function is called. Calls `onDrained` once, possibly
+   * synchronously, when the outcomes of the running attempts are logged or after `DRAIN_TIMEOUT_MS`.
+   */
+  drain(onDrained: () => void): () => void {
+    const { after, log } = this.#options;
+    let isWaiting = true;
+    const finish = (): void => {
+      cancel();
+      if (!isWaiting) return;
+      isWaiting = false;
+      onDrained();
+    };
+    const cancel = after(DRAIN_TIMEOUT_MS, finish);
+    this.#drains.add(finish);
+    if (this.#busy.size > 0) {
+      const text = `waiting up to ${DRAIN_TIMEOUT_MS / 1000} s for running calls before giving up leadership`;
+      log('info', 'call-drain', text, { calls: this.#busy.size });
+    } else finish();
+    return () => {
+      cancel();
+      if (this.#drains.delete(finish)) this.poll();
+    };
+  }
+
+  #notifyDrained(): void {
+    if (this.#busy.size === 0) for (const finish of [...this.#drains]) finish();
   }
 
   /** Number of call names being tracked. */
@@ -128,7 +175,7 @@ export class Calls {
     return [...first].map(([name, { attempt, open }]) => ({
       name,
       open,
-      is_named: attempt.queue.program !== undefined,
+      is_named: attempt.queue.target !== undefined,
       tries: attempt.tries,
       reason: attempt.reason,
       next_in_ms: attempt.state === 'busy' ? null : Math.max(0, attempt.at_ms - now_ms),
@@ -152,7 +199,8 @@ export class Calls {
     if (open === undefined) return;
     for (const attempt of this.#busy) this.#follow(attempt, open.get(attempt.call.key));
     if (this.#options.now_ms() >= this.#compare_ms) this.#compare(open);
-    this.#beginDue(open);
+    if (this.#drains.size > 0) this.#notifyDrained();
+    else this.#beginDue(open);
   }
 
   #compare(open: ReadonlyMap<string, PendingCall>): void {
@@ -169,15 +217,15 @@ export class Calls {
   #queueOf(name: string): CallQueue {
     let queue = this.#queues.get(name);
     if (queue !== undefined) return queue;
-    const program = this.#options.programs.get(name);
-    queue = new CallQueue(name, program);
+    queue = new CallQueue(name, this.#options.programs.get(name));
     this.#queues.set(name, queue);
-    if (program === undefined)
-      this.#log(
-        'warn',
-        'call-unnamed',
-        `no target is configured for call ${name}, so it remains pending; start this node with --call ${name}=…`,
-      );
+    if (queue.target === undefined) {
+      const remedy = isTargetName(name)
+        ? `start this node with --call ${name}=…`
+        : 'the name is not valid for --call, so correct it in the application';
+      const text = `no target is configured for call ${printable(name)}, so it remains pending; ${remedy}`;
+      this.#log('warn', 'call-unnamed', text);
+    }
     return queue;
   }
 
@@ -185,52 +233,56 @@ export class Calls {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
     const now_ms = this.#options.now_ms();
-    const queues = [...this.#queues.values()];
-    let busy = queues.reduce((sum, queue) => sum + queue.busy, 0);
-    while (busy < MAX_BUSY) {
-      const due = queues.filter(({ next_ms }) => next_ms <= now_ms);
+    for (;;) {
+      const ready = this.#queuesWithRoom();
       // Serve the queue with the fewest running calls first, so that none starves.
-      const queue = due.reduce<CallQueue | undefined>(
-        (best, one) => (best && best.busy <= one.busy ? best : one),
-        undefined,
-      );
-      const attempt = queue?.take();
-      if (attempt === undefined) break;
-      const call = open.get(attempt.call.key);
-      if (call === undefined) {
-        this.#close(attempt);
-        continue;
+      const [queue] = ready.filter(({ next_ms }) => next_ms <= now_ms).sort((a, b) => a.busy - b.busy);
+      const attempt = queue?.take(now_ms);
+      if (attempt === undefined) {
+        const next_ms = Math.min(...ready.map((one) => one.next_ms));
+        if (next_ms < Infinity)
+          this.#cancelTimer = this.#options.after(next_ms - now_ms, () => this.#advance());
+        return;
       }
-      attempt.call = call;
-      this.#busy.add(attempt);
-      busy++;
-      this.#begin(attempt);
+      const call = open.get(attempt.call.key);
+      if (call === undefined) this.#close(attempt);
+      else {
+        attempt.call = call;
+        this.#busy.add(attempt);
+        this.#begin(attempt);
+      }
     }
-    const next_ms = Math.min(...queues.map((queue) => queue.next_ms));
-    if (busy < MAX_BUSY && next_ms < Infinity)
-      this.#cancelTimer = this.#options.after(Math.max(next_ms - now_ms, 0), () => this.#advance());
+  }
+
+  /** Returns the queues whose kind of target is below its total limit. */
+  #queuesWithRoom(): CallQueue[] {
+    const queues = [...this.#options.programs.keys()].flatMap((name) => this.#queues.get(name) ?? []);
+    return queues.filter(
+      ({ limits }) =>
+        queues.reduce((sum, one) => sum + (one.limits === limits ? one.busy : 0), 0) < limits.total,
+    );
   }
 
   /**
-   * Starts an attempt. An at-most-once call runs only after this node's start record is logged. If the log
-   * has a start record from another round, the outcome is unknown.
+   * Takes the next step of a busy attempt: logs its start record, runs it, or gives it up. An at-most-once
+   * call runs only if the start record is this node's.
    */
   #begin(attempt: Attempt): void {
-    const { call, queue, begins } = attempt;
-    if (call.begun === BEGUN_BEFORE)
-      return this.#settle(
-        attempt,
-        'unknown',
-        '',
-        'another version of the application may already have made this call',
-      );
-    if (queue.program?.is_once !== true) return this.#run(attempt);
-    if (call.begun === undefined) {
-      attempt.begins ??= this.#options.round();
-      return this.#propose(attempt, { of: call.key, begins: attempt.begins });
-    }
-    if (call.begun === begins) return this.#run(attempt);
-    this.#settle(attempt, 'unknown', '', 'a previous leader started this call and did not log its outcome');
+    const { call, queue } = attempt;
+    const { time_ms, isDivergent, round } = this.#options;
+    // `AlarmScheduler` logs the outcome of a call whose deadline has passed.
+    if ((call.until_ms ?? Infinity) <= time_ms()) {
+      this.#busy.delete(attempt);
+      queue.retire(attempt);
+    } else if (call.begun === BEGUN_BEFORE || (call.begun === undefined && isDivergent(call))) {
+      const reason = 'another version or run of the application may already have made this call';
+      this.#settle(attempt, 'unknown', '', reason);
+    } else if (call.begun === undefined) {
+      attempt.begins ??= beginsOfRound(round() ?? 0);
+      this.#propose(attempt, { of: call.key, begins: attempt.begins });
+    } else if (queue.target?.is_once === true && call.begun !== attempt.begins)
+      this.#settle(attempt, 'unknown', '', 'a previous leader started this call and did not log its outcome');
+    else this.#run(attempt);
   }
 
   /** Updates an attempt with the logged state of its call; `call` is undefined once it is finished. */
@@ -245,32 +297,33 @@ export class Calls {
 
   #run(attempt: Attempt): void {
     const { call, queue } = attempt;
-    const { run = (options) => new CallRun(options), keyOf, log } = this.#options;
-    if (queue.program === undefined) return;
+    const { run = (target, options) => this.#start(target, options), keyOf } = this.#options;
+    if (queue.target === undefined) return;
     attempt.tries++;
-    attempt.run = run({
-      program: queue.program,
-      value: call.value,
-      log,
-      key: keyOf(call),
-      onOver: (end) => this.#over(attempt, end),
-    });
+    const onOver = (end: CallEnd): void => this.#over(attempt, end);
+    attempt.run = run(queue.target, { value: call.value, key: keyOf(call), onOver });
   }
 
-  #over(attempt: Attempt, { outcome, answer, reason, has_begun }: CallEnd): void {
+  #start(target: CallTarget, options: AttemptOptions): RunningAttempt {
+    if ('service' in target) return runUrl(target.service, options);
+    return new CallRun({ ...options, program: target, log: this.#options.log });
+  }
+
+  #over(attempt: Attempt, end: CallEnd): void {
+    const { outcome, answer, reason, has_begun } = end;
     const { queue, state } = attempt;
-    if (state === 'closed') return;
+    if (state !== 'busy') return;
     attempt.run = undefined;
     if (outcome !== 'again') {
       queue.answered();
       if (answer === undefined) this.#warnResponseDropped(queue.name);
       this.#settle(attempt, outcome, answer ?? '', reason);
-    } else if (queue.program?.is_once === true && has_begun) {
+    } else if (queue.target?.is_once === true && has_begun) {
       this.#settle(attempt, 'unknown', '', reason);
     } else {
       this.#ended.count(`${queue.name} again`);
       this.#busy.delete(attempt);
-      const pause_ms = queue.putBack(attempt, reason, this.#options.now_ms());
+      const pause_ms = queue.putBack(attempt, end, this.#options.now_ms());
       const text = `${queue.name}: ${reason}; retrying the call in ${pause_ms / 1000} s`;
       this.#log('warn', 'call-again', text, { call: attempt.call.key, tries: attempt.tries });
       this.#advance();

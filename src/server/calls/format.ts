@@ -1,4 +1,5 @@
 import type { CallsSummary } from './calls.js';
+import { isTargetName } from './target.js';
 
 /** A call that fails for longer is reported as a problem. Redeploying a service takes less. */
 const LONG_MS = 60_000;
@@ -28,6 +29,13 @@ export function callProblems(
   calls: readonly CallsSummary[],
 ): { readonly text: string; readonly advice: string; readonly command?: string }[] {
   return calls.flatMap(({ name, is_named, reason, failing_ms }) => {
+    if (!isTargetName(name))
+      return [
+        {
+          text: `The application calls ${JSON.stringify(name)}, which is not a valid target name.`,
+          advice: 'The call remains pending until its deadline. Correct the name in the application.',
+        },
+      ];
     if (!is_named)
       return [
         {

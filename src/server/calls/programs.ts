@@ -1,20 +1,15 @@
-import { join } from 'node:path';
 import { checkCommand, inheritedEnvironment, splitCommand } from '../../process/app-command.js';
-import type { CallProgram } from './call-run.js';
 import { readHeaders } from './headers.js';
-import { isUrl, readService } from './service.js';
+import { isUrl, readService, type Service } from './service.js';
+import { isTargetName, type CallTarget } from './target.js';
 import { printable, type Log } from '../../common/logging.js';
 import { OptionError, type AgentOptions } from '../common/options.js';
-import { packageFolder } from '../common/version.js';
 
 /** A parsed flag value such as `pay=https://pay.example/charges`. */
 interface Named {
   readonly name: string;
   readonly command: string;
 }
-
-/** Restricted because names appear in metrics and log lines. */
-const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 
 /** Parses `NAME=COMMAND`. Throws an OptionError. */
 export function readCall(text: string, flag: string): Named {
@@ -25,7 +20,7 @@ export function readCall(text: string, flag: string): Named {
     throw new OptionError(
       `${flag}: "${printable(text)}" has no name; expected NAME=COMMAND, such as ${example}`,
     );
-  if (!NAME.test(name))
+  if (!isTargetName(name))
     throw new OptionError(
       `${flag}: "${printable(name)}" is not a valid name; use up to 64 ` +
         `letters, digits, dots, hyphens and underscores, such as ${example}`,
@@ -43,8 +38,8 @@ export const CALL_ONCE = '--call-once';
 export async function callPrograms(
   { calls = [], once_calls = [] }: Pick<AgentOptions, 'calls' | 'once_calls'>,
   log: Log,
-): Promise<ReadonlyMap<string, CallProgram>> {
-  const programs = new Map<string, CallProgram>();
+): Promise<ReadonlyMap<string, CallTarget>> {
+  const programs = new Map<string, CallTarget>();
   const all = [
     ...calls.map((text) => [text, CALL] as const),
     ...once_calls.map((text) => [text, CALL_ONCE] as const),
@@ -58,28 +53,27 @@ export async function callPrograms(
   return programs;
 }
 
-async function programOf({ name, command }: Named, flag: string, log: Log): Promise<CallProgram> {
+async function programOf({ name, command }: Named, flag: string, log: Log): Promise<CallTarget> {
   const is_once = flag === CALL_ONCE;
   const options = { command, flag: `${flag} ${name}=`, ownCommands: {}, env: process.env };
   const env = inheritedEnvironment(options);
   const words = splitCommand(command);
-  if (typeof words !== 'string' && isUrl(words[0] ?? '')) {
-    await checkService(words, `${flag} ${name}`, log);
-    const script = join(packageFolder(), 'dist', 'src', 'cli', 'post.js');
-    return { name, file: process.execPath, args: [script, ...words], env, is_post: true, is_once };
-  }
+  if (typeof words !== 'string' && isUrl(words[0] ?? ''))
+    return { name, service: await checkService(words, `${flag} ${name}`, log), is_once };
   const checked = await checkCommand(options);
   if (!checked.ok) throw new OptionError(checked.text);
   if (checked.note !== undefined) log('info', 'call-command', checked.note);
-  return { name, file: checked.file, args: checked.args, env, is_post: false, is_once };
+  return { name, file: checked.file, args: checked.args, env, is_once };
 }
 
 /** Rejects at startup a configuration that would fail on every call. */
-async function checkService(words: readonly string[], flag: string, log: Log): Promise<void> {
+async function checkService(words: readonly string[], flag: string, log: Log): Promise<Service> {
   try {
-    const { headers } = readService(words);
+    const service = readService(words);
+    const { headers } = service;
     if (headers !== undefined)
       await readHeaders(headers, (text) => log('warn', 'call-command', `${flag}: ${text}`));
+    return service;
   } catch (error) {
     throw new OptionError(`${flag}: ${error instanceof Error ? error.message : String(error)}`);
   }

@@ -28,7 +28,7 @@ export function readUrl(text: string): URL {
   return url;
 }
 
-/** Parses the arguments of `paxosd post`. Throws an Error. */
+/** Parses a URL target and its options. Throws an Error. */
 export function readService(words: readonly string[]): Service {
   const { values, positionals } = parseArgs({
     args: [...words],

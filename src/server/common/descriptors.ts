@@ -8,6 +8,9 @@ import type { AgentOptions } from './options.js';
  */
 const OWN_DESCRIPTORS = 112;
 
+/** Reserved in addition if the node has call targets: one connection for each concurrent call to a URL. */
+const CALL_DESCRIPTORS = 64;
+
 /** HTTP connections get one in this many of the remaining descriptors, within these bounds. */
 const HTTP_SHARE = 16;
 const MIN_HTTP_CONNECTIONS = 8;
@@ -51,11 +54,14 @@ export function shareDescriptors(
     limits: wanted,
     http,
     reserved_descriptors = 0,
-  }: Pick<AgentOptions, 'limits' | 'http' | 'reserved_descriptors'>,
+    calls = [],
+    once_calls = [],
+  }: Pick<AgentOptions, 'limits' | 'http' | 'reserved_descriptors' | 'calls' | 'once_calls'>,
   descriptors = descriptorLimit(),
 ): Shares {
   const limits = { ...DEFAULT_LISTENER_LIMITS, ...wanted };
-  const room = Math.max(0, descriptors - OWN_DESCRIPTORS - reserved_descriptors);
+  const own = OWN_DESCRIPTORS + (calls.length + once_calls.length > 0 ? CALL_DESCRIPTORS : 0);
+  const room = Math.max(0, descriptors - own - reserved_descriptors);
   const http_connections = within(room / HTTP_SHARE, MIN_HTTP_CONNECTIONS, MAX_HTTP_CONNECTIONS);
   const left = room - (http === undefined ? 0 : 2 * http_connections);
   const passing = within(room / PASSING_SHARE, MIN_PASSING, MAX_PASSING);

@@ -18,6 +18,8 @@ export interface HandoverOptions {
   /** Why this node's application could not replace the leader's; undefined if it could. */
   readonly noSubstitute: () => string | undefined;
   readonly now_ms: () => number;
+  /** `Calls.drain`: a planned transfer waits for the running outbound calls. */
+  readonly drainCalls?: ((onDrained: () => void) => () => void) | undefined;
 }
 
 /** The new leader, or the reason why the transfer failed. */
@@ -65,9 +67,12 @@ export class Handover {
     this.#is_stopping = true;
     this.#options.peers.greetAll();
     await this.#attempt?.ended;
+    // Also without a successor, and never resumed.
+    const { drainCalls = drainNothing } = this.#options;
+    await new Promise<void>((resolve) => void drainCalls(resolve));
     const successor = this.#best();
     if (this.#options.state.proposer.reign === undefined || successor === undefined) return;
-    await this.#handOver(successor);
+    await this.#handOver(successor, drainNothing);
   }
 
   /**
@@ -85,7 +90,8 @@ export class Handover {
     if (now_ms() - this.#stuck_ms < request_timeout_ms || this.is_under_way) return;
     this.#stuck_ms = undefined;
     const successor = this.#best();
-    if (successor !== undefined) void this.#handOver(successor);
+    // The application could not receive the outcomes of calls.
+    if (successor !== undefined) void this.#handOver(successor, drainNothing);
   }
 
   /** Transfers leadership to the member with index `to`, or to the best successor if `to` is undefined. */
@@ -133,21 +139,33 @@ export class Handover {
     this.#attempt?.end(undefined);
   }
 
-  #handOver(to: AgentIndex): Promise<AgentIndex | undefined> {
+  #handOver(
+    to: AgentIndex,
+    drain = this.#options.drainCalls ?? drainNothing,
+  ): Promise<AgentIndex | undefined> {
     const { driver, after, state } = this.#options;
     // Three steps take up to one leader timeout each: draining requests, the successor's election and its
     // announcement.
     const limit_ms = Math.min(3 * state.config.leader_timeout_ms, MAX_HAND_OVER_MS);
     let tell: (leader: AgentIndex | undefined) => void = () => undefined;
     const ended = new Promise<AgentIndex | undefined>((resolve) => (tell = resolve));
+    let cancel = (): void => undefined;
+    let resumeCalls = (): void => undefined;
     const end = (leader: AgentIndex | undefined): void => {
       this.#attempt = undefined;
       cancel();
+      resumeCalls();
       tell(leader);
     };
-    const cancel = after(limit_ms, () => end(undefined));
-    this.#attempt = { to, ended, end };
-    driver.dispatch({ type: 'hand-over', successor: to });
+    const attempt = { to, ended, end };
+    this.#attempt = attempt;
+    resumeCalls = drain(() => {
+      // Leadership may have been lost during the wait.
+      if (drain !== drainNothing && state.proposer.reign === undefined) return end(state.election.leader);
+      cancel = after(limit_ms, () => end(undefined));
+      driver.dispatch({ type: 'hand-over', successor: to });
+    });
+    if (this.#attempt !== attempt) resumeCalls();
     return ended;
   }
 
@@ -169,6 +187,11 @@ export class Handover {
     const able = this.#others.filter((peer) => this.#whyNot(peer) === undefined);
     return able.sort((a, b) => silenceOf(a) - silenceOf(b))[0];
   }
+}
+
+function drainNothing(onDrained: () => void): () => void {
+  onDrained();
+  return () => undefined;
 }
 
 function refused(text: string): Outcome {

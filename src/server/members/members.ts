@@ -5,7 +5,7 @@ import type { ClientListener } from '../../net/clients/client-listener.js';
 import type { Log } from '../../common/logging.js';
 import { MembershipChanges } from './changes.js';
 import type { Driver } from '../../driver/driver.js';
-import { Handover } from './handover.js';
+import { Handover, type HandoverOptions } from './handover.js';
 import { memberList, type MemberListExtras, type MemberList } from './member-list.js';
 import { PendingAddressChanges } from './pending-address-changes.js';
 import type { Peers } from './peers.js';
@@ -24,6 +24,7 @@ export interface MembersOptions {
   readonly noSubstitute: () => string | undefined;
   /** Offset of a member's clock from the cluster time; undefined if unknown or if the time is not in use. */
   readonly clockAhead_ms: MemberListExtras['clockAhead_ms'];
+  readonly drainCalls?: HandoverOptions['drainCalls'];
   /** Sends the current member addresses to clients. */
   readonly notifyClients: () => void;
   readonly log: Log;
@@ -48,6 +49,7 @@ export class Members {
       peers,
       driver,
       noSubstitute,
+      drainCalls: options.drainCalls,
       after: afterTimeout,
       now_ms: () => performance.now(),
     });

@@ -1,10 +1,6 @@
 import { expect } from 'chai';
-import {
-  CallRun,
-  outcomeOfCode,
-  type CallEnd,
-  type CallRunOptions,
-} from '../../../src/server/calls/call-run.js';
+import { CallRun, outcomeOfCode, type CallRunOptions } from '../../../src/server/calls/call-run.js';
+import type { CallEnd } from '../../../src/server/calls/target.js';
 import { gone, isAlive } from '../../support/process.js';
 
 /** Longer than a shell takes to begin on a busy machine. */
@@ -20,7 +16,6 @@ describe('a program that is called', () => {
         file: '/bin/sh',
         args: ['-c', script],
         env: process.env,
-        is_post: false,
         is_once: false,
       },
       key: '5.2.3af4868b88fae430',
@@ -77,14 +72,9 @@ describe('a program that is called', () => {
     expect(await call('head -c 3000000 /dev/zero')).to.include({ outcome: 'done', answer: undefined });
   });
 
-  it('shows in the log what it says beside; of a URL that is the reason', async () => {
+  it('logs its standard error', async () => {
     await call('echo out of paper >/dev/stderr');
     expect(lines).to.include('call-output: pay | out of paper');
-    const program = {
-      ...options('echo "paxosd: 503 Service Unavailable" >&2; exit 1').program,
-      is_post: true,
-    };
-    expect(await call('', { program })).to.include({ outcome: 'again', reason: '503 Service Unavailable' });
   });
 
   it('is ended with all that it has started, when its time is up or nobody wants it any more', async () => {

@@ -1,10 +1,11 @@
 import { expect } from 'chai';
 import { BEGUN_BEFORE, type PendingCall } from '../../../src/core/types/pending-action.js';
-import type { CallEnd, CallProgram, CallRunOptions } from '../../../src/server/calls/call-run.js';
-import { Calls } from '../../../src/server/calls/calls.js';
+import type { AttemptOptions, CallEnd, CallTarget } from '../../../src/server/calls/target.js';
+import { Calls, DRAIN_TIMEOUT_MS } from '../../../src/server/calls/calls.js';
 import type { CallEntry } from '../../../src/server/calls/call-queue.js';
 
-interface Run extends CallRunOptions {
+interface Run extends AttemptOptions {
+  readonly target: CallTarget;
   isWanted: boolean;
 }
 
@@ -15,17 +16,29 @@ class Leader {
   readonly said: CallEntry[] = [];
   readonly lines: string[] = [];
   hasCaughtUp = true;
+  /** Whether start records are logged at once instead of being collected in `said`. */
+  logsStarts = true;
+  readonly divergent = new Set<string>();
   round: number | undefined = 7;
   readonly calls: Calls;
   #now_ms = 0;
   #timers: { readonly at_ms: number; readonly done: () => void }[] = [];
 
-  constructor(names: Readonly<Record<string, Partial<CallProgram>>> = { pay: {}, mail: {} }) {
-    const program = { file: 'true', args: [], env: {}, is_post: false, is_once: false };
+  constructor(names: Readonly<Record<string, Partial<CallTarget>>> = { pay: {}, mail: {} }) {
+    const program = { file: 'true', args: [], env: {}, is_once: false };
     this.calls = new Calls({
       programs: new Map(Object.entries(names).map(([name, more]) => [name, { ...program, name, ...more }])),
       open: () => (this.hasCaughtUp ? this.open : undefined),
-      propose: (said) => this.said.push(said),
+      propose: (entry) => {
+        const call = this.open.get(entry.of ?? '');
+        if (!this.logsStarts || entry.begins === undefined || call === undefined) this.said.push(entry);
+        else {
+          this.open.set(call.key, { ...call, begun: entry.begins });
+          this.calls.poll();
+        }
+      },
+      isDivergent: ({ key }) => this.divergent.has(key),
+      time_ms: () => this.#now_ms,
       round: () => this.round,
       keyOf: ({ key }) => `c1.${key}`,
       now_ms: () => this.#now_ms,
@@ -35,8 +48,8 @@ class Leader {
         return () => void (this.#timers = this.#timers.filter((other) => other !== timer));
       },
       log: (level, code, text) => this.lines.push(`${level} ${code}: ${text}`),
-      run: (options) => {
-        const run: Run = { ...options, isWanted: true };
+      run: (target, options) => {
+        const run: Run = { ...options, target, isWanted: true };
         this.runs.push(run);
         return { end: () => (run.isWanted = false) };
       },
@@ -129,33 +142,122 @@ describe('calls of the leader', () => {
     expect(leader.runs).to.have.length(12);
     for (let i = 0; i < 100; i++) leader.wish(`3.${i}`, 'mail');
     leader.pass(20);
-    expect(leader.runs.map(({ program }) => program.name).slice(12)).to.eql(['mail', 'mail', 'mail', 'mail']);
+    expect(leader.runs.map(({ target }) => target.name).slice(12)).to.eql(['mail', 'mail', 'mail', 'mail']);
     leader.finish(leader.runs[12]);
     leader.close('3.0');
     leader.pass(20);
-    expect(leader.runs[16]?.program.name).to.equal('mail');
+    expect(leader.runs[16]?.target.name).to.equal('mail');
   });
 
-  it('are made one by one while a service fails, and more at a time as it answers again', () => {
-    const leader = new Leader();
-    for (let i = 0; i < 40; i++) leader.wish(`2.${i}`);
-    leader.pass(20);
-    const running = (): Run[] => leader.runs.filter(({ isWanted }) => isWanted);
-    const end = (run: Run, how?: Partial<CallEnd>): void => {
-      run.isWanted = false;
-      leader.finish(run, how);
-      if (how === undefined) leader.close(run.key.slice(3));
+  it('are 32 at a time for a URL, whatever the commands do', () => {
+    const service = { url: new URL('http://127.0.0.1/'), inside: false };
+    const leader = new Leader({ pay: {}, mail: {}, a: { service }, b: { service }, c: { service } });
+    const counts = ['pay', 'mail', 'a', 'b', 'c'].map((name) => {
+      for (let i = 0; i < 100; i++) leader.wish(`2.${name}${i}`, name);
       leader.pass(20);
-    };
-    for (const run of running()) end(run, FAILED);
-    const counts = [running().length];
-    for (let i = 0; i < 4; i++) {
-      for (const run of running()) end(run);
-      counts.push(running().length);
+      return leader.runs.splice(0).length;
+    });
+    expect(counts).to.eql([12, 4, 32, 32, 0]);
+  });
+
+  it('are retried ten times a second while a service fails, and at full speed once it responds', () => {
+    const leader = new Leader();
+    for (let i = 0; i < 12; i++) leader.wish(`2.${i}`);
+    leader.pass(20);
+    for (const run of leader.runs.splice(0)) leader.finish(run, FAILED);
+    leader.pass(1250);
+    expect(leader.runs).to.have.length(3);
+    leader.finish(leader.runs[0]);
+    leader.close(leader.runs[0]?.key.slice(3) ?? '');
+    leader.pass(20);
+    expect(leader.runs).to.have.length(1 + 6);
+  });
+
+  it('start at once, however many others have failed and now hang', () => {
+    const leader = new Leader();
+    for (let i = 0; i < 12; i++) leader.wish(`2.${i}`);
+    leader.pass(20);
+    for (const run of leader.runs.splice(0)) leader.finish(run, FAILED);
+    leader.pass(30_000);
+    expect(leader.runs.splice(0), 'half of the slots').to.have.length(6);
+    for (const key of ['3.a', '3.b', '3.c']) leader.wish(key);
+    leader.pass(20);
+    expect(leader.runs.map(({ key }) => key)).to.have.members(['c1.3.a', 'c1.3.b', 'c1.3.c']);
+  });
+
+  it('wait as long as Retry-After requests, up to an hour', () => {
+    const leader = new Leader();
+    leader.wish('2.aa');
+    leader.pass(20);
+    for (const [retry_after_ms, pause_ms] of [
+      [30_000, 30_000],
+      [1, 2000],
+      [1e12, 3_600_000],
+    ] as const) {
+      leader.finish(leader.runs.pop(), { ...FAILED, retry_after_ms });
+      leader.pass(pause_ms - 1);
+      expect(leader.runs).to.have.length(0);
+      leader.pass(1);
+      expect(leader.runs).to.have.length(1);
     }
-    expect(counts[0]).to.equal(1);
-    expect(counts.slice(1, 3)).to.eql([2, 8]);
-    expect(counts[3]).to.equal(12);
+  });
+
+  it('start no attempt after their deadline', () => {
+    const leader = new Leader();
+    leader.pass(1000);
+    for (let i = 0; i < 20; i++) leader.wish(`1.${i}`, 'pay', { until_ms: 1000 });
+    leader.wish('2.while-logging', 'pay', { until_ms: 1015 });
+    leader.wish('3.before-retry', 'pay', { until_ms: 1500 });
+    leader.pass(20);
+    leader.finish(leader.runs[0], FAILED);
+    leader.pass(10_000);
+    expect(leader.runs.map(({ key }) => key)).to.eql(['c1.3.before-retry']);
+  });
+
+  it('start only after their key is in the log, and are repeated by the next leader', () => {
+    const leader = new Leader();
+    leader.logsStarts = false;
+    leader.wish('2.aa');
+    leader.wish('1.bb', 'pay', { begun: 6 });
+    leader.pass(500);
+    expect(leader.said).to.eql([{ of: '2.aa', begins: 7 }]);
+    expect(leader.runs.map(({ key }) => key)).to.eql(['c1.1.bb']);
+  });
+
+  it('are not made if the replay of their entry differs, unless the log has their key', () => {
+    const leader = new Leader();
+    leader.divergent.add('1.aa').add('2.bb');
+    leader.wish('1.aa');
+    leader.wish('2.bb', 'pay', { begun: 6 });
+    leader.pass(20);
+    expect(leader.said).to.eql([{ of: '1.aa', outcome: 'unknown' }]);
+    expect(leader.runs.map(({ key }) => key)).to.eql(['c1.2.bb']);
+  });
+
+  it('are drained before a planned stop: running ones are logged, and no new one starts', () => {
+    const leader = new Leader();
+    let drained = 0;
+    leader.calls.drain(() => drained++)();
+    expect(drained, 'nothing is running').to.equal(1);
+    leader.wish('2.aa');
+    leader.pass(20);
+    const resume = leader.calls.drain(() => drained++);
+    leader.wish('3.bb');
+    leader.finish(leader.runs[0]);
+    leader.pass(500);
+    expect([drained, leader.runs.length]).to.eql([1, 1]);
+    leader.close('2.aa');
+    leader.pass(20);
+    expect([drained, leader.runs.length]).to.eql([2, 1]);
+    resume();
+    leader.pass(20);
+    expect(leader.runs).to.have.length(2);
+    leader.calls.drain(() => drained++);
+    leader.pass(DRAIN_TIMEOUT_MS - 1);
+    expect(drained).to.equal(2);
+    leader.pass(1);
+    leader.calls.stop();
+    expect(drained, 'a call that hangs').to.equal(3);
   });
 
   it('are ended when the application has given them up, or when another node leads', () => {
@@ -217,7 +319,15 @@ describe('calls of the leader', () => {
 });
 
 describe('calls that must not happen twice', () => {
-  const once = (): Leader => new Leader({ pay: { is_once: true } });
+  const once = (): Leader => Object.assign(new Leader({ pay: { is_once: true } }), { logsStarts: false });
+
+  it('are made by the leader of round 0', () => {
+    const leader = Object.assign(once(), { round: 0, logsStarts: true });
+    leader.wish('2.aa');
+    leader.pass(20);
+    leader.finish(leader.runs[0]);
+    expect(leader.said).to.eql([{ of: '2.aa', outcome: 'done' }]);
+  });
 
   it('begin when the log says in which round', () => {
     const leader = once();
@@ -286,7 +396,7 @@ describe('calls that must not happen twice', () => {
   it('cost little while very many wait for a service, which gets them as fast as before when it is back', () => {
     const leader = new Leader();
     const count = 20_000;
-    for (let i = 0; i < count; i++) leader.wish(`${i}.aa`);
+    for (let i = 0; i < count; i++) leader.wish(`${i}.aa`, 'pay', { begun: 6 });
     let rounds = 0;
     const { open } = leader;
     open[Symbol.iterator] = () => {

@@ -31,4 +31,12 @@ describe('open calls in words', () => {
     const [unnamed] = callProblems([{ ...CALL, name: 'ship', is_named: false }]);
     expect(unnamed?.command).to.equal('paxosd start --call ship=COMMAND …');
   });
+
+  it('suggest no command for a name that --call would reject', () => {
+    const [problem] = callProblems([{ ...CALL, name: 'card; echo x #', is_named: false }]);
+    expect(problem?.text).to.equal(
+      'The application calls "card; echo x #", which is not a valid target name.',
+    );
+    expect(problem).to.not.have.property('command');
+  });
 });

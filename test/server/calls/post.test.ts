@@ -1,9 +1,13 @@
 import { once } from 'node:events';
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { Agent, createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { mock } from 'node:test';
 import { text } from 'node:stream/consumers';
 import { expect } from 'chai';
-import { addressesOf, outcomeOf, post, type Posting } from '../../../src/server/calls/post.js';
+import { addressesOf, outcomeOf, post, retryAfter_ms, type Posting } from '../../../src/server/calls/post.js';
+import type { CallEnd } from '../../../src/server/calls/target.js';
+import { runUrl } from '../../../src/server/calls/url-run.js';
+import { VERSION } from '../../../src/server/common/version.js';
 
 type Answer = (response: ServerResponse, request: IncomingMessage) => void;
 
@@ -68,14 +72,78 @@ describe('a value that is posted', () => {
       'content-type': 'application/json',
       authorization: 'Bearer secret',
       'content-length': '6',
+      'user-agent': `paxosd/${VERSION}`,
     });
   });
 
   it('is done, refused or to be tried again by the status', () => {
-    const by = { done: [200, 201, 204, 299], again: [408, 409, 425, 429, 500, 502, 503, 504, 599] };
-    const refused = [300, 301, 302, 307, 308, 400, 401, 403, 404, 410, 422, 451, 499];
+    const by = {
+      done: [200, 201, 204, 299, 303],
+      unknown: [302],
+      again: [408, 409, 425, 429, 500, 502, 503, 504, 599],
+    };
+    const refused = [300, 301, 307, 308, 400, 401, 403, 404, 410, 422, 451, 499, 501, 505];
     for (const [outcome, statuses] of Object.entries({ ...by, refused }))
       for (const status of statuses) expect(outcomeOf(status), String(status)).to.equal(outcome);
+  });
+
+  it('reads Retry-After as seconds or as a date', async () => {
+    answer = (response) => response.writeHead(429, { 'retry-after': '7' }).end();
+    expect(await post(posting())).to.include({ outcome: 'again', retry_after_ms: 7000 });
+    const date = 'Sun, 06 Nov 1994 08:49:37 GMT';
+    const formats = [
+      'Sun, 06 Nov 1994 08:50:37 GMT',
+      'Sunday, 06-Nov-94 08:50:37 GMT',
+      'Sun Nov  6 08:50:37 1994',
+    ];
+    for (const text of formats) expect(retryAfter_ms({ 'retry-after': text, date }), text).to.equal(60_000);
+    for (const text of ['', '-1', '1.5', 'soon', date])
+      expect(retryAfter_ms({ 'retry-after': text, date }), text).to.equal(undefined);
+  });
+
+  it('allows each address of a name several seconds to accept the connection', async () => {
+    const spy = mock.method(
+      Agent.prototype as Agent & { createConnection(options: object): unknown },
+      'createConnection',
+    );
+    await post(posting()).finally(() => spy.mock.restore());
+    expect(spy.mock.calls[0]?.arguments[0]).to.include({ autoSelectFamilyAttemptTimeout: 3000 });
+  });
+
+  it('counts as begun only after a connection was established, and can be cancelled', async () => {
+    const attempt = (
+      host: string,
+      onStarted?: (end: () => void) => void,
+      headers?: string,
+    ): Promise<CallEnd> =>
+      new Promise((onOver) => {
+        const run = runUrl(
+          { url: new URL(`http://${host}/`), inside: false, headers },
+          { key: 'k', value: '17', onOver },
+        );
+        onStarted?.(() => run.end());
+      });
+    const { host } = posting().url;
+    answer = (response) => response.writeHead(303, { location: '/notes' }).end('stored\n');
+    expect(await attempt(host)).to.eql({
+      outcome: 'done',
+      answer: 'stored',
+      reason: '303 See Other',
+      has_begun: true,
+    });
+    const cancelled = await attempt(host, (end) => (answer = end));
+    expect(cancelled).to.include({ outcome: 'again', reason: 'the request was cancelled', has_begun: true });
+    expect(await attempt(host, undefined, '/no/such/headers')).to.include({
+      outcome: 'again',
+      has_begun: false,
+    });
+    const closed = createServer().listen(0, LOOPBACK);
+    await once(closed, 'listening');
+    const { port } = closed.address() as AddressInfo;
+    await once(closed.close(), 'close');
+    const refused = await attempt(`${LOOPBACK}:${port}`);
+    expect(refused).to.include({ outcome: 'again', has_begun: false });
+    expect(refused.reason).to.include('ECONNREFUSED');
   });
 
   it('follows no redirect', async () => {

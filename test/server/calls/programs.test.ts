@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import type { CallProgram } from '../../../src/server/calls/call-run.js';
+import type { CallTarget } from '../../../src/server/calls/target.js';
 import { OptionError } from '../../../src/server/common/options.js';
 import { callPrograms } from '../../../src/server/calls/programs.js';
 
@@ -12,7 +12,7 @@ describe('what --call names', () => {
   before(async () => (folder = await mkdtemp(join(tmpdir(), 'paxosd-calls-'))));
   after(() => rm(folder, { recursive: true }));
 
-  const read = async (...calls: string[]): Promise<CallProgram[]> => [
+  const read = async (...calls: string[]): Promise<CallTarget[]> => [
     ...(await callPrograms({ calls }, () => undefined)).values(),
   ];
 
@@ -26,19 +26,16 @@ describe('what --call names', () => {
     expect(lines[0]).to.include(`warn: --call pay: --headers: ${headers} contains no headers`);
   });
 
-  it('is a command, split as a shell would, or a URL, which paxosd post calls', async () => {
+  it('is a command, split as a shell would, or a URL', async () => {
     const headers = join(folder, 'pay.headers');
     await writeFile(headers, 'Authorization: Bearer secret\n');
     const [mail, pay] = await read(
       `mail=/bin/echo -t 'a b'`,
       `pay=https://pay.example/charges?a=1&b=2 --headers ${headers} --inside`,
     );
-    expect(mail).to.deep.include({ name: 'mail', file: '/bin/echo', args: ['-t', 'a b'], is_post: false });
-    expect(pay).to.deep.include({ name: 'pay', file: process.execPath, is_post: true });
-    expect(pay?.args[0]).to.match(/dist\/src\/cli\/post\.js$/);
-    expect(pay?.args.slice(1)).to.eql([
-      ...['https://pay.example/charges?a=1&b=2', '--headers', headers, '--inside'],
-    ]);
+    expect(mail).to.deep.include({ name: 'mail', file: '/bin/echo', args: ['-t', 'a b'] });
+    const url = new URL('https://pay.example/charges?a=1&b=2');
+    expect(pay).to.eql({ name: 'pay', is_once: false, service: { url, headers, inside: true } });
   });
 
   it('is refused with a word about what to write', async () => {

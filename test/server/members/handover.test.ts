@@ -49,3 +49,32 @@ describe('server, a leader whose application can’t answer', () => {
     expect(calledAfter(5_000, undefined, [undefined, undefined])).to.deep.equal([]);
   });
 });
+
+describe('a planned leadership transfer', () => {
+  it('waits for the running calls, and resumes calls if it fails', async () => {
+    const events: string[] = [];
+    let onDrained = (): void => undefined;
+    const { state } = new OneAgent(0, 3).lead();
+    const peer = { refusal: undefined, is_present: true, heard_ms_ago: 0, behind: 0, release: '0.3.0' };
+    const handover = new Handover({
+      state,
+      peers: {
+        peerState: () => ({ ...peer, unfit: undefined, version: undefined }),
+        greetAll: () => undefined,
+      },
+      driver: { dispatch: ({ type }) => void events.push(type) },
+      after: () => () => undefined,
+      noSubstitute: () => undefined,
+      now_ms: () => 0,
+      drainCalls: (listener) => {
+        onDrained = listener;
+        return () => void events.push('resume');
+      },
+    });
+    const outcome = handover.transfer(agentIndex(1));
+    expect([events, handover.is_under_way]).to.eql([[], true]);
+    onDrained();
+    handover.over(agentIndex(0));
+    expect([events, (await outcome).ok]).to.eql([['hand-over', 'resume'], false]);
+  });
+});
