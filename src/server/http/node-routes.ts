@@ -36,9 +36,9 @@ function file(path: string, type: string): Route {
 }
 
 /**
- * Serves `/healthz` (liveness), `/readyz` (200 if a request would be served, otherwise 503 with the reason)
- * and `/status` (the full status as JSON). The first two need no token, so with a key their responses omit
- * all identifying details.
+ * Serves `/healthz` (liveness), `/readyz` (200 if a request would be served, otherwise 503 with the reason),
+ * `/primary` (200 if it would be served by this node itself) and `/status` (the full status as JSON). The
+ * first three need no token, so with a key their responses omit all identifying details.
  */
 export function stateRoutes(status: () => AgentStatus, is_guarded: boolean): Routes {
   const reading = (open_to: Route['open_to'], answer: () => Answer): Route => ({
@@ -54,6 +54,11 @@ export function stateRoutes(status: () => AgentStatus, is_guarded: boolean): Rou
         ? { ready, ...(reason !== null && { reason: forStrangers(reason) }) }
         : { ready, reason, leader, entries };
       return json(ready ? 200 : 503, told);
+    }),
+    '/primary': reading('everybody', () => {
+      const { ready, address, role, kept } = status();
+      const primary = ready && (kept === undefined ? role === 'leader' : kept.runs_on === address);
+      return json(primary ? 200 : 503, { primary });
     }),
     '/status': reading('read', () => json(200, status())),
   };

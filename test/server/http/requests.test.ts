@@ -82,7 +82,13 @@ describe('server: requests over HTTP', () => {
   let asked: unknown[] = [];
   /** What the cluster says next. */
   let reply: (value: string) => Answer = (value) => ({ value: `<${value}>`, entry: 5, id: 9, no: 1 });
-  const status = { ready: true, reason: null, leader: 'x', entries: {} } as unknown as AgentStatus;
+  const status = {
+    ready: true,
+    role: 'leader',
+    reason: null,
+    leader: 'x',
+    entries: {},
+  } as unknown as AgentStatus;
 
   const answer = (what: unknown, value: string): Promise<Answer> => {
     if (what !== undefined) asked.push(what);
@@ -447,7 +453,16 @@ describe('server: requests over HTTP', () => {
   });
 
   it('is described in docs/openapi.json, with each status and nothing else', async () => {
-    const states = ['/', '/openapi.json', '/healthz', '/readyz', '/status', '/cluster', '/metrics'];
+    const states = [
+      '/',
+      '/openapi.json',
+      '/healthz',
+      '/readyz',
+      '/primary',
+      '/status',
+      '/cluster',
+      '/metrics',
+    ];
     for (const path of states) expect((await ask('GET', path)).status, path).to.equal(200);
     expect((await ask('GET', '/openapi.json')).body).to.equal(text);
     expect((await ask('GET', '/recording')).status).to.equal(200);
@@ -456,11 +471,11 @@ describe('server: requests over HTTP', () => {
       break;
     }
     Object.assign(status, { ready: false });
-    expect((await ask('GET', '/readyz')).status).to.equal(503);
+    for (const path of ['/readyz', '/primary']) expect((await ask('GET', path)).status).to.equal(503);
     await serving({ record_bytes: 0 });
     expect((await ask('GET', '/recording')).status).to.equal(404);
     await serving({ fault: true });
-    for (const path of ['/readyz', '/status', '/cluster', '/metrics'])
+    for (const path of ['/readyz', '/primary', '/status', '/cluster', '/metrics'])
       expect((await ask('GET', path)).status, path).to.equal(500);
     for (const [method, path] of ALL) expect((await ask(method, path, bodyFor(method))).status).to.equal(500);
     expect([...seen].sort()).to.eql([...described].sort());

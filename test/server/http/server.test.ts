@@ -25,6 +25,27 @@ describe('server: status over HTTP', () => {
     expect([head.status, await head.text()]).to.eql([200, '']);
   });
 
+  it('returns 200 for /primary only on a ready node that runs the program or, without one, leads', async () => {
+    let status = {};
+    const place = await serving(
+      () => ({ ready: true, address: 'a:1', role: 'leader', ...status }) as AgentStatus,
+    );
+    const cases = [
+      [{}, 200],
+      [{ role: 'follower' }, 503],
+      [{ ready: false }, 503],
+      [{ role: 'follower', kept: { runs_on: 'a:1' } }, 200],
+      [{ kept: { runs_on: 'b:1' } }, 503],
+      [{ kept: { runs_on: null } }, 503],
+      [{ ready: false, kept: { runs_on: 'a:1' } }, 503],
+    ] as const;
+    for (const [given, code] of cases) {
+      status = given;
+      const response = await fetch(`${place}/primary`);
+      expect([response.status, await response.json()]).to.eql([code, { primary: code === 200 }]);
+    }
+  });
+
   it('leaves the program around it alone', async () => {
     const names = ['Request', 'Response', 'Headers', 'fetch'] as const;
     const before = names.map((name) => globalThis[name]);
@@ -39,7 +60,7 @@ describe('server: status over HTTP', () => {
       const answer = await fetch(`${place}${path}`);
       expect(answer.status, path).to.equal(404);
       expect(await answer.json()).to.eql({
-        error: `${path} not found; the available paths are /healthz, /readyz and /status`,
+        error: `${path} not found; the available paths are /healthz, /readyz, /primary and /status`,
       });
     }
     const answer = await fetch(`${place}/status`, { method: 'POST' });
