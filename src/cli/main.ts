@@ -2,6 +2,7 @@ import { CommanderError } from 'commander';
 import { exitProcess } from './terminal/exit.js';
 import { Exit } from './terminal/failure.js';
 import { printed } from './terminal/print.js';
+import { withConfigLine } from './config/config-flag.js';
 import { createProgram } from './program.js';
 import { exitWithoutTerminal } from './terminal/terminal.js';
 import { requireText } from './arguments/encoding.js';
@@ -9,12 +10,13 @@ import { requireText } from './arguments/encoding.js';
 /** Runs the command and reports any failure as one line and an exit code. */
 export async function main(): Promise<void> {
   exitWithoutTerminal();
+  const program = createProgram();
   try {
     requireText(process.argv);
-    await createProgram().parseAsync();
+    await program.parseAsync();
   } catch (error) {
     if (error instanceof CommanderError) process.exitCode = error.exitCode === 0 ? Exit.Ok : Exit.Usage;
-    else exitProcess(error);
+    else exitProcess(withConfigLine(program, error));
   }
   await printed().catch(exitProcess);
 }

@@ -6,6 +6,8 @@ import { addBackup } from './commands/backup.js';
 import { addBench } from './commands/bench.js';
 import { addCluster } from './commands/cluster.js';
 import { addCompletion } from './commands/completion.js';
+import { addConfig } from './commands/config.js';
+import { addConfigFlags } from './config/config-flag.js';
 import { addConform } from './commands/conform.js';
 import { addCopy } from './commands/copy.js';
 import { addDone } from './commands/done.js';
@@ -76,7 +78,9 @@ export function createProgram(): Command {
   addBench(program);
   addConform(program);
   addLab(program);
+  addConfig(program);
   addCompletion(program);
+  addConfigFlags(program);
   for (const command of program.commands) [command, ...command.commands].forEach(deferRequiredOptions);
   return program;
 }

@@ -218,6 +218,12 @@ async function makeEmptyDirectory(directory: string): Promise<{ outermost?: stri
   }
 }
 
+/** Rejects unless `initialise` could use `directory`. Creates the directory and leaves it empty. */
+export async function requireInitialisable(directory: string): Promise<void> {
+  const { claim } = await makeEmptyDirectory(directory);
+  await rm(claimPath(directory)).finally(() => claim.close());
+}
+
 /** The names that prevent initialising the directory. */
 async function namesIn(directory: string): Promise<string[]> {
   const names = await readdir(directory).catch((error: unknown) => {

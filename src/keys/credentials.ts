@@ -6,6 +6,7 @@ import { COMMON_NAME } from './certificate.js';
 import { CERTIFICATES, credentialsFile, nameIn } from './credentials-file.js';
 import { readKeyText } from './key-file.js';
 import { KeyFileError, type Keyring } from './keyring.js';
+import type { Role } from './roles.js';
 import { KEY_MARK, TOKEN_MARK } from '../common/secrets.js';
 
 /** The environment variable that names the credentials file if the command line does not. */
@@ -110,7 +111,7 @@ export async function readCredentials(
   return named === '' ? undefined : new Credentials(await readKeyText(named), named);
 }
 
-/** Returns read-only credentials for a process that has the cluster key itself. */
-export function ownCredentials(keyring: Keyring): Credentials {
-  return new Credentials(credentialsFile(keyring, { name: 'key', role: 'read', ends_s: 0 }), 'the key');
+/** Returns credentials for a process that has the cluster key itself. */
+export function ownCredentials(keyring: Keyring, role: Role = 'read'): Credentials {
+  return new Credentials(credentialsFile(keyring, { name: 'key', role, ends_s: 0 }), 'the key');
 }

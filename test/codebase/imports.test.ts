@@ -78,7 +78,7 @@ const SUBDIRECTORIES: Readonly<Record<string, readonly string[]>> = {
   ],
   'src/pages': ['common', 'lab', 'live'],
   'src/conform': ['common', 'harness', 'clients', 'apps', 'agents'],
-  'src/cli': ['arguments', 'terminal', 'manual', 'cluster', 'load', 'commands'],
+  'src/cli': ['arguments', 'terminal', 'config', 'manual', 'cluster', 'load', 'commands'],
 };
 
 /** Additional modules that may be imported for types only. */

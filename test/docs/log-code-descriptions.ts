@@ -64,6 +64,8 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'few-descriptors': 'The open-file limit reduces the connection limits. Raise `ulimit -n`.',
   'first-process': 'The node is process 1. Use an init process.',
   follow: 'The node follows a new leader, or has none.',
+  join: 'The node has added itself to the cluster (`--join`) and initialized its data directory.',
+  'join-waits': 'The node cannot join the cluster yet, and retries. The message gives the reason.',
   'foreign-app': 'A process of an unknown or unauthorized user tried to connect as the application.',
   'foreign-heartbeat': 'Ignored a Heartbeat from a node that is not the leader of its round.',
   'foreign-notice': 'Ignored a commit notification from a node that does not own its round.',

@@ -27,6 +27,8 @@ export async function faultOf(line: string, isWhole: boolean): Promise<string | 
     .slice(1)
     .map((word) => word.replace(/^\[([A-Z:]+)\]$/, '$1').replace(/…$/, ''))
     .map((word) => FILLED[word] ?? word)
+    // Configuration files are read while the command line is parsed.
+    .map((word, i, all) => (all[i - 1] === '--config' ? 'docs/deploy/notes.yaml' : word))
     .filter((word) => word !== '');
   const isFragment = !isWhole || line.includes('…');
   try {

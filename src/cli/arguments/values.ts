@@ -29,6 +29,14 @@ export function targetOf(what: string): (text: string, earlier?: readonly Addres
   ];
 }
 
+/** Returns a parser for a comma-separated list of node addresses. Repeating the flag appends to the list. */
+export function targetsOf(flag: string): (text: string, earlier?: readonly Address[]) => Address[] {
+  return (text, earlier = []) => [
+    ...earlier,
+    ...text.split(',').flatMap((part) => targetOf(flag)(part.trim())),
+  ];
+}
+
 /** Returns a parser for a member id or address. A number too large for an id is a port on 127.0.0.1. */
 export function memberOf(what: string): (text: string) => number | Address {
   return (text) => {

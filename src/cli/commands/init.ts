@@ -1,48 +1,41 @@
+import { existsSync } from 'node:fs';
 import { Option, type Command } from 'commander';
-import { readMembership } from '../../core/types/membership.js';
-import {
-  formatAddress,
-  initialise,
-  parseAddress,
-  type Address,
-  type InitialiseOptions,
-} from '../../index.js';
-import type { Joined, Predecessor } from '../../journal/identity.js';
-import { ownCredentials, readCredentials, type Credentials } from '../../keys/credentials.js';
-import { readKeyring } from '../../keys/key-file.js';
+import { formatAddress, initialise, OptionError, type Address } from '../../index.js';
+import { requireInitialisable } from '../../journal/identity.js';
+import { ownCredentials, readCredentials } from '../../keys/credentials.js';
+import { makeKeyFile, readKeyring } from '../../keys/key-file.js';
 import { isLoopback } from '../../net/common/hosts.js';
 import { standardError } from '../../server/common/output.js';
 import { noKeyWarning } from '../../server/common/security.js';
 import { print } from '../terminal/print.js';
 import { asTyped, commandLine, ownCommand } from '../terminal/shell.js';
 import { addFolderFlags } from '../arguments/node-flags.js';
-import { addressesOf, addressOf, reachableMembers, requireReachable, targetOf } from '../arguments/values.js';
+import { addressesOf, addressOf, reachableMembers, targetsOf } from '../arguments/values.js';
 import type { AsFlag } from '../arguments/as.js';
 import { CommandFailure } from '../terminal/failure.js';
+import { acceptInvitation, JOIN_TIMEOUT_MS, runningNodes } from './join.js';
 import { requestMembers } from './members-request.js';
+import { ownAddress, type AddressFlags, type OwnAddress } from './own-address.js';
 
-/** Allows for an election in progress. */
-const JOIN_TIMEOUT_MS = 10_000;
-
-interface InitFlags extends AsFlag {
-  readonly listen: Address;
-  readonly address?: Address;
+interface InitFlags extends AsFlag, AddressFlags {
   readonly peers?: readonly Address[];
-  readonly join?: readonly Address[];
+  readonly bootstrap?: true;
   readonly dataDir: string;
   readonly key?: string;
   readonly insecure?: true;
+  readonly config?: string;
 }
 
 const EXAMPLES = `
 Examples:
+  paxosd init --config /etc/paxosd/notes.yaml --bootstrap
   paxosd init --listen 127.0.0.1:7001 --data-dir data/single
   paxosd init --listen 10.0.0.1:7000 --peers 10.0.0.2:7000,10.0.0.3:7000 --data-dir /var/lib/paxosd
   paxosd init --listen 0.0.0.0:7000 --address db-1:7000 --peers db-2:7000,db-3:7000 --data-dir /var/lib/paxosd
   paxosd init --listen 10.0.0.4:7000 --join 10.0.0.1:7000 --data-dir /var/lib/paxosd
 
-Run this once on each node, with the other nodes as --peers. To join a running cluster, first run "paxosd add" or
-"paxosd replace", which print the command with --join.
+Run this once with --bootstrap on the first machine; the others need only "paxosd start --join". Alternatively, run it on
+each machine with the other nodes as --peers. --join alone follows "paxosd add" or "paxosd replace".
 Exit codes: 0 created, 1 failed, 2 usage error, 3 refused, 6 created but the output could not be written.`;
 
 /** `paxosd init`: creates the data directory of a new member. */
@@ -54,9 +47,9 @@ export function addInit(program: Command): void {
       'Create the data directory of a new node, with its identity, its peers and an empty journal. ' +
         'The directory must be empty or absent.',
     )
-    .requiredOption(
+    .option(
       '--listen <host:port>',
-      'UDP and TCP listen address; the other nodes list it in --peers',
+      "UDP and TCP listen address; the other nodes list it in --peers (default with --join: this machine's address)",
       addressOf('--listen'),
     )
     .option(
@@ -70,78 +63,109 @@ export function addInit(program: Command): void {
       addressesOf('--peers'),
     )
     .addOption(
-      new Option('--join <host:port>', 'any member of the running cluster to which this node was added')
-        .argParser(targetOf('--join'))
+      new Option('--join <host:port,…>', 'members of the running cluster to which this node was added')
+        .argParser(targetsOf('--join'))
         .conflicts('peers'),
+    )
+    .addOption(
+      new Option(
+        '--bootstrap',
+        'create a cluster that other nodes will join, and the --key file if it is missing; fails if a node runs at a --join address',
+      ).conflicts('peers'),
     );
   addFolderFlags(init)
     .option('--as <file>', 'credentials file for --join, if the cluster key is not on this machine')
     .addHelpText('after', EXAMPLES)
     .action(async (flags: InitFlags) => {
-      const { listen, address: self = listen, peers = [], dataDir, key } = flags;
-      const keyring = key === undefined ? undefined : await readKeyring(key);
-      const member = flags.join?.at(-1);
-      if (member !== undefined) {
-        requireReachable(self, flags.address === undefined ? '--listen' : '--address');
-        // Prefer the cluster key: a credentials file from the environment may belong to another cluster.
-        const hasKey = keyring !== undefined && flags.as === undefined;
-        const shown = hasKey ? ownCredentials(keyring) : await readCredentials(flags.as);
-        const joined = await invitation(self, member, shown, flags.as);
-        await initialise(dataDir, { self, listen, ...joined });
-        return print(
-          nextSteps(
-            flags,
-            `the cluster of ${formatAddress(member)}, as member ${joined.joined.id}`,
-            'Add the start flags of the other members, such as --app, or --run, --keep and --front.\n',
-          ),
-        );
-      }
-      const agents = reachableMembers(self, peers, flags.address === undefined ? '--listen' : '--address');
-      await initialise(dataDir, { self, listen, agents });
-      const cluster = agents.length === 1 ? 'a single-node cluster' : `a cluster of ${agents.length}`;
-      print(nextSteps(flags, cluster, agents.length === 2 ? `${TWO_MEMBERS}\n` : ''));
+      if (flags.bootstrap) return bootstrap(flags);
+      if (flags.join !== undefined) return join(flags);
+      if (flags.listen !== undefined) return found(flags, flags.listen);
+      init.error("error: required option '--listen <host:port>' not specified", {
+        code: 'commander.missingMandatoryOptionValue',
+      });
     });
+}
+
+/** Creates one founding member of a cluster with a fixed initial member list. */
+async function found(flags: InitFlags, listen: Address): Promise<void> {
+  const { address: self = listen, peers = [], dataDir, key } = flags;
+  if (key !== undefined) await readKeyring(key);
+  const agents = reachableMembers(self, peers, flags.address === undefined ? '--listen' : '--address');
+  await initialise(dataDir, { self, listen, agents });
+  const cluster = agents.length === 1 ? 'a single-node cluster' : `a cluster of ${agents.length}`;
+  print(nextSteps(flags, { self, listen }, cluster, agents.length === 2 ? `${TWO_MEMBERS}\n` : ''));
+}
+
+/** Creates the only member of a new cluster, which the others then join. */
+async function bootstrap(flags: InitFlags): Promise<void> {
+  const { dataDir, key } = flags;
+  if (flags.join === undefined && flags.listen === undefined)
+    throw new OptionError(
+      "--bootstrap: requires --listen, or a --join list that includes this machine's address",
+    );
+  const { self, listen, others } = await requireOwnAddress(flags);
+  const [running] = await runningNodes(others);
+  if (running !== undefined)
+    throw new CommandFailure(
+      `cannot create a cluster: a node already runs at ${formatAddress(running)}. ` +
+        'Use --bootstrap on one machine only; "paxosd start --join" adds this one',
+    );
+  await requireInitialisable(dataDir);
+  const is_new_key = key !== undefined && !existsSync(key);
+  if (key !== undefined) await (is_new_key ? makeKeyFile(key) : readKeyring(key));
+  await initialise(dataDir, { self, listen, agents: [self] });
+  const note = is_new_key ? `Created the cluster key ${key}. Copy it to the other machines.\n` : '';
+  print(nextSteps(flags, { self, listen }, 'a new cluster', note));
+}
+
+/** Creates the directory of a member that `paxosd add` or `paxosd replace` has registered. */
+async function join(flags: InitFlags): Promise<void> {
+  const { dataDir, key, as } = flags;
+  const keyring = key === undefined ? undefined : await readKeyring(key);
+  const own = await requireOwnAddress(flags);
+  // Prefer the cluster key: a credentials file from the environment may belong to another cluster.
+  const credentials =
+    keyring !== undefined && as === undefined ? ownCredentials(keyring) : await readCredentials(as);
+  let error = `--join: ${formatAddress(own.self)} is this node's own address; name a running member`;
+  for (const member of own.others.toReversed()) {
+    const response = await requestMembers(
+      member,
+      `join ${formatAddress(own.self)}`,
+      JOIN_TIMEOUT_MS,
+      credentials,
+    );
+    if (response.ok) {
+      const id = await acceptInvitation(dataDir, own, response.value);
+      const note = 'Add the start flags of the other members, such as --app, or --run, --keep and --front.\n';
+      const cluster = `the cluster of ${formatAddress(member)}, as member ${id}`;
+      print(nextSteps(flags, own, cluster, flags.config === undefined ? note : ''));
+      return;
+    }
+    ({ error } = response);
+    if (response.is_refused) break;
+  }
+  throw new CommandFailure(asTyped(error, as));
+}
+
+async function requireOwnAddress(flags: InitFlags): Promise<OwnAddress> {
+  const own = await ownAddress(flags);
+  if (typeof own === 'string') throw new CommandFailure(`cannot determine this node's address: ${own}`);
+  return own;
 }
 
 /** Users often expect a two-node cluster to tolerate a failure. */
 const TWO_MEMBERS =
   'A two-node cluster tolerates no failure: every request needs both nodes. Use three nodes to tolerate one failure.';
 
-interface Invitation {
-  readonly id: number;
-  readonly agents: readonly string[];
-  readonly cluster?: string;
-  readonly before?: readonly Predecessor[];
-  readonly membership: unknown;
-}
-
-/** Requests the new member's id and initial membership from the running cluster. */
-async function invitation(
-  self: Address,
-  member: Address,
-  credentials: Credentials | undefined,
-  as: string | undefined,
-): Promise<Pick<InitialiseOptions, 'agents' | 'cluster' | 'before'> & { readonly joined: Joined }> {
-  const answer = await requestMembers(member, `join ${formatAddress(self)}`, JOIN_TIMEOUT_MS, credentials);
-  if (!answer.ok) throw new CommandFailure(asTyped(answer.error, as));
-  const response = JSON.parse(answer.value) as Invitation;
-  const membership = readMembership(response.membership);
-  if (membership === undefined)
-    throw new CommandFailure(
-      `${formatAddress(member)} runs an incompatible release: cannot parse its membership`,
-    );
-  const agents = response.agents.map((agent) => parseAddress(agent, '--join'));
-  const { cluster, before = [] } = response;
-  return { agents, cluster, before, joined: { id: response.id, membership } };
-}
-
 function nextSteps(
-  { listen, address = listen, dataDir, key, insecure }: InitFlags,
+  { dataDir, key, insecure, config }: InitFlags,
+  { self: address, listen }: Pick<OwnAddress, 'self' | 'listen'>,
   cluster: string,
-  note = '',
+  note: string,
 ): string {
   const secured = key === undefined ? [] : ['--key', key];
-  const start = [...ownCommand(), 'start', '--data-dir', dataDir, ...secured];
+  const settings = config === undefined ? ['--data-dir', dataDir, ...secured] : ['--config', config];
+  const start = [...ownCommand(), 'start', ...settings];
   if (key === undefined && insecure === undefined && !isLoopback(listen))
     standardError.write(`paxosd: ${noKeyWarning(address)}\n`);
   return (

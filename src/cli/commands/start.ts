@@ -26,11 +26,10 @@ import { serviceManager } from '../terminal/service-manager.js';
 import { recovery, taskOf } from '../terminal/task.js';
 import { canDraw, columnsOfTerminal } from '../terminal/terminal.js';
 import { onClusterGone, reportToCluster } from '../cluster/supervised.js';
-import { addressOf } from '../arguments/values.js';
+import { addressOf, targetsOf } from '../arguments/values.js';
+import { joinCluster, type JoinFlags } from './join.js';
 
-export interface StartFlags extends NodeFlags, KeepFlags {
-  readonly dataDir: string;
-  readonly listen?: Address;
+export interface StartFlags extends NodeFlags, KeepFlags, JoinFlags {
   readonly http?: Address;
   readonly httpRequests?: true;
   readonly logFormat?: 'pretty' | 'json';
@@ -44,6 +43,8 @@ const EXAMPLES = `
 Examples:
   paxosd start --data-dir data/7001 --app kvapp
   paxosd start --data-dir data/7001 --app "python3 kvapp.py" --http 127.0.0.1:8001
+  paxosd start --data-dir data --join 10.0.0.1:7001 --key cluster.key --app kvapp
+  paxosd start --config /etc/paxosd/notes.yaml
   LOG_LEVEL=debug paxosd start --data-dir data/7001      trace every entry from request to response
 
 LOG_LEVEL is one of trace, debug, info (default), warn, error, fatal, silent; the log goes to standard error.
@@ -55,13 +56,27 @@ export function addStart(program: Command): void {
   const command = program
     .command('start')
     .summary('run a node')
-    .description('Run a node from a data directory created by "paxosd init".')
+    .description(
+      'Run a node from a data directory created by "paxosd init", or add a new node to a cluster with --join.',
+    )
     .requiredOption('--data-dir <dir>', "the node's data directory")
     .option(
+      '--join <host:port,…>',
+      'members of the cluster to join if the data directory is empty; may include this node; ignored once it has joined',
+      targetsOf('--join'),
+    )
+    .option(
       '--listen <host:port>',
-      'new listen address, saved for later starts; peers still use the address in "paxosd members" (default: unchanged)',
+      'listen address, saved for later starts; peers use the address in "paxosd members" ' +
+        "(default: unchanged; with --join, this machine's address)",
       addressOf('--listen'),
     )
+    .option(
+      '--address <host:port>',
+      'advertised address of a node that joins, if it differs from --listen',
+      addressOf('--address'),
+    )
+    .option('--learner', 'join as a non-voting member')
     .option(
       '--http <host:port>',
       'listen address for the status page, /metrics, /status and the other routes (default: disabled)',
@@ -130,6 +145,7 @@ async function start(flags: StartFlags): Promise<Exit> {
     agent.on('leader', (leader) => reportToCluster({ report: 'leader', leader: leader ?? null }));
     onClusterGone(() => stop.because('the cluster command exited: stopping'));
   }
+  await joinCluster(flags, log);
   await keeper?.open();
   await agent.start().finally(() => progress.end());
   if (agent.keepers !== undefined) await keeper?.begin(agent.keepers);

@@ -1,0 +1,14 @@
+# Settings of the cluster that runs the program "notes". All machines use the same file, /etc/paxosd/notes.yaml.
+# Each setting is a flag of "paxosd start"; "paxosd config template" lists them all.
+
+# A node with an empty data directory finds its own address in this list, and joins through the others.
+join: [10.0.0.1:7001, 10.0.0.2:7001, 10.0.0.3:7001]
+key: /etc/paxosd/notes.key
+data-dir: /var/lib/paxosd-notes
+# Status page, metrics and health checks.
+http: 0.0.0.0:8001
+
+# The program listens on 127.0.0.1:8000. Clients connect to port 8090 of any machine.
+run: python3 notes.py 8000
+keep: /srv/notes/data.db
+front: 0.0.0.0:8090=8000

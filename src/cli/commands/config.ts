@@ -1,0 +1,54 @@
+import type { Command, Option } from 'commander';
+import { OptionError } from '../../index.js';
+import { checkKeepFlags } from '../arguments/keep-flags.js';
+import { readSettings } from '../config/config-file.js';
+import { nodeOptions } from '../config/config-flag.js';
+import { parseValues } from '../config/settings.js';
+import { print } from '../terminal/print.js';
+
+const EXAMPLES = `
+Examples:
+  paxosd config template > /etc/paxosd/notes.yaml
+  paxosd config check /etc/paxosd/notes.yaml
+
+Each setting is a flag of "paxosd start" or "paxosd init" without its dashes. A repeatable flag takes a list.
+Exit codes: 0 success, 2 the file is invalid.`;
+
+const HEADER = `# Settings of a paxosd node, for "paxosd start --config FILE". Remove the # before those that you need.
+# A repeatable setting takes a list, such as [a, b]. Relative paths start at the node's working directory.
+`;
+
+/** `paxosd config`: generates and validates configuration files. */
+export function addConfig(program: Command): void {
+  const config = program
+    .command('config')
+    .summary('generate or check a configuration file')
+    .description('Generate or check the YAML file for --config.')
+    .addHelpText('after', EXAMPLES);
+  config
+    .command('template')
+    .description('Print a configuration file with every setting and its description, commented out.')
+    .action(() => {
+      const help = program.createHelp();
+      const entry = (option: Option): string =>
+        `\n## ${help.optionDescription(option)}\n# ${option.name()}: ${/<.*>$/.exec(option.flags)?.[0] ?? 'true'}\n`;
+      print(HEADER + nodeOptions(program).map(entry).join(''));
+    });
+  config
+    .command('check')
+    .description(
+      'Validate the names and values in a configuration file. Files and ports are checked at startup.',
+    )
+    .argument('<file>', 'configuration file')
+    .action(async (file: string) => {
+      const settings = parseValues(await readSettings(file), nodeOptions(program));
+      try {
+        checkKeepFlags(
+          Object.fromEntries(settings.map(({ option, value }) => [option.attributeName(), value])),
+        );
+      } catch (error) {
+        throw error instanceof OptionError ? new OptionError(`${file}: ${error.message}`) : error;
+      }
+      print(`${file} is valid\n`);
+    });
+}

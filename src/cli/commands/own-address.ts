@@ -1,0 +1,96 @@
+import { createSocket } from 'node:dgram';
+import { lookup } from 'node:dns/promises';
+import { once } from 'node:events';
+import { isIPv6 } from 'node:net';
+import { networkInterfaces } from 'node:os';
+import { sameAddress } from '../../core/types/address.js';
+import { formatAddress, OptionError, type Address } from '../../index.js';
+import { isLinkLocal, isLoopback, isWildcard } from '../../net/common/hosts.js';
+import { requireReachable } from '../arguments/values.js';
+
+export interface AddressFlags {
+  readonly listen?: Address;
+  readonly address?: Address;
+  readonly join?: readonly Address[];
+}
+
+/** The addresses of a new node, and the entries of `--join` that refer to other nodes. */
+export interface OwnAddress {
+  readonly self: Address;
+  readonly listen: Address;
+  readonly others: readonly Address[];
+}
+
+/** The network facts that `ownAddress` depends on. */
+export interface LocalNetwork {
+  /** Resolves to no addresses for an unknown name. */
+  readonly resolve: (host: string) => Promise<readonly string[]>;
+  readonly interfaces: () => readonly string[];
+  /** The source address of packets to `host`; undefined if there is no route. */
+  readonly sourceFor: (host: string) => Promise<string | undefined>;
+}
+
+/**
+ * Determines the advertised and the listen address of a new node. Without flags that name it, the address is
+ * the entry of `--join` that belongs to this machine, or else the interface that leads to the cluster. All
+ * machines can therefore share one configuration file. Resolves to a reason if the address cannot be
+ * determined yet, and throws an OptionError if it is ambiguous.
+ */
+export async function ownAddress(flags: AddressFlags, network = SYSTEM): Promise<OwnAddress | string> {
+  const { listen, address, join = [] } = flags;
+  const entries = await Promise.all(
+    join.map(async (at) => ({ at, hosts: await network.resolve(at.address) })),
+  );
+  const named = address ?? (listen === undefined || isWildcard(listen) ? undefined : listen);
+  if (named !== undefined) {
+    requireReachable(named, address === undefined ? '--listen' : '--address');
+    const own_hosts = await network.resolve(named.address);
+    const isSelf = ({ at, hosts }: (typeof entries)[number]): boolean =>
+      sameAddress(at, named) || (at.port === named.port && hosts.some((host) => own_hosts.includes(host)));
+    const others = entries.filter((entry) => !isSelf(entry)).map(({ at }) => at);
+    return { self: named, listen: listen ?? named, others };
+  }
+  const interfaces = network.interfaces();
+  const isLocal = (host: string): boolean =>
+    interfaces.includes(host) || isLoopback({ address: host, port: '' });
+  const local = entries
+    .filter(({ at, hosts }) => hosts.some(isLocal) && (listen === undefined || listen.port === at.port))
+    .map(({ at }) => at);
+  const [self] = local;
+  if (local.length > 1)
+    throw new OptionError(
+      `--join: ${local.map(formatAddress).join(' and ')} are all on this machine; select this node's address with --listen`,
+    );
+  if (self !== undefined) return { self, listen: listen ?? self, others: join.filter((at) => at !== self) };
+  // An unresolved name may be this machine's, which must then be advertised instead of an IP address.
+  const unknown = entries.find(({ hosts }) => hosts.length === 0);
+  if (unknown !== undefined)
+    return `cannot resolve ${unknown.at.address}, which may be this machine; if it is not, set --listen or --address`;
+  for (const { at, hosts } of entries)
+    for (const host of hosts) {
+      const source = await network.sourceFor(host);
+      if (source === undefined || isLinkLocal(source)) continue;
+      const routed = { address: source, port: listen?.port ?? at.port };
+      return { self: routed, listen: listen ?? routed, others: join };
+    }
+  return `there is no route to ${join.map(formatAddress).join(', ')}`;
+}
+
+const SYSTEM: LocalNetwork = {
+  resolve: async (host) => (await lookup(host, { all: true }).catch(() => [])).map(({ address }) => address),
+  interfaces: () =>
+    Object.values(networkInterfaces()).flatMap((addresses = []) => addresses.map(({ address }) => address)),
+  // Connecting a UDP socket selects a route without sending a packet.
+  sourceFor: async (host) => {
+    const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
+    try {
+      socket.connect(1, host);
+      await once(socket, 'connect');
+      return socket.address().address;
+    } catch {
+      return undefined;
+    } finally {
+      socket.close();
+    }
+  },
+};

@@ -1,0 +1,105 @@
+import { isUtf8 } from 'node:buffer';
+import { createReadStream } from 'node:fs';
+import { buffer } from 'node:stream/consumers';
+import type { ErrorCode } from 'yaml';
+import { errorCode } from '../../common/errors.js';
+import { decodeTextFile, isUtf16, UTF16_ERROR } from '../../common/text-file.js';
+import { OptionError } from '../../index.js';
+
+/** Far more than all settings with their comments. It bounds the read of a file named by mistake. */
+const MAX_FILE_BYTES = 256 * 1024;
+
+/** A piece of a configuration file, with its location as `FILE:LINE`. */
+export interface Located {
+  readonly text: string;
+  readonly where: string;
+}
+
+/** One `name: value` entry. Values are the text as written, so `1.10` and `no` are not converted. */
+export interface Setting {
+  /** The long flag without its dashes. */
+  readonly name: string;
+  readonly where: string;
+  readonly values: readonly Located[];
+  readonly is_list: boolean;
+}
+
+const QUOTE = 'Put a value in quotes if it starts with punctuation, such as "[::]:7001", or contains ": "';
+
+/** Remedies for the common syntax errors. */
+const REMEDIES: Partial<Record<ErrorCode, string>> = {
+  TAB_AS_INDENT: 'Indent with spaces',
+  MULTIPLE_DOCS: 'Use one file per cluster',
+  BAD_DQ_ESCAPE: 'Use single quotes around a value with a backslash',
+  MULTILINE_IMPLICIT_KEY: 'Write each setting as "name: value", with a space after the colon',
+  BLOCK_AS_IMPLICIT_KEY: `Start each setting at the beginning of a line. ${QUOTE}`,
+};
+
+/** Reads a YAML configuration file. Rejects with an OptionError that names the line. */
+export async function readSettings(path: string): Promise<Setting[]> {
+  const bytes = await buffer(createReadStream(path, { end: MAX_FILE_BYTES })).catch((error: unknown) => {
+    const code = errorCode(error as Error);
+    throw new OptionError(`--config: cannot read ${path}: ${code === 'ENOENT' ? 'no such file' : code}`);
+  });
+  if (bytes.length > MAX_FILE_BYTES) throw new OptionError(`${path} is too large for a configuration file`);
+  if (isUtf16(bytes)) throw new OptionError(`${path} ${UTF16_ERROR}`);
+  const broken = bytes
+    .toString('latin1')
+    .split('\n')
+    .findIndex((line) => !isUtf8(Buffer.from(line, 'latin1')));
+  if (broken >= 0)
+    throw new OptionError(`${path}:${broken + 1}: the line is not UTF-8; save the file as UTF-8`);
+  return parseSettings(decodeTextFile(bytes), path);
+}
+
+async function parseSettings(text: string, path: string): Promise<Setting[]> {
+  // Loaded on demand, because most commands read no configuration file.
+  const { isAlias, isMap, isNode, isScalar, isSeq, LineCounter, parseDocument } = await import('yaml');
+  const lineCounter = new LineCounter();
+  const options = { schema: 'failsafe', lineCounter, prettyErrors: false, uniqueKeys: false };
+  const document = parseDocument(text, options);
+  const at = (offset = 0): string => `${path}:${lineCounter.linePos(offset).line}`;
+  const whereIs = (node: unknown): string => at(isNode(node) ? node.range?.[0] : 0);
+  const [fault] = [...document.errors, ...document.warnings];
+  if (fault !== undefined) {
+    const cause = fault.code === 'MULTIPLE_DOCS' ? 'a second document starts here' : fault.message;
+    throw new OptionError(`${at(fault.pos[0])}: invalid YAML: ${cause}. ${REMEDIES[fault.code] ?? QUOTE}`);
+  }
+  const root = document.contents;
+  if (root === null) return [];
+  if (!isMap(root)) throw new OptionError(`${whereIs(root)}: expected one "name: value" per line`);
+  const resolved = (node: unknown): unknown => (isAlias(node) ? node.resolve(document) : node);
+  const settings: Setting[] = [];
+  for (const { key, value } of root.items) {
+    const where = whereIs(key);
+    if (!isScalar(key)) throw new OptionError(`${where}: expected one "name: value" per line`);
+    const name = String(key.value).replace(/^--/, '').replaceAll('_', '-');
+    const earlier = settings.find((setting) => setting.name === name);
+    if (earlier !== undefined)
+      throw new OptionError(
+        `${where}: ${name} is already set at ${earlier.where}; write several values as a list`,
+      );
+    const content = resolved(value);
+    const values = (isSeq(content) ? content.items : [value]).map((item): Located => {
+      const [scalar, where_item] = [resolved(item), isSeq(content) ? whereIs(item) : where];
+      if (!isScalar(scalar))
+        throw new OptionError(`${where_item}: ${name}: expected a value or a list of values. ${QUOTE}`);
+      const is_null = scalar.type === 'PLAIN' && /^(~|null|)$/i.test(String(scalar.value));
+      return checked(name, { text: is_null ? '' : String(scalar.value).trim(), where: where_item });
+    });
+    settings.push({ name, where, values, is_list: isSeq(content) });
+  }
+  return settings;
+}
+
+/** Rejects values that are almost certainly editing accidents. */
+function checked(name: string, value: Located): Located {
+  const { text, where } = value;
+  if (text === '') throw new OptionError(`${where}: ${name} has no value; set one or remove the line`);
+  if (/^[“”‘’„]/.test(text))
+    throw new OptionError(`${where}: ${name}: the value is in typographic quotes; use " or '`);
+  const [invisible] = /[\0\u00A0\u200B\u202F\uFEFF]/.exec(text) ?? [];
+  if (invisible === undefined) return value;
+  const code = invisible.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0');
+  throw new OptionError(`${where}: ${name}: the value contains the invisible character U+${code}; retype it`);
+}

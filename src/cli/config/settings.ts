@@ -1,0 +1,100 @@
+import { isDeepStrictEqual } from 'node:util';
+import type { Command, Option } from 'commander';
+import { describeError } from '../../common/errors.js';
+import { OptionError } from '../../index.js';
+import { joinWords } from '../../process/shell-words.js';
+import type { Located, Setting } from './config-file.js';
+
+/** Flags that must be typed each time. A stored `bootstrap` would create a cluster on every machine. */
+const COMMAND_LINE_ONLY: ReadonlySet<string> = new Set(['config', 'bootstrap']);
+
+/** A misspelt name is at most this many edits away from the suggested one. */
+const MAX_EDITS = 2;
+
+/** Returns the options of `commands` that a file can set. The first command that has a flag defines it. */
+export function configurable(...commands: readonly Command[]): Option[] {
+  const all = commands.flatMap(({ options }) => options);
+  return all.filter(
+    (option) =>
+      !option.hidden &&
+      !COMMAND_LINE_ONLY.has(option.name()) &&
+      all.find((other) => other.long === option.long) === option,
+  );
+}
+
+/** A validated setting. `value` is what the flag would yield; undefined for a switch that is off. */
+export interface ParsedSetting {
+  readonly option: Option;
+  readonly value: unknown;
+  readonly where: string;
+}
+
+/** Validates settings with the parsers of their flags. Throws an OptionError that names the line. */
+export function parseValues(settings: readonly Setting[], options: readonly Option[]): ParsedSetting[] {
+  return settings.map((setting) => {
+    const { name, where } = setting;
+    const option = options.find((one) => one.name() === name);
+    if (option === undefined) throw new OptionError(`${where}: ${whyUnknown(name, options)}`);
+    return { option, where, value: option.required ? valueOf(option, setting) : switchOf(option, setting) };
+  });
+}
+
+function switchOf(option: Option, { name, where, values, is_list }: Setting): boolean | undefined {
+  const text = is_list ? '' : (values[0]?.text ?? '');
+  if (/^(true|yes|on)$/i.test(text)) return !option.negate;
+  if (/^(false|no|off)$/i.test(text)) return undefined;
+  throw new OptionError(`${where}: ${name}: expected true or false`);
+}
+
+function valueOf(option: Option, { name, where, values, is_list }: Setting): unknown {
+  // As in a Compose file, a command may be a list of words.
+  if (is_list && values.length > 0 && option.flags.endsWith('<command>'))
+    return parse(option, { text: joinWords(values.map(({ text }) => text)), where }, option.defaultValue);
+  let value: unknown = option.defaultValue;
+  for (const [i, item] of values.entries()) {
+    value = parse(option, item, value);
+    // The parser of a repeatable flag accumulates, and any other discards the earlier values.
+    if (i > 0 && !Array.isArray(value) && isDeepStrictEqual(value, parse(option, item, option.defaultValue)))
+      throw new OptionError(`${item.where}: ${name} takes one value, not a list`);
+  }
+  return value;
+}
+
+function parse(option: Option, { text, where }: Located, before: unknown): unknown {
+  try {
+    return option.parseArg === undefined ? text : option.parseArg(text, before);
+  } catch (error) {
+    const message = describeError(error);
+    const prefix = `${option.long}: `;
+    const cause = message.startsWith(prefix)
+      ? message.slice(prefix.length)
+      : `"${text}" is invalid. ${message}`;
+    throw new OptionError(`${where}: ${option.name()}: ${cause}`);
+  }
+}
+
+function whyUnknown(name: string, options: readonly Option[]): string {
+  if (COMMAND_LINE_ONLY.has(name))
+    return `${name} cannot be set in a file; pass --${name} on the command line`;
+  const [nearest] = options
+    .map((option) => ({ name: option.name(), edits: editDistance(name.toLowerCase(), option.name()) }))
+    .filter(({ edits }) => edits <= MAX_EDITS)
+    .sort((a, b) => a.edits - b.edits);
+  const remedy =
+    nearest === undefined ? '"paxosd config template" lists all' : `did you mean ${nearest.name}?`;
+  return `unknown setting "${name}"; ${remedy}`;
+}
+
+/** The Levenshtein distance. */
+function editDistance(a: string, b: string): number {
+  let row = Array.from({ length: b.length + 1 }, (_, j) => j);
+  for (let i = 0; i < a.length; i++) {
+    let [diagonal, left] = [i, i];
+    row = row.map((above, j) => {
+      left = j === 0 ? i + 1 : Math.min(left + 1, above + 1, diagonal + Number(a[i] !== b[j - 1]));
+      diagonal = above;
+      return left;
+    });
+  }
+  return row.at(-1) ?? 0;
+}

@@ -1,0 +1,132 @@
+import { writeFile } from 'node:fs/promises';
+import { expect } from 'chai';
+import { nodeOptions, withConfigLine } from '../../src/cli/config/config-flag.js';
+import { createProgram } from '../../src/cli/program.js';
+import { OptionError } from '../../src/index.js';
+import { run, useWorkshop } from './support.js';
+
+describe('--config', () => {
+  const { path } = useWorkshop();
+
+  /** Parses a command line without running the command. `action` replaces it. */
+  async function flagsOf(words: string[], action = (): void => undefined): Promise<object> {
+    const program = createProgram();
+    const command = program.commands.find((one) => one.name() === words[0])!.action(action);
+    await program.parseAsync(words, { from: 'user' }).catch((error: unknown) => {
+      throw withConfigLine(program, error);
+    });
+    return Object.fromEntries(Object.entries(command.opts()).filter(([name]) => name !== 'config'));
+  }
+
+  async function read(text: string | Buffer, words = ['start'], action?: () => void): Promise<object> {
+    await writeFile(path('c.yaml'), text);
+    return flagsOf([...words, '--config', path('c.yaml')], action);
+  }
+
+  function errorOf(reading: Promise<object>): Promise<string> {
+    return reading.then(JSON.stringify, (error: unknown) => {
+      expect(error).to.be.instanceOf(OptionError);
+      return (error as Error).message.replaceAll(path('c.yaml'), 'c.yaml');
+    });
+  }
+
+  it('yields the same values as the flags', async () => {
+    const text = `---
+# comment
+data_dir: /var/lib/x   # comment
+join:
+  - 10.0.0.1:7001
+  - "[fd00::2]:7001"
+app-version: 1.10
+heartbeat-ms: 100
+insecure: yes
+http-requests: false
+http-name: one.example
+run: [python3, my notes.py]
+front: [8090=8000, 8091=8001]
+`;
+    const line =
+      'start --data-dir /var/lib/x --join 10.0.0.1:7001,[fd00::2]:7001 --app-version 1.10 --heartbeat-ms 100 ' +
+      '--insecure --http-name one.example --front 8090=8000 --front 8091=8001';
+    const expected = await flagsOf([...line.split(' '), '--run', "python3 'my notes.py'"]);
+    expect(await read(text)).to.eql(expected);
+    expect(await read(`\uFEFF${text.replaceAll('\n', '\r\n')}`)).to.eql(expected);
+  });
+
+  it('is overridden by the command line, which replaces a whole list', async () => {
+    const flags = await read('data-dir: a\nhttp-name: [x, y]\napp: z', [
+      'start',
+      '--http-name',
+      'w',
+      '--data-dir',
+      'b',
+    ]);
+    expect(flags)
+      .to.include({ dataDir: 'b', app: 'z' })
+      .and.deep.include({ httpName: ['w'] });
+  });
+
+  it('gives init and start their own settings of a shared file', async () => {
+    const text = 'data-dir: a\npeers: 10.0.0.2:7001\napp: kvapp';
+    expect(await read(text, ['init'])).to.have.keys('dataDir', 'peers');
+    expect(await read(text, ['start']))
+      .to.include.keys('dataDir', 'app')
+      .and.not.include.keys('peers');
+    expect(await read('nodes: 3\nbase-port: 7001\ndata-dir: a', ['cluster'])).to.include({ nodes: 3 });
+  });
+
+  const ERRORS: readonly (readonly [second_line: string | Buffer, message: string])[] = [
+    ['lisen: 10.0.0.1:7001', 'c.yaml:2: unknown setting "lisen"; did you mean listen?'],
+    ['supervised: true', 'c.yaml:2: unknown setting "supervised"; "paxosd config template" lists all'],
+    ['bootstrap: true', 'c.yaml:2: bootstrap cannot be set in a file'],
+    ['heartbeat-ms: 1s', 'c.yaml:2: heartbeat-ms: "1s" is invalid. Expected an integer from 1 to'],
+    ['plain: some', 'c.yaml:2: plain: "some" is invalid. Allowed choices are local, all'],
+    ['front:\n  - 8090=8000\n  - 8091', 'c.yaml:4: front: "8091" is not HOST:PORT=PORT'],
+    ['key:\n  - a\n  - b', 'c.yaml:4: key takes one value, not a list'],
+    ['key:', 'c.yaml:2: key has no value'],
+    ['key: ~', 'c.yaml:2: key has no value'],
+    ['insecure: maybe', 'c.yaml:2: insecure: expected true or false'],
+    ['data_dir: b', 'c.yaml:2: data-dir is already set at c.yaml:1'],
+    ['call:\n  mail: sendmail', 'c.yaml:2: call: expected a value or a list of values'],
+    ['http: [::]:8001', 'c.yaml:2: invalid YAML'],
+    ['app=kvapp', 'c.yaml:2: invalid YAML'],
+    ['http-name:\n\t- a', 'c.yaml:3: invalid YAML: Tabs are not allowed'],
+    ['---\napp: x', 'c.yaml:2: invalid YAML: a second document'],
+    ['app: “python3 app.py”', 'c.yaml:2: app: the value is in typographic quotes'],
+    ['app: python3\u00A0app.py', 'c.yaml:2: app: the value contains the invisible character U+00A0'],
+    [Buffer.from('app: café', 'latin1'), 'c.yaml:2: the line is not UTF-8'],
+  ];
+  for (const [line, message] of ERRORS)
+    it(`reports ${message}`, async () => {
+      const text = Buffer.concat([Buffer.from('data-dir: a\n'), Buffer.from(line)]);
+      expect(await errorOf(read(text))).to.include(message);
+    });
+
+  it('names the line of a conflict, and of a value that the command rejects later', async () => {
+    const conflict = read('data-dir: a\npeers: 10.0.0.2:7001', ['init', '--bootstrap']);
+    expect(await errorOf(conflict)).to.equal('c.yaml:2: peers cannot be combined with bootstrap');
+    const late = read('data-dir: a\ntls-name: x', ['start'], () => {
+      throw new OptionError('--tls-name: TLS requires a cluster key');
+    });
+    expect(await errorOf(late)).to.equal('c.yaml:2: tls-name: TLS requires a cluster key');
+  });
+
+  it('rejects a file that is missing, endless or not a list of settings', async () => {
+    const named = (file: string): Promise<string> => errorOf(flagsOf(['start', '--config', file]));
+    expect(await named(path('c.yaml'))).to.equal('--config: cannot read c.yaml: no such file');
+    expect(await named('/dev/zero')).to.include('too large');
+    expect(await errorOf(read('data-dir = a'))).to.equal('c.yaml:1: expected one "name: value" per line');
+    expect(await errorOf(read(Buffer.from('\uFEFFapp: x', 'utf16le')))).to.include('UTF-16');
+  });
+
+  it('has a template with every flag of start, and a check that accepts it and the example', async () => {
+    const { stdout } = await run('config', 'template');
+    const names = [...stdout.matchAll(/^# ([a-z-]+): /gm)].map(([, name]) => name);
+    expect(names).to.eql(nodeOptions(createProgram()).map((option) => option.name()));
+    expect(names).to.include.members(['data-dir', 'join', 'run', 'peers', 'insecure']);
+    expect(await read(stdout.replace('# data-dir: <dir>', 'data-dir: a'))).to.include({ dataDir: 'a' });
+    expect(await run('config', 'check', 'docs/deploy/notes.yaml')).to.include({ code: 0 });
+    await writeFile(path('c.yaml'), 'run: x');
+    expect(await run('config', 'check', path('c.yaml'))).to.include({ code: 2 });
+  });
+});

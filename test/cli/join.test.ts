@@ -1,0 +1,175 @@
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:net';
+import { expect } from 'chai';
+import { ownAddress, type LocalNetwork } from '../../src/cli/commands/own-address.js';
+import { formatAddress, parseAddress } from '../../src/index.js';
+import type { MemberList } from '../../src/server/members/member-list.js';
+import { itIfEvery } from '../faults/support/mode.js';
+import { freePorts } from '../support/cluster-ports.js';
+import { eventually, type Program } from '../support/process.js';
+import { run, useWorkshop } from './support.js';
+
+describe('the address of a node that joins', () => {
+  const HOSTS: Readonly<Record<string, string[]>> = {
+    'db-1': ['10.0.0.1'],
+    'db-2': ['10.0.0.2'],
+    'db-9': [],
+  };
+  const network: LocalNetwork = {
+    resolve: (host) => Promise.resolve(HOSTS[host] ?? [host]),
+    interfaces: () => ['127.0.0.1', '172.17.0.1', '10.0.0.2'],
+    sourceFor: (host) => Promise.resolve(host.startsWith('10.') ? '10.0.0.2' : undefined),
+  };
+  const at = (text: string) => parseAddress(text, 'test');
+
+  async function chosen(join: string, listen?: string): Promise<string> {
+    const flags = { join: join.split(',').map(at), ...(listen !== undefined && { listen: at(listen) }) };
+    const own = await ownAddress(flags, network).catch(String);
+    if (typeof own === 'string') return own;
+    return `${formatAddress(own.self)} on ${formatAddress(own.listen)} via ${own.others.map(formatAddress).join()}`;
+  }
+
+  const CASES: readonly (readonly [join: string, listen: string | undefined, expected: string])[] = [
+    ['10.0.0.1:7001,10.0.0.2:7002', undefined, '10.0.0.2:7002 on 10.0.0.2:7002 via 10.0.0.1:7001'],
+    ['10.0.0.1:7005', undefined, '10.0.0.2:7005 on 10.0.0.2:7005 via 10.0.0.1:7005'],
+    ['10.0.0.1:7005', '0.0.0.0:7006', '10.0.0.2:7006 on 0.0.0.0:7006 via 10.0.0.1:7005'],
+    ['db-1:7001,db-2:7001,db-9:7001', '0.0.0.0:7001', 'db-2:7001 on 0.0.0.0:7001 via db-1:7001,db-9:7001'],
+    ['db-1:7001,db-2:7001', '10.0.0.2:7001', '10.0.0.2:7001 on 10.0.0.2:7001 via db-1:7001'],
+    ['db-1:7001,db-9:7001', undefined, 'cannot resolve db-9, which may be this machine'],
+    ['192.0.2.1:7001', undefined, 'there is no route to 192.0.2.1:7001'],
+    ['127.0.0.1:7001,127.0.0.1:7002', undefined, 'are all on this machine'],
+  ];
+  for (const [join, listen, expected] of CASES)
+    it(`with --join ${join} and --listen ${listen ?? 'unset'}: ${expected}`, async () => {
+      expect(await chosen(join, listen)).to.include(expected);
+    });
+});
+
+describe('paxosd start --join', function () {
+  this.timeout(180_000);
+  const { path, launch } = useWorkshop();
+  let addresses: string[];
+
+  const flagsOf = (i: number): string[] => {
+    return ['--config', path('node.yaml'), '--listen', addresses[i]!, '--data-dir', path(`node-${i}`)];
+  };
+  const start = (i: number, ...more: string[]): Program => launch(['start', ...flagsOf(i), ...more]);
+  const admin = (...words: string[]) => run(...words, '--as', path('ops.client'));
+
+  async function bootstrap(): Promise<void> {
+    const { code, stdout, stderr } = await run('init', '--bootstrap', ...flagsOf(0));
+    expect(code, stderr).to.equal(0);
+    expect(stdout).to.include(`start --config ${path('node.yaml')}`);
+    const client = await run('key', 'client', 'ops', '--role', 'operate', '--key', path('cluster.key'));
+    await writeFile(path('ops.client'), client.stdout, { mode: 0o600 });
+  }
+
+  /** Waits until the members, each written as `ID ROLE`, are all reachable. */
+  async function expectMembers(...expected: string[]): Promise<void> {
+    let seen: string[] = [];
+    const look = async (): Promise<true | undefined> => {
+      const { code, stdout } = await admin('members', addresses[0]!, '--json');
+      const { members = [] } = code === 0 ? (JSON.parse(stdout) as MemberList) : {};
+      seen = members.map(({ id, role, presence }) => `${id} ${presence === 'here' ? role : presence}`);
+      return seen.join() === expected.join() || undefined;
+    };
+    await eventually(expected.join(), look, { poll_ms: 200, seen: () => seen });
+  }
+
+  beforeEach(async () => {
+    addresses = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
+    const settings = [
+      `join: [${addresses.join(', ')}]`,
+      `key: ${path('cluster.key')}`,
+      'leader-timeout-ms: 1500',
+    ];
+    await writeFile(path('node.yaml'), settings.join('\n'));
+  });
+
+  it('forms a cluster from one file in any start order, and is ignored at a restart', async () => {
+    await bootstrap();
+    const [second, third] = [start(1), start(2)];
+    await Promise.all([second, third].map((node) => node.logged('join-waits')));
+    const first = start(0);
+    await Promise.all([second, third].map((node) => node.logged('started')));
+    await expectMembers('1 voter', '2 voter', '3 voter');
+    await Promise.all([first, second, third].map((node) => node.end()));
+    // No member is reachable now, and the node needs none to start.
+    const again = start(1);
+    await again.logged('started');
+    expect([...again.log('join'), ...again.log('join-waits')]).to.eql([]);
+  });
+
+  itIfEvery('never replaces a voter or creates a second cluster after the loss of a disk', async () => {
+    await bootstrap();
+    const nodes = [start(0), start(1), start(2)];
+    await expectMembers('1 voter', '2 voter', '3 voter');
+    await nodes[0]!.end();
+    await rm(path('node-0'), { recursive: true });
+    const created = await run('init', '--bootstrap', ...flagsOf(0));
+    expect(created).to.include({ code: 1 });
+    expect(created.stderr).to.include('a node already runs at');
+    const refused = await run('start', ...flagsOf(0));
+    expect(refused).to.include({ code: 1 });
+    expect(refused.stderr).to.include('disk is mounted').and.include(`replace 1 ${addresses[0]}`);
+    expect(existsSync(path('node-0', 'identity.json'))).to.equal(false);
+    expect(await admin('replace', '1', addresses[0]!, '--ask', addresses[1]!)).to.include({ code: 0 });
+    const replacement = start(0);
+    await replacement.logged('join');
+    await eventually('the end of the replacement', async () => {
+      const { stdout } = await admin('members', addresses[0]!, '--wait');
+      return stdout.includes('3 of 3 voters') || undefined;
+    });
+    for (const node of [replacement, ...nodes]) expect(node.log('datagram-forged')).to.eql([]);
+  });
+
+  itIfEvery('resumes after an interruption at any step, without a second member id', async () => {
+    await bootstrap();
+    await start(0).logged('leading');
+    // The state after a crash between `add` and the end of the initialization.
+    expect(await admin('add', addresses[1]!, '--ask', addresses[0]!)).to.include({ code: 0 });
+    await mkdir(path('node-1', 'journal'), { recursive: true });
+    await writeFile(path('node-1', 'identity.json.0'), '');
+    const interrupted = start(1);
+    await interrupted.logged('join');
+    await interrupted.end();
+    start(1);
+    await expectMembers('1 voter', '2 voter');
+    // A removed member joins under a new id once its directory is empty.
+    const learner = start(2, '--learner');
+    await expectMembers('1 voter', '2 voter', '3 learner');
+    await learner.end();
+    await rm(path('node-2'), { recursive: true });
+    expect(await admin('remove', '3', '--ask', addresses[0]!)).to.include({ code: 0 });
+    start(2, '--learner');
+    await expectMembers('1 voter', '2 voter', '4 learner');
+  });
+
+  itIfEvery('adds no member that could not start', async () => {
+    await bootstrap();
+    await start(0).logged('leading');
+    const failure = async (...more: string[]): Promise<string> => {
+      const { code, stderr } = await run('start', ...flagsOf(1), ...more);
+      expect(code, stderr).to.equal(1);
+      return stderr;
+    };
+    await run('key', 'new', path('other.key'));
+    expect(await failure('--key', path('other.key'))).to.include('all members need the same --key');
+    expect(await failure('--data-dir', path())).to.include('is not empty');
+    const squatter = createServer().listen(Number(addresses[1]!.split(':')[1]), '127.0.0.1');
+    await once(squatter, 'listening');
+    expect(await failure().finally(() => squatter.close())).to.include('EADDRINUSE');
+    await expectMembers('1 voter');
+  });
+
+  itIfEvery('starts once init --bootstrap has created the directory for which it waits', async () => {
+    await run('key', 'new', path('cluster.key'));
+    const [first, second] = [start(0), start(1)];
+    await Promise.all([first, second].map((node) => node.logged('join-waits')));
+    expect(await second.end('SIGTERM')).to.include({ code: 0 });
+    await bootstrap();
+    await first.logged('leading');
+  });
+});
