@@ -8,6 +8,7 @@ import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { codeBlocks, readText } from '../docs/markdown.js';
+import { itIfEvery } from '../faults/support/mode.js';
 import { freePorts } from '../support/cluster-ports.js';
 
 /** The package as somebody gets it who installs it: packed, and laid into an empty project. */
@@ -32,8 +33,8 @@ async function logged(node: ChildProcess, code: string): Promise<void> {
 }
 
 /**
- * Unpacks the package where npm would, with its commands and beside the packages that it depends on, and no others. npm itself
- * installs it in test/docs/tutorials.test.ts, which takes it some ten seconds.
+ * Unpacks the package where npm would, with its commands and no packages but the bundled ones. npm itself
+ * takes several seconds longer.
  */
 async function layOut(tarball: string, modules: string): Promise<void> {
   const place = join(modules, 'paxosd');
@@ -41,10 +42,7 @@ async function layOut(tarball: string, modules: string): Promise<void> {
   await run('tar', ['-xzf', tarball, '--strip-components=1', '-C', place]);
   const manifest = JSON.parse(readText(join(place, 'package.json'))) as {
     readonly bin: Readonly<Record<string, string>>;
-    readonly dependencies: Readonly<Record<string, string>>;
   };
-  for (const name of Object.keys(manifest.dependencies))
-    await symlink(resolve('node_modules', name), join(modules, name));
   await mkdir(join(modules, '.bin'));
   for (const [name, file] of Object.entries(manifest.bin)) {
     await chmod(join(place, file), 0o755);
@@ -55,6 +53,7 @@ async function layOut(tarball: string, modules: string): Promise<void> {
 describe('the package', () => {
   let folder: string;
   let files: string[];
+  let tarball: string;
   const bin = (name: string): string => join(folder, 'node_modules', '.bin', name);
 
   before(async function () {
@@ -62,14 +61,15 @@ describe('the package', () => {
     folder = await mkdtemp(join(tmpdir(), 'paxosd-package-'));
     // It would be built again first, while other tests run what was built.
     const packed = await run('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', folder]);
-    const tarball = packed.stdout.trim().split('\n').at(-1) ?? '';
-    const listing = await run('tar', ['-tzf', join(folder, tarball)]);
+    tarball = join(folder, packed.stdout.trim().split('\n').at(-1) ?? '');
+    const listing = await run('tar', ['-tzf', tarball]);
     files = listing.stdout
       .trim()
       .split('\n')
-      .map((path) => path.replace(/^package\//, ''));
+      .map((path) => path.replace(/^package\//, ''))
+      .filter((path) => !path.startsWith('node_modules/'));
     await writeFile(join(folder, 'package.json'), '{"private":true,"type":"module"}');
-    await layOut(join(folder, tarball), join(folder, 'node_modules'));
+    await layOut(tarball, join(folder, 'node_modules'));
   });
 
   after(() => rm(folder, { recursive: true, force: true }));
@@ -121,6 +121,29 @@ describe('the package', () => {
     const { scripts } = JSON.parse(installed) as { scripts: object };
     expect(scripts).to.have.any.keys('start');
     expect(scripts).to.not.have.any.keys('preinstall', 'install', 'postinstall', 'prepare');
+  });
+
+  it('bundles every runtime dependency', () => {
+    const { packages } = JSON.parse(readText('package-lock.json')) as {
+      packages: Record<string, { dev?: true; optional?: true }>;
+    };
+    const runtime = Object.entries(packages).flatMap(([path, { dev, optional }]) =>
+      (dev ?? optional) ? [] : [path],
+    );
+    expect(runtime).to.include('node_modules/yaml');
+    const installed = (path: string): boolean =>
+      existsSync(join(folder, 'node_modules/paxosd', path, 'package.json'));
+    expect(runtime.filter((path) => !installed(path))).to.eql([]);
+  });
+
+  itIfEvery('installs offline, with an empty npm cache', async () => {
+    const [prefix, cache] = [join(folder, 'prefix'), join(folder, 'cache')];
+    await run('npm', ['install', '--global', '--offline', '--prefix', prefix, '--cache', cache, tarball]);
+    const paxosd = join(prefix, 'bin', 'paxosd');
+    const example = join(prefix, 'lib/node_modules/paxosd/docs/deploy/notes.yaml');
+    expect((await run(paxosd, ['config', 'check', example])).stdout).to.include('is valid');
+    // This loads the native file lock.
+    await run(paxosd, ['init', '--listen', '127.0.0.1:7001', '--data-dir', join(folder, 'offline')]);
   });
 
   it('has commands that run', async () => {
