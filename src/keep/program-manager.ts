@@ -53,8 +53,8 @@ const MACHINE_MS = 1_000;
 /** The interval between checks while waiting for a local condition. */
 const WAIT_MS = 10;
 
-/** The time that a switchover may take to stop the program and replicate its last commits. */
-const LEAVE_MS = 8_000;
+/** The time that a switchover may take, beyond the stop timeout, to replicate the last commits. */
+const LEAVE_MS = 6_000;
 
 /** A program that exits this soon after its start may be unable to open a database in WAL mode. */
 const EARLY_EXIT_MS = 30_000;
@@ -151,7 +151,7 @@ export class ProgramManager {
       paths: () => files.paths,
       ignored: options.ignored,
       run,
-      pid: () => program.pid,
+      pids: () => program.serverPids(),
     });
     this.#lock = new StartLock({ files, program, run, ports });
     this.#eligibility = new Eligibility({ folder, paths, ports, files, program, log });
@@ -220,7 +220,6 @@ export class ProgramManager {
     this.#initial.stop();
     this.#watcher?.close();
     this.#disconnect();
-    this.#program.kill();
     const until_ms = performance.now() + LEAVE_MS;
     while (this.#program.pid !== undefined && performance.now() < until_ms) await pause(WAIT_MS);
     this.#closeEpoch();
@@ -232,9 +231,9 @@ export class ProgramManager {
     return this.#candidates?.hasMajority === true;
   }
 
-  /** Resolves when this node is no longer the primary, or after `LEAVE_MS`. */
+  /** Resolves when this node is no longer the primary, or after a timeout. */
   async #moveTo(to: Member): Promise<void> {
-    const until_ms = performance.now() + LEAVE_MS;
+    const until_ms = performance.now() + this.#program.stop_timeout_ms + LEAVE_MS;
     const hasLeft = (): boolean =>
       this.#state.primary === undefined || (this.#state.program === 'none' && !this.#hasMajority);
     this.#dispatch({ type: 'move', to });
@@ -395,15 +394,15 @@ export class ProgramManager {
       onChange: () =>
         epoch.awaits_poll ? this.#dispatch({ type: 'timer', timer: 'poll' }) : this.#publish(),
     });
-    await this.#program.start(lock, (reason) => {
+    const onEnded = (reason: string): void => {
       epoch.ended();
       this.#unreplicated.ended();
       const is_early = performance.now() - started_ms < EARLY_EXIT_MS && epoch.capture.readers.length > 0;
       const advice = is_early ? `. Its database is in WAL mode and is open in paxosd. ${WAL_ADVICE}` : '';
       if (!this.#is_stopping && isWanted()) log('warn', 'keep-ended', `${run} ${reason}${advice}`);
       this.#dispatch({ type: 'ended' });
-    });
-    this.#files.unlock(lock);
+    };
+    await this.#program.start(lock, onEnded, () => this.#files.unlock(lock));
   }
 
   /* --- Replication --- */
@@ -452,6 +451,7 @@ export class ProgramManager {
   #disconnect(): void {
     this.#generation++;
     this.#gate.drop();
+    this.#program.endEpoch();
     for (const proxy of this.#proxies) proxy.cut();
     this.#epoch?.capture.stop();
     // Releases the start lock once any preparation has ended.

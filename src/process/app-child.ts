@@ -23,16 +23,9 @@ export interface AppChildOptions {
   readonly file: string;
   readonly args: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
-  /**
-   * An entry of `env` that identifies descendants outside the process group, so that `AppGuard` kills them
-   * too.
-   */
-  readonly mark?: string;
   readonly grace_ms: number;
   /** The output pipes, of which `AppChild` takes ownership. */
   readonly pipes: AppPipes;
-  /** An additional descriptor for the child to inherit. */
-  readonly inherited?: number;
   readonly log: Log;
   /**
    * Called exactly once, when the process and its group have exited or could not be started. `code` is the
@@ -65,7 +58,7 @@ export class AppChild {
       options.pipes.drop();
       return;
     }
-    if (this.#process.pid !== undefined) this.#guard.watch(this.#process.pid, options.mark ?? '');
+    if (this.#process.pid !== undefined) this.#guard.watch(this.#process.pid, '');
     if (running.size === 0) process.once('exit', killAll);
     running.add(this.#onOwnExit);
     this.#watch(this.#process);
@@ -96,19 +89,10 @@ export class AppChild {
     if (this.#reason !== undefined) this.#finish();
   }
 
-  freeze(): void {
-    this.#signal('SIGSTOP');
-  }
-
-  thaw(): void {
-    this.#signal('SIGCONT');
-  }
-
   #spawn(): ChildProcess | undefined {
-    const { file, args, env, pipes, inherited } = this.#options;
+    const { file, args, env, pipes } = this.#options;
     try {
-      const stdio = inherited === undefined ? pipes.stdio : [...pipes.stdio, inherited];
-      return spawn(file, args, { env, detached: true, stdio });
+      return spawn(file, args, { env, detached: true, stdio: pipes.stdio });
     } catch (error) {
       // `spawn` throws some errors, such as E2BIG, instead of emitting them.
       this.#reason = startFailure(error);
@@ -160,7 +144,8 @@ export class AppChild {
   }
 }
 
-function startFailure(error: unknown): string {
+/** Describes an error of `spawn`. */
+export function startFailure(error: unknown): string {
   const code = error instanceof Error ? errorCode(error) : String(error);
   if (code === 'ENOENT') {
     return 'could not be started (ENOENT): the interpreter in its #! line may be missing';

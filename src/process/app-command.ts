@@ -97,7 +97,9 @@ const OWN_SECRETS: ReadonlySet<string> = new Set(['PAXOSD_KEY_FILE', 'PAXOSD_CLI
 /** Returns the part of the node's environment that its children inherit. */
 export function inheritedEnvironment(options: CommandOptions): Record<string, string | undefined> {
   // Children must not get the node's credentials. The application connects to its node in plain text.
-  const own = Object.entries(options.env).filter(([name]) => !OWN_SECRETS.has(name));
+  const own = Object.entries(options.env).filter(
+    ([name]) => !OWN_SECRETS.has(name) && !name.startsWith('PAXOSD_S3_'),
+  );
   return { ...Object.fromEntries(own), PATH: searchPath(options) };
 }
 

@@ -3,9 +3,10 @@ import { errorCode } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
 
 /**
- * Reads a process group id and a process tag, and waits for the end of its input, which means that the node
- * has died. It then kills the group and all tagged processes, repeating the search because they may fork
- * meanwhile. BusyBox grep does not search past a NUL byte, so it needs the slower variant with `tr`.
+ * Reads a list of ids such as `12|15` and a process tag, and then replacements of the list until the end of
+ * its input, which means that the node has died. It suspends every process that has the tag, or one of the
+ * ids as its pid, parent or session. It adds their pids to the list, repeats the search until it finds no
+ * more, and kills them. BusyBox grep does not search past a NUL byte, so it needs the variant with `tr`.
  */
 export const GUARD_SCRIPT = `
 if printf 'a\\000b' | grep -qF b; then
@@ -17,17 +18,22 @@ else
     done
   }
 fi
-read -r group && read -r mark && {
-  read -r _
-  kill -KILL "-$group"
-  found=$mark
+related() { grep -lsE "^($ids) |[)] . ($ids) |[)] . [0-9]+ [0-9]+ ($ids) " /proc/[0-9]*/stat; }
+read -r ids && read -r mark && {
+  while read -r line; do ids=$line; done
+  kill -STOP "-\${ids%%|*}"
+  pids=' ' found=1
   while [ "$found" ]; do
     found=
-    for file in $(tagged); do
+    for file in $(related; [ "$mark" ] && tagged); do
       pid=\${file#/proc/}
-      kill -KILL "\${pid%/environ}" && found=1
+      pid=\${pid%/*}
+      case $pids in *" $pid "*) continue ;; esac
+      kill -STOP "$pid" && found=1
+      pids="$pids$pid " ids="$ids|$pid"
     done
   done
+  kill -KILL "-\${ids%%|*}" $pids
 }`;
 
 /**
@@ -37,6 +43,7 @@ read -r group && read -r mark && {
  */
 export class AppGuard {
   readonly #shell: ChildProcess;
+  #ids = '';
 
   /** Create the guard before starting the application, so that it is never unguarded. */
   constructor(log: Log) {
@@ -59,6 +66,13 @@ export class AppGuard {
    */
   watch(group: number, mark: string): void {
     this.#shell.stdin?.write(`${group}\n${mark}\n`);
+  }
+
+  /** Replaces the group by the pids and sessions that are currently known to belong to the application. */
+  update(ids: readonly number[]): void {
+    const line = ids.join('|');
+    if (line !== '' && line !== this.#ids) this.#shell.stdin?.write(`${line}\n`);
+    this.#ids = line;
   }
 
   /** Stops the guard after the group has exited, because its id may be reused. */

@@ -87,6 +87,10 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'keep-follows': 'Another node is the primary, and this node has a replica.',
   'keep-foreign': "Another process listens on the program's port. Stop it.",
   'keep-full': "The database's disk is full. The program fails over if another node has space.",
+  'keep-killed': 'The program did not exit within the stop timeout, and is killed.',
+  'keep-pre-start': 'This node is running the pre-start command.',
+  'keep-unsupervised':
+    'A process of the program belongs to another user, so the node cannot pause or kill it.',
   'keep-lost':
     'Commits could not be captured, or a write bypassed the WAL. The program restarts from the replica.',
   'keep-not': 'The program wrote a file that is not replicated.',

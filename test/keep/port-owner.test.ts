@@ -3,7 +3,9 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { createInterface } from 'node:readline';
+import { ProcessTree } from '../../src/keep/common/process-tree.js';
 import { PortOwner, listeningIn } from '../../src/keep/program/port-owner.js';
+import { needsPython } from '../support/python.js';
 
 /** Listens by itself, or has a child do so. */
 const PROGRAM = `
@@ -14,7 +16,11 @@ server.listen()
 print(server.getsockname()[1], flush=True)
 time.sleep(60)
 `;
-import { needsPython } from '../support/python.js';
+
+function listensOn(root: number, port: number): boolean | undefined {
+  const tree = new ProcessTree({ roots: [root] });
+  return new PortOwner(port, () => tree.scan().map(({ pid }) => pid)).isProgram();
+}
 
 describe('keep, who listens at a port', () => {
   needsPython();
@@ -39,9 +45,7 @@ describe('keep, who listens at a port', () => {
       start('child', '0.0.0.0'),
       start('itself', '::'),
     ]);
-    const found = programs.map(({ port }) =>
-      programs.map(({ pid }) => new PortOwner(port, '/notes/data.db').belongsTo(pid)),
-    );
+    const found = programs.map(({ port }) => programs.map(({ pid }) => listensOn(pid, port)));
     expect(found).to.deep.equal([
       [true, false, false],
       [false, true, false],
@@ -68,9 +72,9 @@ describe('keep, who listens at a port', () => {
     await once(server, 'listening');
     const { port } = server.address() as { port: number };
     const { pid } = await start('itself', '127.0.0.1');
-    expect(new PortOwner(port, '/notes/data.db').belongsTo(pid)).to.equal(false);
+    expect(listensOn(pid, port)).to.equal(false);
     server.close();
     await once(server, 'close');
-    expect(new PortOwner(port, '/notes/data.db').belongsTo(pid)).to.equal(false);
+    expect(listensOn(pid, port)).to.equal(false);
   });
 });

@@ -17,7 +17,7 @@ describe('keep, a database that the program writes instead of the replicated one
       paths: () => [database],
       ignored: [],
       run: 'program',
-      pid: () => undefined,
+      pids: () => [],
     });
     strays.started();
     const create = async (name: string, ...tables: string[]): Promise<string> => {

@@ -1,117 +1,222 @@
 import { expect } from 'chai';
 import { execFileSync, spawn } from 'node:child_process';
-import { closeSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import {
+  chmodSync,
+  closeSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { PortOwner } from '../../src/keep/program/port-owner.js';
 import { taggedFor, newProcessTag } from '../../src/keep/common/process-tags.js';
+import { isStopped } from '../../src/keep/common/processes.js';
+import { PortOwner } from '../../src/keep/program/port-owner.js';
+import type { Supervision } from '../../src/keep/program/supervision.js';
 import { Program } from '../../src/keep/program/supervisor.js';
-import { eventually, isAlive, isOnPath } from '../support/process.js';
+import { AppPipes } from '../../src/process/app-pipes.js';
+import { eventually, findOnPath, gone, isAlive, isOnPath } from '../support/process.js';
 import { needsPython } from '../support/python.js';
 
-/** Has a child listen that has a session of its own, and none of its files: as JupyterHub does. */
-const PROGRAM = `
-import subprocess, sys, time
-code = "import os, socket, time; s = socket.create_server(('127.0.0.1', 0)); print(os.getpid(), s.getsockname()[1], flush=True); time.sleep(60)"
-subprocess.Popen([sys.executable, '-c', code], start_new_session=True, stdout=open(sys.argv[1], 'w'))
-time.sleep(60)
+/** Listens, and records its pid and port. On SIGTERM it exits once the file `may-exit` exists. */
+const SERVER = `
+import os, signal, socket, sys, time
+os.chdir(os.path.dirname(__file__))
+def stop(*_):
+    open('stopping', 'w').close()
+    while not os.path.exists('may-exit'): time.sleep(0.01)
+    open('stopped', 'w').close()
+    sys.exit()
+signal.signal(signal.SIGTERM, stop)
+server = socket.create_server(('127.0.0.1', 0))
+with open('listening', 'w') as file: print(os.getpid(), server.getsockname()[1], file=file)
+time.sleep(120)
 `;
 
-describe('keep, what a program has started', () => {
+const CAN_SWITCH_USERS = process.getuid?.() === 0 && isOnPath('su');
+
+/** Each wrapper removes different traits by which a descendant could be recognized. */
+const WRAPPERS: Readonly<Record<string, (server: string) => string>> = {
+  'a script': (server) => `sh -c '${server}; true'`,
+  setsid: (server) => `setsid ${server}`,
+  'setsid, without output': (server) => `sh -c 'setsid ${server} >/dev/null 2>&1 &'`,
+  'setsid, without environment': (server) => `env -i ${findOnPath('setsid')} ${server}`,
+  'su -': (server) => `su - nobody -s /bin/sh -c '${server} >/dev/null 2>&1'`,
+};
+
+describe('keep, the supervisor', () => {
   needsPython();
   let folder = '';
   let lock = 0;
-  let program: Program | undefined;
+  let program: Program;
+  let ended: string[] = [];
+  let codes: string[] = [];
+  const database = (): string => join(folder, 'data.db');
+  const server = (): string => `/usr/bin/env python3 ${folder}/server.py`;
+
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), 'paxosd-program-'));
+    chmodSync(folder, 0o777);
+    writeFileSync(join(folder, 'server.py'), SERVER, { mode: 0o644 });
     lock = openSync(join(folder, 'held'), 'w');
+    program = new Program('true', database(), () => {});
+    [ended, codes] = [[], []];
   });
   afterEach(() => {
-    program?.kill();
-    program?.clear(true);
+    program.endEpoch();
+    program.clear(true);
     closeSync(lock);
     rmSync(folder, { recursive: true, force: true });
   });
 
-  const command = (): string => `python3 -c '${PROGRAM.replaceAll("'", `'"'"'`)}' ${join(folder, 'told')}`;
-
-  async function start(): Promise<{ main: number; pid: number; port: number }> {
-    program = new Program(command(), join(folder, 'data.db'), () => {});
-    await program.start(lock, () => {});
-    return listening();
+  async function start(command: string, supervision?: Supervision): Promise<void> {
+    const [own_codes, own_ended] = [codes, ended];
+    program = new Program(command, database(), (_, code) => own_codes.push(code), supervision);
+    await program.start(lock, (reason) => own_ended.push(reason));
   }
 
-  function listening(): Promise<{ main: number; pid: number; port: number }> {
-    return eventually('its child to listen', () => {
-      const [, pid, port] = /^(\d+) (\d+)\n/.exec(readOr(join(folder, 'told'))) ?? [];
-      return port === undefined
-        ? undefined
-        : { main: program?.pid ?? 0, pid: Number(pid), port: Number(port) };
+  const has = (name: string): boolean => readdirSync(folder).includes(name);
+  const until = (what: string, isTrue: () => boolean): Promise<true> =>
+    eventually(what, () => isTrue() || undefined);
+  const end = (): Promise<string> => eventually('the run to end', () => ended[0]);
+
+  function listening(): Promise<{ pid: number; port: number }> {
+    return eventually('the server to listen', () => {
+      const text = has('listening') ? readFileSync(join(folder, 'listening'), 'utf8') : '';
+      const [, pid, port] = /^(\d+) (\d+)\n/.exec(text) ?? [];
+      return port === undefined ? undefined : { pid: Number(pid), port: Number(port) };
     });
   }
 
-  const gone = (pid: number): Promise<true> =>
-    eventually('the end of the child', () => (isAlive(pid) ? undefined : true));
-
-  it('is its own, and ends with it', async () => {
-    const { main, pid, port } = await start();
-    expect(new PortOwner(port, join(folder, 'data.db')).belongsTo(main)).to.equal(true);
-    expect(new PortOwner(port, join(folder, 'other.db')).belongsTo(main)).to.equal(false);
-    program?.kill();
-    await gone(pid);
-  });
-
-  it('ends with it, too, when that ends by itself', async () => {
-    const { main, pid } = await start();
-    process.kill(main, 'SIGKILL');
-    await gone(pid);
-  });
-
-  it('ends when its node is killed, also what has a session of its own', async () => {
-    const script = `
-      import { Program } from '${import.meta.resolve('../../src/keep/program/supervisor.js')}';
-      const [command, database] = process.argv.slice(1);
-      await new Program(command, database, () => {}).start(1, () => {});
-      setInterval(() => {}, 1000);
-    `;
-    const args = ['--input-type=module', '--eval', script, command(), join(folder, 'data.db')];
-    const node = spawn(process.execPath, args, { stdio: 'ignore' });
-    const { pid } = await listening();
-    node.kill('SIGKILL');
-    await gone(pid);
-  });
-
-  it('ends before the next one starts, if its node could not end it', async () => {
-    const database = join(folder, 'data.db');
-    const { pid = 0 } = spawn('sleep', ['60'], { env: { ...process.env, ...newProcessTag(database).env } });
-    // A process has no readable environment until its exec has finished.
-    await eventually('the tag to be visible', () => taggedFor(database).includes(pid) || undefined);
-    const next = new Program('true', database, () => {});
-    expect(next.clear(false), 'another node may have it').to.equal(true);
-    expect(next.clear(true)).to.equal(false);
-    await gone(pid);
-    expect(next.clear(true)).to.equal(true);
-  });
-
-  const limited = isOnPath('prlimit') ? it : it.skip;
-  limited(
-    'is taken for nobody else, and for there, while its node has no descriptor left to look',
-    async () => {
-      const { main, port } = await start();
-      const listener = new PortOwner(port, join(folder, 'data.db'));
-      const ended: string[] = [];
-      await withoutDescriptors(async () => {
-        expect(listener.belongsTo(main)).to.equal(undefined);
-        expect(program?.clear(true)).to.equal(false);
-        await new Program('true', join(folder, 'other.db'), () => {}).start(lock, (why) => ended.push(why));
+  for (const [name, wrap] of Object.entries(WRAPPERS)) {
+    const is_runnable = isOnPath('setsid') && (CAN_SWITCH_USERS || !name.startsWith('su'));
+    (is_runnable ? describe : describe.skip)(`a program started through ${name}`, () => {
+      it('is recognized, paused and stopped gracefully', async () => {
+        await start(wrap(server()));
+        const { pid, port } = await listening();
+        expect(program.pids()).to.include(pid).and.not.include(process.pid);
+        expect(new PortOwner(port, () => program.serverPids()).isProgram()).to.equal(true);
+        program.freeze();
+        await until('the pause', () => program.pids().every(isStopped));
+        program.thaw();
+        await until('the end of the pause', () => !program.pids().some(isStopped));
+        program.stop();
+        await until('SIGTERM', () => has('stopping'));
+        expect(ended).to.deep.equal([]);
+        writeFileSync(join(folder, 'may-exit'), '');
+        await end();
+        expect([has('stopped'), isAlive(pid)]).to.deep.equal([true, false]);
       });
-      expect(await eventually('its end', () => ended[0])).to.be.a('string');
-      expect(listener.belongsTo(main)).to.equal(true);
+
+      it('ends when its node is killed', async () => {
+        const script = `
+          import { Program } from '${import.meta.resolve('../../src/keep/program/supervisor.js')}';
+          const [command, database] = process.argv.slice(1);
+          const program = new Program(command, database, () => {});
+          await program.start(1, () => {});
+          process.on('message', () => process.send(program.pids()));
+        `;
+        const args = ['--input-type=module', '--eval', script, wrap(server()), database()];
+        const node = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
+        const { pid } = await listening();
+        // Only a scan by the node finds a process that has neither a parent nor the tag.
+        if (name.includes('environment'))
+          await new Promise((resolve) => node.once('message', resolve).send(''));
+        node.kill('SIGKILL');
+        await gone(pid);
+      });
+    });
+  }
+
+  it('kills the remaining processes when the first one fails', async () => {
+    await start(`sh -c 'setsid ${server()} & wait'`);
+    const { pid } = await listening();
+    process.kill(program.pid!, 'SIGKILL');
+    expect(await end()).to.equal('was killed by SIGKILL');
+    expect(isAlive(pid)).to.equal(false);
+  });
+
+  it('kills a program that exceeds the stop timeout', async () => {
+    await start(server(), { stop_timeout_ms: 50 });
+    await listening();
+    program.stop();
+    expect(await end()).to.equal('was killed by SIGKILL');
+    expect(codes).to.include('keep-killed');
+  });
+
+  it('starts the program only after the pre-start command has succeeded', async () => {
+    const pre_start = `sh -c 'until test -e ${folder}/code; do sleep 0.01; done; exit $(cat ${folder}/code)'`;
+    await start(server(), { stop_timeout_ms: 50, pre_start });
+    expect(program.is_pre_start).to.equal(true);
+    expect(program.pids()).to.include(program.pid);
+    execFileSync('sh', ['-c', 'echo 3 >next && mv next code'], { cwd: folder });
+    expect(await end()).to.match(/^was not started: the pre-start command .* exited with code 3$/);
+    expect(has('listening')).to.equal(false);
+    writeFileSync(join(folder, 'code'), '0');
+    await start(server(), { stop_timeout_ms: 50, pre_start });
+    expect((await listening()).pid).to.equal(program.pid);
+  });
+
+  it('pauses a command, spares it at a restart of the program, and kills it with the epoch', async () => {
+    program.freeze();
+    const pipes = await AppPipes.open(() => {});
+    const command = program.startCommand({ file: findOnPath('sleep')!, args: ['120'], pipes });
+    await until('the pause', () => isStopped(command.pid!));
+    program.thaw();
+    await until('the tag', () => taggedFor(database()).length > 0);
+    program.kill();
+    expect(program.clear(true)).to.equal(true);
+    expect(program.pids()).to.deep.equal([command.pid]);
+    program.endEpoch();
+    expect((await command.exited).signal).to.equal('SIGKILL');
+  });
+
+  it("hides the node's credentials from its children", async () => {
+    process.env['PAXOSD_S3_SECRET_ACCESS_KEY'] = 'made-up';
+    try {
+      await start(`sh -c 'env >${folder}/env'`);
+    } finally {
+      delete process.env['PAXOSD_S3_SECRET_ACCESS_KEY'];
+    }
+    await end();
+    expect(readFileSync(join(folder, 'env'), 'utf8'))
+      .to.include('PAXOSD_KEPT=')
+      .and.not.include('PAXOSD_S3_');
+  });
+
+  it('kills the processes of an earlier node before the next start', async () => {
+    const { pid = 0 } = spawn('sleep', ['60'], { env: { ...process.env, ...newProcessTag(database()).env } });
+    // A process has no readable environment until its exec has finished.
+    await until('the tag', () => taggedFor(database()).includes(pid));
+    expect(program.clear(false), 'they may belong to another node').to.equal(true);
+    expect(program.clear(true)).to.equal(false);
+    await gone(pid);
+    expect(program.clear(true)).to.equal(true);
+  });
+
+  (isOnPath('prlimit') ? it : it.skip)(
+    'draws no conclusion while the node has no free descriptor',
+    async () => {
+      await start(server());
+      const { pid, port } = await listening();
+      const listener = new PortOwner(port, () => program.serverPids());
+      const other: string[] = [];
+      await withoutDescriptors(async () => {
+        expect(listener.isProgram()).to.equal(undefined);
+        expect(program.clear(true)).to.equal(false);
+        expect(program.pids()).to.deep.equal([pid]);
+        await new Program('true', join(folder, 'other.db'), () => {}).start(lock, (why) => other.push(why));
+      });
+      expect(await eventually('the failed start', () => other[0])).to.be.a('string');
+      expect(listener.isProgram()).to.equal(true);
     },
   );
 });
 
-/** This process may open no more files while that is done. */
+/** Runs `act` while this process cannot open another file. */
 async function withoutDescriptors(act: () => Promise<void>): Promise<void> {
   const limits = (): string => readFileSync('/proc/self/limits', 'utf8');
   const [, limit = ''] = /^Max open files +(\d+)/m.exec(limits()) ?? [];
@@ -128,13 +233,5 @@ async function withoutDescriptors(act: () => Promise<void>): Promise<void> {
   } finally {
     for (const file of open) closeSync(file);
     allow(limit);
-  }
-}
-
-function readOr(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return '';
   }
 }

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { allProcesses } from './processes.js';
+import { allProcesses, processInfo } from './processes.js';
 
-/** Every descendant of the program inherits this variable, even if it calls setsid and closes its files. */
+/** The program's descendants inherit this variable, even if they call setsid and close their files. */
 const NAME = 'PAXOSD_KEPT';
 
 /** Identifies one run, because another node on this machine may start the next one on the same database. */
@@ -22,13 +22,12 @@ export function newProcessTag(database: string): {
 
 /** Returns the processes of the program that uses `database`. */
 export function taggedFor(database: string): number[] {
-  return taggedWith(`${NAME}=${database}`);
+  return allProcesses().filter((pid) => pid !== process.pid && hasTag(pid, `${NAME}=${database}`));
 }
 
-/** Returns the processes whose environment contains the entry `mark`. */
-export function taggedWith(mark: string): number[] {
-  const word = `\0${mark}\0`;
-  return allProcesses().filter((pid) => pid !== process.pid && environmentOf(pid).includes(word));
+/** Whether the environment of a process contains the entry `mark`. */
+export function hasTag(pid: number, mark: string): boolean {
+  return environmentOf(pid).includes(`\0${mark}\0`);
 }
 
 /** Returns the entries delimited by NULs; empty if the process has exited or belongs to another user. */
@@ -40,19 +39,9 @@ function environmentOf(pid: number): string {
   }
 }
 
-/** Kills the processes. Returns true if there were none. */
-export function killAll(pids: readonly number[]): boolean {
-  for (const pid of pids) {
-    try {
-      process.kill(pid, 'SIGKILL');
-    } catch {
-      // The process has already exited.
-    }
-  }
-  return pids.length === 0;
-}
-
-/** Whether a process belongs to the program of any node. */
+/** Whether a process belongs to the program of any node. After `su -`, only an ancestor has the tag. */
 export function isTagged(pid: number): boolean {
-  return environmentOf(pid).includes(`\0${NAME}=`);
+  if (environmentOf(pid).includes(`\0${NAME}=`)) return true;
+  const parent = processInfo(pid)?.parent ?? 0;
+  return parent > 1 && isTagged(parent);
 }

@@ -3,35 +3,54 @@ import { hasCode } from '../../common/errors.js';
 
 /** Reads the state of processes from `/proc`. A process may exit at any point, and then has no state. */
 
-/** Fields of `statOf`. */
-const STAT = { state: 0, session: 3 } as const;
+/** The fields of `/proc/PID/stat` that follow the command name. */
+const STAT = { state: 0, parent: 1, session: 3, threads: 17, started: 19 } as const;
 
-/** Returns the fields of `/proc/PID/stat` that follow the command name. */
-export function statOf(pid: number): readonly string[] {
+export interface ProcessInfo {
+  readonly pid: number;
+  /** The name of its executable. */
+  readonly command: string;
+  readonly parent: number;
+  readonly session: number;
+  /** In clock ticks since boot. It distinguishes processes that had the same pid. */
+  readonly started: number;
+  readonly is_stopped: boolean;
+}
+
+/** Returns undefined if the process has exited. */
+export function processInfo(pid: number): ProcessInfo | undefined {
+  let stat: string;
   try {
-    const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
-    return stat
-      .slice(stat.lastIndexOf(')') + 2)
-      .trimEnd()
-      .split(' ');
-  } catch {
-    return [];
+    stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
+  } catch (error) {
+    if (hasCode(error, 'EMFILE') || hasCode(error, 'ENFILE')) throw error;
+    return undefined;
   }
+  const end = stat.lastIndexOf(')');
+  const fields = stat.slice(end + 2).split(' ');
+  const state = fields[STAT.state];
+  // A process also appears as a zombie if only its first thread has exited.
+  if (end < 0 || state === 'X' || (state === 'Z' && Number(fields[STAT.threads]) <= 1)) return undefined;
+  return {
+    pid,
+    command: stat.slice(stat.indexOf('(') + 1, end),
+    parent: Number(fields[STAT.parent]),
+    session: Number(fields[STAT.session]),
+    started: Number(fields[STAT.started]),
+    is_stopped: state === 'T',
+  };
 }
 
 export function isStopped(pid: number): boolean {
-  return statOf(pid)[STAT.state] === 'T';
+  try {
+    return processInfo(pid)?.is_stopped === true;
+  } catch {
+    return false;
+  }
 }
 
 export function allProcesses(): number[] {
   return readdirSync('/proc').map(Number).filter(Number.isInteger);
-}
-
-/** Yields the processes of a session. The leader comes first, so most callers need not scan `/proc`. */
-export function* sessionProcesses(session: number): Generator<number> {
-  yield session;
-  for (const pid of allProcesses())
-    if (pid !== session && Number(statOf(pid)[STAT.session]) === session) yield pid;
 }
 
 /** Returns the target of a link in `/proc`, or an empty string. */
@@ -47,7 +66,15 @@ export function linkTarget(path: string): string {
 export function openFilesOf(pid: number): string[] | undefined {
   const folder = `/proc/${pid}/fd`;
   try {
-    return readdirSync(folder).map((name) => linkTarget(`${folder}/${name}`));
+    return readdirSync(folder).flatMap((name) => {
+      try {
+        return readlinkSync(`${folder}/${name}`);
+      } catch (error) {
+        // Without CAP_SYS_PTRACE, as in a container, even root can only list another user's descriptors.
+        if (hasCode(error, 'EACCES')) throw error;
+        return [];
+      }
+    });
   } catch (error) {
     if (hasCode(error, 'EACCES')) return undefined;
     if (hasCode(error, 'EMFILE') || hasCode(error, 'ENFILE')) throw error;

@@ -111,11 +111,11 @@ export class PrimaryEpoch {
     this.record('running');
   }
 
-  started(health: Omit<ProgramHealthOptions, 'program' | 'run' | 'database' | 'log'>): void {
-    const { program, run, paths, log, strays } = this.#options;
+  started(health: Omit<ProgramHealthOptions, 'program' | 'run' | 'log'>): void {
+    const { program, run, log, strays } = this.#options;
     strays.started();
     this.#run = {
-      health: new ProgramHealth({ ...health, program, run, log, database: paths[0] ?? '' }),
+      health: new ProgramHealth({ ...health, program, run, log }),
 
       listening_ms: undefined,
       written_ms: 0,

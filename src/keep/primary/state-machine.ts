@@ -171,6 +171,8 @@ export interface PrimaryState {
   is_due: boolean;
   /** The number of polls since the log last confirmed the epoch. */
   polls: number;
+  /** Whether `freeze` is in effect. It also applies to commands that run while the program does not. */
+  is_frozen: boolean;
   /** The target of a requested switchover. */
   target: Member | undefined;
 }
@@ -304,6 +306,7 @@ function onEpoch(state: ProgramState, out: ProgramEffect[], epochs: Epochs): voi
     round: undefined,
     is_due: false,
     polls: 0,
+    is_frozen: false,
     target: undefined,
   };
 }
@@ -469,8 +472,9 @@ function onAccepted(
   is_latest: boolean,
 ): void {
   out.push({ type: 'set-timer', timer: 'freeze', after_ms: state.freeze_ms });
-  if (state.program === 'frozen') {
-    state.program = 'running';
+  if (primary.is_frozen) {
+    primary.is_frozen = false;
+    if (state.program === 'frozen') state.program = 'running';
     out.push({ type: 'thaw' });
   }
   onAcknowledged(state, out, primary, is_latest);
@@ -496,8 +500,9 @@ function onTimer(state: ProgramState, out: ProgramEffect[], timer: ProgramTimer)
       if (primary !== undefined) retry(state, out, primary);
       return;
     case 'freeze':
-      if (state.program !== 'running') return;
-      state.program = 'frozen';
+      if (primary === undefined || primary.is_frozen) return;
+      primary.is_frozen = true;
+      if (state.program === 'running') state.program = 'frozen';
       out.push({ type: 'freeze' });
       return;
     case 'failover':

@@ -13,10 +13,8 @@ const CHECK_MS = 1_000;
 const WARN_MS = 10_000;
 
 export interface ProgramHealthOptions {
-  readonly program: Pick<Program, 'pid' | 'is_frozen'>;
+  readonly program: Pick<Program, 'pid' | 'is_frozen' | 'serverPids'>;
   readonly run: string;
-  /** The program's first database, which identifies its processes. */
-  readonly database: string;
   readonly ports: readonly number[];
   readonly timeout_ms: number;
   readonly log: Log;
@@ -44,11 +42,11 @@ export class ProgramHealth {
   #has_ended = false;
 
   constructor(options: ProgramHealthOptions) {
-    const { ports, database } = options;
+    const { ports, program } = options;
     this.#options = options;
     this.#ports = ports.map((port) => ({
       port,
-      owner: new PortOwner(port, database),
+      owner: new PortOwner(port, () => program.serverPids()),
       host: undefined,
       is_foreign: false,
     }));
@@ -87,7 +85,7 @@ export class ProgramHealth {
   /** R7: whether the listener behind a front still belongs to the program. */
   ownsPort(front: number): boolean {
     const [{ pid }, port] = [this.#options.program, this.#ports[front]];
-    return pid !== undefined && port?.host !== undefined && port.owner.belongsTo(pid, port.host) === true;
+    return pid !== undefined && port?.host !== undefined && port.owner.isProgram(port.host) === true;
   }
 
   /** Restarts the start timeout, so that a long migration is not interrupted. */
@@ -124,8 +122,8 @@ export class ProgramHealth {
   async #check(pid: number): Promise<void> {
     this.#stopped_checks = isStopped(pid) && !this.#options.program.is_frozen ? this.#stopped_checks + 1 : 0;
     for (const port of this.#ports) {
-      if (port.host !== undefined && port.owner.belongsTo(pid, port.host) === false) port.host = undefined;
-      if (port.host === undefined) await probe(port, pid);
+      if (port.host !== undefined && port.owner.isProgram(port.host) === false) port.host = undefined;
+      if (port.host === undefined) await probe(port);
     }
     if (this.is_listening) this.noteProgress();
   }
@@ -143,11 +141,11 @@ export class ProgramHealth {
   }
 }
 
-async function probe(port: Port, pid: number): Promise<void> {
+async function probe(port: Port): Promise<void> {
   let is_foreign = false;
   for (const host of LOOPBACK_HOSTS) {
     if (!(await isListening({ address: host, port: String(port.port) }))) continue;
-    const is_own = port.owner.belongsTo(pid, host);
+    const is_own = port.owner.isProgram(host);
     is_foreign = is_own === false;
     if (is_own !== true) continue;
     port.host = host;

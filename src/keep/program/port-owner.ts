@@ -1,6 +1,6 @@
 import { linesOf } from '../common/lines.js';
-import { isTagged, taggedFor } from '../common/process-tags.js';
-import { openFilesOf, processesWithOpen, sessionProcesses } from '../common/processes.js';
+import { isTagged } from '../common/process-tags.js';
+import { openFilesOf, processesWithOpen } from '../common/processes.js';
 
 /** The value of the state column for a listening socket. */
 const LISTENING = '0A';
@@ -35,25 +35,23 @@ const CACHE_MS = 500;
 /** Checks whether the program, or a process that it started, listens on a local port (R7). */
 export class PortOwner {
   readonly #port: number;
-  readonly #database: string;
-  #cached: { readonly key: string; readonly is_own: boolean; readonly until_ms: number } | undefined;
+  readonly #pids: () => readonly number[];
+  #cached: { readonly host: LoopbackHost; readonly is_own: boolean; readonly until_ms: number } | undefined;
 
-  /** `database` identifies the program's processes; see `taggedFor`. */
-  constructor(port: number, database: string) {
+  /** `pids` returns the program's processes. */
+  constructor(port: number, pids: () => readonly number[]) {
     this.#port = port;
-    this.#database = database;
+    this.#pids = pids;
   }
 
-  /**
-   * `session` is the pid of the program's first process. Returns undefined if the node is out of file
-   * descriptors.
-   */
-  belongsTo(session: number, host: LoopbackHost = '127.0.0.1'): boolean | undefined {
-    const [now_ms, key] = [performance.now(), `${session} ${host}`];
-    if (this.#cached?.key === key && this.#cached.until_ms >= now_ms) return this.#cached.is_own;
+  /** Returns undefined if the node is out of file descriptors. */
+  isProgram(host: LoopbackHost = '127.0.0.1'): boolean | undefined {
+    const now_ms = performance.now();
+    if (this.#cached?.host === host && this.#cached.until_ms >= now_ms) return this.#cached.is_own;
     try {
-      const is_own = isOwn(socketsAt(this.#port, host), session, this.#database);
-      this.#cached = { key, is_own, until_ms: now_ms + CACHE_MS };
+      const sockets = socketsAt(this.#port, host);
+      const is_own = sockets.length > 0 && ownsAll(this.#pids(), sockets);
+      this.#cached = { host, is_own, until_ms: now_ms + CACHE_MS };
       return is_own;
     } catch {
       return undefined;
@@ -61,19 +59,16 @@ export class PortOwner {
   }
 }
 
-function isOwn(sockets: readonly string[], session: number, database: string): boolean {
-  if (sockets.length === 0) return false;
+function ownsAll(pids: readonly number[], sockets: readonly string[]): boolean {
   const left = new Set(sockets);
-  for (const pid of sessionProcesses(session)) {
+  for (const pid of pids) {
     const files = openFilesOf(pid);
-    // A program that has switched users hides its descriptors. No other program can be in its session.
+    // A process that has switched users hides its descriptors. The port was free when the program started.
     if (files === undefined) return true;
     for (const file of files) left.delete(file);
     if (left.size === 0) return true;
   }
-  // Some descendants have their own sessions.
-  for (const pid of taggedFor(database)) for (const file of openFilesOf(pid) ?? []) left.delete(file);
-  return left.size === 0;
+  return false;
 }
 
 /** The last listener that `isUsedByOther` found on each port. */

@@ -1,6 +1,6 @@
 import { closeSync, existsSync, openSync, readdirSync, readSync, statSync, type Stats } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { linkTarget, openFilesOf, sessionProcesses } from '../common/processes.js';
+import { linkTarget, openFilesOf } from '../common/processes.js';
 import { MAGIC } from '../sqlite/database-file.js';
 import { markerPath } from './marker.js';
 import { resolveLinks } from '../sqlite/paths.js';
@@ -24,8 +24,8 @@ export interface StrayDatabasesOptions {
   /** The `--keep-ignore` paths. */
   readonly ignored: readonly string[];
   readonly run: string;
-  /** Returns the program's first process, or undefined if it has exited. */
-  readonly pid: () => number | undefined;
+  /** Returns the program's processes, the oldest first. */
+  readonly pids: () => readonly number[];
 }
 
 /** A database that the program writes, and the replicated one that it has not opened. */
@@ -91,10 +91,10 @@ export class StrayDatabases {
   }
 
   #search(): void {
-    const { paths, ignored, run, pid } = this.#options;
+    const { paths, ignored, run, pids } = this.#options;
     const excluded = new Set(ignored.map((path) => resolveLinks(path)));
     this.#searched_ms = performance.now();
-    this.#others = [...candidates(paths(), run, pid())].filter(
+    this.#others = [...candidates(paths(), run, pids())].filter(
       (path) =>
         statOf(path)?.isFile() === true &&
         headOf(path, MAGIC.length) === MAGIC &&
@@ -104,7 +104,8 @@ export class StrayDatabases {
   }
 }
 
-function candidates(databases: readonly string[], run: string, pid: number | undefined): Set<string> {
+function candidates(databases: readonly string[], run: string, pids: readonly number[]): Set<string> {
+  const [pid] = pids;
   const cwd = (pid !== undefined && linkTarget(`/proc/${pid}/cwd`)) || process.cwd();
   const named = run.split(/[\s='":?]+/).map((word) => resolve(cwd, word));
   const directories = new Set([
@@ -114,7 +115,7 @@ function candidates(databases: readonly string[], run: string, pid: number | und
       .filter((path) => existsSync(path))
       .map((path) => (statOf(path)?.isFile() === true ? dirname(path) : path)),
   ]);
-  const open = [...(pid === undefined ? [] : sessionProcesses(pid))].flatMap((one) => openFilesOf(one) ?? []);
+  const open = pids.flatMap((one) => openFilesOf(one) ?? []);
   return new Set([
     ...open.filter((path) => path.startsWith('/')),
     ...named,

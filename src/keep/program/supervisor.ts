@@ -1,126 +1,236 @@
-import { AppChild, STOP_GRACE_MS } from '../../process/app-child.js';
+import { describeError } from '../../common/errors.js';
+import type { Log } from '../../common/logging.js';
 import { checkCommand, inheritedEnvironment, type CommandOptions } from '../../process/app-command.js';
 import { AppPipes } from '../../process/app-pipes.js';
 import { missingProgram } from '../../process/program-files.js';
-import { describeError } from '../../common/errors.js';
-import type { Log } from '../../common/logging.js';
-import { killAll, taggedFor, taggedWith, newProcessTag } from '../common/process-tags.js';
+import { taggedFor } from '../common/process-tags.js';
+import { ProcessTree } from '../common/process-tree.js';
+import { SupervisedProcess, type SupervisedProcessOptions } from './supervised-process.js';
+import { DEFAULT_STOP_TIMEOUT_MS, type Supervision } from './supervision.js';
 
-/** `unconfirmed`: the epoch may have ended. Otherwise the path of a database whose WAL is too long. */
-type FreezeReason = 'unconfirmed' | `wal ${string}`;
+/** The reason for a pause while the epoch may have ended. */
+const UNCONFIRMED = 'unconfirmed';
 
-/** Runs the managed program in its own process group and logs its standard output and error. */
+/**
+ * Replaces the stop timeout for a program that cannot finish its work: one that hangs, or one that is paused
+ * because the cluster has no quorum.
+ */
+export const ABORT_TIMEOUT_MS = 2_000;
+
+type Launch = Pick<SupervisedProcessOptions, 'file' | 'args' | 'pipes' | 'has_input' | 'inherited'>;
+
+export function commandOptions(command: string, flag: string): CommandOptions {
+  return { command, flag, ownCommands: {}, env: process.env };
+}
+
+/**
+ * Runs the managed program, and the commands that work on its data: the pre-start command, the health check
+ * and those of `paxosd exec`. All of them are paused together, and killed at the end of an epoch.
+ */
 export class Program {
-  readonly #command: CommandOptions;
+  readonly #run: CommandOptions;
+  readonly #pre_start: CommandOptions | undefined;
   readonly #database: string;
   readonly #log: Log;
-  #child: AppChild | undefined;
-  /** The process tag of the last run; undefined before the first. */
-  #mark: string | undefined;
-  /** Records a stop or kill that was requested while the process was being spawned. */
+  readonly supervision: Supervision;
+  /** The pre-start command, and then the program. */
+  #current: SupervisedProcess | undefined;
+  #is_pre_start = false;
+  /** The other commands. They continue when the program restarts within an epoch. */
+  readonly #commands = new Set<SupervisedProcess>();
+  /** Records a stop or kill that was requested while no process existed yet. */
   #is_ending = false;
-  /** The program runs only while this is empty. */
-  readonly #freezes = new Set<FreezeReason>();
+  /** The processes run only while this is empty. */
+  readonly #freezes = new Set<string>();
+  #abortTimer: NodeJS.Timeout | undefined;
+  /** Counts the pauses, so that a timeout can be attributed to one. */
+  pauses = 0;
 
-  constructor(command: string, database: string, log: Log) {
-    this.#command = { command, flag: '--run', ownCommands: {}, env: process.env };
+  constructor(
+    command: string,
+    database: string,
+    log: Log,
+    supervision: Supervision = { stop_timeout_ms: DEFAULT_STOP_TIMEOUT_MS },
+  ) {
+    const { pre_start } = supervision;
+    this.#run = commandOptions(command, '--run');
+    this.#pre_start = pre_start === undefined ? undefined : commandOptions(pre_start, '--pre-start');
     this.#database = database;
     this.#log = log;
+    this.supervision = supervision;
+  }
+
+  get stop_timeout_ms(): number {
+    return this.supervision.stop_timeout_ms;
   }
 
   /**
-   * Returns why the command cannot be started, or undefined. Without this check, a missing file would be
+   * Returns why a command cannot be started, or undefined. Without this check, a missing file would be
    * noticed only at failover.
    */
   async fault(): Promise<string | undefined> {
-    const checked = await checkCommand(this.#command);
-    if (!checked.ok) return checked.text;
-    const missing = missingProgram([checked.file, ...checked.args]);
-    return missing === undefined
-      ? undefined
-      : `--run: ${missing} does not exist. Install the program on every machine`;
+    const target = this.supervision.health?.target;
+    const check = target?.type === 'command' ? commandOptions(target.command, '--health-command') : undefined;
+    for (const command of [this.#run, this.#pre_start, check].filter((one) => one !== undefined)) {
+      const checked = await checkCommand(command);
+      if (!checked.ok) return checked.text;
+      const missing = missingProgram([checked.file, ...checked.args]);
+      if (missing !== undefined)
+        return `${command.flag}: ${missing} does not exist. Install the program on every machine`;
+    }
+    return undefined;
   }
 
-  /** Starts the program, whose processes inherit `lock`. Calls `onEnded` once, even if the start fails. */
-  async start(lock: number, onEnded: (reason: string) => void): Promise<void> {
+  /**
+   * Runs the pre-start command, and then the program. Their processes inherit `lock`, which `unlock` closes
+   * afterwards. Calls `onEnded` once, even if the start fails. Resolves when the first of them has started.
+   */
+  async start(lock: number, onEnded: (reason: string) => void, unlock?: () => void): Promise<void> {
     this.#is_ending = false;
-    this.#freezes.clear();
-    try {
-      await this.#begin(lock, onEnded);
-    } catch (error) {
-      onEnded(`could not be started: ${describeError(error)}`);
-    }
+    await new Promise<void>((onStarted) => {
+      void this.#startAll(lock, onStarted)
+        .catch((error: unknown) => `could not be started: ${describeError(error)}`)
+        .then(async (started) => {
+          unlock?.();
+          onStarted();
+          const reason = typeof started === 'string' ? started : (await started.exited).reason;
+          this.#current = undefined;
+          this.#is_pre_start = false;
+          clearTimeout(this.#abortTimer);
+          onEnded(reason);
+        });
+    });
   }
 
-  async #begin(lock: number, onEnded: (reason: string) => void): Promise<void> {
-    const [checked, pipes] = await Promise.all([checkCommand(this.#command), AppPipes.open(this.#log)]);
-    if (!checked.ok || this.#is_ending) {
-      pipes.drop();
-      onEnded(checked.ok ? 'was stopped before it started' : checked.text);
-      return;
+  /** Returns the program's processes, or why it did not start. */
+  async #startAll(lock: number, onPreStart: () => void): Promise<SupervisedProcess | string> {
+    if (this.#pre_start !== undefined) {
+      const { command } = this.#pre_start;
+      this.#is_pre_start = true;
+      this.#log('info', 'keep-pre-start', `running the pre-start command ${command}`);
+      const started = await this.#startOne(this.#pre_start, lock);
+      if (typeof started === 'string') return started;
+      onPreStart();
+      const { code, reason } = await started.exited;
+      if (code !== 0) return `was not started: the pre-start command ${command} ${reason}`;
+      this.#is_pre_start = false;
     }
+    return this.#startOne(this.#run, lock);
+  }
+
+  async #startOne(command: CommandOptions, inherited: number): Promise<SupervisedProcess | string> {
+    const [checked, pipes] = await Promise.all([checkCommand(command), AppPipes.open(this.#log)]);
+    if (checked.ok && !this.#is_ending)
+      return (this.#current = this.#launch({ ...checked, pipes, inherited }));
+    pipes.drop();
+    return checked.ok ? 'was stopped before it started' : checked.text;
+  }
+
+  /** Starts a command with the program's environment and working directory. */
+  startCommand(launch: Launch): SupervisedProcess {
+    const command = this.#launch(launch);
+    this.#commands.add(command);
+    void command.exited.then(() => this.#commands.delete(command));
+    return command;
+  }
+
+  #launch(launch: Launch): SupervisedProcess {
     // PYTHONUNBUFFERED makes the output of Python programs appear in the log immediately.
-    const { mark, env: marked } = newProcessTag(this.#database);
-    this.#mark = mark;
-    const env = { PYTHONUNBUFFERED: '1', ...inheritedEnvironment(this.#command), ...marked };
-    this.#child = new AppChild({
-      file: checked.file,
-      args: checked.args,
-      env,
-      mark,
-      grace_ms: STOP_GRACE_MS,
-      pipes,
-      inherited: lock,
-      log: this.#log,
-      onGone: (reason) => {
-        this.#child = undefined;
-        this.clear(false);
-        onEnded(reason);
-      },
-    });
-    if (this.is_frozen) this.#child.freeze();
+    const env = { PYTHONUNBUFFERED: '1', ...inheritedEnvironment(this.#run) };
+    const started = new SupervisedProcess({ ...launch, env, database: this.#database, log: this.#log });
+    if (this.is_frozen) started.suspend();
+    return started;
+  }
+
+  get #all(): SupervisedProcess[] {
+    return [this.#current ?? [], ...this.#commands].flat();
+  }
+
+  /** The program's main process, or that of the pre-start command while that runs. */
+  get pid(): number | undefined {
+    return this.#current?.pid;
+  }
+
+  get is_pre_start(): boolean {
+    return this.#is_pre_start;
+  }
+
+  /** Whether the started process has exited and left the program running as a daemon. */
+  get is_detached(): boolean {
+    return this.#current?.is_detached === true;
+  }
+
+  /** Returns all processes that may write the program's data, including those of the commands. */
+  pids(): number[] {
+    return this.#all.flatMap((one) => one.pids());
+  }
+
+  /** Returns the processes of the program alone. */
+  serverPids(): number[] {
+    return this.#is_pre_start ? [] : (this.#current?.pids() ?? []);
   }
 
   get is_frozen(): boolean {
     return this.#freezes.size > 0;
   }
 
-  get pid(): number | undefined {
-    return this.#child?.pid;
-  }
-
-  freeze(reason: FreezeReason = 'unconfirmed'): void {
+  /** Pauses all processes, including those started later, until `thaw` is called with the same reason. */
+  freeze(reason = UNCONFIRMED): void {
+    if (!this.is_frozen) this.pauses++;
     this.#freezes.add(reason);
-    this.#child?.freeze();
+    for (const one of this.#all) one.suspend();
+    if (reason === UNCONFIRMED) this.#abortIfStuck();
   }
 
-  thaw(reason: FreezeReason = 'unconfirmed'): void {
+  thaw(reason = UNCONFIRMED): void {
     this.#freezes.delete(reason);
-    if (!this.is_frozen) this.#child?.thaw();
+    if (reason === UNCONFIRMED) clearTimeout(this.#abortTimer);
+    if (!this.is_frozen) for (const one of this.#all) one.resume();
   }
 
-  /** Asks the program to exit, and kills it after a grace period. */
-  stop(): void {
+  #abortIfStuck(): void {
+    clearTimeout(this.#abortTimer);
+    const current = this.#current;
+    if (this.#is_ending && current !== undefined && this.#freezes.has(UNCONFIRMED))
+      this.#abortTimer = setTimeout(() => current.kill(), ABORT_TIMEOUT_MS);
+  }
+
+  /** Asks the program to exit, and kills it after `timeout_ms`. */
+  stop(timeout_ms = this.stop_timeout_ms): void {
     this.#is_ending = true;
-    this.#freezes.clear();
-    this.#child?.thaw();
-    this.#child?.terminate();
+    this.#current?.resume();
+    this.#current?.terminate(timeout_ms, 'SIGTERM', () => {
+      const advice =
+        timeout_ms === this.stop_timeout_ms ? '. If it needs longer, raise --stop-timeout-ms' : '';
+      const text = `killing ${this.#run.command}: it did not exit within ${timeout_ms} ms of SIGTERM${advice}`;
+      this.#log('warn', 'keep-killed', text);
+    });
+    this.#abortIfStuck();
   }
 
   kill(): void {
     this.#is_ending = true;
-    this.#child?.kill();
-    this.clear(false);
+    this.#current?.kill();
+  }
+
+  /** Kills the program and all commands. Pauses do not extend into the next epoch. */
+  endEpoch(): void {
+    this.#is_ending = true;
+    for (const one of this.#all) one.kill();
+    this.#freezes.clear();
   }
 
   /**
-   * Kills the processes of the last run that left its process group. With the lock, also kills those from
-   * before a restart of the node. Returns true if none were found.
+   * Kills the processes that remain from before a restart of the node. Without the lock they may belong to
+   * another node on this machine. Returns true if none were killed.
    */
   clear(has_lock: boolean): boolean {
+    if (!has_lock) return true;
     try {
-      const own = this.#mark === undefined ? [] : taggedWith(this.#mark);
-      return killAll(has_lock ? taggedFor(this.#database) : own);
+      const tagged = taggedFor(this.#database);
+      const live = new Set([...this.#commands].flatMap((one) => (one.is_killed ? [] : one.pids())));
+      const roots = tagged.filter((pid) => !live.has(pid));
+      return roots.length === 0 || !new ProcessTree({ roots }).kill();
     } catch {
       // The node has no free descriptor to read /proc.
       return false;

@@ -1,6 +1,6 @@
 import { closeSync, openSync, readFileSync, rmSync, statSync, writeSync } from 'node:fs';
 import { loadEpochs, type Epochs } from '../common/log-entries.js';
-import { statOf } from '../common/processes.js';
+import { processInfo } from '../common/processes.js';
 
 /** The log position of a replica's files. */
 export interface Position {
@@ -86,12 +86,9 @@ export class PositionFile {
   }
 }
 
-/** The index of the start time among the fields of /proc/PID/stat that follow the command name. */
-const STARTED = 19;
-
 /** Identifies a process by PID and start time, because a container reuses the same PID at each start. */
 export function processIdentity(pid: number): string {
-  return `${pid} ${statOf(pid)[STARTED] ?? ''}`.trimEnd();
+  return `${pid} ${processInfo(pid)?.started ?? ''}`.trimEnd();
 }
 
 function readNote(path: string): Note | undefined {

@@ -1,0 +1,132 @@
+import { hasTag } from './process-tags.js';
+import { allProcesses, linkTarget, processInfo, type ProcessInfo } from './processes.js';
+
+export interface ProcessTreeOptions {
+  readonly roots: readonly number[];
+  /** The processes that existed before the roots, and so cannot be their descendants. */
+  readonly older?: readonly number[];
+  /** An environment entry that only this tree has. */
+  readonly mark?: string;
+  /** The output pipes of the roots, named as in `/proc/PID/fd`. */
+  readonly outputs?: readonly string[];
+}
+
+/** Bounds the search for processes that fork while they are being suspended. */
+const MAX_PASSES = 10;
+
+/**
+ * Tracks the descendants of a process. No single trait survives every wrapper: `setsid` leaves the session
+ * and the parent, `su -` clears the environment, and a daemon closes its output. So a process belongs to the
+ * tree if it has any of them, and remains in it until it exits.
+ */
+export class ProcessTree {
+  readonly #options: ProcessTreeOptions;
+  #members = new Map<number, ProcessInfo>();
+  /** The members' pids, and the sessions of exited members that are still in use. */
+  #ids: Set<number>;
+  /** These processes are not examined again, so a scan costs little more than listing `/proc`. */
+  #unrelated: Set<number>;
+  /** A process has no environment during its exec, so it is examined twice before it counts as unrelated. */
+  #examined = new Set<number>();
+
+  constructor(options: ProcessTreeOptions) {
+    this.#options = options;
+    this.#ids = new Set(options.roots);
+    this.#unrelated = new Set(options.older);
+    for (const pid of options.roots) {
+      const info = processInfo(pid);
+      if (info !== undefined) this.#members.set(pid, info);
+    }
+  }
+
+  /** Every process that has one of these as its pid, parent or session belongs to the tree. */
+  get ids(): number[] {
+    return [...this.#ids];
+  }
+
+  /** The result of the last scan, parents before their children. */
+  get members(): ProcessInfo[] {
+    return [...this.#members.values()];
+  }
+
+  /** Finds the live processes. Without a free file descriptor, returns those of the last scan. */
+  scan(): ProcessInfo[] {
+    try {
+      this.#update(allProcesses());
+    } catch {
+      // The next scan catches up.
+    }
+    return this.members;
+  }
+
+  #update(pids: readonly number[]): void {
+    const candidates = pids
+      .flatMap((pid) => (this.#unrelated.has(pid) ? [] : (processInfo(pid) ?? [])))
+      .toSorted((a, b) => a.started - b.started || a.pid - b.pid);
+    // A pid may have been reused while this node was suspended.
+    for (const info of candidates) if (!this.#isKnown(info)) this.#ids.delete(info.pid);
+    const members = new Map<number, ProcessInfo>();
+    const others = new Set<number>();
+    for (const info of candidates) {
+      if (this.#belongs(info)) {
+        members.set(info.pid, info);
+        this.#ids.add(info.pid);
+      } else others.add(info.pid);
+    }
+    const sessions = [...members.values()].map(({ session }) => session).filter((id) => this.#ids.has(id));
+    this.#ids = new Set([...sessions, ...members.keys()]);
+    this.#members = members;
+    this.#unrelated = new Set(
+      pids.filter((pid) => this.#unrelated.has(pid) || (others.has(pid) && this.#examined.has(pid))),
+    );
+    this.#examined = others;
+  }
+
+  #isKnown({ pid, started }: ProcessInfo): boolean {
+    return this.#members.get(pid)?.started === started;
+  }
+
+  #belongs(info: ProcessInfo): boolean {
+    const { mark, outputs = [] } = this.#options;
+    return (
+      this.#isKnown(info) ||
+      this.#ids.has(info.parent) ||
+      this.#ids.has(info.session) ||
+      (mark !== undefined && hasTag(info.pid, mark)) ||
+      [1, 2].some((fd) => outputs.includes(linkTarget(`/proc/${info.pid}/fd/${fd}`)))
+    );
+  }
+
+  /** Suspends all processes, parents first. A suspended process cannot start one that would be missed. */
+  suspend(): void {
+    const signalled = new Set<number>();
+    let next = this.scan();
+    for (let pass = 0; pass < MAX_PASSES && next.length > 0; pass++) {
+      for (const { pid } of next) {
+        signalled.add(pid);
+        signal(pid, 'SIGSTOP');
+      }
+      next = this.scan().filter(({ pid }) => !signalled.has(pid));
+    }
+  }
+
+  /** Resumes children first, because `su` suspends itself when it finds its child suspended. */
+  resume(): void {
+    for (const { pid } of this.scan().toReversed()) signal(pid, 'SIGCONT');
+  }
+
+  /** Returns false if no process was left to kill. Those of another user cannot be killed. */
+  kill(): boolean {
+    this.suspend();
+    return this.members.filter(({ pid }) => signal(pid, 'SIGKILL')).length > 0;
+  }
+}
+
+/** Returns false if the process has exited or belongs to another user. The signal 0 only tests that. */
+export function signal(pid: number, name: NodeJS.Signals | 0): boolean {
+  try {
+    return process.kill(pid, name);
+  } catch {
+    return false;
+  }
+}

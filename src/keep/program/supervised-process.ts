@@ -1,0 +1,214 @@
+import { spawn, type ChildProcess } from 'node:child_process';
+import type { Writable } from 'node:stream';
+import type { Log } from '../../common/logging.js';
+import { startFailure } from '../../process/app-child.js';
+import { AppGuard } from '../../process/app-guard.js';
+import type { AppPipes } from '../../process/app-pipes.js';
+import { newProcessTag } from '../common/process-tags.js';
+import { ProcessTree, signal } from '../common/process-tree.js';
+import { allProcesses, linkTarget, type ProcessInfo } from '../common/processes.js';
+
+/** The interval between scans of the processes, and the interval while they are expected to exit. */
+const SCAN_MS = 500;
+const EXIT_SCAN_MS = 10;
+
+/** How long output is still read after the exit, in case an unknown process keeps the pipes open. */
+const OUTPUT_DRAIN_MS = 1_000;
+
+/** `su` can suspend itself just after it was resumed, so SIGCONT is repeated after this time. */
+const RESUME_AGAIN_MS = 100;
+
+/** On SIGTERM these kill their child after 2 s. Without the signal they exit when it does. */
+const IMPATIENT_WRAPPERS: ReadonlySet<string> = new Set(['su', 'runuser']);
+
+export interface ProcessExit {
+  /** Completes a sentence whose subject is the command. */
+  readonly reason: string;
+  /** Undefined unless the first process exited by itself. */
+  readonly code: number | undefined;
+  readonly signal: NodeJS.Signals | undefined;
+}
+
+export interface SupervisedProcessOptions {
+  readonly file: string;
+  readonly args: readonly string[];
+  readonly env: Readonly<Record<string, string | undefined>>;
+  /** The program's first database, with which the processes are tagged. */
+  readonly database: string;
+  /** The output pipes, of which this class takes ownership. */
+  readonly pipes: AppPipes;
+  /** Whether standard input is `stdin` instead of empty. */
+  readonly has_input?: boolean;
+  /** An additional descriptor for the child to inherit. */
+  readonly inherited?: number;
+  readonly log: Log;
+}
+
+/**
+ * A command and all its descendants, none of which outlives this node. If the first process exits with code
+ * 0, as `setsid` and a daemon's parent do, the command lasts until the others have exited. After any other
+ * exit they are killed.
+ */
+export class SupervisedProcess {
+  /** Resolves when all processes have exited, or the start has failed. */
+  readonly exited: Promise<ProcessExit>;
+  /** Resolves when all output has been read. */
+  readonly drained: Promise<void>;
+  readonly #options: SupervisedProcessOptions;
+  readonly #guard: AppGuard;
+  #child: ChildProcess | undefined;
+  #tree = new ProcessTree({ roots: [] });
+  #state: 'running' | 'stopping' | 'killed' | 'gone' = 'running';
+  #is_suspended = false;
+  /** The exit of the first process. */
+  #exit: ProcessExit | undefined;
+  #has_warned = false;
+  #onExited: (exit: ProcessExit) => void = () => undefined;
+  #onDrained: () => void = () => undefined;
+  #scanTimer: NodeJS.Timeout | undefined;
+  #killTimer: NodeJS.Timeout | undefined;
+  #resumeTimer: NodeJS.Timeout | undefined;
+
+  constructor(options: SupervisedProcessOptions) {
+    this.#options = options;
+    this.exited = new Promise((resolve) => (this.#onExited = resolve));
+    this.drained = new Promise((resolve) => (this.#onDrained = resolve));
+    this.#guard = new AppGuard(options.log);
+    try {
+      this.#spawn();
+    } catch (error) {
+      options.pipes.drop();
+      this.#onStartFailure(error);
+    }
+  }
+
+  #spawn(): void {
+    const { file, args, env, database, pipes, has_input, inherited } = this.#options;
+    const { mark, env: tag } = newProcessTag(database);
+    const [input, ...output] = pipes.stdio;
+    const outputs = output.flatMap((fd) => linkTarget(`/proc/self/fd/${fd}`) || []);
+    const stdio = [
+      has_input === true ? 'pipe' : input,
+      ...output,
+      ...(inherited === undefined ? [] : [inherited]),
+    ];
+    const older = allProcesses();
+    const child = (this.#child = spawn(file, args, { env: { ...env, ...tag }, detached: true, stdio }));
+    child.on('error', (error) => this.#onStartFailure(error));
+    pipes.show(child, this.#onDrained);
+    if (child.pid === undefined) return;
+    this.#guard.watch(child.pid, mark);
+    this.#tree = new ProcessTree({ roots: [child.pid], older, mark, outputs });
+    // The command need not read all of its input.
+    child.stdin?.on('error', () => undefined);
+    child.once('exit', (code, name) => {
+      const reason = name === null ? `exited with code ${code ?? 0}` : `was killed by ${name}`;
+      this.#exit = { reason, code: code ?? undefined, signal: name ?? undefined };
+      if (code !== 0 && this.#state === 'running') this.#state = 'killed';
+      this.#poll();
+    });
+    this.#scanTimer = setTimeout(() => this.#poll(), SCAN_MS);
+  }
+
+  #onStartFailure(error: unknown): void {
+    this.#finish({ reason: startFailure(error), code: undefined, signal: undefined });
+  }
+
+  /** The first process or, once that has exited, the oldest one. */
+  get pid(): number | undefined {
+    if (this.#state === 'gone') return undefined;
+    return (this.#exit && this.#tree.members[0]?.pid) ?? this.#child?.pid;
+  }
+
+  get stdin(): Writable | undefined {
+    return this.#child?.stdin ?? undefined;
+  }
+
+  /** Whether the first process has exited and left the others running. */
+  get is_detached(): boolean {
+    return this.#exit !== undefined && this.#state === 'running';
+  }
+
+  get is_killed(): boolean {
+    return this.#state === 'killed';
+  }
+
+  pids(): number[] {
+    return this.#scan().map(({ pid }) => pid);
+  }
+
+  #scan(): ProcessInfo[] {
+    if (this.#state === 'gone') return [];
+    const members = this.#tree.scan();
+    this.#guard.update(this.#tree.ids);
+    return members;
+  }
+
+  suspend(): void {
+    if (this.#state === 'gone' || this.#is_suspended) return;
+    this.#is_suspended = true;
+    clearTimeout(this.#resumeTimer);
+    this.#tree.suspend();
+  }
+
+  resume(): void {
+    if (this.#state === 'gone' || !this.#is_suspended) return;
+    this.#is_suspended = false;
+    this.#tree.resume();
+    this.#resumeTimer = setTimeout(() => this.#tree.resume(), RESUME_AGAIN_MS);
+  }
+
+  /** Sends `name` to all processes, and SIGKILL after `timeout_ms`. `onTimeout` is called before that. */
+  terminate(timeout_ms: number, name: NodeJS.Signals = 'SIGTERM', onTimeout?: () => void): void {
+    if (this.#state !== 'running') return;
+    this.#state = 'stopping';
+    const members = this.#scan();
+    for (const { pid, command } of members)
+      if (!IMPATIENT_WRAPPERS.has(command) || members.length === 1) signal(pid, name);
+    // A process that was suspended from outside would not handle the signal.
+    if (!this.#is_suspended) this.#tree.resume();
+    this.#killTimer = setTimeout(() => {
+      onTimeout?.();
+      this.kill();
+    }, timeout_ms);
+    this.#poll();
+  }
+
+  kill(): void {
+    if (this.#state === 'gone') return;
+    this.#state = 'killed';
+    clearTimeout(this.#killTimer);
+    this.#poll();
+  }
+
+  #poll(): void {
+    if (this.#state === 'gone') return;
+    clearTimeout(this.#scanTimer);
+    const is_alive = this.#state === 'killed' ? this.#tree.kill() : this.#scan().length > 0;
+    this.#checkPermissions();
+    if (!is_alive && this.#exit !== undefined) return this.#finish(this.#exit);
+    this.#scanTimer = setTimeout(() => this.#poll(), this.#state === 'running' ? SCAN_MS : EXIT_SCAN_MS);
+  }
+
+  #checkPermissions(): void {
+    if (this.#has_warned) return;
+    const other = this.#tree.members.find(({ pid }) => !signal(pid, 0) && allProcesses().includes(pid));
+    if (other === undefined) return;
+    this.#has_warned = true;
+    const text = `cannot signal process ${other.pid} (${other.command}) of ${this.#options.file}: it belongs to another user, so it cannot be paused or killed at a failover. Run the node as that user or as root`;
+    this.#options.log('error', 'keep-unsupervised', text);
+  }
+
+  #finish(exit: ProcessExit): void {
+    if (this.#state === 'gone') return;
+    this.#state = 'gone';
+    for (const timer of [this.#scanTimer, this.#killTimer, this.#resumeTimer]) clearTimeout(timer);
+    this.#guard.dismiss();
+    this.#child?.stdin?.destroy();
+    if (this.#options.pipes.over) this.#onDrained();
+    // The consumer of a command's output may be slow, so it ends the reading itself.
+    else if (this.#options.has_input !== true)
+      setTimeout(() => this.#options.pipes.cut(), OUTPUT_DRAIN_MS).unref();
+    this.#onExited(exit);
+  }
+}
