@@ -22,6 +22,9 @@ const PAUSE_FACTOR = 3;
 /** The minimum pause. Watchers do not see every entry of a busy log. */
 const MIN_PAUSE_MS = 10;
 
+/** Interval at which all reads are repeated if responses can depend on the time. */
+const REFRESH_MS = 1000;
+
 /** A read whose response bypasses the core. */
 export interface InternalRead extends AppRead {
   /** The application had executed exactly the entries below `entry`. */
@@ -30,6 +33,8 @@ export interface InternalRead extends AppRead {
 
 export interface WatchPollerOptions extends Pick<Ports, 'after' | 'clock'> {
   readonly state: AgentState;
+  /** Whether the application receives the time, so that a response can change without a log entry. */
+  readonly usesTime?: () => boolean;
   /** Submits reads once the application has received every entry below `index`. */
   ask(index: Entry, reads: readonly InternalRead[]): void;
   /** Called with the response to a read; undefined if it is too large to send. */
@@ -57,6 +62,7 @@ export class WatchPoller {
   #reads = 0;
   /** Cancels the wait for responses or the pause after them. Undefined if the next batch may start. */
   #stopWaiting: (() => void) | undefined;
+  #cancelRefresh: (() => void) | undefined;
 
   constructor(options: WatchPollerOptions) {
     this.#options = options;
@@ -84,7 +90,8 @@ export class WatchPoller {
     this.#open.clear();
     this.#round++;
     this.#stopWaiting?.();
-    this.#stopWaiting = undefined;
+    this.#cancelRefresh?.();
+    this.#stopWaiting = this.#cancelRefresh = undefined;
   }
 
   /** Starts the next batch if the pause is over and any response may have changed. */
@@ -92,6 +99,7 @@ export class WatchPoller {
     const { state, after, clock } = this.#options;
     if (this.#stopWaiting !== undefined || !servesReads(state)) return;
     const { committed } = state.learner;
+    this.#refreshLater();
     const values = this.#due(committed);
     if (values.length === 0) return;
     const round = ++this.#round;
@@ -107,6 +115,16 @@ export class WatchPoller {
       committed,
       values.map((value) => this.#readOf(value, round)),
     );
+  }
+
+  #refreshLater(): void {
+    const { after, usesTime } = this.#options;
+    if (this.#questions.size === 0 || usesTime?.() !== true) return;
+    this.#cancelRefresh ??= after(REFRESH_MS, () => {
+      this.#cancelRefresh = undefined;
+      for (const value of this.#questions.keys()) this.#questions.set(value, entryOf(0));
+      this.proceed();
+    });
   }
 
   #due(committed: Entry): string[] {

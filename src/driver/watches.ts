@@ -25,6 +25,19 @@ import { WatchPoller, type WatchPollerOptions } from './watch-poller.js';
 /** Watches per node. Each needs a client connection and a few hundred bytes. */
 export const MAX_WATCHES = 4096;
 
+/** Total length of the watched values of a node, each of which may be as large as a request. */
+export const MAX_WATCHED_BYTES = 32 * 1024 * 1024;
+
+/** The share of a node's connections that may hold watches. The rest remain for requests. */
+export const WATCH_SHARE = 3 / 4;
+
+/**
+ * Output per turn of the event loop. The rest waits for later turns, so that a change with many watchers does
+ * not delay heartbeats. Each response also counts `RESPONSE_COST_BYTES` for its system call.
+ */
+const SLICE_BYTES = 512 * 1024;
+const RESPONSE_COST_BYTES = 4096;
+
 /**
  * A node that cannot serve reads for this long ends its watches, so that clients try another node. Elections
  * take less time.
@@ -39,7 +52,9 @@ export interface WatchPort extends ClientPort {
   onDrain(listener: () => void): void;
 }
 
-export interface WatchesOptions extends Pick<WatchPollerOptions, 'state' | 'after' | 'clock' | 'ask'> {
+export interface WatchesOptions extends Omit<WatchPollerOptions, 'onAnswer' | 'onTimeout'> {
+  /** The node's limit on connections of all kinds. */
+  readonly max_connections?: number;
   readonly driver: Pick<Driver, 'dispatchClient' | 'clientEnded' | 'clientClosed'>;
   /** A watch was rejected or ended by this node; for metrics. */
   onNote(code: ErrorCode): void;
@@ -55,6 +70,13 @@ interface Watcher {
   had: string | undefined;
   /** Whether it is waiting for its connection to drain. */
   is_full: boolean;
+}
+
+/** A response of the application, shared by all watchers of its value. */
+interface Update {
+  readonly text: string;
+  readonly digest: string;
+  readonly entry: Entry;
 }
 
 interface UnconfirmedWatch {
@@ -78,7 +100,13 @@ export class Watches {
   readonly #watchers = new Map<string, Set<Watcher>>();
   /** Half-closed connections. */
   readonly #ended = new Set<ConnectionId>();
+  /** The newest unsent response of each watcher, longest wait first. */
+  readonly #unsent = new Map<Watcher, Update>();
+  /** Output since the last pause, and the pause that follows a full slice. */
+  #slice_bytes = 0;
+  #cancelPause: (() => void) | undefined;
   #size = 0;
+  #watched_bytes = 0;
   /** New watches that wait for the next confirmation, and those whose confirmation is in flight. */
   #new: UnconfirmedWatch[] = [];
   #confirming: UnconfirmedWatch[] = [];
@@ -124,18 +152,28 @@ export class Watches {
     if (!canAnswer && state.proposer.reign === undefined) return false;
     const value = textOf(message.value);
     const watcher = { port, request, value, least: undefined, had: undefined, is_full: false };
+    const limit = this.#reachedLimit(watcher);
     if (!canAnswer) this.#end(watcher, ...noApplicationError(state.clients.answers.app === 'expected'));
-    else if (this.#size >= MAX_WATCHES)
-      this.#end(
-        watcher,
-        'overloaded',
-        `${MAX_WATCHES} watches are already open on this node; use another node`,
-      );
-    else {
+    else if (limit === undefined) {
       if (!this.has(port.id)) this.#tellMembers(port);
       this.#add(watcher, entry);
+    } else {
+      this.#end(watcher, 'overloaded', `${limit} on this node; use another node`);
+      // A connection that was opened for this watch must not occupy a slot that requests need.
+      if (!this.has(port.id) && !state.clients.connections.has(port.id)) port.close();
     }
     return true;
+  }
+
+  /** Describes the limit that a new watch would exceed, if any. */
+  #reachedLimit({ port, value }: Watcher): string | undefined {
+    const max_connections = Math.floor(WATCH_SHARE * (this.#options.max_connections ?? Infinity));
+    if (this.#size >= MAX_WATCHES) return `${MAX_WATCHES} watches are already open`;
+    if (!this.has(port.id) && this.#connections.size >= Math.max(1, max_connections))
+      return `${this.#connections.size} connections, three quarters of --max-connections, already have watches`;
+    if (this.#watched_bytes + value.length > MAX_WATCHED_BYTES)
+      return `the watched values would exceed ${MAX_WATCHED_BYTES} bytes`;
+    return undefined;
   }
 
   /**
@@ -189,6 +227,7 @@ export class Watches {
   stop(): void {
     this.#endAll('stopping', 'this node is stopping; resume the watch on another node');
     this.#cancelTimeout?.();
+    this.#cancelPause?.();
     this.#poller.stop();
   }
 
@@ -201,6 +240,7 @@ export class Watches {
     const others = this.#connections.get(port.id) ?? new Map<number, Watcher>();
     this.#connections.set(port.id, others.set(request.no, watcher));
     this.#size++;
+    this.#watched_bytes += value.length;
     this.#new.push({ watcher, seen });
     if (mutants.watch_unconfirmed) {
       watcher.least = entryOf(0);
@@ -254,18 +294,41 @@ export class Watches {
 
   #publish(value: string, answer: Value | undefined, entry: Entry): void {
     const text = answer && textOf(answer);
-    const digest = text === undefined ? '' : createHash('sha256').update(text).digest('base64');
+    const update =
+      text === undefined
+        ? undefined
+        : { text, entry, digest: createHash('sha256').update(text).digest('base64') };
     for (const watcher of [...(this.#watchers.get(value) ?? [])]) {
-      const { port, request, least, had } = watcher;
-      if (least === undefined || entry < least || had === digest) continue;
-      if (text === undefined)
+      if (watcher.least === undefined || entry < watcher.least) continue;
+      if (update === undefined)
         this.#end(watcher, 'answer-too-large', "the application's response is too large to send");
-      else if (!port.writable) this.#awaitDrain(watcher);
-      else {
-        watcher.had = digest;
-        port.send({ type: MessageType.ClientResponse, request, entry, value: text, read: true, watch: true });
-      }
+      else if (watcher.had === update.digest) this.#unsent.delete(watcher);
+      else this.#unsent.set(watcher, update);
     }
+    this.#sendSlice();
+  }
+
+  /** Sends waiting responses until the slice is full, and then pauses for one turn of the event loop. */
+  #sendSlice(): void {
+    for (const [watcher, update] of this.#unsent) {
+      if (this.#slice_bytes >= SLICE_BYTES) break;
+      this.#unsent.delete(watcher);
+      if (watcher.port.writable) this.#send(watcher, update);
+      else this.#awaitDrain(watcher);
+    }
+    if (this.#unsent.size === 0) return;
+    this.#cancelPause ??= this.#options.after(0, () => {
+      this.#cancelPause = undefined;
+      this.#slice_bytes = 0;
+      this.#sendSlice();
+    });
+  }
+
+  #send(watcher: Watcher, { text, digest, entry }: Update): void {
+    const { port, request } = watcher;
+    watcher.had = digest;
+    this.#slice_bytes += RESPONSE_COST_BYTES + text.length;
+    port.send({ type: MessageType.ClientResponse, request, entry, value: text, read: true, watch: true });
   }
 
   /** A slow client misses intermediate responses. Its read is repeated once the connection drains. */
@@ -346,7 +409,9 @@ export class Watches {
     const others = this.#connections.get(port.id);
     others?.delete(request.no);
     if (others?.size === 0) this.#connections.delete(port.id);
+    this.#unsent.delete(watcher);
     this.#size--;
+    this.#watched_bytes -= value.length;
   }
 
   #isOpen(watcher: Watcher): boolean {

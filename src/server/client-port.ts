@@ -4,7 +4,7 @@ import type { AgentState } from '../core/state/state.js';
 import { knownLeader } from '../core/liveness/election.js';
 import { NO_CLIENT } from '../core/types/ids.js';
 import { newAddresses, type Membership } from '../core/types/membership.js';
-import { MessageType, type Message } from '../core/types/message.js';
+import { MessageType, type ClientResponse, type Message } from '../core/types/message.js';
 import type { Predecessor } from '../journal/identity.js';
 import type { AgentSocket } from '../net/agents/agent-socket.js';
 import type { ClientConnection, ClientMessage } from '../net/clients/client-connection.js';
@@ -27,7 +27,7 @@ import type { ReplicationPeers } from './members/replication-peers.js';
 import type { Members } from './members/members.js';
 import { isMembersRequest, MemberRequests, type EntryDecisions } from './members/member-requests.js';
 import type { Peers } from './members/peers.js';
-import { MessageWriter, type Encoded } from '../wire/bytes/message-writer.js';
+import { joined, MessageWriter, type Encoded } from '../wire/bytes/message-writer.js';
 import type { Security } from './common/security.js';
 
 export interface ClientPortOptions {
@@ -63,7 +63,7 @@ export function newClientPort(parts: ClientPortOptions): ClientListener {
   const isBusy = (connection: ClientConnection): boolean => {
     const known = state.clients.connections.get(connection.id);
     const waits = known !== undefined && (known.outstanding > 0 || known.waiting.length > 0);
-    return waits || watches.has(connection.id) || application.reads(connection);
+    return waits || application.reads(connection);
   };
   return newClientListener({
     address: security.here,
@@ -94,6 +94,7 @@ export function newClientPort(parts: ClientPortOptions): ClientListener {
     },
     onEmpty: (connection) => application.empty(connection),
     isBusy,
+    isWatching: (connection) => watches.has(connection.id),
     redeem: (connection, ticket) => socket.redeem(connection, ticket),
     together: (handle) => driver.together(handle),
     settle: () => driver.settle(),
@@ -120,8 +121,9 @@ class ClientRequests {
   ended(connection: ClientConnection): void {
     const { driver, application, watches } = this.#options;
     if (application.reads(connection)) application.ended(connection);
-    else if (!this.#members.ended(connection) && !watches.ended(connection.id))
-      driver.clientEnded(connection);
+    else if (this.#members.ended(connection)) return;
+    else if (watches.ended(connection.id)) connection.probeUntilClosed();
+    else driver.clientEnded(connection);
   }
 
   handle(connection: ClientConnection, message: ClientMessage): void {
@@ -185,6 +187,8 @@ export class ClientWriter extends MessageWriter {
   #membership: Membership | undefined;
   /** Cached addresses of `#membership`; undefined if they equal those of the founding members. */
   #addresses: string | undefined;
+  /** The last response to a watch. The watchers of one value are sent the same bytes in succession. */
+  #shared: { readonly message: ClientResponse; readonly encoded: Encoded } | undefined;
 
   constructor(self: Address, options: ClientWriterOptions) {
     super(self);
@@ -201,11 +205,23 @@ export class ClientWriter extends MessageWriter {
   override write(message: Message): Encoded {
     if (message.type === MessageType.ClientResponse && message.read && message.request.id === NO_CLIENT) {
       const members = this.#members;
-      return super.write(members === undefined ? message : { ...message, members });
+      const full = members === undefined ? message : { ...message, members };
+      return message.watch === true ? this.#writeShared(full) : super.write(full);
     }
     if (message.type !== MessageType.ClientRedirect || isIP(message.leaderaddress) !== 0)
       return super.write(message);
     const leaderhost = this.#options.leader()?.address;
     return super.write(leaderhost === undefined ? message : { ...message, leaderhost });
+  }
+
+  #writeShared(message: ClientResponse): Encoded {
+    const { message: last, encoded } = this.#shared ?? {};
+    const isSame = last?.entry === message.entry && last.request.no === message.request.no;
+    if (encoded !== undefined && isSame && last.members === message.members && last.value === message.value)
+      return encoded;
+    const bytes = joined([super.write(message)]);
+    const writeTo = (target: Buffer, at: number): number => at + bytes.copy(target, at);
+    this.#shared = { message, encoded: { length: bytes.length, writeTo } };
+    return this.#shared.encoded;
   }
 }

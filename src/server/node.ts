@@ -381,8 +381,10 @@ export class Node implements StatusSource {
   }
 
   #newWatches(): Watches {
-    const { state, application, clock } = this.#recovered;
+    const { options, state, application, clock } = this.#recovered;
     return new Watches({
+      max_connections: shareDescriptors(options).listener.max_connections,
+      usesTime: () => application.wants_time === true,
       state,
       clock,
       after: afterTimeout,

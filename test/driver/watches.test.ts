@@ -8,7 +8,7 @@ import { MessageType, type ClientRequest, type Message } from '../../src/core/ty
 import { Clock } from '../../src/driver/clock.js';
 import type { ClientPort } from '../../src/driver/ports.js';
 import type { InternalRead } from '../../src/driver/watch-poller.js';
-import { MAX_WATCHES, Watches, type WatchPort } from '../../src/driver/watches.js';
+import { MAX_WATCHED_BYTES, MAX_WATCHES, Watches, type WatchPort } from '../../src/driver/watches.js';
 import { agent, config, request } from '../support/make.js';
 
 /** A client that watches, and what it has heard. */
@@ -64,13 +64,18 @@ class FakeNode {
   confirmed = 0;
   asked: InternalRead[] = [];
   ended: number[] = [];
-  #timers: { at_ms: number; done: () => void }[] = [];
+  uses_time = false;
+  /** While set, timers without a delay do not fire. */
+  holds_turns = false;
+  #timers: { at_ms: number; ms: number; done: () => void }[] = [];
   #asker: ClientPort | undefined;
   readonly watches = new Watches({
     state: this.state,
+    max_connections: 40,
+    usesTime: () => this.uses_time,
     clock: new Clock(() => this.now_ms),
     after: (ms, done) => {
-      const timer = { at_ms: this.now_ms + ms, done };
+      const timer = { at_ms: this.now_ms + ms, ms, done };
       this.#timers.push(timer);
       return () => (this.#timers = this.#timers.filter((one) => one !== timer));
     },
@@ -130,7 +135,9 @@ class FakeNode {
   pass(ms: number): void {
     const until_ms = this.now_ms + ms;
     for (;;) {
-      const [next] = this.#timers.filter(({ at_ms }) => at_ms <= until_ms).sort((a, b) => a.at_ms - b.at_ms);
+      const [next] = this.#timers
+        .filter((one) => one.at_ms <= until_ms && (one.ms > 0 || !this.holds_turns))
+        .sort((a, b) => a.at_ms - b.at_ms);
       if (next === undefined) break;
       this.now_ms = next.at_ms;
       this.#timers = this.#timers.filter((one) => one !== next);
@@ -358,5 +365,60 @@ describe('watched reads (spec.md, "Watches")', () => {
     expect([node.answer(5), client.news]).to.eql([['b'], ['1: b! @5']]);
     node.attach(false);
     expect([node.take(client, watch('c')), node.watches.size]).to.eql([false, 0]);
+  });
+});
+
+describe('the resources of watches', () => {
+  /** Returns a node with one confirmed watch of `a` for each of `count` clients. */
+  function watched(count: number): { node: FakeNode; clients: FakeClient[] } {
+    const node = new FakeNode();
+    const clients = Array.from({ length: count }, (_, i) => new FakeClient(i + 1));
+    for (const client of clients) node.take(client, watch('a'));
+    node.confirm(5);
+    node.confirm(5);
+    return { node, clients };
+  }
+
+  it('leave a quarter of the connections, and close a refused one', () => {
+    const { node, clients } = watched(31);
+    expect([node.watches.size, clients[30]?.news]).to.eql([30, ['1: overloaded', 'closed']]);
+    node.take(clients[0]!, watch('b', 2));
+    expect(node.watches.size, 'on a connection that has a watch').to.equal(31);
+  });
+
+  it('include the total length of the watched values', () => {
+    const [node, client] = [new FakeNode(), new FakeClient(1)];
+    const value = 'x'.repeat(MAX_WATCHED_BYTES / 32);
+    for (let no = 1; no <= 33; no++) node.take(client, watch(value, no));
+    expect(client.news).to.eql(['33: overloaded']);
+    node.watches.closed(client.id);
+    node.take(client, watch(value));
+    expect([client.news, node.watches.size]).to.eql([[], 1]);
+  });
+
+  it('send a large change over several turns, and only the newest one to those still waiting', () => {
+    const { node, clients } = watched(30);
+    const lengths = (): number[] => clients.map(({ heard }) => heard.length);
+    node.holds_turns = true;
+    node.answer(5, () => 'x'.repeat(200_000));
+    expect(lengths().filter(Boolean)).to.have.length(3);
+    node.pass(10);
+    node.commit(6);
+    node.answer(6, () => 'short');
+    node.holds_turns = false;
+    node.pass(0);
+    expect(lengths()).to.eql([2, 2, 2, ...Array<number>(27).fill(1)]);
+    expect(new Set(clients.map(({ heard }) => heard.at(-1)))).to.eql(new Set(['1: short @6']));
+  });
+
+  it('repeat the read every second for an application that receives the time', () => {
+    const { node, clients } = watched(1);
+    node.uses_time = true;
+    node.answer(5, () => 'open');
+    node.pass(1010);
+    node.answer(5, () => 'open');
+    node.pass(1000);
+    node.answer(5, () => 'closed');
+    expect(clients[0]?.news).to.eql(['1: open @5', '1: closed @5']);
   });
 });

@@ -64,6 +64,8 @@ export interface ConnectionHandlers {
   onEmpty?(connection: ClientConnection): void;
   /** Whether a request or stream is active, which suspends the idle timeout. */
   isBusy?(connection: ClientConnection): boolean;
+  /** Whether it has a watch. That also suspends the idle timeout, but holds no slot for a large message. */
+  isWatching?(connection: ClientConnection): boolean;
   /** Wraps the handling of input that arrived together. Defaults to `unbatched`. */
   readonly together?: Batch;
   /** Processes the current batch, so that an error does not overtake earlier responses. */
@@ -121,6 +123,11 @@ const FLUSH_TIMEOUT_MS = 5_000;
  * overtake the last response.
  */
 const LINGER_MS = 1_000;
+
+/** Bounds of the growing interval of `probeUntilClosed`, and its output: whitespace before the next message. */
+const FIRST_PROBE_MS = 10;
+const MAX_PROBE_MS = 15_000;
+const PROBE = Buffer.from(' ');
 
 /** The maximum delay of a Node.js timer. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
@@ -301,6 +308,18 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
   onDrain(listener: () => void): void {
     this.#drain_listeners.push(listener);
     if (this.buffered_bytes <= DRAINED_AT_BYTES) setImmediate(() => this.#notifyDrained());
+  }
+
+  /**
+   * Detects whether a connection whose input has ended was closed or only half-closed. Both look the same
+   * until a write provokes a reset and the next write fails. Replaces the idle timeout.
+   */
+  probeUntilClosed(delay_ms = FIRST_PROBE_MS): void {
+    if (!this.open) return;
+    // Buffered output has the same effect.
+    if (this.buffered_bytes === 0) this.sendBytes(PROBE);
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.probeUntilClosed(Math.min(2 * delay_ms, MAX_PROBE_MS)), delay_ms);
   }
 
   /** Flushes queued output and closes. Further input is discarded. */
@@ -546,7 +565,7 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
   #checkIdle(): void {
     if (this.#state !== 'open') return;
     const { limits, handlers, now_ms } = this.#context;
-    if (this.waiting > 0 || handlers.isBusy?.(this) === true) this.#active_ms = now_ms();
+    if (this.isAwaited || handlers.isWatching?.(this) === true) this.#active_ms = now_ms();
     const left_ms = this.#active_ms + limits.idle_ms - now_ms();
     if (left_ms > 0) {
       this.#watchIdle(left_ms);

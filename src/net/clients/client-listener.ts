@@ -399,6 +399,7 @@ class Listener implements ClientListener {
       onRefused: (code, connection, why) => options.onRefused(code, connection, why),
       onEmpty: (connection) => options.onEmpty?.(connection),
       isBusy: (connection) => this.#isPeer(connection) || options.isBusy?.(connection) === true,
+      isWatching: (connection) => options.isWatching?.(connection) === true,
       settle: () => options.settle?.(),
     };
     return new ClientConnection(socket, {

@@ -1,5 +1,7 @@
 import { hostname } from 'node:os';
 import type { Address } from '../../core/types/address.js';
+import { knownLeader } from '../../core/liveness/election.js';
+import { WATCH_SHARE } from '../../driver/watches.js';
 import type { AgentState } from '../../core/state/state.js';
 import { isHostName } from '../../keys/credentials-file.js';
 import { numericAddress } from '../../net/agents/peer-resolver.js';
@@ -7,12 +9,14 @@ import { errorCode } from '../../common/errors.js';
 import { limitedLog, type Log } from '../../common/logging.js';
 import { clientServers } from '../common/listening.js';
 import { HttpAddressError, OptionError, type AgentOptions } from '../common/options.js';
+import { afterTimeout } from '../common/platform.js';
 import type { Security } from '../common/security.js';
 import type { AgentStatus } from '../monitoring/status.js';
 import type { Monitor } from '../monitoring/monitor.js';
 import { PAGE_ROUTES, stateRoutes, viewRoutes } from './node-routes.js';
 import { NodeCredentials, type Right } from './requests/node-credentials.js';
 import { RequestHandler } from './requests/handler.js';
+import { OpenStreams } from './requests/open-streams.js';
 import { ClusterForwarder } from './requests/request-forwarder.js';
 import type { Routes } from './routes.js';
 import { serveHttp, type HttpServer } from './server.js';
@@ -85,6 +89,11 @@ function newRequests(
   const { http_names = [] } = options;
   return new RequestHandler({
     max_open: max_connections,
+    streams: new OpenStreams({
+      max_streams: Math.floor(WATCH_SHARE * max_connections),
+      isConnected: () => knownLeader(state) !== undefined && state.obstacle === undefined,
+      after: afterTimeout,
+    }),
     forwarder: options.http_requests === true ? forwarder : undefined,
     names: () => [
       ...[http, ...members()].map(({ address }) => address),

@@ -9,6 +9,8 @@ import {
   type Answer,
 } from '../../../clients/typescript/index.js';
 import { Bodies, MAX_BODY_BYTES } from '../../../src/server/http/requests/body.js';
+import { afterTimeout } from '../../../src/server/common/platform.js';
+import { OpenStreams } from '../../../src/server/http/requests/open-streams.js';
 import { RequestHandler } from '../../../src/server/http/requests/handler.js';
 import type { Key, RequestForwarder } from '../../../src/server/http/requests/request-forwarder.js';
 import { newAgent } from '../../../src/core/agent.js';
@@ -146,6 +148,7 @@ describe('server: requests over HTTP', () => {
     };
     const requests = new RequestHandler({
       forwarder: setting.closed === true ? undefined : forwarder,
+      streams: new OpenStreams({ max_streams: 100, isConnected: () => true, after: afterTimeout }),
       names: () => (setting.fault === true ? fail() : ['db-1.example']),
       ...(setting.bodies && { bodies: setting.bodies }),
     });

@@ -27,6 +27,9 @@ export function lastEntry(header: string | string[] | undefined): number | Refus
   return refused(400, 'malformed', 'last-event-id: expected the integer ID of an event from this cluster');
 }
 
+/** A stream that ends at once. A browser reconnects after it, but not after an error status. */
+export const NO_EVENTS: Answer = { code: 200, type: 'text/event-stream', body: KEEP_ALIVE };
+
 /** Returns a response that streams the updates until either side closes it. */
 export function eventStream(answers: AsyncIterator<WatchUpdate>, first?: WatchUpdate): Answer {
   return {

@@ -4,7 +4,8 @@ import type { Role } from '../../../keys/roles.js';
 import { allowed, type Answer, type RequestRoutes } from '../routes.js';
 import { Bodies } from './body.js';
 import type { Right } from './node-credentials.js';
-import { eventStream, lastEntry, wantsEvents, type WatchUpdate } from './events.js';
+import { eventStream, lastEntry, NO_EVENTS, wantsEvents, type WatchUpdate } from './events.js';
+import type { OpenStreams } from './open-streams.js';
 import type { Key, RequestForwarder } from './request-forwarder.js';
 import { refused, statusOf, wantsText, write, type Answered, type Outcome, type Refused } from './outcome.js';
 import { whyNotFromPage, whyNotUnderName } from '../cross-site.js';
@@ -14,6 +15,7 @@ export interface RequestHandlerOptions {
   readonly forwarder: RequestForwarder | undefined;
   /** Accepted host names, in addition to IP addresses. */
   readonly names: () => readonly string[];
+  readonly streams: OpenStreams;
   readonly bodies?: Bodies;
   /** Maximum number of concurrent requests, each of which holds a connection and a value. */
   readonly max_open?: number;
@@ -31,6 +33,8 @@ interface RequestContext {
   readonly name: string;
   /** Aborted when the client disconnects. */
   readonly signal: AbortSignal;
+  /** Registers the request as an event stream. Returns the reason if there is no room for it. */
+  readonly openStream: () => string | undefined;
   /** Set for a watch: the entry of the last event that the client received, or 0. */
   readonly since: number | Refused | undefined;
 }
@@ -118,7 +122,8 @@ export class RequestHandler implements RequestRoutes {
       if (key === 'none') return write(NO_KEY, as_text);
       const isWatch = request.method === 'GET' && wantsEvents(request.headers.accept);
       const since = isWatch ? lastEntry(request.headers['last-event-id']) : undefined;
-      const context: RequestContext = { forwarder, body, key, name, right, signal: gone.signal, since };
+      const openStream = (): string | undefined => this.#options.streams.add(gone);
+      const context = { forwarder, body, key, name, right, signal: gone.signal, openStream, since };
       return write(await action.act(context), as_text);
     } finally {
       this.#open--;
@@ -196,11 +201,13 @@ async function readName(context: RequestContext): Promise<Outcome> {
  * status. A reconnecting client always gets 200, because browsers stop reconnecting after an error status.
  */
 async function watch(
-  { forwarder, right, signal, since = 0 }: RequestContext,
+  { forwarder, right, signal, openStream, since = 0 }: RequestContext,
   value: string,
   read: (news: News) => WatchUpdate | undefined,
 ): Promise<Outcome> {
   if (typeof since !== 'number') return since;
+  const full = openStream();
+  if (full !== undefined) return since > 0 ? { stream: NO_EVENTS } : refused(503, 'overloaded', full);
   const all = forwarder.watch(value, right, signal, since);
   if (since > 0) {
     const restart = (): AsyncIterable<News> => forwarder.watch(value, right, signal, 0);
@@ -208,7 +215,10 @@ async function watch(
   }
   try {
     const first = await all.next();
-    if (first.done === true) return refused(503, 'stopping', 'this node is stopping; retry at another node');
+    if (first.done === true)
+      return signal.aborted
+        ? refused(503, 'no-leader', 'this node has no contact with a leader; retry at another node')
+        : refused(503, 'stopping', 'this node is stopping; retry at another node');
     const update = read(first.value);
     if (update !== undefined) return { stream: eventStream(mapUpdates(all, read), update) };
     await all.return();
