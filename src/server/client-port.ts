@@ -28,6 +28,7 @@ import type { Members } from './members/members.js';
 import { isMembersRequest, MemberRequests, type EntryDecisions } from './members/member-requests.js';
 import type { Peers } from './members/peers.js';
 import { joined, MessageWriter, type Encoded } from '../wire/bytes/message-writer.js';
+import { asNewWrite } from './time/pending-limit.js';
 import type { Security } from './common/security.js';
 
 export interface ClientPortOptions {
@@ -48,6 +49,8 @@ export interface ClientPortOptions {
   /** The sender address that the node puts in its messages. */
   readonly self: Address;
   readonly refused: Counters<string>;
+  /** Why new writes are refused, if they are. */
+  readonly whyFull: () => string | undefined;
   /** Returns this node's status report for other members. */
   readonly report: () => object;
   readonly onDone: (who: string) => void;
@@ -126,6 +129,18 @@ class ClientRequests {
     else driver.clientEnded(connection);
   }
 
+  /** Refuses a new write while the pending alarms and calls are at their limit. */
+  #refusesWrite(connection: ClientConnection, message: ClientMessage): boolean {
+    const { state, driver, whyFull } = this.#options;
+    const why = whyFull();
+    if (why === undefined || message.type !== MessageType.ClientRequest) return false;
+    // Earlier messages of this batch may open the session or be the original of a retry.
+    driver.settle();
+    const request = asNewWrite(state, connection.id, message);
+    if (request !== undefined) connection.refuse('overloaded', why, request);
+    return request !== undefined;
+  }
+
   handle(connection: ClientConnection, message: ClientMessage): void {
     const { state, driver, watches, application, told, options, onDone } = this.#options;
     switch (message.type) {
@@ -147,6 +162,7 @@ class ClientRequests {
         }
         if (isMembersRequest(message)) return this.#members.handle(connection, message);
         if (watches.take(connection, message)) return;
+        if (this.#refusesWrite(connection, message)) return;
         driver.dispatchClient(connection, { type: 'client', connection: connection.id, message });
         return;
       case MessageType.ClientApp:

@@ -131,7 +131,7 @@ export class Node implements StatusSource {
       listener: this.#listener,
       watches: this.#watches,
       replication: this.replication,
-      due: this.#scheduler.due,
+      due: this.#scheduler,
       calls: this.#scheduler.calls,
       refused: this.#refused,
     };
@@ -527,6 +527,7 @@ export class Node implements StatusSource {
       limits: shareDescriptors(options).listener,
       self: nameOf(identity.agents, state.config.self),
       refused: this.#refused,
+      whyFull: () => this.#scheduler.whyFull,
       report: () => this.#monitor.report,
       onDone: (who) => this.#callbacks.onDone(who),
     });

@@ -9,6 +9,9 @@ import { afterTimeout, drawHex } from './common/platform.js';
 import { ClusterName } from './members/cluster-name.js';
 import type { Peers } from './members/peers.js';
 import type { Recovered } from './recovery.js';
+import type { AlarmsStatus } from './time/format.js';
+import { MAX_PENDING_BYTES } from './time/pending-limit.js';
+import { limitedLog, type Log } from '../common/logging.js';
 import { Timekeeper } from './time/timekeeper.js';
 
 /**
@@ -19,13 +22,18 @@ export class Scheduler {
   readonly time: Timekeeper;
   readonly due: AlarmScheduler;
   readonly calls: Calls;
+  readonly #max_pending_bytes: number;
+  readonly #log: Log;
+  #is_full = false;
 
   constructor(
-    { state, identity, application, programs, record, earlier, clock, log }: Recovered,
+    { options, state, identity, application, programs, record, earlier, clock, log }: Recovered,
     peers: () => Pick<Peers, 'whyNotAll'>,
     dispatch: (event: Event) => void,
   ) {
     const { now_ms } = clock;
+    this.#max_pending_bytes = options.max_pending_bytes ?? MAX_PENDING_BYTES;
+    this.#log = limitedLog(log, now_ms);
     this.time = new Timekeeper({
       state,
       now_ms,
@@ -70,13 +78,36 @@ export class Scheduler {
     });
   }
 
+  get status(): AlarmsStatus {
+    const pending_bytes = this.due.wishes?.bytes ?? 0;
+    const time_ahead_ms = this.time.excess_ms;
+    return {
+      ...this.due.status,
+      ...(pending_bytes > 0 && { pending_bytes, max_pending_bytes: this.#max_pending_bytes }),
+      ...(time_ahead_ms > 0 && { time_ahead_ms }),
+    };
+  }
+
+  /** Why this leader refuses new writes; undefined while the pending alarms and calls are below their limit. */
+  get whyFull(): string | undefined {
+    if (!this.#is_full) return undefined;
+    return (
+      `pending alarms and calls have reached the limit of ${this.#max_pending_bytes} bytes; ` +
+      'writes resume when enough of them have completed, or with a higher --max-pending-bytes'
+    );
+  }
+
   /** Call after each batch of events. */
   poll(): void {
     this.time.poll();
     // An application cannot schedule alarms or calls until the log contains a time.
     if (this.time.logged === undefined) return;
+    this.time.reportExcess();
     this.due.poll();
     this.calls.poll();
+    const was_full = this.#is_full;
+    this.#is_full = (this.due.wishes?.bytes ?? 0) >= this.#max_pending_bytes;
+    if (!was_full && this.whyFull !== undefined) this.#log('warn', 'pending-limit', this.whyFull);
   }
 
   stop(): void {

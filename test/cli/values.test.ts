@@ -22,6 +22,7 @@ import { DEFAULT_TIMES } from '../../src/core/state/state.js';
 import { SEGMENT_BYTES } from '../../src/journal/segment.js';
 import { RECORD_BYTES } from '../../src/server/recorder/flight-recorder.js';
 import { SNAPSHOT_LOG_BYTES } from '../../src/server/snapshots/snapshot-scheduler.js';
+import { MAX_PENDING_BYTES } from '../../src/server/time/pending-limit.js';
 import { DEFAULT_LISTENER_LIMITS } from '../../src/net/clients/client-listener.js';
 import { formatAddress, JournalError, OptionError, parseAddress, type Address } from '../../src/index.js';
 
@@ -78,6 +79,7 @@ describe('values of the command line', () => {
       ...{ max_connections, max_line_bytes, idle_ms, max_buffered_bytes },
       ...{ heartbeat_ms, leader_timeout_ms, request_timeout_ms },
       ...{ segment_bytes: SEGMENT_BYTES, snapshot_log_bytes: SNAPSHOT_LOG_BYTES, record_bytes: RECORD_BYTES },
+      max_pending_bytes: MAX_PENDING_BYTES,
     };
     for (const [name, value] of Object.entries(defaults)) {
       const [, said] =
@@ -157,7 +159,9 @@ describe('flags of a node', () => {
       ' ',
     ),
     ...'--max-connections 10 --idle-ms 2000 --max-line-bytes 4096 --max-buffered-bytes 8192'.split(' '),
-    ...'--segment-bytes 65536 --snapshot-log-bytes 70000 --record-bytes 0'.split(' '),
+    ...'--segment-bytes 65536 --snapshot-log-bytes 70000 --record-bytes 0 --max-pending-bytes 4096'.split(
+      ' ',
+    ),
     ...'--key k --app-user kv --tls-cert c --tls-key p --tls-name a --tls-name b'.split(' '),
     ...'--http-name kv.example --http-name kv --http-idle-ms 3000 --plain all --anonymous read'.split(' '),
     ...[
@@ -201,6 +205,7 @@ describe('flags of a node', () => {
       limits: { max_connections: 10, idle_ms: 2000, max_line_bytes: 4096, max_buffered_bytes: 8192 },
       segment_bytes: 65_536,
       snapshot_log_bytes: 70_000,
+      max_pending_bytes: 4096,
       record_bytes: 0,
     });
     const flags = addNodeFlags(new Command()).options.map(({ long }) => long);

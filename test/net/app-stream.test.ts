@@ -70,6 +70,10 @@ describe('the stream of an application (spec.md, "Applications")', () => {
     expect(stream.lacks_time).to.equal(false);
     expect(told(stream)).to.deep.equal([2_000, 2_000, 2_000, 3_000]);
     expect(time.read_ms).to.equal(3_000);
+    source.time_ms = 3_009;
+    expect(time.read_ms, 'the next write may still have this time').to.equal(3_000);
+    source.time_ms = 4_000;
+    expect(time.read_ms).to.equal(3_990);
     // Another life, which begins with a state.
     expect(told(new AppStream(entry(4), log, undefined, new LogTime(source, 2_000)))).to.deep.equal([
       2_000, 3_000,

@@ -3,6 +3,12 @@ import type { Entry } from '../../core/types/ids.js';
 import { mutants } from '../../core/types/mutants.js';
 import type { SystemEntry } from '../../core/types/system-entry.js';
 
+/**
+ * The leader logs the time before a client request if the last time entry is this old: at most 100 small
+ * entries per second.
+ */
+export const FRESH_MS = 10;
+
 /** Provides the cluster time. */
 export interface TimeSource {
   /** The time in the log; undefined until one is logged. */
@@ -50,8 +56,8 @@ export class LogTime {
     return this.#latest_ms ?? this.#source.logged?.began_ms ?? 0;
   }
 
-  /** The time of a read-only request. */
+  /** The time of a read-only request. It lags by `FRESH_MS`, so that no later write has an earlier time. */
   get read_ms(): number {
-    return Math.max(this.entry_ms, this.#source.time_ms);
+    return Math.max(this.entry_ms, this.#source.time_ms - FRESH_MS);
   }
 }

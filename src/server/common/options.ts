@@ -48,6 +48,8 @@ export interface AgentOptions {
    * keys.
    */
   readonly once_calls?: readonly string[];
+  /** Size of the pending alarms and calls at which the leader refuses new writes. Default: 256 MiB. */
+  readonly max_pending_bytes?: number;
   /** Minimum journal growth between snapshots, in bytes. */
   readonly snapshot_log_bytes?: number;
   /** Resolves a host name to IP addresses. Default: the system resolver. */

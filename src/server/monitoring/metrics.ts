@@ -253,6 +253,16 @@ function alarms({ status, alarm_delay: durations }: MetricSources): Metric[] {
   const help = "Time from when an alarm is due until the leader's application has processed it.";
   return [
     gauge('alarms_open', 'Pending alarms, reported by the leader.', open),
+    gauge(
+      'pending_bytes',
+      'Size of the pending alarms and calls, reported by the leader. Writes are refused at --max-pending-bytes.',
+      status.alarms?.pending_bytes ?? 0,
+    ),
+    gauge(
+      'log_time_ahead_seconds',
+      'How far the log time is ahead of the clocks; 0 below 5 seconds.',
+      (status.alarms?.time_ahead_ms ?? 0) / 1000,
+    ),
     { type: 'histogram', name: 'paxosd_alarm_delay_seconds', help, durations },
   ];
 }

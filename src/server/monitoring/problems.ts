@@ -45,6 +45,7 @@ export function problemsOf(findings: ProblemInputs): Problem[] {
     ...callProblems(reports.get(list.leader ?? 0)?.calls ?? []),
     ...disks(findings),
     ...clocks(list),
+    ...logTime(reports.get(list.leader ?? 0)?.alarms.time_ahead_ms),
     ...neighbours(list, findings.has_key),
     ...stalledChange(list, command),
     ...missingKey(reports.values()),
@@ -159,6 +160,14 @@ function clocks({ members }: MemberList): Problem[] {
       'The cluster uses the clocks of a majority. Correct this clock and synchronize it with NTP.';
     return [{ text: `The clock of node ${id} is ${span(Math.abs(clock_ahead_ms))} ${way}.`, advice }];
   });
+}
+
+function logTime(ahead_ms: number | undefined): Problem[] {
+  if (ahead_ms === undefined) return [];
+  const advice =
+    'A majority of the clocks was wrong. The log time cannot go back, so it advances at half speed ' +
+    `and alarms take twice as long for the next ${span(2 * ahead_ms)}.`;
+  return [{ text: `The log time is ${span(ahead_ms)} ahead of the clocks.`, advice }];
 }
 
 const SPANS = [

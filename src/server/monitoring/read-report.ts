@@ -58,6 +58,11 @@ function alarmsIn(value: unknown): SelfReport['alarms'] {
     next_ms: numberOrNull(alarms['next_ms']),
     late_ms: numberIn(alarms, 'late_ms'),
     is_heard: alarms['is_heard'] !== false,
+    ...Object.fromEntries(
+      ['pending_bytes', 'max_pending_bytes', 'time_ahead_ms']
+        .filter((name) => name in alarms)
+        .map((name) => [name, numberIn(alarms, name)]),
+    ),
   };
 }
 

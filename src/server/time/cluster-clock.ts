@@ -80,6 +80,11 @@ export class ClusterClock {
     return Math.floor(this.#last.time_ms);
   }
 
+  /** How far the cluster time is ahead of the clocks, because a later time was logged or issued. */
+  get excess_ms(): number {
+    return this.is_set ? Math.max(0, this.time_ms - this.#last.at_ms - this.#ahead_ms) : 0;
+  }
+
   /**
    * Offset of a member's clock from the cluster time, positive if it is ahead; undefined without a recent
    * reading.

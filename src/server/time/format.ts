@@ -9,6 +9,11 @@ export interface AlarmsStatus {
   readonly late_ms: number;
   /** Whether the active application version supports alarms. */
   readonly is_heard: boolean;
+  /** The size of the pending alarms and calls, and `--max-pending-bytes`; absent if none are pending. */
+  readonly pending_bytes?: number;
+  readonly max_pending_bytes?: number;
+  /** How far the log time is ahead of the clocks; absent unless that is significant. Every node reports it. */
+  readonly time_ahead_ms?: number;
 }
 
 export const NO_ALARMS: AlarmsStatus = { open: 0, next_ms: null, late_ms: 0, is_heard: true };
@@ -37,7 +42,15 @@ export function alarmProblems({
   open,
   late_ms,
   is_heard,
+  pending_bytes = 0,
+  max_pending_bytes = 0,
 }: AlarmsStatus): { readonly text: string; readonly advice: string }[] {
+  if (max_pending_bytes > 0 && pending_bytes >= max_pending_bytes) {
+    const limit = max_pending_bytes.toLocaleString('en');
+    const text = `Pending alarms and calls have reached the limit of ${limit} bytes, so writes are refused.`;
+    const advice = 'Writes resume when enough of them have completed, or with a higher --max-pending-bytes.';
+    return [{ text, advice }];
+  }
   if (open > 0 && !is_heard) {
     const text =
       `${open === 1 ? 'An alarm is' : `${open.toLocaleString('en')} alarms are`} ` +

@@ -11,16 +11,13 @@ import {
   type ClientRequest,
   type Greeting,
 } from '../../core/types/message.js';
-import { decreeOfSystemEntry, type SystemEntry } from '../../core/types/system-entry.js';
+import { decreeOfSystemEntry, MAX_TIME_MS, type SystemEntry } from '../../core/types/system-entry.js';
 import type { Log } from '../../common/logging.js';
-import type { TimeSource } from '../../net/log/log-time.js';
+import { FRESH_MS, type TimeSource } from '../../net/log/log-time.js';
 import { ClusterClock, VALID_MS } from './cluster-clock.js';
 
-/**
- * The time is logged before a client request if the last time entry is this old: at most 100 small entries
- * per second.
- */
-const FRESH_MS = 10;
+/** The log time is reported if it is this far ahead of the clocks. Corrections of a running cluster are smaller. */
+const EXCESS_MS = 5_000;
 
 /** Members that start together exchange greetings within this time. After it, the missing ones are logged. */
 const WARNING_DELAY_MS = 2_000;
@@ -58,6 +55,7 @@ export class Timekeeper implements TimeSource {
   #owes = false;
   /** Why the time cannot be logged, and since when. */
   #lacking: { readonly why: string; readonly since_ms: number; readonly is_logged: boolean } | undefined;
+  #is_excess_logged = false;
 
   constructor(options: TimekeeperOptions) {
     const { state, now_ms, wall_ms } = options;
@@ -86,6 +84,25 @@ export class Timekeeper implements TimeSource {
    */
   ahead_ms(member: AgentIndex): number | undefined {
     return this.logged === undefined ? undefined : this.clock.ahead_ms(member);
+  }
+
+  /** How far the log time is ahead of the clocks; 0 if the difference is insignificant. */
+  get excess_ms(): number {
+    const excess_ms = this.logged === undefined ? 0 : this.clock.excess_ms;
+    return excess_ms < EXCESS_MS ? 0 : Math.round(excess_ms);
+  }
+
+  /** Call periodically. Logs a warning when the log time has run ahead of the clocks. */
+  reportExcess(): void {
+    const { excess_ms } = this;
+    const was_logged = this.#is_excess_logged;
+    this.#is_excess_logged = excess_ms > 0;
+    if (excess_ms === 0 || was_logged) return;
+    const end = new Date(Math.min(this.time_ms + excess_ms, MAX_TIME_MS)).toISOString();
+    const text =
+      `the log time is ${Math.round(excess_ms / 1000)} s ahead of the clocks, because a majority of them was wrong; ` +
+      `it cannot go back, so it advances at half speed and alarms take twice as long until ${end}`;
+    this.#options.log('warn', 'time-ahead', text, { excess_ms });
   }
 
   /** The fields to include in greetings. */

@@ -95,6 +95,17 @@ describe('the clock of a cluster (spec.md, "Time")', () => {
     }
   });
 
+  it('reports how far it is ahead of the clocks', () => {
+    const one = new Fixture();
+    expect(one.clock.excess_ms, 'no majority is known').to.equal(0);
+    one.pass(0, 0, 0);
+    expect(one.clock.excess_ms).to.equal(0);
+    one.logged = { began_ms: 0, now_ms: NOON_MS + DAY_MS };
+    expect(one.clock.excess_ms).to.equal(DAY_MS);
+    one.pass(2_000, 0, 0);
+    expect(one.clock.excess_ms).to.equal(DAY_MS - 1_000);
+  });
+
   it('is never behind what is logged, as by a leader whose clock was ahead', () => {
     const one = new Fixture();
     one.logged = { began_ms: 0, now_ms: NOON_MS + 3_600_000 };

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { alarmsText } from '../../../src/server/time/format.js';
+import { alarmProblems, alarmsText, NO_ALARMS } from '../../../src/server/time/format.js';
 
 const NOW_MS = Date.UTC(2026, 11, 21, 12);
 
@@ -11,5 +11,15 @@ describe('server, alarms in words', () => {
     expect(text(1)).to.equal('1 alarm, next at 1970-01-01 00:00:00 UTC');
     expect(text(8.64e15)).to.match(/^1 alarm, next at \+275760-09-13 00:00:00 UTC$/);
     expect(text(Number.MAX_SAFE_INTEGER)).to.equal('1 alarm, never due');
+  });
+});
+
+describe('the limit on pending alarms and calls', () => {
+  it('is a problem once it is reached', () => {
+    const status = { ...NO_ALARMS, max_pending_bytes: 4096 };
+    expect(alarmProblems({ ...status, pending_bytes: 4095 })).to.eql([]);
+    const [problem] = alarmProblems({ ...status, pending_bytes: 4096 });
+    expect(problem?.text).to.include('writes are refused');
+    expect(problem?.advice).to.include('--max-pending-bytes');
   });
 });
