@@ -99,6 +99,13 @@ export class Credentials {
   }
 }
 
+let default_credentials: Credentials | undefined;
+
+/** Sets the credentials that this process uses instead of those of the environment, as for `--config`. */
+export function setDefaultCredentials(credentials: Credentials): void {
+  default_credentials = credentials;
+}
+
 /**
  * Reads the credentials file named by `path` or by the environment; undefined if neither names one. Rejects
  * with a KeyFileError.
@@ -107,6 +114,7 @@ export async function readCredentials(
   path: string | undefined,
   env: Readonly<Record<string, string | undefined>> = process.env,
 ): Promise<Credentials | undefined> {
+  if (path === undefined && default_credentials !== undefined) return default_credentials;
   const named = path ?? env[CLIENT_VARIABLE] ?? '';
   return named === '' ? undefined : new Credentials(await readKeyText(named), named);
 }

@@ -75,8 +75,8 @@ describe('paxosd --as', function () {
     const next = `127.0.0.1:${base + 1}`;
     const typed = await done('add', next, '--learner', '--ask', base, ...as);
     expect(typed)
-      .to.match(/ init .*--key /)
-      .and.match(/ start .*--key /);
+      .to.include(` start --join 127.0.0.1:${base} `)
+      .and.include(`--key ${path('cluster.key')}`);
     const where = ['--listen', next, '--join', base, '--data-dir', path('next')];
     // The environment may name a file for another cluster: the key that is named counts more.
     await done('key', 'new', path('other.key'));

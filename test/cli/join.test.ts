@@ -3,7 +3,9 @@ import { existsSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { expect } from 'chai';
+import { split } from 'shlex';
 import { ownAddress, type LocalNetwork } from '../../src/cli/commands/own-address.js';
+import { startArguments } from '../../src/cli/commands/start-line.js';
 import { formatAddress, parseAddress } from '../../src/index.js';
 import type { MemberList } from '../../src/server/members/member-list.js';
 import { itIfEvery } from '../faults/support/mode.js';
@@ -45,6 +47,34 @@ describe('the address of a node that joins', () => {
     it(`with --join ${join} and --listen ${listen ?? 'unset'}: ${expected}`, async () => {
       expect(await chosen(join, listen)).to.include(expected);
     });
+});
+
+describe('the start command of a new member', () => {
+  const flags = [
+    '--data-dir=/d',
+    '--http=10.0.0.1:8001',
+    '--front=0.0.0.0:8090=8000',
+    '--run=a b=c',
+    '--insecure',
+  ];
+  const at = (address: string): string =>
+    startArguments(flags, {
+      id: 4,
+      address: parseAddress(address, ''),
+      model: parseAddress('10.0.0.1:7001', ''),
+    }).join('|');
+
+  it("has the leader's flags, with the addresses of the new machine", () => {
+    expect(at('10.0.0.4:7001')).to.equal(
+      '--join|10.0.0.1:7001|--listen|10.0.0.4:7001|--data-dir|/d|--http|10.0.0.4:8001|--front|0.0.0.0:8090=8000|--run|a b=c|--insecure',
+    );
+  });
+
+  it('has its own directory and ports on the same machine', () => {
+    expect(at('10.0.0.1:7004')).to.include(
+      '|--data-dir|data/member-4|--http|10.0.0.1:8004|--front|0.0.0.0:8093=8000|',
+    );
+  });
 });
 
 describe('paxosd start --join', function () {
@@ -145,6 +175,19 @@ describe('paxosd start --join', function () {
     expect(await admin('remove', '3', '--ask', addresses[0]!)).to.include({ code: 0 });
     start(2, '--learner');
     await expectMembers('1 voter', '2 voter', '4 learner');
+  });
+
+  itIfEvery('is printed complete by add, which takes the address and the key from --config', async () => {
+    await bootstrap();
+    await start(0, '--app', 'kvapp', '--app-on=all').logged('leading');
+    const config = ['--config', path('node.yaml')];
+    const { stdout } = await run('add', addresses[1]!, ...config);
+    const words = split(stdout.slice(stdout.lastIndexOf(' start --join ')));
+    expect(words).to.include.members(['kvapp', '--app-on', 'all', ...config]);
+    const busy = await run('add', addresses[2]!, ...config);
+    expect(busy.stderr).to.include(`members --wait ${addresses[0]} ${config.join(' ')}"`);
+    await launch(words.map((word) => (word === 'data/member-2' ? path(word) : word))).logged('started');
+    expect((await run('members', '--wait', ...config)).stdout).to.include('2 of 2 voters');
   });
 
   itIfEvery('adds no member that could not start', async () => {

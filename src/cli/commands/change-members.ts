@@ -9,6 +9,7 @@ import { Exit } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 import { asTyped, commandLine, ownCommand } from '../terminal/shell.js';
 import { requestMembers } from './members-request.js';
+import { startArguments } from './start-line.js';
 
 const ANY_NODE = 'client address of any node, which redirects to the leader (default: 7001)';
 
@@ -18,7 +19,7 @@ Exit codes: 0 success, 1 rejected or failed.`;
 
 const ADD_EXAMPLES = `
 Examples:
-  paxosd add 10.0.0.4:7001                      add a fourth machine and print its setup commands
+  paxosd add 10.0.0.4:7001                      add a fourth machine and print its start command
   paxosd add 10.0.0.4:7001 --learner            add a non-voting member; repeat without --learner to promote it
   paxosd add 10.0.0.4:7001 --ask 10.0.0.1:7001  send the request through another node
 
@@ -36,7 +37,7 @@ Examples:
   paxosd replace 2 10.0.0.9:7001                replace failed member 2 with a new machine
   paxosd replace 2 10.0.0.2:7001                the same machine with a new disk
 
-The command prints the setup commands for the new machine. Clients are not interrupted.
+The command prints the start command for the new machine. Clients are not interrupted.
 "paxosd members --wait" waits until the replacement is complete.${NOTES}`;
 
 const MOVE_EXAMPLES = `
@@ -62,15 +63,15 @@ export function addMemberChanges(program: Command): void {
   const add = program
     .command('add')
     .summary('add a member to a cluster')
-    .description('Add a member to a running cluster and print the commands that set it up.')
+    .description('Add a member to a running cluster and print the command that starts it.')
     .argument('<host:port>', 'address of the new node', addressOf('add'))
     .option('--learner', 'add a non-voting member');
   withFlags(add, ADD_EXAMPLES).action(async (address: Address, flags: ChangeFlags) => {
     const request = `add ${formatAddress(address)}${flags.learner ? ' learner' : ''}`;
-    await change(request, flags, (member, { node, is_here, secured }) =>
-      is_here
+    await change(request, flags, (member, changed) =>
+      changed.is_here
         ? `member ${member} is already a learner and becomes a voter once it has caught up\n`
-        : joining(member, address, node, secured),
+        : joining(member, address, changed),
     );
   });
   const remove = program
@@ -94,7 +95,7 @@ export function addMemberChanges(program: Command): void {
   withFlags(replace, REPLACE_EXAMPLES).action(
     async (member: number | Address, address: Address, flags: ChangeFlags) => {
       const request = `replace ${nameOf(member)} ${formatAddress(address)}`;
-      await change(request, flags, (id, { node, secured }) => joining(id, address, node, secured));
+      await change(request, flags, (id, changed) => joining(id, address, changed));
     },
   );
   const move = program
@@ -128,8 +129,9 @@ interface Changed {
   /** The node that responded. */
   readonly node: Address;
   readonly is_here: boolean;
-  /** Extra arguments for `init` and `start` if the cluster has a key. */
-  readonly secured: readonly string[];
+  /** The start flags of that node; undefined if it does not report them. */
+  readonly start: readonly string[] | undefined;
+  readonly has_key: boolean;
 }
 
 async function change(
@@ -140,14 +142,17 @@ async function change(
   const credentials = await readCredentials(as);
   const answer = await requestMembers(ask?.at(-1), request, timeoutMs, credentials);
   if (answer.ok) {
-    const { member, is_here = false } = JSON.parse(answer.value) as { member: number; is_here?: true };
-    const secured = credentials === undefined ? [] : ['--key', 'cluster.key'];
+    const {
+      member,
+      is_here = false,
+      start,
+    } = JSON.parse(answer.value) as { member: number; is_here?: true; start?: string[] };
     if (json) {
       print(`${JSON.stringify({ member })}\n`);
       return;
     }
     const node = await advertisedAddressOf(answer.node, credentials);
-    print(describe(member, { node, is_here, secured }));
+    print(describe(member, { node, is_here, start, has_key: credentials !== undefined }));
     return;
   }
   standardError.write(`paxosd: ${asTyped(answer.error, as)}\n`);
@@ -172,23 +177,12 @@ function moved(member: number, address: Address): string {
 }
 
 /** Returns the instructions for starting the new member. */
-function joining(member: number, address: Address, node: Address, secured: readonly string[]): string {
-  const directory = `data/member-${member}`;
-  const [here, there] = [address, node].map(formatAddress) as [string, string];
-  const init = [
-    ...ownCommand(),
-    'init',
-    '--listen',
-    here,
-    '--join',
-    there,
-    '--data-dir',
-    directory,
-    ...secured,
-  ];
-  const start = [...ownCommand(), 'start', '--data-dir', directory, ...secured];
-  return (
-    `member ${member} is expected at ${here}. Run these commands there, adding the start flags of the other members, such as --app, or --run, ` +
-    `--keep and --front:\n  ${commandLine(init)}\n  ${commandLine(start)}\n`
-  );
+function joining(id: number, address: Address, { node: model, start, has_key }: Changed): string {
+  const flags = start ?? (has_key ? ['--key=cluster.key'] : []);
+  const command = commandLine([...ownCommand(), 'start', ...startArguments(flags, { id, address, model })]);
+  const preparation =
+    start === undefined
+      ? 'Add the flags of the other members, such as --app, or --run, --keep and --front, and run there'
+      : 'Install the same program and key there, and the configuration file if there is one. With an empty data directory, run';
+  return `member ${id} is expected at ${formatAddress(address)}. ${preparation}:\n  ${command}\n`;
 }

@@ -3,7 +3,7 @@ import { OptionError } from '../../index.js';
 import { checkKeepFlags } from '../arguments/keep-flags.js';
 import { readSettings } from '../config/config-file.js';
 import { nodeOptions } from '../config/config-flag.js';
-import { parseValues } from '../config/settings.js';
+import { flagsOf, parseValues } from '../config/settings.js';
 import { print } from '../terminal/print.js';
 
 const EXAMPLES = `
@@ -43,9 +43,7 @@ export function addConfig(program: Command): void {
     .action(async (file: string) => {
       const settings = parseValues(await readSettings(file), nodeOptions(program));
       try {
-        checkKeepFlags(
-          Object.fromEntries(settings.map(({ option, value }) => [option.attributeName(), value])),
-        );
+        checkKeepFlags(flagsOf(settings));
       } catch (error) {
         throw error instanceof OptionError ? new OptionError(`${file}: ${error.message}`) : error;
       }

@@ -28,6 +28,7 @@ import { canDraw, columnsOfTerminal } from '../terminal/terminal.js';
 import { onClusterGone, reportToCluster } from '../cluster/supervised.js';
 import { addressOf, targetsOf } from '../arguments/values.js';
 import { joinCluster, type JoinFlags } from './join.js';
+import { sharedStartFlags } from './start-line.js';
 
 export interface StartFlags extends NodeFlags, KeepFlags, JoinFlags {
   readonly http?: Address;
@@ -94,12 +95,12 @@ export function addStart(program: Command): void {
     .addOption(new Option('--report-progress').hideHelp())
     .addHelpText('after', EXAMPLES)
     .action(async (flags: StartFlags) => {
-      process.exit(await start(flags));
+      process.exit(await start(flags, sharedStartFlags(command, program.args.slice(1))));
     });
 }
 
 /** Runs the node and resolves with its exit code. */
-async function start(flags: StartFlags): Promise<Exit> {
+async function start(flags: StartFlags, start_flags: readonly string[] | undefined): Promise<Exit> {
   checkKeepFlags(flags);
   configureHeap();
   const { dataDir: data_dir, listen, http, httpRequests: http_requests, logFormat: format } = flags;
@@ -115,6 +116,7 @@ async function start(flags: StartFlags): Promise<Exit> {
     ...agentOptionsFrom(flags),
     ...replicaOptions(flags, data_dir),
     data_dir,
+    start_flags,
     ...(listen !== undefined && { listen }),
     ...(http !== undefined && { http }),
     ...(http_requests !== undefined && { http_requests }),

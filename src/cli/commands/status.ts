@@ -31,7 +31,11 @@ export function addStatus(program: Command): void {
     .command('status')
     .summary('show the status of nodes')
     .description('Fetch the status of nodes over HTTP and print it as tables or JSON.')
-    .argument('<host:port...>', 'HTTP addresses (--http) or local ports', targetOf('status'))
+    .argument(
+      '[host:port...]',
+      'HTTP addresses (--http) or local ports; required without --config',
+      targetOf('status'),
+    )
     .option(
       '--json',
       'print a JSON array with the status of each node, or {http, error} if it does not respond',
@@ -39,6 +43,8 @@ export function addStatus(program: Command): void {
     .addOption(timeoutFlag('timeout per node', DEFAULT_TIMEOUT_MS))
     .addHelpText('after', EXAMPLES);
   addAs(status).action(async (targets: readonly Address[], { json, timeoutMs, as }: StatusFlags) => {
+    if (targets.length === 0)
+      status.error("error: missing required argument 'host:port'", { code: 'commander.missingArgument' });
     const credentials = await readCredentials(as);
     const answers = await Promise.all(targets.map((target) => fetchStatus(target, timeoutMs, credentials)));
     const names = targets.map(formatAddress);

@@ -1,7 +1,8 @@
 import type { Command, Option } from 'commander';
 import { OptionError } from '../../index.js';
+import { addressNode } from './admin-config.js';
 import { readSettings } from './config-file.js';
-import { configurable, parseValues, type ParsedSetting } from './settings.js';
+import { configurable, flagsOf, parseValues, type ParsedSetting } from './settings.js';
 
 /** The settings that each parsed command has taken from its file. */
 const APPLIED = new WeakMap<Command, readonly ParsedSetting[]>();
@@ -14,29 +15,55 @@ export function nodeOptions(program: Command): Option[] {
 }
 
 /**
- * Adds `--config` to the commands that run a node. The settings are read from the commands' own options, so
- * a new flag needs no further code. Call this after all options are defined.
+ * Adds `--config` to the commands that run or administer a node. The settings are read from the commands' own
+ * options, so a new flag needs no further code. Call this after all options are defined.
  */
 export function addConfigFlags(program: Command): void {
   for (const command of program.commands) {
-    if (!['start', 'init', 'cluster'].includes(command.name())) continue;
-    command
-      .option(
-        '--config <file>',
+    const name = command.name();
+    if (name === 'start' || name === 'init' || name === 'cluster') {
+      onConfig(
+        command,
         'YAML file with values for any of these flags; the command line overrides it',
-      )
-      .hook('preAction', async () => {
-        const path = command.getOptionValue('config') as string | undefined;
-        if (path === undefined) return;
-        const own = configurable(command);
-        const shared = command.name() === 'cluster' ? [] : nodeOptions(program);
-        const settings = parseValues(await readSettings(path), [...own, ...shared]);
+        async (path) => {
+          const own = configurable(command);
+          const shared = name === 'cluster' ? [] : nodeOptions(program);
+          const settings = parseValues(await readSettings(path), [...own, ...shared]);
+          apply(
+            command,
+            settings.filter(({ option }) => own.includes(option)),
+          );
+        },
+      );
+    } else if (name === 'exec') {
+      onConfig(command, "the node's configuration file, for its data directory", async (path) => {
+        const settings = parseValues(await readSettings(path), nodeOptions(program));
         apply(
           command,
-          settings.filter(({ option }) => own.includes(option)),
+          settings.filter(({ option }) => option.long === '--data-dir'),
         );
       });
+    } else if (
+      name === 'members' ||
+      name === 'status' ||
+      command.options.some(({ long }) => long === '--ask')
+    ) {
+      onConfig(command, "a node's configuration file, for its address and cluster key", async (path) => {
+        await addressNode(
+          command,
+          path,
+          flagsOf(parseValues(await readSettings(path), nodeOptions(program))),
+        );
+      });
+    }
   }
+}
+
+function onConfig(command: Command, help: string, use: (path: string) => Promise<void>): void {
+  command.option('--config <file>', help).hook('preAction', async () => {
+    const path = command.getOptionValue('config') as string | undefined;
+    if (path !== undefined) await use(path);
+  });
 }
 
 function apply(command: Command, settings: readonly ParsedSetting[]): void {

@@ -39,6 +39,11 @@ export function parseValues(settings: readonly Setting[], options: readonly Opti
   });
 }
 
+/** Returns the settings under the names that commander gives their flags. */
+export function flagsOf(settings: readonly ParsedSetting[]): object {
+  return Object.fromEntries(settings.map(({ option, value }) => [option.attributeName(), value]));
+}
+
 function switchOf(option: Option, { name, where, values, is_list }: Setting): boolean | undefined {
   const text = is_list ? '' : (values[0]?.text ?? '');
   if (/^(true|yes|on)$/i.test(text)) return !option.negate;

@@ -22,13 +22,21 @@ export function ownCommand(): string[] {
   return [isOnPath('node', process.execPath) ? 'node' : process.execPath, nearby(script)];
 }
 
+let config_path: string | undefined;
+
+/** Makes `asTyped` authorize commands with this configuration file. */
+export function suggestConfig(path: string): void {
+  config_path = path;
+}
+
 /**
  * Rewrites the commands in a node's message so that they can be pasted here. The `--as FILE` placeholder is
  * replaced by `as`, or dropped if the environment names a credentials file.
  */
 export function asTyped(text: string, as: string | undefined, env = process.env): string {
-  const known = as === undefined ? '' : ` --as ${quote(as)}`;
-  const isKnown = as !== undefined || (env[CLIENT_VARIABLE] ?? '') !== '';
+  const config = config_path === undefined ? '' : ` --config ${quote(config_path)}`;
+  const known = as === undefined ? config : ` --as ${quote(as)}`;
+  const isKnown = known !== '' || (env[CLIENT_VARIABLE] ?? '') !== '';
   return text.replaceAll(/"paxosd ([^"]*)"/g, (_, words: string) => {
     const typed = isKnown ? words.replace(/ --as FILE$/, known) : words;
     return `"${commandLine(ownCommand())} ${typed}"`;

@@ -101,6 +101,8 @@ export interface AgentOptions {
   readonly segment_bytes?: number;
   /** Memory limit of the flight recorder, in bytes; 0 disables it. */
   readonly record_bytes?: number;
+  /** The command-line flags that a new member should copy, for the response to `add` and `replace`. */
+  readonly start_flags?: readonly string[] | undefined;
   /** Receives the agent's log lines. Default: they are discarded. */
   readonly log?: Log;
   /** Produce `debug` log lines, which adds overhead to every entry. */

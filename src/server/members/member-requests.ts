@@ -134,10 +134,11 @@ export class MemberRequests {
   }
 
   #execute(requester: Requester, message: MembersRequest, command: () => Promise<Outcome>): void {
-    const { state } = this.#options;
+    const { state, options } = this.#options;
     this.#waiting.set(requester, { has_ended: false });
     void command().then((outcome) => {
-      if (outcome.ok) respond(requester, message, outcome.answer);
+      const start = /^(add|replace) /.test(message.members) ? options.start_flags : undefined;
+      if (outcome.ok) respond(requester, message, { ...outcome.answer, start });
       else if ('text' in outcome) refuse(requester, message, 'change-refused', outcome.text);
       else redirect(requester, addressAt(state.learner.membership, knownLeader(state) ?? state.config.self));
       const has_ended = this.#waiting.get(requester)?.has_ended;

@@ -10,11 +10,19 @@ export async function done(all: Cluster, ...words: readonly string[]): Promise<s
 
 /** A new machine, prepared by what `paxosd replace` or `add` has printed. */
 export async function prepared(all: Cluster, node: TestNode, told: string): Promise<void> {
-  const { init = '' } = /^ {2}.* (?<init>init .*)$/m.exec(told)?.groups ?? {};
-  // What stands behind the folder names a key file, where nodes of the test have another one.
-  const words = init.split(' ').slice(0, init.split(' ').indexOf('--data-dir') + 1);
-  expect(words).to.include.members(['--listen', node.name, '--join', '--data-dir']);
-  await done(all, ...words, node.directory, '--insecure');
+  const [, member = '', listen] = / start --join (\S+) --listen (\S+) /.exec(told) ?? [];
+  expect(listen, told).to.equal(node.name);
+  await done(
+    all,
+    'init',
+    '--listen',
+    node.name,
+    '--join',
+    member,
+    '--data-dir',
+    node.directory,
+    '--insecure',
+  );
 }
 
 /** Whoever is a member, by id. */

@@ -1,0 +1,64 @@
+import type { Command } from 'commander';
+import { formatAddress, type Address } from '../../index.js';
+import { readAddress } from '../../core/types/address.js';
+import { isWildcard } from '../../net/common/hosts.js';
+
+/** Flags that describe one node, and that a new member must not copy. */
+const OWN_FLAGS = new Set(['--join', '--listen', '--address', '--learner', '--keep-renamed']);
+
+/** Keeps the response to `add` below the size that `requestMembers` reads. */
+const MAX_FLAGS_LENGTH = 16 * 1024;
+
+/**
+ * Returns the flags of this `paxosd start` that a new member needs too, each as `--name` or `--name=value`.
+ * `words` are the arguments after `start`. The leader includes them in its response to `add` and `replace`.
+ */
+export function sharedStartFlags(command: Command, words: readonly string[]): string[] | undefined {
+  const flags: string[] = [];
+  for (let i = 0; i < words.length; i++) {
+    const word = words[i] ?? '';
+    const option = command.options.find(({ long }) => long === word.split('=', 1)[0]);
+    const flag = option?.required === true && !word.includes('=') ? `${word}=${words[++i]}` : word;
+    if (option?.hidden === false && !OWN_FLAGS.has(option.long ?? '')) flags.push(flag);
+  }
+  if (command.getOptionValueSource('key') === 'env')
+    flags.push(`--key=${String(command.getOptionValue('key'))}`);
+  return flags.join().length > MAX_FLAGS_LENGTH ? undefined : flags;
+}
+
+export interface NewMember {
+  readonly id: number;
+  readonly address: Address;
+  /** The advertised address of the member whose flags are adapted. */
+  readonly model: Address;
+}
+
+/**
+ * Returns the arguments of `paxosd start` for a new member. Addresses of the model's machine become those of
+ * the new one. On the same machine, the ports move by the distance between the two nodes, as in
+ * `paxosd cluster`.
+ */
+export function startArguments(flags: readonly string[], { id, address, model }: NewMember): string[] {
+  const is_same_machine = address.address === model.address;
+  const adapt = (text: string): string => {
+    const at = readAddress(/^\d+$/.test(text) ? `127.0.0.1:${text}` : text);
+    if (at === undefined) return text;
+    if (is_same_machine)
+      return formatAddress({
+        ...at,
+        port: String(Number(at.port) + Number(address.port) - Number(model.port)),
+      });
+    return at.address === model.address && !isWildcard(at)
+      ? formatAddress({ ...at, address: address.address })
+      : text;
+  };
+  const words = flags.flatMap((flag) => {
+    const [name = '', ...parts] = flag.split('=');
+    if (name === '--data-dir' && is_same_machine) return [];
+    if (name === '--http' || name === '--front') parts[0] = adapt(parts[0] ?? '');
+    return parts.length === 0 ? [name] : [name, parts.join('=')];
+  });
+  const has_directory = !is_same_machine && (words.includes('--data-dir') || words.includes('--config'));
+  const directory = has_directory ? [] : ['--data-dir', `data/member-${id}`];
+  return ['--join', formatAddress(model), '--listen', formatAddress(address), ...directory, ...words];
+}
