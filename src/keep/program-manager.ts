@@ -1,8 +1,8 @@
 import type { FSWatcher } from 'node:fs';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
 import { describeError } from '../common/errors.js';
-import { limitedLog, type Log } from '../common/logging.js';
-import { formatAddress, type Address } from '../core/types/address.js';
+import type { Log } from '../common/logging.js';
+import type { Address } from '../core/types/address.js';
 import { clientId } from '../core/types/ids.js';
 import { OptionError } from '../server/common/options.js';
 import type { ProgramReport } from '../server/members/program-status.js';
@@ -34,9 +34,9 @@ import { StartLock } from './program/start-lock.js';
 import { Program } from './program/supervisor.js';
 import { UnreplicatedFiles } from './program/unreplicated-files.js';
 import { WorkingFiles } from './program/working-files.js';
-import { ProxyLimits } from './proxy/limits.js';
 import { OutputGate } from './proxy/output-gate.js';
-import { ProxyServer, type Upstream } from './proxy/proxy.js';
+import { ProgramProxy, type ProxySettings } from './proxy/proxy.js';
+import type { Upstream } from './proxy/router.js';
 import { readReplicaState, watchReplicaState } from './replica/replica.js';
 import { sizeOf } from './replica/snapshot.js';
 import { Stats } from './stats.js';
@@ -83,6 +83,7 @@ export interface ProgramManagerOptions {
   readonly run: string;
   readonly fronts: readonly ProxyPorts[];
   readonly max_connections: number;
+  readonly proxy: ProxySettings;
   readonly start_timeout_ms: number;
   readonly log: Log;
 }
@@ -104,7 +105,7 @@ export class ProgramManager {
   readonly #strays: StrayDatabases;
   readonly #initial = new InitialDatabases();
   readonly #gate = new OutputGate((waited_ms) => this.#stats.released(waited_ms));
-  readonly #proxies: ProxyServer[] = [];
+  readonly #proxy: ProgramProxy;
   readonly #timers = new Map<ProgramTimer, NodeJS.Timeout>();
   #peers: ReplicationPeers | undefined;
   #candidates: Candidates | undefined;
@@ -155,13 +156,23 @@ export class ProgramManager {
     });
     this.#lock = new StartLock({ files, program, run, ports });
     this.#eligibility = new Eligibility({ folder, paths, ports, files, program, log });
+    this.#proxy = new ProgramProxy({
+      ...options.proxy,
+      listen: fronts.map(({ listen }) => listen),
+      max_connections: options.max_connections,
+      log,
+      upstream: (front) => this.#upstream(front),
+      isProgram: (front) => this.#epoch?.health?.ownsPort(front) === true,
+      onOutput: (bytes, send) => this.#dispatch({ type: 'output', no: this.#gate.add(send), bytes }),
+      peers: () => this.#peers,
+    });
   }
 
   /**
    * Opens the proxy ports, where clients wait from now on. Rejects with a `ListenError` or an `OptionError`.
    */
   async open(): Promise<void> {
-    const { fronts, files, max_connections, is_renamed, log } = this.#options;
+    const { files, is_renamed, log } = this.#options;
     if (is_renamed) this.#names.confirm();
     const fault = this.#names.fault ?? (await this.#program.fault()) ?? (await this.#files.fault());
     if (fault !== undefined) throw new OptionError(fault);
@@ -170,28 +181,18 @@ export class ProgramManager {
         'a transaction across attached databases is not atomic in WAL mode: a crash or failover can leave it in only some of them';
       log('warn', 'keep-wal', text);
     }
-    const limited = limitedLog(log, () => performance.now());
-    const limits = new ProxyLimits(max_connections, () => {
-      const text = `the proxy refused a connection: the limit of ${max_connections} is reached. Raise --front-max-connections and the limit on open files`;
-      limited('warn', 'keep-refused', text);
-    });
-    for (const [i, { listen }] of fronts.entries()) {
-      const proxy = await ProxyServer.open({
-        listen,
-        limits,
-        upstream: () => this.#upstream(i),
-        isProgram: () => this.#epoch?.health?.ownsPort(i) === true,
-        onOutput: (bytes, send) => this.#dispatch({ type: 'output', no: this.#gate.add(send), bytes }),
-      });
-      this.#proxies.push(proxy);
-    }
+    await this.#proxy.open();
   }
 
   /** Joins the cluster. The program may run here from now on. */
   async begin(peers: ReplicationPeers): Promise<void> {
     const { folder, files, log } = this.#options;
     this.#peers = peers;
-    peers.attach({ report: () => this.#report, moveTo: (target) => this.#moveTo(target) });
+    peers.attach({
+      report: () => this.#report,
+      moveTo: (target) => this.#proxy.drain(() => this.#moveTo(target)),
+      acceptTunnel: (socket) => this.#proxy.acceptTunnel(socket),
+    });
     const { freeze_ms } = timeoutsFor(peers.leader_timeout_ms);
     this.#state = newProgramState(peers.self, { files: files.length, freeze_ms });
     this.#candidates = new Candidates(peers, log);
@@ -210,12 +211,14 @@ export class ProgramManager {
   /** Stops the program, if it runs here, and switches over to another node, if there is one. */
   async stop(): Promise<void> {
     this.#is_stopping = true;
+    this.#proxy.beginClosing();
     const { node, session, epochs } = this.#state;
     const target = this.#candidates?.eligible(epochs).find((one) => one.node !== node);
     if (this.#hasMajority) {
       this.#is_handed_over = target !== undefined;
-      await this.#moveTo(target ?? { node, session });
+      await this.#proxy.drain(() => this.#moveTo(target ?? { node, session }));
     }
+    await this.#proxy.finish(() => this.#hasCandidate);
     for (const timer of [...this.#intervals, ...this.#timers.values()]) clearTimeout(timer);
     this.#initial.stop();
     this.#watcher?.close();
@@ -223,12 +226,19 @@ export class ProgramManager {
     const until_ms = performance.now() + LEAVE_MS;
     while (this.#program.pid !== undefined && performance.now() < until_ms) await pause(WAIT_MS);
     this.#closeEpoch();
-    for (const proxy of this.#proxies) proxy.close();
+    this.#proxy.close();
     this.#client?.close();
   }
 
   get #hasMajority(): boolean {
     return this.#candidates?.hasMajority === true;
+  }
+
+  /** Whether another node runs the program or could start it. */
+  get #hasCandidate(): boolean {
+    const { node, epochs } = this.#state;
+    const others = [this.#peers?.holder, ...(this.#candidates?.eligible(epochs) ?? [])];
+    return this.#hasMajority && others.some((one) => one !== undefined && one.node !== node);
   }
 
   /** Resolves when this node is no longer the primary, or after a timeout. */
@@ -452,17 +462,14 @@ export class ProgramManager {
     this.#generation++;
     this.#gate.drop();
     this.#program.endEpoch();
-    for (const proxy of this.#proxies) proxy.cut();
+    this.#proxy.cut();
     this.#epoch?.capture.stop();
     // Releases the start lock once any preparation has ended.
     this.#enqueue(() => Promise.resolve());
   }
 
   #upstream(front: number): Upstream | undefined {
-    if (this.#state.primary === undefined) {
-      const primary = this.#candidates?.proxyOfPrimary(front);
-      return primary && { type: 'there', ...primary };
-    }
+    if (this.#state.primary === undefined) return this.#candidates?.proxyOfPrimary(front);
     const [epoch, port] = [this.#epoch, this.#options.fronts[front]?.port];
     const address = epoch?.health?.hostOf(front);
     if (epoch?.is_serving !== true || address === undefined || this.#state.program !== 'running')
@@ -499,7 +506,7 @@ export class ProgramManager {
     this.#members_text = text;
     candidates.followPrimary();
     if (peers.holder?.names === this.#names.digests) this.#names.confirm();
-    for (const proxy of this.#proxies) proxy.poll();
+    this.#proxy.poll(peers.holder !== undefined);
     peers.look();
   }
 
@@ -508,8 +515,7 @@ export class ProgramManager {
     if (epoch === undefined) return;
     epoch.tick();
     epoch.record(this.#state.program === 'frozen' ? 'unconfirmed' : 'running');
-    if (epoch.takeRestart(() => this.#proxies.every(({ is_busy }) => !is_busy)))
-      this.#dispatch({ type: 'restart' });
+    if (epoch.takeRestart(() => !this.#proxy.is_busy)) this.#dispatch({ type: 'restart' });
     const { health } = epoch;
     if (health?.is_overdue !== true || this.#start_timeout_ms !== health.timeout_ms) return;
     this.#failure = `no connection was accepted within ${health.timeout_ms} ms (--start-timeout-ms): ${health.problem}`;
@@ -586,7 +592,7 @@ export class ProgramManager {
     if (hasFailed(this.#state)) this.#failure ??= this.#stats.problem;
     const fault = this.#fault;
     const is_unsettled = !epochs.has_files && primary === undefined && !this.#initial.is_settled;
-    const is_leaving = this.#is_stopping && !isLeaving(this.#state);
+    const is_leaving = this.#is_stopping && !isLeaving(this.#state) && !this.#proxy.is_draining;
     const is_overdue = this.#epoch?.health?.is_overdue === true;
     this.#peers?.tell({
       session: clientId(session),
@@ -597,14 +603,20 @@ export class ProgramManager {
       problem: fault ?? this.#doubt,
       names: this.#names.digests,
       modes: this.#epoch?.modes,
+      tunnel: true,
     });
+  }
+
+  /** While the primary changes, a load balancer must keep sending requests to the nodes that hold them. */
+  get #holdsRequests(): boolean {
+    if (!this.#proxy.is_holding || this.#peers?.holder !== undefined) return false;
+    return this.#peers?.members.some(({ is_present, is_failing }) => is_present && !is_failing) === true;
   }
 
   get #report(): ProgramReport {
     const { folder, names, run } = this.#options;
     const { epochs } = this.#state;
     const wal_sizes = this.#epoch?.capture.readers.map(({ path }) => sizeOf(`${path}-wal`)) ?? [];
-    const unreached = this.#proxies.find((proxy) => proxy.unreached !== undefined)?.unreached;
     const fault = this.#fault;
     const about = {
       program: run,
@@ -614,10 +626,8 @@ export class ProgramManager {
       unkept: this.#unreplicated.lines,
       set_aside: this.#files.set_aside,
       obstacle:
-        this.#epoch?.problem ??
-        (fault && `this node cannot be the primary: ${fault}`) ??
-        (unreached &&
-          `cannot connect to the primary's proxy at ${formatAddress(unreached)}. Give --front an address that other nodes can reach, such as 0.0.0.0`),
+        this.#epoch?.problem ?? (fault && `this node cannot be the primary: ${fault}`) ?? this.#proxy.problem,
+      holds_requests: this.#holdsRequests || undefined,
     };
     return this.#stats.report(about, folder);
   }

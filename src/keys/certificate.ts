@@ -7,7 +7,7 @@ import {
   type KeyObject,
 } from 'node:crypto';
 import { isIP } from 'node:net';
-import { addressBytes } from './address-bytes.js';
+import { addressBytes } from '../common/address-bytes.js';
 import type { ClusterKey } from './cluster-key.js';
 import { around, bits, integer, octets, oid, sequence, set, tagged, text, time, TRUE } from './der.js';
 

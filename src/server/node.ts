@@ -478,6 +478,7 @@ export class Node implements StatusSource {
       whyNoReplica: () => whyNoSubstitute(application.summary, { follows: true, is_compared: true }),
       servers: () => clientServers(this.#listener.address, state),
       credentials: async () => (await pass?.path()) ?? '',
+      here: security.here,
       onRuns: (moved) => this.#monitor.programRuns(moved),
       now_ms: clock.now_ms,
     });

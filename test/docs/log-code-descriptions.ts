@@ -100,6 +100,12 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'keep-copies':
     'A failover copies a large database, because its directory is not on the mount of the data directory.',
   'keep-ineligible': 'This node cannot become the primary, for the reason given.',
+  'keep-proxy-address':
+    'A proxy port is reachable from other machines, and the program sees every client as localhost.',
+  'keep-proxy-drain': 'A switchover proceeded although HTTP requests were still in progress.',
+  'keep-proxy-failed': 'An HTTP request received an error from the proxy, or an incomplete response.',
+  'keep-proxy-header': 'A trusted load balancer sent no valid PROXY header.',
+  'keep-proxy-plaintext': 'The primary runs an earlier release, so client traffic to it is not encrypted.',
   'keep-refused': 'The proxy refused a connection at its connection limit.',
   'keep-restarts': 'The program is restarted once, to check that it can start on a replicated database.',
   'keep-runs': 'This node is the primary, and the SQLite program accepts connections.',

@@ -6,13 +6,20 @@ import { MAX_FILES } from '../../keep/common/log-entries.js';
 import { ProgramManager, type ProxyPorts } from '../../keep/program-manager.js';
 import { joinWords } from '../../process/shell-words.js';
 import type { NodeFlags } from './node-flags.js';
+import {
+  addProxyFlags,
+  checkProxyFlags,
+  proxyArguments,
+  proxySettings,
+  type ProxyFlags,
+} from './proxy-flags.js';
 import { packageFolder } from '../../server/common/version.js';
 import { hasReplicated } from '../../keep/program/database-names.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { proxyConnections } from '../../server/common/descriptors.js';
 
 /** The flags that replicate an unmodified SQLite program. */
-export interface KeepFlags {
+export interface KeepFlags extends ProxyFlags {
   readonly keep?: readonly string[];
   readonly run?: string;
   readonly front?: readonly ProxyPorts[];
@@ -33,7 +40,7 @@ const DEFAULT_PROXY_CONNECTIONS = 10_000;
 const DEFAULT_START_TIMEOUT_MS = 120_000;
 
 export function addKeepFlags(command: Command): Command {
-  return command
+  command
     .option(
       '--run <command>',
       'program to run on the primary and restart on another node at failover; requires --keep and --front',
@@ -64,6 +71,7 @@ export function addKeepFlags(command: Command): Command {
       (file: string, before?: readonly string[]) => [...(before ?? []), file],
     )
     .option('--keep-renamed', 'accept --keep file names that differ from those this node has used before');
+  return addProxyFlags(command);
 }
 
 function positiveInteger(flag: string): (text: string) => number {
@@ -100,6 +108,7 @@ function readFront(text: string): ProxyPorts {
 export function checkKeepFlags(
   flags: KeepFlags & Pick<NodeFlags, 'app' | 'call' | 'callOnce'> & { readonly httpRequests?: true },
 ): void {
+  checkProxyFlags(flags);
   const { keep, run, front, app, call, callOnce, httpRequests } = flags;
   const given = { '--run': run, '--keep': keep, '--front': front };
   const missing = Object.entries(given)
@@ -160,6 +169,7 @@ export function programManagerFrom(
     is_renamed: flags.keepRenamed === true,
     is_shared: flags.supervised === true,
     max_connections: maxConnections(flags),
+    proxy: proxySettings(flags),
     start_timeout_ms: startTimeoutMs,
     log,
   });
@@ -170,6 +180,7 @@ export function keepArguments(flags: KeepFlags, node: number): string[] {
   const { keep, run, front = [] } = flags;
   if (keep === undefined || run === undefined) return [];
   const optional = [
+    ...proxyArguments(flags),
     ...(flags.keepIgnore ?? []).flatMap((file) => ['--keep-ignore', file]),
     ...(flags.frontMaxConnections === undefined
       ? []

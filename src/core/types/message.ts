@@ -107,6 +107,8 @@ const KEEPS = {
   names: optional(TEXT),
   /** On the primary: the file mode of each database in octal, separated by commas. */
   modes: optional(TEXT),
+  /** The member accepts proxy tunnels on its node port. */
+  tunnel: optional(FLAG),
 };
 
 /** The sender's access to the tiebreaker (spec.md, "Tiebreaker"). */

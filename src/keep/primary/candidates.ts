@@ -1,8 +1,9 @@
 import type { Log } from '../../common/logging.js';
-import { formatAddress, type Address } from '../../core/types/address.js';
+import { formatAddress } from '../../core/types/address.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { ReplicationMember, ReplicationPeers } from '../../server/members/replication-peers.js';
 import type { Epochs } from '../common/log-entries.js';
+import type { Upstream } from '../proxy/router.js';
 import { timeoutsFor, type Member } from './state-machine.js';
 
 /** The minimum interval between attempts to transfer leadership to the primary. */
@@ -99,15 +100,16 @@ export class Candidates {
     if (reason !== undefined) this.#log('warn', 'keep-waits', reason);
   }
 
-  /** Returns the address of a proxy port on the primary, if that is another node. */
-  proxyOfPrimary(front: number): { readonly epoch: number; readonly address: Address } | undefined {
+  /** Returns the route to a proxy port on the primary, if that is another node. */
+  proxyOfPrimary(front: number): Upstream | undefined {
     const { self, members } = this.#peers;
     const [primary] = members
       .filter(({ node, runs }) => node !== self && runs > 0)
       .toSorted((a, b) => b.runs - a.runs);
     const port = primary?.fronts.split(',')[front];
     if (primary === undefined || port === undefined) return undefined;
-    return { epoch: primary.runs, address: { address: primary.address.address, port } };
+    if (primary.tunnel === true) return { type: 'tunnel', epoch: primary.runs, address: primary.address };
+    return { type: 'there', epoch: primary.runs, address: { address: primary.address.address, port } };
   }
 
   /** Logs a new primary and transfers leadership to it, because each response waits for the leader. */

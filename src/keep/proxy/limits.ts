@@ -8,9 +8,33 @@ export const MIN_BUFFER_BYTES = 64 * 1024;
 export const MAX_BUFFER_BYTES = 4 * 1024 * 1024;
 export const MAX_TOTAL_BUFFER_BYTES = 32 * 1024 * 1024;
 
+/** The counters of all proxy ports of one node. */
+export interface ProxyCounts {
+  /** Open client connections. On the primary they include those that other nodes forward. */
+  connections: number;
+  /** Connections and requests that wait for a primary. */
+  waiting: number;
+  /** HTTP requests in progress, without WebSockets and event streams. */
+  requests_active: number;
+  requests_total: number;
+  retried_total: number;
+  /** HTTP requests that received an error from the proxy, or an incomplete response. */
+  failed_total: number;
+  /** Connections beyond the limit. */
+  refused_total: number;
+}
+
 /** The connections and the buffered output of all proxy ports of one node. */
 export class ProxyLimits {
-  connections = 0;
+  readonly counts: ProxyCounts = {
+    connections: 0,
+    waiting: 0,
+    requests_active: 0,
+    requests_total: 0,
+    retried_total: 0,
+    failed_total: 0,
+    refused_total: 0,
+  };
   /** Output that waits for replication or for a slow client. */
   buffered_bytes = 0;
 
@@ -19,6 +43,18 @@ export class ProxyLimits {
     /** Called for each connection that is refused. */
     readonly onRefused: () => void,
   ) {}
+
+  /** Takes a slot for a connection. Returns the function that frees it, or undefined at the limit. */
+  admit(): (() => void) | undefined {
+    const { counts } = this;
+    if (counts.connections < this.max_connections) {
+      counts.connections++;
+      return () => void counts.connections--;
+    }
+    counts.refused_total++;
+    this.onRefused();
+    return undefined;
+  }
 
   /** Whether the proxy must stop reading from a connection that has buffered `bytes`. */
   isFull(bytes: number): boolean {

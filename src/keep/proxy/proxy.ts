@@ -1,239 +1,294 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Address } from '../../core/types/address.js';
+import { limitedLog, type Log } from '../../common/logging.js';
+import { formatAddress, type Address } from '../../core/types/address.js';
+import { isLoopback } from '../../net/common/hosts.js';
 import { listenError } from '../../net/common/listen-error.js';
-import { dial, DIAL_TIMEOUT_MS, SOCKET_OPTIONS } from './dial.js';
-import type { ProxyLimits } from './limits.js';
+import { ChannelStream } from './channel-stream.js';
+import { relay, type Channel } from './channel.js';
+import { SOCKET_OPTIONS } from './dial.js';
+import { HttpProxy } from './http-proxy.js';
+import { ProxyLimits, type ProxyCounts } from './limits.js';
+import { endpointsOf, readProxyHeader, type Endpoints } from './proxy-protocol.js';
+import { Router, type ProxyMode, type RouterOptions } from './router.js';
+import { SocketChannel } from './socket-channel.js';
+import { resetNow } from './sockets.js';
+import { TrustedHosts, type Subnet } from './trusted-hosts.js';
+import { TunnelServer, type StreamRequest, type TunnelStream } from './tunnel.js';
 
-/** The interval at which a waiting client checks for an upstream. */
-const RETRY_MS = 20;
+/** The interval between checks while a drain or a shutdown waits. */
+const WAIT_MS = 5;
 
-/** The minimum interval between failed connection attempts of all clients together. */
-export const MIN_PAUSE_MS = 10;
+/**
+ * A stopping node accepts requests until none has arrived for `QUIET_MS`, at most for `MAX_NOTICE_MS`. In that
+ * time a load balancer notices that the node is not ready.
+ */
+const QUIET_MS = 1_000;
+const MAX_NOTICE_MS = 5_000;
 
-/** The dial timeout doubles after each failure, up to this limit. */
-const MAX_DIAL_MS = 3_000;
+/** The time in which a connection that was just accepted normally sends its request. */
+const FIRST_REQUEST_MS = 200;
 
-/** A client waits this long for the program, which covers a failover and a slow start. */
-const CLIENT_TIMEOUT_MS = 30_000;
-
-/** The memory that one buffered read uses in addition to its bytes. */
-const READ_OVERHEAD_BYTES = 256;
-
-/** The destination of new connections: the local program (`here`), or the proxy of the primary (`there`). */
-export interface Upstream {
-  readonly type: 'here' | 'there';
-  readonly epoch: number;
-  readonly address: Address;
+/** The `--front-*` flags. */
+export interface ProxySettings {
+  /** By front; undefined if no mode was given, which means `tcp`. */
+  readonly modes: readonly (ProxyMode | undefined)[];
+  readonly trusted: readonly Subnet[];
+  /** Whether the trusted hosts send a PROXY header. */
+  readonly accepts_proxy: boolean;
+  readonly drain_ms: number;
+  readonly wait_ms: number;
 }
 
-interface UpstreamConnection {
-  readonly upstream: Upstream;
-  readonly socket: Socket;
-}
-
-/** The result of the last attempt to connect to the upstream of an epoch. */
-interface DialState {
-  readonly epoch: number;
-  is_reachable: boolean;
-  /** While it is unreachable: the time and the timeout of the next attempt. */
-  next_ms: number;
-  timeout_ms: number;
-}
-
-function newDialState(epoch: number): DialState {
-  return { epoch, is_reachable: false, next_ms: 0, timeout_ms: DIAL_TIMEOUT_MS };
-}
-
-export interface ProxyOptions {
-  readonly listen: Address;
-  readonly limits: ProxyLimits;
-  /** Undefined while no primary accepts connections. */
-  readonly upstream: () => Upstream | undefined;
-  /** Whether the local listener belongs to the program (R7). */
-  readonly isProgram: () => boolean;
-  /**
-   * Called for each read from the local program, and with 0 bytes at its end. `send` passes it to the client.
-   */
-  readonly onOutput: (bytes: number, send: () => void) => void;
+export interface ProxyOptions
+  extends ProxySettings, Pick<RouterOptions, 'upstream' | 'isProgram' | 'onOutput' | 'peers'> {
+  /** By front. */
+  readonly listen: readonly Address[];
+  readonly max_connections: number;
+  readonly log: Log;
 }
 
 /**
- * The TCP proxy behind one `--front`. It forwards any protocol, and passes the local program's output through
- * the output gate.
+ * The proxy ports of one node (docs/reference/proxy.md). The node that a client reaches parses HTTP, holds
+ * and retries requests. The primary passes all output of the program through the output gate.
  */
-export class ProxyServer {
+export class ProgramProxy {
+  readonly limits: ProxyLimits;
   readonly #options: ProxyOptions;
-  readonly #server: Server;
-  /** Each client, with its upstream connection once it has one. */
-  readonly #clients = new Map<Socket, UpstreamConnection | undefined>();
-  #dial = newDialState(0);
-  /** The latest epoch that has had an upstream. */
-  #epoch = 0;
+  readonly #log: Log;
+  readonly #trusted: TrustedHosts;
+  readonly #router: Router;
+  /** Undefined if no port is in HTTP mode. */
+  readonly #http: HttpProxy | undefined;
+  readonly #servers: Server[] = [];
+  readonly #clients = new Set<Socket>();
+  readonly #tunnels = new Set<TunnelServer>();
+  /** The number of `drain` calls in progress. */
+  #drains = 0;
+  #awaited_drains = 0;
+  #is_closing = false;
+  /** When a connection or request last arrived, and when a primary was last known. */
+  #arrival_ms = -Infinity;
+  #primary_ms = -Infinity;
 
-  private constructor(options: ProxyOptions) {
+  constructor(options: ProxyOptions) {
+    const { listen, modes, max_connections } = options;
+    const log = limitedLog(options.log, () => performance.now());
+    const limits = new ProxyLimits(max_connections, () => {
+      const text = `the proxy refused a connection: the limit of ${max_connections} is reached. Raise --front-max-connections and the limit on open files`;
+      log('warn', 'keep-refused', text);
+    });
+    const fronts = listen.map((_, front) => ({ mode: modes[front] ?? 'tcp' }));
     this.#options = options;
-    // Until a client has an upstream, its data stays in the kernel.
-    this.#server = createServer(
-      { ...SOCKET_OPTIONS, pauseOnConnect: true },
-      (client) => void this.#serve(client),
+    this.#log = log;
+    this.limits = limits;
+    this.#trusted = new TrustedHosts(options.trusted);
+    this.#router = new Router({ ...options, fronts, limits, log });
+    if (!modes.includes('http')) return;
+    this.#http = new HttpProxy({
+      router: this.#router,
+      trusted: this.#trusted,
+      counts: limits.counts,
+      log,
+      isClosing: () => this.#is_closing,
+      onRequest: () => (this.#arrival_ms = performance.now()),
+    });
+  }
+
+  /** Rejects with a `ListenError` if an address is unavailable. */
+  async open(): Promise<void> {
+    const { listen, modes, log } = this.#options;
+    for (const [front, address] of listen.entries()) {
+      const server = createServer({ ...SOCKET_OPTIONS, pauseOnConnect: true }, (socket) =>
+        this.#accept(socket, front),
+      );
+      this.#servers.push(server);
+      await new Promise<void>((resolve, reject) => {
+        // The handler stays registered, because a failed `accept` emits an error later.
+        server.on('error', (error) => reject(listenError(error, 'TCP', address)));
+        server.listen({ host: address.address, port: Number(address.port) }, resolve);
+      });
+    }
+    const exposed = listen.filter((address, front) => modes[front] === undefined && !isLoopback(address));
+    if (exposed.length === 0) return;
+    const text = `the program sees all clients of ${exposed.map(formatAddress).join(', ')} as localhost: they share its rate limits and any access that it grants to localhost. Use --front-mode http, proxy-v1 or proxy-v2, or confirm this with --front-mode tcp`;
+    log('warn', 'keep-proxy-address', text);
+  }
+
+  get counts(): Readonly<ProxyCounts> {
+    return this.limits.counts;
+  }
+
+  /** Whether any client is connected to the local program. */
+  get is_busy(): boolean {
+    return this.#router.is_busy;
+  }
+
+  /** Whether a switchover is waiting for requests. */
+  get is_draining(): boolean {
+    return this.#awaited_drains > 0;
+  }
+
+  /** Whether HTTP requests are held because the primary has been missing for less than `wait_ms`. */
+  get is_holding(): boolean {
+    return (
+      this.#http !== undefined &&
+      !this.#is_closing &&
+      performance.now() - this.#primary_ms < this.#options.wait_ms
     );
   }
 
-  /** Rejects with a `ListenError` if the address is unavailable. */
-  static async open(options: ProxyOptions): Promise<ProxyServer> {
-    const proxy = new ProxyServer(options);
-    const { address, port } = options.listen;
-    await new Promise<void>((resolve, reject) => {
-      // The handler stays registered, because a failed `accept` emits an error later.
-      proxy.#server.on('error', (error) => reject(listenError(error, 'TCP', options.listen)));
-      proxy.#server.listen({ host: address, port: Number(port) }, resolve);
-    });
-    return proxy;
+  /** Why clients should use another node; undefined if no reason is known. */
+  get problem(): string | undefined {
+    if (this.#is_closing) return 'this node is stopping';
+    const upstream = this.#router.unreached;
+    if (upstream === undefined) return undefined;
+    const address = formatAddress(upstream.address);
+    return upstream.type === 'tunnel'
+      ? `cannot forward clients to the primary at ${address}. Allow TCP connections to that port`
+      : `cannot connect to the primary's proxy at ${address}. Give --front an address that other nodes can reach, such as 0.0.0.0`;
   }
 
-  /** Whether any client is connected to an upstream. */
-  get is_busy(): boolean {
-    return [...this.#clients.values()].some((connection) => connection !== undefined);
+  /** Called periodically. `has_primary`: whether a reachable member runs the program. */
+  poll(has_primary: boolean): void {
+    if (has_primary) this.#primary_ms = performance.now();
+    this.#router.poll();
   }
 
-  /** The primary's proxy, if this node has not been able to connect to it in the current epoch. */
-  get unreached(): Address | undefined {
-    const upstream = this.#options.upstream();
-    const is_reached = this.#dial.epoch === upstream?.epoch && this.#dial.is_reachable;
-    return upstream?.type === 'there' && !is_reached ? upstream.address : undefined;
-  }
-
-  /** Resets all connections to an upstream, so that a partial response cannot look complete. */
+  /** Resets all connections to the local program, so that a partial response cannot look complete. */
   cut(): void {
-    for (const [client, connection] of this.#clients) if (connection !== undefined) client.resetAndDestroy();
+    this.#router.cut();
+  }
+
+  /** Serves the clients that another node forwards over `socket`. */
+  acceptTunnel(socket: Socket): void {
+    const tunnel = new TunnelServer(socket, (stream, request) => void this.#onStream(stream, request));
+    this.#tunnels.add(tunnel);
+    socket.on('close', () => this.#tunnels.delete(tunnel));
+    if (this.#drains > 0) tunnel.drain();
   }
 
   /**
-   * Called periodically. Tests the route to a new primary, and resets connections to an earlier one, which
-   * may be off.
+   * Makes new clients wait on all nodes, lets the HTTP requests in progress finish, and runs `action`. Clients
+   * are admitted again afterwards, if this node is still the primary.
    */
-  poll(): void {
-    const upstream = this.#options.upstream();
-    if (upstream === undefined) return;
-    if (this.unreached !== undefined) void this.#connect(upstream).then((socket) => socket?.destroy());
-    if (upstream.epoch <= this.#epoch) return;
-    this.#epoch = upstream.epoch;
-    for (const [client, connection] of this.#clients)
-      if (connection !== undefined && connection.upstream.epoch < upstream.epoch) client.resetAndDestroy();
+  async drain(action: () => Promise<void>): Promise<void> {
+    const { local_drain } = this.#router;
+    if (this.#drains++ === 0) {
+      local_drain.begin();
+      for (const tunnel of this.#tunnels) tunnel.drain();
+    }
+    try {
+      if (!this.#isDrained()) await this.#awaitDrained();
+      await action();
+    } finally {
+      if (--this.#drains === 0) {
+        local_drain.end();
+        for (const tunnel of this.#tunnels) tunnel.resume();
+      }
+    }
+  }
+
+  #isDrained(): boolean {
+    return (
+      this.#router.local_drain.requests === 0 && [...this.#tunnels].every(({ is_drained }) => is_drained)
+    );
+  }
+
+  async #awaitDrained(): Promise<void> {
+    const { drain_ms, log } = this.#options;
+    this.#awaited_drains++;
+    const is_drained = await waitUntil(() => this.#isDrained(), drain_ms);
+    this.#awaited_drains--;
+    if (is_drained) return;
+    const text = `stopping the program although requests are still in progress after ${drain_ms} ms. Raise --front-drain-ms if they need longer`;
+    log('warn', 'keep-proxy-drain', text);
+  }
+
+  /** The node is stopping. From now on each HTTP response closes its connection. */
+  beginClosing(): void {
+    this.#is_closing = true;
+  }
+
+  /**
+   * Stops listening, and waits for this node's HTTP requests. `mayBeServed`: whether another node runs the
+   * program or could start it. If none does, waiting requests fail at once.
+   */
+  async finish(mayBeServed: () => boolean): Promise<void> {
+    if (this.#http === undefined) return;
+    const { drain_ms, wait_ms } = this.#options;
+    const { counts } = this.limits;
+    const isQuiet = (quiet_ms: number): boolean => performance.now() - this.#arrival_ms >= quiet_ms;
+    await waitUntil(() => isQuiet(QUIET_MS) || !mayBeServed(), MAX_NOTICE_MS);
+    for (const server of this.#servers.splice(0)) server.close();
+    const isDone = (): boolean => counts.requests_active === 0 && isQuiet(FIRST_REQUEST_MS);
+    await waitUntil(() => isDone() || counts.waiting === 0 || !mayBeServed(), wait_ms);
+    await waitUntil(() => isDone() || !mayBeServed(), drain_ms);
+    this.#router.close();
+    await waitUntil(() => counts.requests_active === 0, FIRST_REQUEST_MS);
   }
 
   close(): void {
-    this.#server.close();
-    for (const client of this.#clients.keys()) client.destroy();
+    for (const server of this.#servers.splice(0)) server.close();
+    // This closes idle connections normally. A reset would discard the end of a response in the kernel.
+    this.#http?.close();
+    for (const client of this.#clients) resetNow(client);
+    for (const tunnel of this.#tunnels) tunnel.close();
+    this.#router.close();
   }
 
-  async #serve(client: Socket): Promise<void> {
-    const { limits } = this.#options;
-    client.on('error', () => client.destroy());
-    if (limits.connections >= limits.max_connections) {
-      client.resetAndDestroy();
-      limits.onRefused();
-      return;
-    }
-    limits.connections++;
-    this.#clients.set(client, undefined);
-    client.on('close', () => {
-      limits.connections--;
-      this.#clients.get(client)?.socket.destroy();
-      this.#clients.delete(client);
+  #accept(socket: Socket, front: number): void {
+    socket.on('error', () => undefined);
+    const peer = endpointsOf(socket);
+    const release = peer && this.limits.admit();
+    if (peer === undefined || release === undefined) return resetNow(socket);
+    this.#arrival_ms = performance.now();
+    this.#clients.add(socket);
+    socket.on('close', () => {
+      release();
+      this.#clients.delete(socket);
     });
-    const connection = await this.#awaitUpstream(client);
-    if (connection === undefined) {
-      client.destroy();
-      return;
-    }
-    const { upstream, socket } = connection;
-    this.#clients.set(client, connection);
-    socket.on('error', () => socket.destroy());
-    client.pipe(socket);
-    if (upstream.type === 'here') {
-      this.#gate(socket, client);
-      return;
-    }
-    socket.pipe(client);
-    socket.on('close', (has_failed) => {
-      if (has_failed) client.resetAndDestroy();
-      else client.destroySoon();
-    });
-  }
-
-  async #awaitUpstream(client: Socket): Promise<UpstreamConnection | undefined> {
-    const until_ms = performance.now() + CLIENT_TIMEOUT_MS;
-    const isConnected = (): boolean => !client.destroyed;
-    while (isConnected() && performance.now() < until_ms) {
-      const upstream = this.#options.upstream();
-      const socket = upstream && (await this.#connect(upstream));
-      if (upstream !== undefined && socket !== undefined && isConnected()) return { upstream, socket };
-      socket?.destroy();
-      await pause(RETRY_MS);
-    }
-    return undefined;
-  }
-
-  /**
-   * While the upstream is unreachable, only one attempt runs at a time. Thousands of clients may be waiting
-   * after a failover.
-   */
-  async #connect(upstream: Upstream): Promise<Socket | undefined> {
-    if (this.#dial.epoch !== upstream.epoch) this.#dial = newDialState(upstream.epoch);
-    const state = this.#dial;
-    if (!state.is_reachable && performance.now() < state.next_ms) return undefined;
-    state.next_ms = Infinity;
-    const socket = await dial(upstream.address, state.timeout_ms);
-    state.is_reachable = socket !== undefined && this.#isCurrent(upstream);
-    if (state.is_reachable) return socket;
-    socket?.destroy();
-    state.next_ms = performance.now() + MIN_PAUSE_MS;
-    state.timeout_ms = Math.min(2 * state.timeout_ms, MAX_DIAL_MS);
-    return undefined;
-  }
-
-  /**
-   * The program may have exited during the connection attempt, and another process may have taken its port.
-   */
-  #isCurrent({ type, epoch }: Upstream): boolean {
-    const now = this.#options.upstream();
-    return now?.type === type && now.epoch === epoch && (type === 'there' || this.#options.isProgram());
-  }
-
-  /**
-   * Passes the program's output through `onOutput`. A read counts against the limits until the kernel has
-   * taken it.
-   */
-  #gate(program: Socket, client: Socket): void {
-    const { onOutput, limits } = this.#options;
-    let buffered_bytes = 0;
-    const account = (bytes: number): void => {
-      if (client.destroyed) return;
-      buffered_bytes += bytes;
-      limits.buffered_bytes += bytes;
-      if (limits.isFull(buffered_bytes)) program.pause();
-      else if (program.isPaused()) program.resume();
+    const serve = (client: Endpoints): void => {
+      if (this.#options.modes[front] === 'http') this.#http?.serve(socket, front, client);
+      else void this.#serveTcp(SocketChannel.accept(socket), front, client);
     };
-    client.on('close', () => (limits.buffered_bytes -= buffered_bytes));
-    program.on('data', (data: Buffer) => {
-      const cost = data.length + READ_OVERHEAD_BYTES;
-      account(cost);
-      onOutput(data.length, () => client.destroyed || client.write(data, () => account(-cost)));
-    });
-    let is_end_sent = false;
-    program.on('end', () =>
-      onOutput(0, () => {
-        is_end_sent = true;
-        client.end();
-        if (program.destroyed) client.destroySoon();
-      }),
-    );
-    // A close that follows the end of the stream reveals nothing, so it need not wait.
-    program.on('close', () => {
-      if (is_end_sent) client.destroySoon();
-      else if (!program.readableEnded) onOutput(0, () => client.destroySoon());
+    if (!this.#options.accepts_proxy || !this.#trusted.has(peer.address)) return serve(peer);
+    readProxyHeader(socket, (header) => {
+      if (typeof header !== 'string') return serve(header.client ?? peer);
+      resetNow(socket);
+      if (header === 'closed') return;
+      const text = `the load balancer ${peer.address} sent no valid PROXY header. Configure it to send one, or remove --front-accept-proxy`;
+      this.#log('warn', 'keep-proxy-header', text);
     });
   }
+
+  async #serveTcp(client: Channel, front: number, endpoints: Endpoints): Promise<void> {
+    const connection = await this.#router.connect(front, endpoints, () => !client.is_broken);
+    if (connection === undefined) client.reset();
+    else relay(client, connection.channel);
+  }
+
+  async #onStream(stream: TunnelStream, { front, epoch, is_http, client }: StreamRequest): Promise<void> {
+    const { modes, listen, upstream } = this.#options;
+    const is_primary = listen[front] !== undefined && upstream(front)?.type === 'here';
+    const release = is_primary ? this.limits.admit() : undefined;
+    if (release === undefined) return stream.reset();
+    stream.onClosed(release);
+    // While the mode is being changed node by node, the program still gets no forged header.
+    if (modes[front] === 'http' && !is_http) {
+      stream.accept();
+      return this.#http?.serve(new ChannelStream(stream), front, client);
+    }
+    const program = await this.#router.connectLocal(front, epoch, client);
+    if (program === undefined) return stream.reset();
+    stream.accept();
+    relay(stream, program);
+  }
+}
+
+/** Resolves to whether the condition became true in time. */
+async function waitUntil(condition: () => boolean, timeout_ms: number): Promise<boolean> {
+  const until_ms = performance.now() + timeout_ms;
+  while (!condition() && performance.now() < until_ms) await pause(WAIT_MS);
+  return condition();
 }

@@ -22,6 +22,7 @@ import { afterPolling } from '../common/after-polling.js';
 import type { AdmissionControl, InputSource } from './admission-control.js';
 import type { LargeMessageLimiter, TextSource } from './large-message-limiter.js';
 import { isLocal, remoteOf } from '../common/hosts.js';
+import { isTunnelRequest } from '../common/tunnel.js';
 import { errorCode } from '../../common/errors.js';
 import { TOKEN_TOO_LATE, type PreAuthShare } from './pre-auth-budget.js';
 import type { Tick, TickListener } from './tick.js';
@@ -54,6 +55,8 @@ export interface ConnectionHandlers {
   onGreeting?(connection: ClientConnection, greeting: Greeting): void;
   /** An agent presented a ticket for large messages. */
   onTicket?(connection: ClientConnection, ticket: string): void;
+  /** The first input asks for a proxy tunnel. Returns whether the socket was taken over. */
+  onTunnel?(connection: ClientConnection, socket: Socket): boolean;
   /** The remote side half-closed the connection and all its input was handled. It may still be reading. */
   onEnded(connection: ClientConnection): void;
   /** Called once for each admitted connection. */
@@ -348,21 +351,27 @@ export class ClientConnection implements InputSource, TextSource, TickListener {
         `the connection from ${this.remote} failed (${errorCode(error)})`,
       );
     });
-    this.#socket.once('close', () => this.#closed());
-    this.#socket.on('data', (chunk: Buffer) => {
+    const onClose = (): void => this.#closed();
+    const onData = (chunk: Buffer): void => {
+      const is_tunnel = isTunnelRequest(chunk) && this.open && this.#fresh && this.unfinished_bytes === 0;
+      if (is_tunnel && context.handlers.onTunnel?.(this, this.#socket) === true) {
+        this.#socket.off('data', onData).off('end', onEnd).off('close', onClose);
+        return onClose();
+      }
       this.#input.put(chunk);
       this.#offer();
       this.#held_up = this.#state === 'open' && !context.large_texts.mayReadOn(this);
       if (this.#held_up) this.#socket.pause();
       if (this.#pre_auth !== undefined) this.#limitPreAuthInput(this.#pre_auth);
-    });
-    this.#socket.once('end', () => {
+    };
+    const onEnd = (): void => {
       this.#input_over = true;
       this.#input.end();
       context.large_texts.mayReadOn(this);
       this.#offer();
       if (this.waiting === 0) this.#inputEnded();
-    });
+    };
+    this.#socket.once('close', onClose).on('data', onData).once('end', onEnd);
   }
 
   get unfinished_bytes(): number {

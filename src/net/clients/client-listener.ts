@@ -7,6 +7,7 @@ import { Slab } from '../../wire/bytes/slab.js';
 import { MessageWriter } from '../../wire/bytes/message-writer.js';
 import { afterPolling } from '../common/after-polling.js';
 import { ClientConnection, type ConnectionContext, type ConnectionHandlers } from './client-connection.js';
+import type { Access } from '../common/access.js';
 import type { AuthConfig } from '../common/auth-config.js';
 import { AdmissionControl } from './admission-control.js';
 import { LargeMessageLimiter } from './large-message-limiter.js';
@@ -50,6 +51,9 @@ const MAX_ON_PROBATION = 32;
  * Rejected connections that receive an error and a graceful close. Any beyond this are closed immediately.
  */
 const MAX_REJECTED = 64;
+
+/** Each other member needs one tunnel. Another evicts the oldest, which may belong to a host that is off. */
+const MAX_TUNNELS = 32;
 
 /** Listen backlog. The kernel may lower it. */
 const BACKLOG = 1024;
@@ -109,6 +113,8 @@ class Listener implements ClientListener {
   readonly #rejected = new Set<ClientConnection>();
   /** Size limits of the two sets above. */
   readonly #passing: { readonly on_probation: number; readonly turned_away: number };
+  /** Proxy tunnels, oldest first. They have no slot. */
+  readonly #tunnels = new Map<Socket, Access | undefined>();
   /** Undefined if the node has no key. */
   readonly #authentication: Authentication | undefined;
   #address: Address;
@@ -186,6 +192,7 @@ class Listener implements ClientListener {
 
   recheck(): void {
     this.#authentication?.recheck();
+    for (const [socket, access] of this.#tunnels) if (access?.may_tunnel === false) socket.destroy();
   }
 
   reserve(addresses: readonly string[], places: number): void {
@@ -248,6 +255,7 @@ class Listener implements ClientListener {
   async #closeAll(grace_ms: number): Promise<void> {
     const server_closed = new Promise<void>((resolve) => this.#server.close(() => resolve()));
     this.#authentication?.close();
+    for (const socket of this.#tunnels.keys()) socket.destroy();
     const deadline = setTimeout(() => {
       for (const connection of this.#allConnections()) connection.destroy();
     }, grace_ms);
@@ -320,6 +328,15 @@ class Listener implements ClientListener {
     else if (!this.#isPeer(connection)) this.#assignSlot(connection, 'peer');
   }
 
+  #onTunnel({ access }: ClientConnection, socket: Socket): boolean {
+    if (access?.may_tunnel === false || this.#options.acceptTunnel?.(socket) !== true) return false;
+    const [oldest] = this.#tunnels.keys();
+    if (this.#tunnels.size >= MAX_TUNNELS) oldest?.destroy();
+    this.#tunnels.set(socket, access);
+    socket.once('close', () => this.#tunnels.delete(socket));
+    return true;
+  }
+
   #putOnProbation(socket: Socket): void {
     for (const oldest of this.#probation) {
       if (this.#probation.size < this.#passing.on_probation) break;
@@ -388,6 +405,7 @@ class Listener implements ClientListener {
       onMessage: (connection, message) => options.onMessage(connection, message),
       onGreeting: (connection, greeting) => options.onGreeting?.(connection, greeting),
       onTicket: (connection, ticket) => this.#onTicket(connection, ticket),
+      onTunnel: (connection, tunnel) => this.#onTunnel(connection, tunnel),
       onEnded: (connection) => {
         if (this.#isPeer(connection) || !connection.isKnown) connection.close();
         else options.onEnded(connection);

@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net';
 import type { Address } from '../../core/types/address.js';
 import { MessageType } from '../../core/types/message.js';
 import type { MessageWriter } from '../../wire/bytes/message-writer.js';
@@ -50,7 +51,7 @@ export const APP_TYPES: ReadonlySet<MessageType> = new Set([
   MessageType.AppResponse,
 ]);
 
-export interface ListenerOptions extends Omit<ConnectionHandlers, 'onTicket'> {
+export interface ListenerOptions extends Omit<ConnectionHandlers, 'onTicket' | 'onTunnel'> {
   /** Listen address; port '0' selects a free port. */
   readonly address: Address;
   /** The sender in outgoing messages. Defaults to `address`. */
@@ -80,6 +81,8 @@ export interface ListenerOptions extends Omit<ConnectionHandlers, 'onTicket'> {
   readonly guard?: AuthConfig;
   /** Validates a ticket. On true the connection becomes a peer connection; on false it is closed. */
   readonly redeem?: (connection: ClientConnection, ticket: string) => boolean;
+  /** Takes over the socket of a member's proxy tunnel. Returns false if this node has no proxy. */
+  readonly acceptTunnel?: (socket: Socket) => boolean;
   readonly log: Log;
   /** Monotonic clock, replaceable in tests. */
   readonly now_ms?: () => number;

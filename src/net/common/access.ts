@@ -86,6 +86,11 @@ export class Access {
     return this.#is_peer;
   }
 
+  /** Whether the client may open a proxy tunnel, in which it reports the addresses of other clients. */
+  get may_tunnel(): boolean {
+    return (this.agent !== undefined || this.#may_be_peer) && this.whyOver() === undefined;
+  }
+
   get role(): Role | undefined {
     return this.agent === undefined ? (this.#token?.role ?? this.#config.anonymous) : 'operate';
   }

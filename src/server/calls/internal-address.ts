@@ -1,5 +1,5 @@
 import { BlockList, isIPv4, isIPv6 } from 'node:net';
-import { addressBytes } from '../../keys/address-bytes.js';
+import { addressBytes } from '../../common/address-bytes.js';
 
 /** The category of a non-public address. `reserved` addresses have no legitimate hosts. */
 export type InternalKind = 'loopback' | 'metadata' | 'link-local' | 'private' | 'reserved';

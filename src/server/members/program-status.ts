@@ -27,6 +27,8 @@ export interface ProgramReport {
   readonly problem: string | undefined;
   /** Why this node is not ready, apart from a missing primary; undefined if nothing is known. */
   readonly obstacle?: string | undefined;
+  /** There is no primary, and the proxy holds HTTP requests for the next one. Absent otherwise. */
+  readonly holds_requests?: true | undefined;
   /** Absent if there are none. */
   readonly set_aside?: SetAside | undefined;
 }
@@ -167,6 +169,7 @@ export function keptStatus(
     epoch,
     starts,
     ...(set_aside && { set_aside }),
+    ...(report.holds_requests && { holds_requests: true }),
     unkept: holder?.node === self ? report.unkept : [],
     runs_on: holder === undefined ? null : formatAddress(holder.address),
     since_ms: holder === undefined ? null : since_ms(holder.node),

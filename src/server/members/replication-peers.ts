@@ -1,8 +1,12 @@
-import type { Address } from '../../core/types/address.js';
+import type { Socket } from 'node:net';
+import { sameAddress, type Address } from '../../core/types/address.js';
 import { setTimeout as pause } from 'node:timers/promises';
 import { indexOf, type Role } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
 import type { AgentState } from '../../core/state/state.js';
+import type { LocalEndpoint } from '../../net/common/hosts.js';
+import { dialTunnel } from '../../net/common/tunnel.js';
+import { peerAddress } from '../common/listening.js';
 import { InProcessClient, type InProcessDriver, type Session } from '../common/in-process-client.js';
 import {
   primaryAmong,
@@ -56,6 +60,7 @@ export interface ReplicationPeersOptions {
    * Resolves to the client file that authorizes this node to submit changesets; empty without a cluster key.
    */
   readonly credentials: () => Promise<string>;
+  readonly here: LocalEndpoint;
   /** Called when the program starts running on this node. */
   readonly onRuns: (moved: ProgramMoved) => void;
   readonly now_ms: () => number;
@@ -66,6 +71,8 @@ export interface LocalProgram {
   readonly report: () => ProgramReport;
   /** Switches over to `target`. Resolves when the program has stopped here, or on a timeout. */
   readonly moveTo: (target: SwitchoverTarget) => Promise<void>;
+  /** Serves the clients that another member forwards over `socket`. */
+  readonly acceptTunnel: (socket: Socket) => void;
 }
 
 /** The interval between checks for the completion of a switchover. */
@@ -175,6 +182,23 @@ export class ReplicationPeers {
 
   credentials(): Promise<string> {
     return this.#options.credentials();
+  }
+
+  get has_key(): boolean {
+    return this.#options.here.prove !== undefined;
+  }
+
+  /** Opens a proxy tunnel to the member with this address. */
+  dialTunnel(address: Address): Socket {
+    const { state, here } = this.#options;
+    const member = state.learner.membership.members.findLast((one) => sameAddress(one.address, address));
+    return dialTunnel(here, (member && peerAddress(state, here, indexOf(member))) ?? address);
+  }
+
+  /** Returns false if this node has no managed program. */
+  acceptTunnel(socket: Socket): boolean {
+    this.#keeper?.acceptTunnel(socket);
+    return this.#keeper !== undefined;
   }
 
   /** Returns an in-process client that continues `session`. */

@@ -131,7 +131,7 @@ export function statusOf(state: AgentState, sources: StatusSources): AgentStatus
   const leader = knownLeader(state);
   const role = proposer.reign ? 'leader' : proposer.candidate ? 'candidate' : 'follower';
   const { app, kept } = sources;
-  const reason = whyNotReady(state, sources) ?? whyNotServed(kept);
+  const reason = whyNotReady(state, sources) ?? (kept?.holds_requests ? undefined : whyNotServed(kept));
   return {
     address: addressOf(config.self),
     role,

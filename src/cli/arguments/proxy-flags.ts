@@ -1,0 +1,129 @@
+import type { Command } from 'commander';
+import { OptionError } from '../../index.js';
+import type { ProxySettings } from '../../keep/proxy/proxy.js';
+import { PROXY_MODES, type ProxyMode } from '../../keep/proxy/router.js';
+import { parseSubnet, type Subnet } from '../../keep/proxy/trusted-hosts.js';
+
+/** One `--front-mode`. Without a port it applies to every `--front` that has no mode of its own. */
+interface ModeFlag {
+  readonly port: number | undefined;
+  readonly mode: ProxyMode;
+}
+
+/** The flags that configure the proxy of a replicated program (docs/reference/proxy.md). */
+export interface ProxyFlags {
+  readonly front?: readonly { readonly port: number }[];
+  readonly frontMode?: readonly ModeFlag[];
+  readonly frontTrust?: readonly Subnet[];
+  readonly frontAcceptProxy?: true;
+  readonly frontDrainMs?: number;
+  readonly frontWaitMs?: number;
+}
+
+const DEFAULT_DRAIN_MS = 10_000;
+
+/** Covers a failover and a slow start. */
+const DEFAULT_WAIT_MS = 30_000;
+
+/** `move-program` waits ten minutes for a whole switchover. */
+const MAX_DRAIN_MS = 300_000;
+const MAX_WAIT_MS = 3_600_000;
+
+export function addProxyFlags(command: Command): Command {
+  return command
+    .option(
+      '--front-mode <[port=]mode>',
+      `proxy mode: ${PROXY_MODES.join(', ')}; with a port of the program, for that --front only; repeatable (default: tcp)`,
+      (text: string, before?: readonly ModeFlag[]) => [...(before ?? []), parseMode(text)],
+    )
+    .option(
+      '--front-trust <cidr>',
+      "address or network of a load balancer that may report a client's address; repeatable",
+      (text: string, before?: readonly Subnet[]) => [...(before ?? []), parseTrusted(text)],
+    )
+    .option('--front-accept-proxy', 'require a PROXY protocol header from the --front-trust addresses')
+    .option(
+      '--front-drain-ms <ms>',
+      `time for HTTP requests in progress at a switchover or shutdown (default: ${DEFAULT_DRAIN_MS})`,
+      milliseconds('--front-drain-ms', MAX_DRAIN_MS),
+    )
+    .option(
+      '--front-wait-ms <ms>',
+      `time that a client waits for a primary (default: ${DEFAULT_WAIT_MS})`,
+      milliseconds('--front-wait-ms', MAX_WAIT_MS),
+    );
+}
+
+function parseMode(text: string): ModeFlag {
+  const [, port, name] = /^(?:(\d{1,5})=)?(.*)$/s.exec(text) ?? [];
+  const mode = PROXY_MODES.find((known) => known === name);
+  if (mode === undefined)
+    throw new OptionError(
+      `--front-mode: "${text}" is not a mode. Use one of ${PROXY_MODES.join(', ')}, or PORT=MODE, such as 8000=http`,
+    );
+  return { port: port === undefined ? undefined : Number(port), mode };
+}
+
+function parseTrusted(text: string): Subnet {
+  const subnet = parseSubnet(text);
+  if (subnet === undefined)
+    throw new OptionError(
+      `--front-trust: "${text}" is not an IP address or network, such as 10.0.0.5 or 10.0.0.0/24`,
+    );
+  return subnet;
+}
+
+function milliseconds(flag: string, max_ms: number): (text: string) => number {
+  return (text) => {
+    if (!/^[1-9]\d*$/.test(text) || Number(text) > max_ms)
+      throw new OptionError(`${flag}: "${text}" is not an integer from 1 to ${max_ms}`);
+    return Number(text);
+  };
+}
+
+/** Rejects flags that would have no effect. */
+export function checkProxyFlags(flags: ProxyFlags): void {
+  const { front, frontMode = [], frontTrust, frontAcceptProxy } = flags;
+  const [given] = proxyArguments(flags);
+  if (front === undefined && given !== undefined)
+    throw new OptionError(`${given}: requires --run, --keep and --front`);
+  const ports = front?.map(({ port }) => port) ?? [];
+  for (const [i, { port }] of frontMode.entries()) {
+    if (port !== undefined && !ports.includes(port))
+      throw new OptionError(
+        `--front-mode: ${port} is not a port of the program. Use the port after "=" in --front: ${ports.join(', ')}`,
+      );
+    if (frontMode.findIndex((other) => other.port === port) < i)
+      throw new OptionError(`--front-mode: two modes are given for ${port ?? 'all ports'}; remove one`);
+  }
+  if (frontAcceptProxy && frontTrust === undefined)
+    throw new OptionError(
+      '--front-accept-proxy: requires --front-trust with the addresses of the load balancers',
+    );
+  if (frontTrust !== undefined && !frontAcceptProxy && !proxySettings(flags).modes.includes('http'))
+    throw new OptionError('--front-trust: has no effect without --front-mode http or --front-accept-proxy');
+}
+
+export function proxySettings(flags: ProxyFlags): ProxySettings {
+  const modeOf = (port: number | undefined): ProxyMode | undefined =>
+    flags.frontMode?.find((one) => one.port === port)?.mode;
+  return {
+    modes: flags.front?.map(({ port }) => modeOf(port) ?? modeOf(undefined)) ?? [],
+    trusted: flags.frontTrust ?? [],
+    accepts_proxy: flags.frontAcceptProxy === true,
+    drain_ms: flags.frontDrainMs ?? DEFAULT_DRAIN_MS,
+    wait_ms: flags.frontWaitMs ?? DEFAULT_WAIT_MS,
+  };
+}
+
+/** Returns the flags as command-line arguments. */
+export function proxyArguments(flags: ProxyFlags): string[] {
+  const { frontMode = [], frontTrust = [], frontDrainMs, frontWaitMs } = flags;
+  return [
+    ...frontMode.flatMap(({ port, mode }) => ['--front-mode', port === undefined ? mode : `${port}=${mode}`]),
+    ...frontTrust.flatMap(({ address, prefix }) => ['--front-trust', `${address}/${prefix}`]),
+    ...(flags.frontAcceptProxy ? ['--front-accept-proxy'] : []),
+    ...(frontDrainMs === undefined ? [] : ['--front-drain-ms', String(frontDrainMs)]),
+    ...(frontWaitMs === undefined ? [] : ['--front-wait-ms', String(frontWaitMs)]),
+  ];
+}

@@ -1,0 +1,166 @@
+import { createServer, IncomingMessage, ServerResponse, type Server } from 'node:http';
+import { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+import type { Log } from '../../common/logging.js';
+import { ChannelStream } from './channel-stream.js';
+import { HttpExchange, type ExchangeContext } from './http-exchange.js';
+import { isUpgrade, requestHeaders } from './http-headers.js';
+import { HttpUpstream, MAX_HEAD_BYTES } from './http-upstream.js';
+import type { ProxyCounts } from './limits.js';
+import type { Endpoints } from './proxy-protocol.js';
+import type { Router } from './router.js';
+import { MAX_LINGER_MS, resetNow, wasReset } from './sockets.js';
+import type { TrustedHosts } from './trusted-hosts.js';
+
+/** The time for the head of a request. The body has no limit, because uploads may be slow. */
+const HEAD_TIMEOUT_MS = 60_000;
+
+/** Longer than the idle timeouts of common load balancers, so that they close an idle connection first. */
+const KEEP_ALIVE_MS = 620_000;
+
+/** Pipelined requests are forwarded one at a time. A client that queues more is disconnected. */
+const MAX_PIPELINED = 128;
+
+export interface HttpProxyOptions {
+  readonly router: Router;
+  readonly trusted: TrustedHosts;
+  readonly counts: ProxyCounts;
+  readonly log: Log;
+  readonly isClosing: () => boolean;
+  readonly onRequest: () => void;
+}
+
+/** Node.js hands over the socket for every request with `upgrade` set, and does not parse its body. */
+class ProxiedRequest extends IncomingMessage {
+  declare wants_upgrade: boolean | null;
+
+  get upgrade(): boolean {
+    return this.wants_upgrade === true && (this.method === 'CONNECT' || isUpgrade(this));
+  }
+
+  set upgrade(value: boolean | null) {
+    this.wants_upgrade = value;
+  }
+}
+
+/** Parses the client connections of the ports in HTTP mode. */
+export class HttpProxy {
+  readonly #options: HttpProxyOptions;
+  readonly #server: Server;
+  readonly #clients = new WeakMap<Duplex, HttpClient>();
+
+  constructor(options: HttpProxyOptions) {
+    this.#options = options;
+    const server = createServer({
+      IncomingMessage: ProxiedRequest,
+      maxHeaderSize: MAX_HEAD_BYTES,
+      headersTimeout: HEAD_TIMEOUT_MS,
+      requestTimeout: 0,
+      keepAliveTimeout: KEEP_ALIVE_MS,
+      insecureHTTPParser: false,
+    });
+    server.maxHeadersCount = 0;
+    for (const event of ['request', 'checkContinue', 'checkExpectation'])
+      server.on(event, (request: IncomingMessage, response: ServerResponse) =>
+        this.#clients.get(request.socket)?.enqueue(request, response),
+      );
+    server.on('upgrade', (request, socket, head) => this.#clients.get(socket)?.upgrade(request, head));
+    // The server never listens by itself. This event starts its check of `headersTimeout`.
+    server.emit('listening');
+    this.#server = server;
+  }
+
+  serve(stream: Socket | ChannelStream, front: number, peer: Endpoints): void {
+    this.#clients.set(stream, new HttpClient(stream, front, peer, this.#options));
+    this.#server.emit('connection', stream);
+    stream.resume();
+  }
+
+  close(): void {
+    this.#server.close();
+  }
+}
+
+/** One client connection, with its own connection to the program. */
+class HttpClient {
+  readonly #stream: Socket | ChannelStream;
+  readonly #peer: Endpoints;
+  readonly #options: HttpProxyOptions;
+  readonly #context: ExchangeContext;
+  #upstream: HttpUpstream | undefined;
+  #requests = 0;
+
+  constructor(stream: Socket | ChannelStream, front: number, peer: Endpoints, options: HttpProxyOptions) {
+    const { router, counts, log, isClosing } = options;
+    this.#stream = stream;
+    this.#peer = peer;
+    this.#options = options;
+    this.#context = {
+      counts,
+      log,
+      isClosing,
+      reuse: () => (this.#upstream?.is_reusable === true ? this.#upstream : undefined),
+      connect: async () => {
+        this.#upstream?.close();
+        const connection = await router.connect(front, peer, () => stream.writable);
+        return (this.#upstream = connection && new HttpUpstream(connection));
+      },
+      abort: () => this.#abort(),
+      upgrade: (upstream, head) => this.#relay(upstream, head),
+    };
+    // Node.js calls this after the last response. Its own version resets a client that is still sending.
+    Object.assign(stream, { destroySoon: () => this.#end() });
+    stream.on('close', () => this.#upstream?.close());
+  }
+
+  enqueue(request: IncomingMessage, response: ServerResponse): void {
+    if (++this.#requests > MAX_PIPELINED) return this.#abort();
+    response.on('finish', () => this.#requests--);
+    // Node.js assigns the socket when the previous response is complete.
+    if (response.socket !== null) this.#forward(request, response);
+    else response.once('socket', () => process.nextTick(() => this.#forward(request, response)));
+  }
+
+  /** Node.js has detached the connection. If the program declines the upgrade, its response is the last. */
+  upgrade(request: IncomingMessage, head: Buffer): void {
+    const stream = this.#stream;
+    if (this.#requests > 0) return this.#abort();
+    if (head.length > 0) stream.unshift(head);
+    const response = new ServerResponse(request);
+    response.shouldKeepAlive = false;
+    response.assignSocket(stream as Socket);
+    response.on('finish', () => this.#end());
+    stream.on('drain', () => response.emit('drain'));
+    this.#forward(request, response);
+  }
+
+  #forward(request: IncomingMessage, response: ServerResponse): void {
+    if (!this.#stream.writable) return;
+    this.#options.onRequest();
+    const headers = requestHeaders(request, this.#peer, this.#options.trusted);
+    new HttpExchange(request, response, headers, this.#context).run().catch(() => this.#abort());
+  }
+
+  #relay(upstream: ChannelStream, head: Buffer): void {
+    const client = this.#stream;
+    client.write(head);
+    const onClientEnd = (): void => {
+      if (client instanceof Socket ? wasReset(client) : client.was_reset) client.destroy();
+      else upstream.end();
+    };
+    if (client.readableEnded) onClientEnd();
+    client.on('end', onClientEnd).pipe(upstream, { end: false });
+    upstream.on('end', () => (upstream.was_reset ? this.#abort() : this.#end())).pipe(client, { end: false });
+  }
+
+  #end(): void {
+    const stream = this.#stream;
+    stream.end(() => setTimeout(() => stream.destroy(), MAX_LINGER_MS).unref());
+    stream.resume();
+  }
+
+  #abort(): void {
+    if (this.#stream instanceof Socket) resetNow(this.#stream);
+    else this.#stream.destroy();
+  }
+}

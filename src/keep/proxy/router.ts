@@ -1,0 +1,253 @@
+import type { Socket } from 'node:net';
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Log } from '../../common/logging.js';
+import { formatAddress, type Address } from '../../core/types/address.js';
+import type { Channel } from './channel.js';
+import { DIAL_TIMEOUT_MS } from './dial.js';
+import { Drain } from './drain.js';
+import { formatProxyHeader, type Endpoints } from './proxy-protocol.js';
+import { SocketChannel, type Gate } from './socket-channel.js';
+import { TunnelClient } from './tunnel.js';
+
+/** The interval at which a waiting client checks for an upstream. */
+const RETRY_MS = 20;
+
+/** The minimum interval between failed connection attempts of all clients together. */
+export const MIN_PAUSE_MS = 10;
+
+/** The dial timeout doubles after each failure, up to this limit. */
+const MAX_DIAL_MS = 3_000;
+
+/** The minimum interval between attempts to open a tunnel. */
+const TUNNEL_RETRY_MS = 200;
+
+export const PROXY_MODES = ['tcp', 'http', 'proxy-v1', 'proxy-v2'] as const;
+export type ProxyMode = (typeof PROXY_MODES)[number];
+
+/**
+ * The destination of new connections: the local program (`here`), the node port of the primary (`tunnel`), or
+ * the proxy port of a primary that does not support tunnels (`there`).
+ */
+export interface Upstream {
+  readonly type: 'here' | 'tunnel' | 'there';
+  readonly epoch: number;
+  readonly address: Address;
+}
+
+export interface UpstreamConnection {
+  readonly channel: Channel;
+  readonly epoch: number;
+  readonly drain: Drain;
+}
+
+export interface TunnelDialer {
+  /** With a cluster key, the connection is encrypted and authenticated. */
+  readonly dialTunnel: (address: Address) => Socket;
+  readonly has_key: boolean;
+}
+
+export interface RouterOptions extends Gate {
+  readonly fronts: readonly { readonly mode: ProxyMode }[];
+  /** Undefined while no primary accepts connections. */
+  readonly upstream: (front: number) => Upstream | undefined;
+  /** Whether the local listener belongs to the program (R7). */
+  readonly isProgram: (front: number) => boolean;
+  /** Undefined until the node has joined the cluster. */
+  readonly peers: () => TunnelDialer | undefined;
+  /** How long a client waits for a primary. */
+  readonly wait_ms: number;
+  readonly log: Log;
+}
+
+/** The result of the last attempt to connect to the upstream of an epoch. */
+interface DialState {
+  readonly epoch: number;
+  is_reachable: boolean;
+  /** While it is unreachable: the time and the timeout of the next attempt. */
+  next_ms: number;
+  timeout_ms: number;
+}
+
+/** Connects clients to the program, wherever it runs, and holds them while it runs nowhere. */
+export class Router {
+  /** The requests that this node has sent to its own program. */
+  readonly local_drain = new Drain();
+  readonly #options: RouterOptions;
+  /** By front. */
+  readonly #dials: (DialState | undefined)[] = [];
+  /** The connections to the local program, and to the proxy port of the primary of `#epoch`. */
+  readonly #local = new Set<Channel>();
+  readonly #direct = new Set<Channel>();
+  /** The latest epoch that has had an upstream. */
+  #epoch = 0;
+  #tunnel: TunnelClient | undefined;
+  #tunnel_ms = -Infinity;
+  /** Whether the last tunnel of this epoch has failed, and no other is open yet. */
+  #has_tunnel_failed = false;
+  #is_closed = false;
+
+  constructor(options: RouterOptions) {
+    this.#options = options;
+  }
+
+  /** Whether any client is connected to the local program. */
+  get is_busy(): boolean {
+    return this.#local.size > 0;
+  }
+
+  /** The primary, if this node cannot connect to it. */
+  get unreached(): Upstream | undefined {
+    return this.#options.fronts
+      .map((_, front) => this.#options.upstream(front))
+      .find((upstream, front) => {
+        if (upstream?.type === 'tunnel') return this.#has_tunnel_failed && this.#tunnel?.is_open !== true;
+        const dial = this.#dials[front];
+        return upstream?.type === 'there' && !(dial?.epoch === upstream.epoch && dial.is_reachable);
+      });
+  }
+
+  /** Called periodically. Tests the route to a new primary, and drops the connections to an earlier one. */
+  poll(): void {
+    for (const front of this.#options.fronts.keys()) {
+      const upstream = this.#upstream(front);
+      if (upstream?.type === 'tunnel') this.#tunnelTo(upstream);
+      else if (upstream?.type === 'there' && this.#dials[front]?.is_reachable !== true)
+        void this.#dial(front, upstream).then((channel) => channel?.reset());
+    }
+  }
+
+  /** Resets the connections to the local program. Output that the gate has released is still delivered. */
+  cut(): void {
+    for (const channel of [...this.#local]) channel.abort();
+  }
+
+  /** Drops all connections, and fails the clients that wait. */
+  close(): void {
+    this.#is_closed = true;
+    this.cut();
+    this.#dropRemote();
+  }
+
+  /** Resolves to undefined if no primary accepts the connection in time, or if `isWanted` turns false. */
+  async connect(
+    front: number,
+    client: Endpoints,
+    isWanted: () => boolean,
+  ): Promise<UpstreamConnection | undefined> {
+    const { limits, wait_ms } = this.#options;
+    const until_ms = performance.now() + wait_ms;
+    limits.counts.waiting++;
+    try {
+      while (!this.#is_closed && isWanted()) {
+        const connection = await this.#attempt(front, client);
+        if (connection?.drain.is_active === false && isWanted()) return connection;
+        connection?.channel.reset();
+        if (performance.now() >= until_ms) break;
+        await pause(RETRY_MS);
+      }
+      return undefined;
+    } finally {
+      limits.counts.waiting--;
+    }
+  }
+
+  /** Makes one attempt to connect to the program of `epoch` on this node. */
+  async connectLocal(front: number, epoch: number, client: Endpoints): Promise<Channel | undefined> {
+    const upstream = this.#upstream(front);
+    if (upstream?.type !== 'here' || upstream.epoch !== epoch || this.local_drain.is_active) return undefined;
+    const channel = await this.#dial(front, upstream);
+    const mode = this.#options.fronts[front]?.mode;
+    if (mode === 'proxy-v1' || mode === 'proxy-v2')
+      channel?.write(formatProxyHeader(mode === 'proxy-v1' ? 1 : 2, client));
+    return channel;
+  }
+
+  async #attempt(front: number, client: Endpoints): Promise<UpstreamConnection | undefined> {
+    const upstream = this.#upstream(front);
+    if (upstream === undefined) return undefined;
+    const { type, epoch } = upstream;
+    if (type === 'tunnel') {
+      const tunnel = this.#tunnelTo(upstream);
+      if (tunnel === undefined || tunnel.drain.is_active) return undefined;
+      const is_http = this.#options.fronts[front]?.mode === 'http';
+      const channel = await tunnel.open({ front, epoch, is_http, client });
+      return channel && { channel, epoch, drain: tunnel.drain };
+    }
+    const channel = await (type === 'here'
+      ? this.connectLocal(front, epoch, client)
+      : this.#dial(front, upstream));
+    return channel && { channel, epoch, drain: type === 'here' ? this.local_drain : new Drain() };
+  }
+
+  /** The primary of an earlier epoch may be off, so its connections are dropped without waiting for it. */
+  #upstream(front: number): Upstream | undefined {
+    const upstream = this.#is_closed ? undefined : this.#options.upstream(front);
+    if (upstream === undefined || upstream.epoch < this.#epoch) return undefined;
+    if (upstream.epoch === this.#epoch) return upstream;
+    this.#epoch = upstream.epoch;
+    this.#dropRemote();
+    if (upstream.type === 'there' && this.#options.peers()?.has_key === true) {
+      const text = `the primary at ${formatAddress(upstream.address)} runs an earlier release, so client traffic to it is not encrypted. Upgrade that node`;
+      this.#options.log('warn', 'keep-proxy-plaintext', text);
+    }
+    return upstream;
+  }
+
+  #dropRemote(): void {
+    const tunnel = this.#tunnel;
+    [this.#tunnel, this.#tunnel_ms, this.#has_tunnel_failed] = [undefined, -Infinity, false];
+    this.#dials.length = 0;
+    tunnel?.close();
+    for (const channel of [...this.#direct]) channel.abort();
+  }
+
+  /** Returns the open tunnel to the primary. If there is none, starts to open one. */
+  #tunnelTo({ address }: Upstream): TunnelClient | undefined {
+    if (this.#tunnel?.is_open === true) {
+      this.#has_tunnel_failed = false;
+      return this.#tunnel;
+    }
+    if (this.#tunnel?.is_closed === false) return undefined;
+    this.#has_tunnel_failed = this.#tunnel !== undefined;
+    if (performance.now() - this.#tunnel_ms < TUNNEL_RETRY_MS) return undefined;
+    this.#tunnel_ms = performance.now();
+    const socket = this.#options.peers()?.dialTunnel(address);
+    this.#tunnel = socket && new TunnelClient(socket);
+    return undefined;
+  }
+
+  /**
+   * While the upstream is unreachable, only one attempt runs at a time. Thousands of clients may be waiting
+   * after a failover.
+   */
+  async #dial(front: number, upstream: Upstream): Promise<Channel | undefined> {
+    const { type, epoch, address } = upstream;
+    const state = (this.#dials[front] ??= {
+      epoch,
+      is_reachable: false,
+      next_ms: 0,
+      timeout_ms: DIAL_TIMEOUT_MS,
+    });
+    if (!state.is_reachable && performance.now() < state.next_ms) return undefined;
+    state.next_ms = Infinity;
+    const gate = type === 'here' ? this.#options : undefined;
+    const { channel, connected } = SocketChannel.connect(address, state.timeout_ms, gate);
+    const channels = type === 'here' ? this.#local : this.#direct;
+    channels.add(channel);
+    channel.onClosed(() => channels.delete(channel));
+    state.is_reachable = (await connected) && this.#isCurrent(front, upstream);
+    if (state.is_reachable) return channel;
+    channel.reset();
+    state.next_ms = performance.now() + MIN_PAUSE_MS;
+    state.timeout_ms = Math.min(2 * state.timeout_ms, MAX_DIAL_MS);
+    return undefined;
+  }
+
+  /**
+   * The program may have exited during the connection attempt, and another process may have taken its port.
+   */
+  #isCurrent(front: number, { type, epoch }: Upstream): boolean {
+    const now = this.#options.upstream(front);
+    return now?.type === type && now.epoch === epoch && (type !== 'here' || this.#options.isProgram(front));
+  }
+}

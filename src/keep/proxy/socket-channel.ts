@@ -1,0 +1,157 @@
+import { connect, type OnReadOpts, type Socket } from 'node:net';
+import type { Address } from '../../core/types/address.js';
+import { Channel, type ChannelInput } from './channel.js';
+import { SOCKET_OPTIONS } from './dial.js';
+import type { ProxyLimits } from './limits.js';
+import { resetAfterOutput, resetNow, surviveWriteErrors, wasReset } from './sockets.js';
+
+/** The memory that one buffered read uses in addition to its bytes. */
+const READ_OVERHEAD_BYTES = 256;
+
+/** All outgoing connections read into this buffer. Small reads are copied from it into pooled memory. */
+const READ_BUFFER = Buffer.allocUnsafeSlow(64 * 1024);
+
+/** The output gate, and the limits on the output that waits in it. */
+export interface Gate {
+  readonly limits: ProxyLimits;
+  /** Called for each read, and with 0 bytes for the end or a reset. `send` passes it on. */
+  readonly onOutput: (bytes: number, send: () => void) => void;
+}
+
+/**
+ * A channel over a TCP socket. With a gate, all input passes through it: data, the end of the stream and
+ * resets (R4). The socket is private, so this is the only way to read from the program.
+ */
+export class SocketChannel extends Channel {
+  readonly #socket: Socket;
+  readonly #gate: Gate | undefined;
+  /** Input that waits in the gate or for the listener. */
+  #buffered_bytes = 0;
+  #written_ms = -Infinity;
+  #write_error: string | undefined;
+  #input: 'open' | 'end' | 'reset' = 'open';
+
+  private constructor(open: (onread: OnReadOpts) => Socket, gate?: Gate) {
+    super();
+    const socket = open({
+      buffer: READ_BUFFER,
+      callback: (bytes) => {
+        this.#onData(Buffer.from(READ_BUFFER.subarray(0, bytes)));
+        return true;
+      },
+    });
+    this.#socket = socket;
+    this.#gate = gate;
+    surviveWriteErrors(socket, (code) => {
+      this.#write_error ??= code;
+      if (this.#input === 'end') this.#onReset();
+    });
+    socket.on('error', () => this.#onReset());
+    socket.on('end', () => this.#onEnd());
+    socket.on('drain', () => this.drained());
+    this.onClosed(() => this.#account(-this.#buffered_bytes));
+  }
+
+  static accept(socket: Socket): SocketChannel {
+    const channel = new SocketChannel(() => socket);
+    socket.on('data', (chunk: Buffer) => channel.#onData(chunk)).resume();
+    return channel;
+  }
+
+  /** `connected` resolves to false if the connection is refused, times out or is aborted. */
+  static connect(
+    { address, port }: Address,
+    timeout_ms: number,
+    gate?: Gate,
+  ): { readonly channel: SocketChannel; readonly connected: Promise<boolean> } {
+    const channel = new SocketChannel(
+      (onread) => connect({ host: address, port: Number(port), ...SOCKET_OPTIONS, onread }),
+      gate,
+    );
+    const socket = channel.#socket;
+    const connected = new Promise<boolean>((resolve) => {
+      const timer = setTimeout(() => socket.destroy(), timeout_ms);
+      const settle = (): void => {
+        clearTimeout(timer);
+        resolve(!socket.destroyed);
+      };
+      socket.once('connect', settle).once('close', settle);
+    });
+    return { channel, connected };
+  }
+
+  /** Input that is still in the gate is never delivered. */
+  abort(): void {
+    this.#input = 'reset';
+    resetNow(this.#socket);
+    this.receive('reset');
+  }
+
+  protected sendData(chunk: Buffer): boolean {
+    const socket = this.#socket;
+    if (socket.destroyed) return true;
+    this.#written_ms = performance.now();
+    // Chunks that the gate releases together leave in one system call.
+    if (socket.writableCorked === 0) {
+      socket.cork();
+      process.nextTick(uncork, socket);
+    }
+    return socket.write(chunk);
+  }
+
+  protected sendEnd(): void {
+    this.#socket.end();
+  }
+
+  protected sendReset(): void {
+    resetAfterOutput(this.#socket, this.#written_ms);
+  }
+
+  protected consumed(bytes: number): void {
+    this.#account(-bytes - READ_OVERHEAD_BYTES);
+  }
+
+  #onData(chunk: Buffer): void {
+    if (this.is_closed) return;
+    this.#account(chunk.length + READ_OVERHEAD_BYTES);
+    this.#pass(chunk, chunk.length);
+    const is_full = this.#gate?.limits.isFull(this.#buffered_bytes) ?? this.#buffered_bytes > 0;
+    if (is_full) this.#socket.pause();
+  }
+
+  #account(bytes: number): void {
+    const limits = this.#gate?.limits;
+    this.#buffered_bytes += bytes;
+    if (limits !== undefined) limits.buffered_bytes += bytes;
+    if (bytes > 0 || !this.#socket.isPaused()) return;
+    if (!(limits?.isFull(this.#buffered_bytes) ?? this.#buffered_bytes > 0)) this.#socket.resume();
+  }
+
+  /** A write consumes the socket's pending error. It is EPIPE if the stream had ended before the reset. */
+  #onEnd(): void {
+    const error = this.#write_error;
+    if (this.#input !== 'open') return;
+    if (error === undefined ? wasReset(this.#socket) : error !== 'EPIPE') return this.#onReset();
+    this.#input = 'end';
+    this.#pass('end', 0);
+    if (error !== undefined) this.#onReset();
+  }
+
+  #onReset(): void {
+    if (this.#input === 'reset') return;
+    this.#input = 'reset';
+    this.#socket.destroy();
+    this.#pass('reset', 0);
+    this.drained();
+  }
+
+  #pass(input: ChannelInput, bytes: number): void {
+    if (this.is_closed) return;
+    if (this.#gate === undefined) this.receive(input);
+    else this.#gate.onOutput(bytes, () => this.receive(input));
+  }
+}
+
+function uncork(socket: Socket): void {
+  socket.uncork();
+}

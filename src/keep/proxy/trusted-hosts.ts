@@ -1,0 +1,33 @@
+import { BlockList, isIP } from 'node:net';
+
+export interface Subnet {
+  readonly address: string;
+  readonly prefix: number;
+}
+
+/** Parses an address, or a network in CIDR notation. Returns undefined if the text is neither. */
+export function parseSubnet(text: string): Subnet | undefined {
+  const [, address = '', prefix] = /^([^/%]+)(?:\/(\d{1,3}))?$/.exec(text) ?? [];
+  const bits = isIP(address) === 4 ? 32 : 128;
+  if (isIP(address) === 0 || Number(prefix ?? bits) > bits) return undefined;
+  return { address, prefix: Number(prefix ?? bits) };
+}
+
+/** The load balancers that may report a client's address (`--front-trust`). */
+export class TrustedHosts {
+  readonly #list = new BlockList();
+  readonly #is_empty: boolean;
+
+  constructor(subnets: readonly Subnet[]) {
+    this.#is_empty = subnets.length === 0;
+    for (const { address, prefix } of subnets) this.#list.addSubnet(address, prefix, familyOf(address));
+  }
+
+  has(address: string): boolean {
+    return !this.#is_empty && this.#list.check(address, familyOf(address));
+  }
+}
+
+function familyOf(address: string): 'ipv4' | 'ipv6' {
+  return isIP(address) === 4 ? 'ipv4' : 'ipv6';
+}

@@ -1,0 +1,328 @@
+import { isIP, type Socket } from 'node:net';
+import { Channel, type ChannelInput } from './channel.js';
+import { Drain } from './drain.js';
+import type { Endpoints } from './proxy-protocol.js';
+
+/** The frame types (spec.md, "Proxy tunnels"). */
+const Frame = {
+  Hello: 1,
+  Open: 2,
+  Accept: 3,
+  Data: 4,
+  End: 5,
+  Reset: 6,
+  Credit: 7,
+  Drain: 8,
+  Drained: 9,
+  Resume: 10,
+} as const;
+
+/** The type (1 byte), the stream (6 bytes) and the length of the payload (3 bytes). */
+const HEADER_BYTES = 10;
+const MAX_DATA_BYTES = 64 * 1024;
+const MAX_CONTROL_BYTES = 1024;
+
+/**
+ * A stream may have this much data in flight. The window of a stream whose receiver keeps up grows, as long
+ * as the growth of all streams of the tunnel stays within the budget.
+ */
+const MIN_WINDOW_BYTES = 128 * 1024;
+const MAX_WINDOW_BYTES = 2 * 1024 * 1024;
+const WINDOW_BUDGET_BYTES = 32 * 1024 * 1024;
+const WINDOW_GROWTH = 4;
+
+/** A sender learns that the window is full only after the write that fills it. */
+const WINDOW_SLACK_BYTES = 1024 * 1024;
+
+/** The primary responds to a new tunnel or stream within this time, or the attempt has failed. */
+const RESPONSE_TIMEOUT_MS = 5_000;
+
+/** Describes a client connection that a node forwards to the primary. */
+export interface StreamRequest {
+  /** The index of the `--front` flag. */
+  readonly front: number;
+  readonly epoch: number;
+  /** Whether the stream carries HTTP requests whose headers the forwarding node has rewritten. */
+  readonly is_http: boolean;
+  readonly client: Endpoints;
+}
+
+interface StreamTransport {
+  readonly send: (type: number, id: number, payload?: Buffer) => void;
+  /** The bytes by which windows may still grow. */
+  spare_bytes: number;
+}
+
+/** One client connection inside a tunnel. */
+export class TunnelStream extends Channel {
+  readonly #transport: StreamTransport;
+  readonly #id: number;
+  #credit_bytes = MIN_WINDOW_BYTES;
+  #window_bytes = MIN_WINDOW_BYTES;
+  #queued_bytes = 0;
+  /** Consumed, and not yet returned to the sender as credit. */
+  #consumed_bytes = 0;
+
+  constructor(transport: StreamTransport, id: number) {
+    super();
+    this.#transport = transport;
+    this.#id = id;
+    this.onClosed(() => (transport.spare_bytes += this.#window_bytes - MIN_WINDOW_BYTES));
+  }
+
+  /** Confirms to the forwarding node that the stream is connected. It has sent no data before. */
+  accept(): void {
+    this.#transport.send(Frame.Accept, this.#id);
+  }
+
+  abort(): void {
+    this.sendReset();
+    this.receive('reset');
+  }
+
+  onInput(input: ChannelInput): void {
+    if (typeof input !== 'string') this.#queued_bytes += input.length;
+    if (this.#queued_bytes > this.#window_bytes + WINDOW_SLACK_BYTES) this.abort();
+    else this.receive(input);
+  }
+
+  onCredit(bytes: number): void {
+    this.#credit_bytes += bytes;
+    if (this.#credit_bytes > 0) this.drained();
+  }
+
+  protected sendData(chunk: Buffer): boolean {
+    for (let at = 0; at < chunk.length; at += MAX_DATA_BYTES)
+      this.#transport.send(Frame.Data, this.#id, chunk.subarray(at, at + MAX_DATA_BYTES));
+    this.#credit_bytes -= chunk.length;
+    return this.#credit_bytes > 0;
+  }
+
+  protected sendEnd(): void {
+    this.#transport.send(Frame.End, this.#id);
+  }
+
+  protected sendReset(): void {
+    this.#transport.send(Frame.Reset, this.#id);
+  }
+
+  protected consumed(bytes: number): void {
+    this.#queued_bytes -= bytes;
+    this.#consumed_bytes += bytes;
+    if (this.#consumed_bytes < MIN_WINDOW_BYTES / 2) return;
+    const wanted_bytes = Math.min(WINDOW_GROWTH * this.#window_bytes, MAX_WINDOW_BYTES) - this.#window_bytes;
+    const growth_bytes = this.#queued_bytes > 0 ? 0 : Math.min(wanted_bytes, this.#transport.spare_bytes);
+    this.#transport.spare_bytes -= growth_bytes;
+    this.#window_bytes += growth_bytes;
+    const credit = Buffer.allocUnsafe(4);
+    credit.writeUInt32BE(this.#consumed_bytes + growth_bytes);
+    this.#consumed_bytes = 0;
+    this.#transport.send(Frame.Credit, this.#id, credit);
+  }
+}
+
+/**
+ * Multiplexes client connections over one connection between two nodes, so that a client costs no TLS
+ * handshake. A stream ends normally only with an End frame: the loss of the tunnel resets all its streams.
+ */
+abstract class Tunnel {
+  readonly #socket: Socket;
+  readonly #streams = new Map<number, TunnelStream>();
+  readonly #transport: StreamTransport = {
+    send: (type, id, payload) => this.send(type, id, payload),
+    spare_bytes: WINDOW_BUDGET_BYTES,
+  };
+  /** The beginning of a header or of a control frame. */
+  #partial: Buffer | undefined;
+  /** The Data frame whose payload is arriving. */
+  #data = { id: 0, left_bytes: 0 };
+  protected reads = 0;
+
+  constructor(socket: Socket) {
+    this.#socket = socket;
+    socket.on('data', (chunk: Buffer) => this.#read(chunk)).resume();
+    socket.on('error', () => this.close()).on('end', () => this.close());
+    socket.on('close', () => this.close());
+  }
+
+  get is_closed(): boolean {
+    return this.#socket.destroyed;
+  }
+
+  close(): void {
+    // Sends the frames of this tick.
+    if (!this.is_closed) this.#socket.uncork();
+    this.#socket.destroy();
+    for (const stream of [...this.#streams.values()]) stream.onInput('reset');
+    this.#streams.clear();
+  }
+
+  /** Handles a frame that only this side receives. Unknown types are ignored. */
+  protected abstract onControl(type: number, id: number, payload: Buffer): void;
+
+  protected addStream(id: number): TunnelStream {
+    const stream = new TunnelStream(this.#transport, id);
+    this.#streams.set(id, stream);
+    stream.onClosed(() => this.#streams.delete(id));
+    return stream;
+  }
+
+  protected send(type: number, id = 0, payload?: Buffer): void {
+    const socket = this.#socket;
+    if (!socket.writable) return;
+    if (socket.writableCorked === 0) {
+      socket.cork();
+      process.nextTick(() => socket.uncork());
+    }
+    const header = Buffer.allocUnsafe(HEADER_BYTES);
+    header.writeUInt8(type, 0);
+    header.writeUIntBE(id, 1, 6);
+    header.writeUIntBE(payload?.length ?? 0, 7, 3);
+    socket.write(header);
+    if (payload !== undefined) socket.write(payload);
+  }
+
+  #read(chunk: Buffer): void {
+    const bytes = this.#partial === undefined ? chunk : Buffer.concat([this.#partial, chunk]);
+    let at = 0;
+    this.reads++;
+    while (at < bytes.length && !this.is_closed) {
+      if (this.#data.left_bytes > 0) {
+        const part = bytes.subarray(at, at + this.#data.left_bytes);
+        at += part.length;
+        this.#data.left_bytes -= part.length;
+        // A small slice would keep the whole read in memory while its client stalls.
+        const is_small = part.length < bytes.length / 4;
+        this.#streams.get(this.#data.id)?.onInput(is_small ? Buffer.from(part) : part);
+        continue;
+      }
+      if (bytes.length - at < HEADER_BYTES) break;
+      const type = bytes.readUInt8(at);
+      const id = bytes.readUIntBE(at + 1, 6);
+      const length = bytes.readUIntBE(at + 7, 3);
+      if (length > (type === Frame.Data ? MAX_DATA_BYTES : MAX_CONTROL_BYTES)) return this.close();
+      const end = at + HEADER_BYTES + (type === Frame.Data ? 0 : length);
+      if (end > bytes.length) break;
+      if (type === Frame.Data) this.#data = { id, left_bytes: length };
+      else this.#onFrame(type, id, bytes.subarray(at + HEADER_BYTES, end));
+      at = end;
+    }
+    this.#partial = at < bytes.length ? bytes.subarray(at) : undefined;
+  }
+
+  #onFrame(type: number, id: number, payload: Buffer): void {
+    const stream = this.#streams.get(id);
+    if (type === Frame.End) stream?.onInput('end');
+    else if (type === Frame.Reset) stream?.onInput('reset');
+    else if (type === Frame.Credit && payload.length === 4) stream?.onCredit(payload.readUInt32BE());
+    this.onControl(type, id, payload);
+  }
+}
+
+/** The forwarding node's side of a tunnel. */
+export class TunnelClient extends Tunnel {
+  readonly drain = new Drain(() => this.send(Frame.Drained));
+  readonly #opening = new Map<number, (is_accepted: boolean) => void>();
+  readonly #timer = setTimeout(() => this.close(), RESPONSE_TIMEOUT_MS).unref();
+  #last_id = 0;
+  #has_hello = false;
+
+  get is_open(): boolean {
+    return this.#has_hello && !this.is_closed;
+  }
+
+  /** Resolves to undefined if the primary does not accept the stream. The program has then received nothing. */
+  open(request: StreamRequest): Promise<TunnelStream | undefined> {
+    if (!this.is_open) return Promise.resolve(undefined);
+    const [id, reads] = [++this.#last_id, this.reads];
+    const stream = this.addStream(id);
+    this.send(Frame.Open, id, Buffer.from(JSON.stringify(request)));
+    return new Promise((resolve) => {
+      const settle = (is_accepted: boolean): void => {
+        clearTimeout(timer);
+        this.#opening.delete(id);
+        if (!is_accepted) stream.reset();
+        resolve(is_accepted ? stream : undefined);
+      };
+      // After a partition, a new connection succeeds long before TCP retransmits on the old one.
+      const timer = setTimeout(
+        () => (reads === this.reads ? this.close() : settle(false)),
+        RESPONSE_TIMEOUT_MS,
+      );
+      this.#opening.set(id, settle);
+    });
+  }
+
+  override close(): void {
+    clearTimeout(this.#timer);
+    super.close();
+    for (const settle of [...this.#opening.values()]) settle(false);
+  }
+
+  protected onControl(type: number, id: number): void {
+    if (type === Frame.Accept || type === Frame.Reset) this.#opening.get(id)?.(type === Frame.Accept);
+    else if (type === Frame.Drain) this.drain.begin();
+    else if (type === Frame.Resume) this.drain.end();
+    else if (type === Frame.Hello) {
+      clearTimeout(this.#timer);
+      this.#has_hello = true;
+    }
+  }
+}
+
+/** The primary's side of a tunnel. */
+export class TunnelServer extends Tunnel {
+  readonly #onStream: (stream: TunnelStream, request: StreamRequest) => void;
+  #last_id = 0;
+  #http_streams = 0;
+  #is_drained = false;
+
+  /** `onStream` must accept or reset each stream. */
+  constructor(socket: Socket, onStream: (stream: TunnelStream, request: StreamRequest) => void) {
+    super(socket);
+    this.#onStream = onStream;
+    this.send(Frame.Hello);
+  }
+
+  /** After `drain`: whether the forwarding node has no HTTP request in progress, and will start none. */
+  get is_drained(): boolean {
+    return this.#is_drained || this.#http_streams === 0 || this.is_closed;
+  }
+
+  drain(): void {
+    this.#is_drained = false;
+    this.send(Frame.Drain);
+  }
+
+  resume(): void {
+    this.send(Frame.Resume);
+  }
+
+  protected onControl(type: number, id: number, payload: Buffer): void {
+    if (type === Frame.Drained) this.#is_drained = true;
+    if (type !== Frame.Open) return;
+    const request = parseRequest(payload);
+    if (request === undefined || id <= this.#last_id) return this.close();
+    this.#last_id = id;
+    const stream = this.addStream(id);
+    if (request.is_http) {
+      this.#http_streams++;
+      stream.onClosed(() => this.#http_streams--);
+    }
+    this.#onStream(stream, request);
+  }
+}
+
+function parseRequest(payload: Buffer): StreamRequest | undefined {
+  try {
+    const request = JSON.parse(payload.toString()) as StreamRequest;
+    const { address, port, local_address, local_port } = request.client;
+    const is_valid =
+      [request.front, request.epoch].every(Number.isSafeInteger) &&
+      [port, local_port].every((value) => value === (value & 0xffff)) &&
+      [address, local_address].every((value) => typeof value === 'string' && isIP(value) !== 0);
+    return is_valid ? request : undefined;
+  } catch {
+    return undefined;
+  }
+}

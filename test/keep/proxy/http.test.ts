@@ -1,0 +1,418 @@
+import { expect } from 'chai';
+import { once } from 'node:events';
+import { Agent, request, type IncomingMessage, type RequestOptions, type ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import { text as textOf } from 'node:stream/consumers';
+import { MAX_RETAINED_BYTES } from '../../../src/keep/proxy/http-exchange.js';
+import type { ProxyOptions } from '../../../src/keep/proxy/proxy.js';
+import { eventually } from '../../support/process.js';
+import { promote, readAll, Rig, ROUTES, type TestProxy } from './rig.js';
+
+const HTTP: Partial<ProxyOptions> = { modes: ['http'] };
+const UPGRADE = 'GET /ws HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n';
+
+interface Result {
+  readonly status: number | undefined;
+  readonly headers: IncomingMessage['headers'];
+  readonly body: string;
+}
+
+function begin({ port }: TestProxy, options: RequestOptions = {}, body?: string): Promise<IncomingMessage> {
+  return new Promise((resolve, reject) => {
+    request({ host: '127.0.0.1', port, agent: false, ...options }, resolve)
+      .on('error', reject)
+      .end(body);
+  });
+}
+
+async function fetchFrom(node: TestProxy, options: RequestOptions = {}, body?: string): Promise<Result> {
+  const response = await begin(node, options, body);
+  return { status: response.statusCode, headers: response.headers, body: await textOf(response) };
+}
+
+/** Responds with the request as JSON. */
+function mirror(incoming: IncomingMessage, response: ServerResponse): void {
+  const { method, url, headers } = incoming;
+  textOf(incoming).then(
+    (body) => response.end(JSON.stringify({ method, url, headers, body })),
+    () => undefined,
+  );
+}
+
+const seenIn = ({ body }: Result): { headers: Record<string, string>; body: string } =>
+  JSON.parse(body) as { headers: Record<string, string>; body: string };
+
+describe('the proxy in HTTP mode', () => {
+  const rig = Rig.forEach();
+
+  /** A program that records its requests, and leaves the responses to the test. */
+  async function manual(): Promise<{
+    port: number;
+    next: () => Promise<ServerResponse>;
+    all: ServerResponse[];
+  }> {
+    const all: ServerResponse[] = [];
+    let taken = 0;
+    const port = await rig.httpProgram((incoming, response) =>
+      incoming.resume().on('end', () => all.push(response)),
+    );
+    const next = (): Promise<ServerResponse> => {
+      const index = taken++;
+      return eventually('a request', () => all[index]);
+    };
+    return { port, next, all };
+  }
+
+  const send = async (node: TestProxy, text: string, from?: string): Promise<string> => {
+    const client = rig.client(node, from);
+    client.write(text, 'latin1');
+    return (await readAll(client)).text;
+  };
+
+  describe('client addresses', () => {
+    const FORGED = {
+      'X-Forwarded-For': '127.0.0.1, 203.0.113.9, 127.0.0.10',
+      X_Forwarded_For: '127.0.0.1',
+      'X-Forwarded-Proto': 'https',
+      'X-Forwarded-Host': 'example.org',
+      'X-Real-IP': '127.0.0.1',
+      'True-Client-IP': '127.0.0.1',
+      Forwarded: 'for=127.0.0.1',
+    };
+    const trusted = [{ address: '127.0.0.8', prefix: 30 }];
+    const forwarding = (result: Result): object =>
+      Object.fromEntries(Object.entries(seenIn(result).headers).filter(([name]) => /forw|ip$/.test(name)));
+    const direct = { 'x-forwarded-for': '127.0.0.5', 'x-real-ip': '127.0.0.5', 'x-forwarded-proto': 'http' };
+
+    for (const route of ROUTES)
+      it(`replaces forged headers, and believes a trusted load balancer, ${route}`, async () => {
+        const { entry } = await rig.cluster(route, await rig.httpProgram(mirror), { ...HTTP, trusted });
+        const headers = { ...FORGED, Connection: 'close, X-Forwarded-For' };
+        expect(forwarding(await fetchFrom(entry, { headers, localAddress: '127.0.0.5' }))).to.deep.equal(
+          direct,
+        );
+        expect(
+          forwarding(await fetchFrom(entry, { headers: FORGED, localAddress: '127.0.0.9' })),
+        ).to.deep.equal({
+          'x-forwarded-for': '203.0.113.9',
+          'x-real-ip': '203.0.113.9',
+          'x-forwarded-proto': 'https',
+          'x-forwarded-host': 'example.org',
+          forwarded: 'for=127.0.0.1',
+        });
+      });
+
+    it('replaces forged headers on the primary if the forwarding node is still in TCP mode', async () => {
+      const [primary, entry] = [await rig.node(HTTP), await rig.node()];
+      promote(primary, await rig.httpProgram(mirror), 1, [entry]);
+      const result = await fetchFrom(entry, { headers: FORGED, localAddress: '127.0.0.5' });
+      expect(forwarding(result)).to.deep.equal(direct);
+    });
+
+    it('takes the address from a PROXY header that arrives together with the request', async () => {
+      const options = { ...HTTP, trusted, accepts_proxy: true };
+      const { entry } = await rig.cluster('on the primary', await rig.httpProgram(mirror), options);
+      const text =
+        'PROXY TCP4 203.0.113.9 192.0.2.1 1 80\r\nGET / HTTP/1.0\r\nX-Forwarded-For: 1.1.1.1\r\n\r\n';
+      expect(await send(entry, text, '127.0.0.9'))
+        .to.contain('"x-forwarded-for":"203.0.113.9"')
+        .and.contain('"host":"192.0.2.1:80"');
+    });
+  });
+
+  describe('messages', () => {
+    const start = async (port: number): Promise<TestProxy> =>
+      (await rig.cluster('through a tunnel', port, HTTP)).entry;
+
+    it('forwards bodies of any size over one pair of connections', async () => {
+      let connections = 0;
+      const entry = await start(
+        await rig.httpProgram(mirror, (server) => server.on('connection', () => connections++)),
+      );
+      const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+      rig.defer(() => agent.destroy());
+      const sizes = [...Array.from({ length: 30 }, (_, i) => i), 5_000_000];
+      for (const size of sizes) {
+        const headers = size % 2 === 0 ? {} : { 'Transfer-Encoding': 'chunked' };
+        const result = await fetchFrom(entry, { agent, method: 'POST', headers }, 'x'.repeat(size));
+        expect(seenIn(result).body).to.have.length(size);
+      }
+      expect(connections).to.be.below(sizes.length / 2);
+      expect(entry.proxy.counts).to.include({
+        connections: 1,
+        requests_total: sizes.length,
+        failed_total: 0,
+      });
+    });
+
+    it('preserves the status line, repeated headers and the bytes of header values', async () => {
+      const name = Buffer.from('attachment; filename="ü€.txt"').toString('latin1');
+      const head = `HTTP/1.1 299 Fine\r\nSet-Cookie: a=1\r\nSet-Cookie: b=2\r\n`;
+      for (const size of [2, 2 * MAX_RETAINED_BYTES]) {
+        const port = await rig.tcpProgram((socket) =>
+          socket.once('data', () =>
+            socket.end(
+              `${head}Content-Length: ${size}\r\nContent-Disposition: ${name}\r\n\r\n${'x'.repeat(size)}`,
+              'latin1',
+            ),
+          ),
+        );
+        const text = await send(await start(port), 'GET / HTTP/1.0\r\n\r\n');
+        expect(text).to.equal(
+          `${head}Content-Disposition: ${name}\r\nContent-Length: ${size}\r\nConnection: close\r\n\r\n${'x'.repeat(size)}`,
+        );
+      }
+    });
+
+    it('answers HEAD, 204 and 304 without a body, and pipelined requests in order', async () => {
+      const port = await rig.httpProgram(({ url = '' }, response) => {
+        response.statusCode = Number(url.slice(1));
+        response.end('body');
+      });
+      const lines = ['HEAD /200', 'GET /204', 'GET /304', 'POST /201'].map(
+        (line) => `${line} HTTP/1.1\r\nHost: a\r\n\r\n`,
+      );
+      const text = await send(await start(port), `${lines.join('')}GET /202 HTTP/1.0\r\n\r\n`);
+      expect(text.match(/(?<=HTTP\/1.1 )\d+|body/g)?.join()).to.equal('200,204,304,201,body,202,body');
+    });
+
+    it('rejects a request with ambiguous framing, and keeps the framing that Connection lists', async () => {
+      const entry = await start(await rig.httpProgram(mirror));
+      const head = 'GET / HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\n';
+      expect(await send(entry, `${head}Transfer-Encoding: chunked\r\n\r\n0\r\n\r\n`)).to.match(
+        /^HTTP\/1.1 400/,
+      );
+      expect(await send(entry, `${head}Connection: close, Content-Length\r\n\r\nbody`)).to.contain(
+        '"body":"body"',
+      );
+    });
+
+    it('leaves the decision on Expect: 100-continue to the program', async () => {
+      const port = await rig.httpProgram(mirror, (server) =>
+        server.on('checkContinue', (incoming: IncomingMessage, response: ServerResponse) => {
+          if (incoming.url === '/no') return void response.writeHead(413).end();
+          response.writeContinue();
+          mirror(incoming, response);
+        }),
+      );
+      const entry = await start(port);
+      const head =
+        'HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\nConnection: close\r\nExpect: 100-continue\r\n\r\n';
+      expect(await send(entry, `POST /no ${head}`)).to.match(/^HTTP\/1.1 413/);
+      const client = rig.client(entry);
+      client.write(`POST /yes ${head}`);
+      expect(String((await once(client, 'data'))[0])).to.equal('HTTP/1.1 100 Continue\r\n\r\n');
+      client.write('body');
+      expect((await readAll(client)).text).to.contain('"body":"body"');
+    });
+
+    it('ignores an upgrade to HTTP/2, and forwards the request with its body', async () => {
+      const entry = await start(await rig.httpProgram(mirror));
+      const headers = { Connection: 'Upgrade', Upgrade: 'h2c' };
+      for (const [method, body] of [
+        ['GET', undefined],
+        ['POST', 'body'],
+      ]) {
+        const seen = seenIn(await fetchFrom(entry, { method, headers }, body));
+        expect([seen.body, seen.headers['upgrade']]).to.deep.equal([body ?? '', undefined]);
+      }
+    });
+
+    it('responds 502 to an invalid response, without a retry', async () => {
+      let requests = 0;
+      const entry = await start(await rig.tcpProgram((socket) => socket.end(`SSH-2.0 ${++requests}\r\n`)));
+      const { status, body } = await fetchFrom(entry);
+      expect([status, requests, body]).to.match(/^502,1,.*invalid HTTP response/);
+    });
+  });
+
+  for (const route of ROUTES)
+    describe(route, () => {
+      it('sends nothing before the gate releases it', async () => {
+        const { primary, entry } = await rig.cluster(route, await rig.httpProgram(mirror), HTTP);
+        primary.is_withholding = true;
+        const client = rig.client(entry).resume();
+        client.write('POST / HTTP/1.1\r\nHost: a\r\n\r\n');
+        await eventually('the response to reach the gate', () => primary.withheld[0]);
+        primary.proxy.cut();
+        primary.gate.release(Infinity);
+        expect(String((await once(client, 'data'))[0])).to.match(/^HTTP\/1.1 502/);
+      });
+
+      it('delivers a response that the program sends without reading the body', async () => {
+        const port = await rig.tcpProgram((socket) =>
+          socket.once('data', () =>
+            socket
+              .pause()
+              .write('HTTP/1.1 413 Too Large\r\nContent-Length: 2\r\n\r\nno', () => socket.destroy()),
+          ),
+        );
+        const { entry } = await rig.cluster(route, port, HTTP);
+        for (let i = 0; i < 10; i++)
+          expect(await fetchFrom(entry, { method: 'POST' }, 'x'.repeat(3_000_000))).to.include({
+            status: 413,
+            body: 'no',
+          });
+      });
+
+      it('streams a response, and closes the request when the client leaves', async () => {
+        const program = await manual();
+        const begun = begin((await rig.cluster(route, program.port, HTTP)).entry);
+        const response = await program.next();
+        response.flushHeaders();
+        const incoming = await begun;
+        for (const part of ['one', 'two']) {
+          response.write(part);
+          expect(String((await once(incoming, 'data'))[0])).to.equal(part);
+        }
+        incoming.destroy();
+        await once(response, 'close');
+      });
+
+      it('relays a WebSocket, with the bytes that accompany the handshake', async () => {
+        const port = await rig.httpProgram(mirror, (server) =>
+          server.on('upgrade', ({ headers }: IncomingMessage, socket: Socket) => {
+            socket.write(
+              `HTTP/1.1 101 OK\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n${String(headers['x-real-ip'])} `,
+            );
+            socket.pipe(socket);
+          }),
+        );
+        const client = rig.client((await rig.cluster(route, port, HTTP)).entry, '127.0.0.5');
+        const all = readAll(client);
+        client.write(`${UPGRADE}early `);
+        await once(client, 'data');
+        client.end('x'.repeat(2_000_000));
+        const { text, ending } = await all;
+        expect([
+          text.split('\r\n\r\n')[1] === `127.0.0.5 early ${'x'.repeat(2_000_000)}`,
+          ending,
+        ]).to.deep.equal([true, 'end']);
+      });
+
+      it('forwards nothing after an upgrade that the program declines', async () => {
+        const program = await manual();
+        const { entry } = await rig.cluster(route, program.port, HTTP);
+        const text = send(entry, `${UPGRADE}GET /hidden HTTP/1.1\r\nHost: a\r\n\r\n`);
+        (await program.next()).writeHead(403, { 'Content-Length': 1_000_000 }).end('x'.repeat(1_000_000));
+        expect(await text).to.match(/^HTTP\/1.1 403[^]*\r\n\r\nx{1000000}$/);
+        expect(program.all).to.have.length(1);
+      });
+
+      it('resets the client if a response without a length is cut off', async () => {
+        const port = await rig.tcpProgram((socket) =>
+          socket.once('data', () =>
+            socket.write('HTTP/1.0 200 OK\r\n\r\npartial', () => socket.resetAndDestroy()),
+          ),
+        );
+        const client = rig.client((await rig.cluster(route, port, HTTP)).entry);
+        client.write('GET / HTTP/1.0\r\n\r\n');
+        expect((await readAll(client)).ending).to.equal('ECONNRESET');
+      });
+
+      it('finishes requests in progress before a switchover, and holds new ones for the next primary', async () => {
+        const [program, next] = [await manual(), await rig.node(HTTP)];
+        const { primary, entry } = await rig.cluster(route, program.port, HTTP);
+        const events = begin(entry);
+        (await program.next()).writeHead(200, { 'Content-Type': 'text/event-stream' }).flushHeaders();
+        (await events).on('error', () => undefined);
+        const slow = fetchFrom(entry, { method: 'POST' });
+        const response = await program.next();
+        const steps: string[] = [];
+        const drained = primary.proxy.drain(async () => {
+          steps.push('stopped');
+          primary.proxy.cut();
+          promote(next, await rig.httpProgram(mirror), 2, [primary, entry]);
+        });
+        const held = fetchFrom(entry, { method: 'POST' }, 'held');
+        await eventually('the request to wait', () => entry.proxy.counts.waiting === 1 || undefined);
+        steps.push('responded');
+        response.end('slow');
+        await drained;
+        expect([steps, (await slow).body, seenIn(await held).body]).to.deep.equal([
+          ['responded', 'stopped'],
+          'slow',
+          'held',
+        ]);
+        expect([program.all.length, primary.codes.includes('keep-proxy-drain')]).to.deep.equal([2, false]);
+      });
+
+      it('ends a drain at its timeout, and admits requests again if the program stays', async () => {
+        const program = await manual();
+        const { primary, entry } = await rig.cluster(route, program.port, { ...HTTP, drain_ms: 20 });
+        const first = fetchFrom(entry);
+        const response = await program.next();
+        await primary.proxy.drain(() => Promise.resolve());
+        expect(primary.codes).to.deep.equal(['keep-proxy-drain']);
+        const second = fetchFrom(entry);
+        (await program.next()).end('second');
+        response.end('first');
+        expect([(await first).body, (await second).body]).to.deep.equal(['first', 'second']);
+      });
+    });
+
+  describe('after a crash', () => {
+    it('retries idempotent requests on the next primary, and reports an unknown outcome for the others', async () => {
+      const [program, next] = [await manual(), await rig.node(HTTP)];
+      const { primary, entry } = await rig.cluster('through a tunnel', program.port, HTTP);
+      const get = fetchFrom(entry);
+      // Even a response that has begun is retried, as long as the client has received none of it.
+      (await program.next()).writeHead(200, { 'Content-Length': 100 }).write('partial');
+      const put = fetchFrom(entry, { method: 'PUT' }, 'small');
+      const others = [
+        fetchFrom(entry, { method: 'POST' }, 'small'),
+        fetchFrom(entry, { method: 'PUT' }, 'x'.repeat(MAX_RETAINED_BYTES + 1)),
+      ];
+      await eventually('the requests to arrive', () => program.all.length === 4 || undefined);
+      primary.proxy.close();
+      for (const { status, headers, body } of await Promise.all(others))
+        expect([status, headers['paxosd-outcome'], body]).to.match(/^502,unknown,.*The outcome is unknown/);
+      promote(next, await rig.httpProgram(mirror), 2, [entry]);
+      expect([(await get).status, seenIn(await put).body]).to.deep.equal([200, 'small']);
+      expect(entry.proxy.counts).to.include({ retried_total: 2, failed_total: 2 });
+    });
+
+    it('sends a request that breaks every connection only twice', async () => {
+      let requests = 0;
+      const port = await rig.httpProgram(({ socket }) => void (++requests && socket.destroy()));
+      const { entry } = await rig.cluster('on the primary', port, HTTP);
+      expect([(await fetchFrom(entry)).status, requests]).to.deep.equal([502, 2]);
+    });
+
+    it('responds 503 if no primary appears in time', async () => {
+      const { status, headers } = await fetchFrom(
+        await rig.node({ ...HTTP, wait_ms: 20 }),
+        { method: 'POST' },
+        'x',
+      );
+      expect([status, headers['paxosd-outcome'], headers['retry-after']]).to.deep.equal([
+        503,
+        'not-executed',
+        '1',
+      ]);
+    });
+  });
+
+  describe('on a stopping node', () => {
+    it('serves the requests that it holds, and closes their connections', async () => {
+      const [entry, next] = [await rig.node(HTTP), await rig.node(HTTP)];
+      const held = fetchFrom(entry, { method: 'POST', headers: { Connection: 'keep-alive' } }, 'held');
+      await eventually('the request to wait', () => entry.proxy.counts.waiting === 1 || undefined);
+      entry.proxy.beginClosing();
+      const finished = entry.proxy.finish(() => true).then(() => entry.proxy.close());
+      expect(entry.proxy.problem).to.equal('this node is stopping');
+      promote(next, await rig.httpProgram(mirror), 1, [entry]);
+      expect([seenIn(await held).body, (await held).headers.connection]).to.deep.equal(['held', 'close']);
+      await finished;
+    });
+
+    it('fails them at once if no node can serve them', async () => {
+      const entry = await rig.node(HTTP);
+      const held = fetchFrom(entry);
+      await eventually('the request to wait', () => entry.proxy.counts.waiting === 1 || undefined);
+      await entry.proxy.finish(() => false);
+      entry.proxy.close();
+      expect((await held).status).to.equal(503);
+    });
+  });
+});
