@@ -12,7 +12,10 @@ import { SegmentIndex } from '../journal/segment-index.js';
 import { lockDirectory } from '../journal/lock.js';
 import { readRecords } from '../journal/recover.js';
 import { disk } from '../journal/storage.js';
-import { namesOfSnapshots, readVerifiedSnapshot } from '../snapshots/files.js';
+import { appPath, namesOfSnapshots, objectsPath, readSnapshot } from '../snapshots/files.js';
+import { ObjectDirectory } from '../snapshots/object-directory.js';
+import { objectName, readObjectList } from '../snapshots/objects.js';
+import type { Contents } from '../snapshots/text.js';
 
 const READ_BATCH = { entries: 1024, bytes: 1024 * 1024 };
 
@@ -54,13 +57,18 @@ export async function readRecoverySource(
     });
     const base = await readBase(disk, directory, members);
     const snapshots: string[] = [];
+    const faults: string[] = [];
+    const verified = new Set<string>();
     for (const name of await namesOfSnapshots(disk, directory, base.first)) {
-      const contents = await readVerifiedSnapshot(disk, directory, name);
-      if (contents === undefined) continue;
+      const contents = await verifySnapshot(directory, name, verified);
+      if (typeof contents === 'string') {
+        faults.push(`${name}: ${contents}`);
+        continue;
+      }
       if (base.first > 0 && snapshots.length === 0) restore(state, base.before, contents.snapshot);
       snapshots.push(name);
     }
-    if (base.first > 0 && snapshots.length === 0) throw withoutSnapshot(directory, base.first);
+    if (base.first > 0 && snapshots.length === 0) throw withoutSnapshot(directory, base.first, faults);
     const index = new EntryIndex();
     const contents = {
       index,
@@ -106,7 +114,28 @@ async function* entries(
   }
 }
 
-function withoutSnapshot(directory: string, first: Entry): JournalError {
-  const text = `The log in ${directory} starts at entry ${first}, but no valid snapshot covers the earlier entries. Use another backup or data directory.`;
+/**
+ * Reads a snapshot and its objects, or returns a string that describes the damage. `verified` collects the
+ * names of intact objects, which are read only once.
+ */
+async function verifySnapshot(
+  directory: string,
+  name: string,
+  verified: Set<string>,
+): Promise<Contents | string> {
+  const contents = await readSnapshot(disk, directory, name);
+  if (typeof contents === 'string' || contents.objects === undefined) return contents;
+  const objects = (await readObjectList(disk, appPath(directory, name))) ?? [];
+  const unread = objects.filter((object) => !verified.has(objectName(object)));
+  const [fault, ...more] = await new ObjectDirectory(disk, objectsPath(directory)).verify(unread);
+  if (fault !== undefined)
+    return fault.message + (more.length > 0 ? `, and ${more.length} more are unusable` : '');
+  for (const object of unread) verified.add(objectName(object));
+  return contents;
+}
+
+function withoutSnapshot(directory: string, first: Entry, faults: readonly string[]): JournalError {
+  const why = faults.length > 0 ? ` (${faults.join('; ')})` : '';
+  const text = `The log in ${directory} starts at entry ${first}, but no valid snapshot covers the earlier entries${why}. Use another backup or data directory.`;
   return new JournalError('missing', text, directory);
 }

@@ -4,9 +4,11 @@ import { round, type Entry, type Round } from '../core/types/ids.js';
 import { indexOf, type Membership } from '../core/types/membership.js';
 import type { Predecessor } from '../journal/identity.js';
 import { fetchLog, type FetchOptions } from '../net/log/fetch-log.js';
+import { objectsFromPeer } from '../net/log/fetch-objects.js';
 import { listOf } from '../server/common/member-lists.js';
 import { writeKeyMarker } from '../server/common/security.js';
 import { SnapshotTransfer } from '../server/snapshots/snapshot-transfer.js';
+import type { ObjectSource } from '../snapshots/object-download.js';
 import { NewDirectory } from './new-directory.js';
 import { readRecoverySource } from './recovery-source.js';
 
@@ -79,7 +81,9 @@ async function fill(
   source: Source,
   onProgress: (done: number, total: number) => void,
 ): Promise<void> {
-  const transfer = new SnapshotTransfer(made.snapshots, ignore);
+  const transfer = new SnapshotTransfer(made.snapshots, ignore, {
+    sources: (snapshot) => objectSources(source, snapshot),
+  });
   const reached = (): string => `${made.next} ${transfer.status?.bytes ?? 0}`;
   for (;;) {
     const before = reached();
@@ -87,6 +91,16 @@ async function fill(
     if (reason === undefined) return;
     if (reached() === before) throw new Error(`cannot fetch the complete log: ${reason}`);
   }
+}
+
+/** The source member, then the others, which can replace an object that is damaged there. */
+function objectSources(source: Source, snapshot: string): ObjectSource[] {
+  const { node, credentials, agents, member, membership } = source;
+  const others = membership.members.filter(({ id }) => id !== member);
+  return [{ id: member, address: node }, ...others].map(({ id, address: peer }) => {
+    const name = nameOf(agents, indexOf({ id }));
+    return objectsFromPeer({ peer, credentials, name, members: listOf(source) }, snapshot);
+  });
 }
 
 /** Resolves to the reason why the stream ended early, or to undefined if the log is complete. */

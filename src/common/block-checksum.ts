@@ -49,3 +49,29 @@ export async function checksumOfFile(path: string): Promise<{ size: number; chec
 export function formatChecksum(checksum: bigint): string {
   return checksum.toString(16).padStart(16, '0');
 }
+
+/** Computes the checksum of a file from consecutive chunks of any size. */
+export class RunningChecksum {
+  #size = 0;
+  /** The checksum of all complete blocks. */
+  #checksum = 0n;
+  /** The start of an incomplete block. */
+  #rest: Buffer = Buffer.alloc(0);
+
+  get size(): number {
+    return this.#size;
+  }
+
+  get checksum(): bigint {
+    return this.#checksum ^ checksumOfBlocks(this.#rest, this.#size - this.#rest.length);
+  }
+
+  add(chunk: Buffer): void {
+    const bytes = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk]);
+    const end = bytes.length - (bytes.length % BLOCK_BYTES);
+    this.#checksum ^= checksumOfBlocks(bytes.subarray(0, end), this.#size - this.#rest.length);
+    // Copied, because the caller may reuse `chunk`.
+    this.#rest = Buffer.from(bytes.subarray(end));
+    this.#size += chunk.length;
+  }
+}

@@ -16,7 +16,7 @@ export interface SnapshotPart {
   readonly snapshot: string;
   /** The snapshot covers the entries below this. */
   readonly entry: Entry;
-  readonly file: 'node' | 'app';
+  readonly file: 'node' | 'app' | 'objects';
   readonly offset: number;
   /** Empty at the end of the file. */
   readonly bytes: Buffer;
@@ -28,6 +28,8 @@ export interface SnapshotSink {
   readonly begun?: { readonly snapshot: string; readonly offset: number } | undefined;
   /** Request only a snapshot, at `first` or later, and no log. */
   readonly only?: boolean;
+  /** Request only these objects, from the offset in `begun`. */
+  readonly objects?: readonly string[];
   /** Called for each part, in order. The sink pauses the stream until it has written the part. */
   onPart(part: SnapshotPart): void;
 }

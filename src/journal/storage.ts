@@ -11,7 +11,7 @@ import {
   writeFileSync,
   writeSync,
 } from 'node:fs';
-import { lstat, mkdir, readdir, rename, unlink } from 'node:fs/promises';
+import { lstat, mkdir, readdir, rename, statfs, unlink } from 'node:fs/promises';
 import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import writeFileAtomic from 'write-file-atomic';
@@ -39,6 +39,8 @@ export interface Storage {
   syncDirectory(path: string): Promise<void>;
   /** Pauses to yield the disk to other writes. If absent, writes are never paced. */
   rest?(ms: number): Promise<void>;
+  /** The space available on the file system of `path`. If absent, it is unlimited. */
+  freeBytes?(path: string): Promise<number>;
 }
 
 export type OpenMode = 'read' | 'write' | 'create';
@@ -212,6 +214,10 @@ export const disk: Storage = {
     }
   },
   rest: (ms) => setTimeout(ms),
+  async freeBytes(path) {
+    const { bavail, bsize } = await statfs(path);
+    return bavail * bsize;
+  },
 };
 
 /**

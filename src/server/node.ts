@@ -181,7 +181,7 @@ export class Node implements StatusSource {
       log_bytes: options.snapshot_log_bytes ?? SNAPSHOT_LOG_BYTES,
       allKnow: (format) => this.#peers.whyNotAll(format) === undefined,
     });
-    const openForPeer = limitSnapshotTransfers((name, entry) => snapshots.openForPeer(name, entry));
+    const openForPeer = limitSnapshotTransfers((...wanted) => snapshots.openForPeer(...wanted));
     application.attach(
       { ...logSource(state, journal, openForPeer), time: this.#scheduler.time },
       this.#driver,

@@ -7,6 +7,8 @@ import { JournalError } from '../journal/journal-error.js';
 import { hasCode } from '../common/errors.js';
 import { removeIfExists } from '../journal/segment.js';
 import { unreadable, unwritable, writeFully, type Storage, type StorageFile } from '../journal/storage.js';
+import { ObjectDirectory } from './object-directory.js';
+import { readObjectList, startsWithObjectList } from './objects.js';
 import { linesOf, PART_BYTES, SnapshotReader, type AppFile, type Contents } from './text.js';
 
 /**
@@ -18,6 +20,7 @@ export const appPath = (directory: string, name: string): string =>
   join(snapshotsPath(directory), `${name}.app`);
 export const nodePath = (directory: string, name: string): string =>
   join(snapshotsPath(directory), `${name}.node`);
+export const objectsPath = (directory: string): string => join(snapshotsPath(directory), 'objects');
 /** The node file while it is being written. */
 export const unfinishedPath = (directory: string, name: string): string => `${nodePath(directory, name)}.new`;
 
@@ -131,16 +134,19 @@ async function readAt(file: StorageFile, path: string, offset: number, length: n
 export async function sealAppFile(
   storage: Storage,
   path: string,
-  describe: (file: AppFile) => Promise<void>,
+  describe: (file: AppFile, has_objects: boolean) => Promise<void>,
 ): Promise<AppFile> {
   const file = await storage.open(path, 'write');
   try {
     const parts: number[] = [];
+    let has_objects = false;
     for (let at = 0; at < file.size; at += PART_BYTES) {
-      parts.push(crc32(await readAt(file, path, at, Math.min(PART_BYTES, file.size - at))));
+      const bytes = await readAt(file, path, at, Math.min(PART_BYTES, file.size - at));
+      if (at === 0) has_objects = startsWithObjectList(bytes);
+      parts.push(crc32(bytes));
     }
     const found = { app_bytes: file.size, parts };
-    await allOf([file.sync(), describe(found)]);
+    await allOf([file.sync(), describe(found, has_objects)]);
     return found;
   } finally {
     await file.close();
@@ -233,26 +239,33 @@ export async function namesOfSnapshots(
 }
 
 /**
- * Reads and verifies a snapshot; undefined if it is damaged. Rejects with a JournalError on a system error.
+ * Reads a snapshot and verifies its two files, or returns a string that describes the damage. Rejects with a
+ * JournalError on a system error.
  */
-export async function readVerifiedSnapshot(
+export async function readSnapshot(
   storage: Storage,
   directory: string,
   name: string,
-): Promise<Contents | undefined> {
+): Promise<Contents | string> {
   const contents = await readNodePart(storage, nodePath(directory, name));
-  if (typeof contents === 'string') return undefined;
-  const fault = await faultOfAppFile(storage, appPath(directory, name), contents);
-  return fault === undefined ? contents : undefined;
+  if (typeof contents === 'string') return contents;
+  return (await faultOfAppFile(storage, appPath(directory, name), contents)) ?? contents;
 }
 
-/** Copies a snapshot durably to another data directory, whose snapshot directory must exist. */
+/**
+ * Copies a snapshot and its objects durably to another data directory, whose snapshot directory must exist.
+ */
 export async function copySnapshotFiles(
   storage: Storage,
   from: string,
   to: string,
   name: string,
 ): Promise<void> {
+  const objects = await readObjectList(storage, appPath(from, name));
+  if (objects !== undefined) {
+    const { source } = new ObjectDirectory(storage, objectsPath(from));
+    await new ObjectDirectory(storage, objectsPath(to)).fetch(objects, [source]);
+  }
   await copyFile(storage, appPath(from, name), appPath(to, name));
   await copyFile(storage, nodePath(from, name), unfinishedPath(to, name));
   await storage.rename(unfinishedPath(to, name), nodePath(to, name));

@@ -77,7 +77,7 @@ export class IncomingSnapshot {
    * Writes the next part; an empty part ends its file. Resolves to whether the snapshot is complete. Skips
    * data that was already received, and rejects a part that would leave a gap.
    */
-  async take(file: 'node' | 'app', offset: number, bytes: Buffer): Promise<boolean> {
+  async take(file: 'node' | 'app' | 'objects', offset: number, bytes: Buffer): Promise<boolean> {
     const { file: due, offset: end } = this.#at;
     if (file === 'node' && due === 'app') return false;
     if (file !== due || offset > end || (bytes.length === 0 && offset < end)) {

@@ -31,7 +31,8 @@ export class OpenFiles {
   }
 
   /** Reads the part of a file at `offset`; empty at the end of the file. */
-  async read(file: 'node' | 'app', offset: number): Promise<Buffer> {
+  async read(file: 'node' | 'app' | 'objects', offset: number): Promise<Buffer> {
+    if (file === 'objects') throw new RangeError('objects are requested separately');
     const bytes = Buffer.allocUnsafe(Math.max(0, Math.min(PART_BYTES, this.files[file].size - offset)));
     if (bytes.length === 0) return bytes;
     return bytes.subarray(0, await this.files[file].read(bytes, offset));

@@ -1,7 +1,7 @@
 import type { Entry } from '../core/types/ids.js';
 import type { Snapshot } from '../core/types/snapshot.js';
 import { JournalError } from '../journal/journal-error.js';
-import { hasCode } from '../common/errors.js';
+import { describeError, hasCode } from '../common/errors.js';
 import type { Log } from '../journal/log.js';
 import { removeIfExists } from '../journal/segment.js';
 import type { Storage } from '../journal/storage.js';
@@ -21,7 +21,9 @@ import {
 } from './files.js';
 import { IncomingSnapshot } from './incoming-snapshot.js';
 import { OpenFiles } from './open-files.js';
-import type { Contents } from './text.js';
+import { objectName, type SnapshotObject } from './objects.js';
+import { SnapshotObjects, type ObjectFetch } from './snapshot-objects.js';
+import type { Contents, ObjectTotals } from './text.js';
 
 /**
  * Snapshots to keep. If the newest is damaged, the node replays from the previous one instead of being lost.
@@ -35,7 +37,23 @@ export interface StoredSnapshot {
   /** Path of the application file. */
   readonly app_file: string;
   readonly app_bytes: number;
+  /** Absent unless the application file has an object list. */
+  readonly objects?: ObjectTotals;
 }
+
+/** The size of the application's state in a snapshot. */
+export function stateBytes({ app_bytes, objects }: StoredSnapshot): number {
+  return app_bytes + (objects?.bytes ?? 0);
+}
+
+/** The cost of saving a snapshot, to which objects of earlier snapshots add nothing. */
+export function savedBytes({ app_bytes, objects }: StoredSnapshot): number {
+  return app_bytes + (objects?.new_bytes ?? 0);
+}
+
+type Sizes = Pick<Contents, 'app_bytes' | 'objects'>;
+
+const NO_SOURCES: ObjectFetch = { sources: () => [] };
 
 /** A snapshot from which an application can start, with its cached responses and pending actions. */
 export interface Loadable extends StoredSnapshot, Pick<Snapshot, 'answers' | 'open' | 'time_ms'> {}
@@ -71,8 +89,17 @@ export class Snapshots {
   #left: string[] = [];
   /** Whether the snapshot directory is known to be durable. */
   #has_folder = false;
+  /** Names of snapshots that are being saved. */
+  readonly #drafts = new Set<string>();
+  /** Names of snapshots that lack an object. They are neither loaded nor sent until they are repaired. */
+  readonly #incomplete = new Set<string>();
+  #repairs = 0;
+  #collecting: Promise<void> | undefined;
+  readonly objects: SnapshotObjects;
 
-  private constructor(private readonly options: SnapshotsOptions) {}
+  private constructor(private readonly options: SnapshotsOptions) {
+    this.objects = new SnapshotObjects(options.storage, options.directory, options.log);
+  }
 
   /**
    * Finds the snapshots, quarantines damaged ones and removes incomplete ones, except those that `resume`
@@ -89,8 +116,21 @@ export class Snapshots {
     return this.#whole;
   }
 
+  /** The snapshots that are not known to lack an object, oldest first. */
+  get usable(): readonly StoredSnapshot[] {
+    return this.#whole.filter(({ name }) => !this.#incomplete.has(name));
+  }
+
   get newest(): StoredSnapshot | undefined {
-    return this.#whole.at(-1);
+    return this.#whole.findLast(({ name }) => !this.#incomplete.has(name));
+  }
+
+  get has_objects(): boolean {
+    return this.#whole.some(({ objects }) => objects !== undefined);
+  }
+
+  get #with_objects(): string[] {
+    return this.#whole.filter(({ objects }) => objects !== undefined).map(({ name }) => name);
   }
 
   async #find(): Promise<void> {
@@ -107,7 +147,7 @@ export class Snapshots {
       const contents = await this.#read(name).catch((error: unknown) => this.#leave(name, error));
       if (contents === undefined) continue;
       if (typeof contents === 'string') await this.#quarantine(name, contents);
-      else this.#add(name, contents.app_bytes);
+      else this.#add(name, contents);
     }
   }
 
@@ -128,12 +168,13 @@ export class Snapshots {
     return [...this.#refused].find(([name]) => entryOfName(name) >= first)?.[1];
   }
 
-  #add(name: string, app_bytes: number): StoredSnapshot {
+  #add(name: string, { app_bytes, objects }: Sizes): StoredSnapshot {
     const whole = {
       name,
       entry: entryOfName(name),
       app_file: appPath(this.options.directory, name),
       app_bytes,
+      ...(objects && { objects }),
     };
     this.#whole = [...this.#whole.filter((one) => one.name !== name), whole].sort(
       (a, b) => a.entry - b.entry,
@@ -176,7 +217,7 @@ export class Snapshots {
     isWanted: (whole: StoredSnapshot) => boolean = () => true,
   ): Promise<Loadable | undefined> {
     let refused: JournalError | undefined;
-    for (const whole of this.#whole.toReversed().filter(isWanted)) {
+    for (const whole of this.usable.toReversed().filter(isWanted)) {
       try {
         const loadable = await this.#load(whole);
         if (loadable !== undefined) return loadable;
@@ -205,12 +246,66 @@ export class Snapshots {
   }
 
   /**
+   * Fetches the missing objects of all snapshots. A snapshot that remains incomplete is not used. With
+   * `is_thorough` all objects are read, and damaged ones count as missing.
+   */
+  async repair(fetch: ObjectFetch, is_thorough: boolean): Promise<void> {
+    this.#repairs++;
+    try {
+      const verified = new Set<string>();
+      for (const name of this.#with_objects.reverse()) {
+        const objects = await this.#objectsOf(name);
+        if (objects === undefined) continue;
+        if (is_thorough) {
+          const unread = objects.filter((object) => !verified.has(objectName(object)));
+          await this.objects.verify(unread, fetch.signal);
+          for (const object of unread) verified.add(objectName(object));
+        }
+        await this.#refetch(name, await this.objects.files.missing(objects), fetch);
+      }
+    } finally {
+      this.#repairs--;
+    }
+  }
+
+  /** Undefined if the snapshot has been removed, or is damaged and now quarantined. */
+  async #objectsOf(name: string): Promise<SnapshotObject[] | undefined> {
+    const objects = await this.objects.of(name);
+    if (typeof objects !== 'string') return objects;
+    if (this.#with_objects.includes(name)) await this.#quarantine(name, objects);
+    return undefined;
+  }
+
+  async #refetch(name: string, missing: readonly SnapshotObject[], fetch: ObjectFetch): Promise<void> {
+    const { log } = this.options;
+    const [first] = missing;
+    if (first === undefined) return void this.#incomplete.delete(name);
+    const is_known = this.#incomplete.has(name);
+    const details = { entry: entryOfName(name), objects: missing.length };
+    this.#incomplete.add(name);
+    try {
+      await this.objects.files.fetch(missing, fetch.sources(name), fetch);
+      this.#incomplete.delete(name);
+      log('info', 'snapshot-repaired', 'fetched the missing objects of a snapshot from a peer', details);
+    } catch (error) {
+      fetch.signal?.throwIfAborted();
+      const text =
+        'a snapshot lacks objects that no peer has provided; using another snapshot if there is one. ' +
+        'Otherwise copy the file from a backup, or restore the backup';
+      const file = this.objects.files.path(objectName(first));
+      if (!is_known)
+        log('error', 'snapshot-incomplete', text, { ...details, file, reason: describeError(error) });
+    }
+  }
+
+  /**
    * Starts a snapshot of the entries below `entry`. The application must write its state to the returned
    * `app_file`.
    */
   begin(entry: Entry): Draft {
     const { directory, draw } = this.options;
     const name = nameOf(entry, draw());
+    this.#drafts.add(name);
     return { name, entry, app_file: appPath(directory, name) };
   }
 
@@ -254,23 +349,28 @@ export class Snapshots {
   }
 
   /**
-   * Verifies a received snapshot and durably gives it its final name. Rejects if it is damaged. On a system
-   * error it rejects with a JournalError and keeps the files.
+   * Verifies a received snapshot, fetches its objects and durably gives it its final name. Rejects if it is
+   * damaged. A JournalError or an IncompleteSnapshotError means that the files are kept.
    */
-  async adopt({
-    name,
-    app_file,
-  }: IncomingSnapshot): Promise<{ readonly whole: StoredSnapshot; readonly snapshot: Snapshot }> {
+  async adopt(
+    { name, app_file }: IncomingSnapshot,
+    fetch = NO_SOURCES,
+  ): Promise<{ readonly whole: StoredSnapshot; readonly snapshot: Snapshot }> {
     const { storage, directory } = this.options;
     const contents = await readNodePart(storage, unfinishedPath(directory, name));
     const fault = typeof contents === 'string' ? contents : await faultOfAppFile(storage, app_file, contents);
-    if (fault === undefined && typeof contents !== 'string')
-      return { whole: await this.#put(name, contents.app_bytes), snapshot: contents.snapshot };
+    if (fault === undefined && typeof contents !== 'string') {
+      if (contents.objects !== undefined) await this.objects.complete(name, this.#with_objects, fetch);
+      return { whole: await this.#put(name, contents), snapshot: contents.snapshot };
+    }
     await this.discard({ name });
     throw new Error(`the snapshot ${name} was damaged when received: ${fault ?? ''}`);
   }
 
-  /** Creates the snapshot directory, which does not exist before the first snapshot. */
+  /**
+   * Creates the snapshot directory, which does not exist before the first snapshot. Also waits for a
+   * running removal of objects, which the next snapshot might name.
+   */
   async makeFolder(): Promise<void> {
     const { storage, directory } = this.options;
     await storage.makeDirectory(snapshotsPath(directory)).then(
@@ -281,28 +381,33 @@ export class Snapshots {
     );
     if (!this.#has_folder) await storage.syncDirectory(directory);
     this.#has_folder = true;
+    while (this.#collecting !== undefined) await this.#collecting;
   }
 
   /** Renames the node file into place, which commits the snapshot. */
-  async #put(name: string, app_bytes: number): Promise<StoredSnapshot> {
+  async #put(name: string, sizes: Sizes): Promise<StoredSnapshot> {
     const { storage, directory } = this.options;
     await storage.rename(unfinishedPath(directory, name), nodePath(directory, name));
     await storage.syncDirectory(snapshotsPath(directory));
     this.#incoming.delete(name);
-    return this.#add(name, app_bytes);
+    this.#drafts.delete(name);
+    return this.#add(name, sizes);
   }
 
   /** Completes a snapshot after the application has written its state. It is durable when this resolves. */
   async finish({ name, app_file }: Draft, snapshot: Snapshot): Promise<StoredSnapshot> {
     const { storage, directory } = this.options;
-    const { app_bytes } = await sealAppFile(storage, app_file, (file) =>
-      writeNodePart(storage, unfinishedPath(directory, name), { snapshot, ...file }),
-    );
-    return this.#put(name, app_bytes);
+    let totals: Pick<Contents, 'objects'> = {};
+    const { app_bytes } = await sealAppFile(storage, app_file, async (file, has_objects) => {
+      if (has_objects) totals = { objects: await this.objects.checkSaved(name, this.#with_objects) };
+      await writeNodePart(storage, unfinishedPath(directory, name), { snapshot, ...file, ...totals });
+    });
+    return this.#put(name, { app_bytes, ...totals });
   }
 
   /** Removes an incomplete snapshot. */
   async discard({ name }: Pick<Draft, 'name'>): Promise<void> {
+    this.#drafts.delete(name);
     await this.#remove(name);
     this.#incoming.delete(name);
   }
@@ -312,15 +417,20 @@ export class Snapshots {
    * or later.
    */
   async open(name: string, entry: Entry): Promise<OpenFiles | undefined> {
-    const whole = this.#whole.find((one) => one.name === name) ?? this.newest;
+    const whole = this.usable.find((one) => one.name === name) ?? this.newest;
     if (whole === undefined || whole.entry < entry) return undefined;
+    // A file with an object list is small, so it can be verified before the first chunk is due.
+    if (whole.objects !== undefined && (await this.#objectsOf(whole.name)) === undefined)
+      return this.open(name, entry);
     return OpenFiles.open(this.options.storage, this.options.directory, whole);
   }
 
   /**
    * Keeps only the newest snapshots and those in use, and none before `first`, the first entry of the log.
+   * Then removes the objects that no remaining snapshot names.
    */
   async prune(first: Entry, isInUse: (entry: Entry) => boolean = () => false): Promise<void> {
+    const has_objects = this.has_objects;
     const newest = this.#whole.slice(-KEPT_SNAPSHOTS);
     const kept = this.#whole.filter(
       (whole) => whole.entry >= first && (newest.includes(whole) || isInUse(whole.entry)),
@@ -333,11 +443,28 @@ export class Snapshots {
     for (const name of this.#refused.keys())
       if (oldest !== undefined && entryOfName(name) < oldest.entry && this.#refused.delete(name))
         await this.#remove(name);
+    if (has_objects) await this.#collect();
+  }
+
+  async #collect(): Promise<void> {
+    const whole = this.#whole;
+    // Only the complete snapshots are listed, so nothing else may depend on an object.
+    const isSafe = (): boolean =>
+      this.#whole === whole &&
+      whole.length > 0 &&
+      this.#drafts.size + this.#incoming.size + this.#left.length + this.#refused.size + this.#repairs === 0;
+    if (this.#collecting !== undefined || !isSafe()) return;
+    // The removed snapshots must not reappear without their objects after a crash.
+    await this.options.storage.syncDirectory(snapshotsPath(this.options.directory));
+    this.#collecting = this.objects.collect(this.#with_objects, isSafe);
+    await this.#collecting;
+    this.#collecting = undefined;
   }
 
   /** Removes the node file first, because the snapshot no longer exists without it. */
   async #remove(name: string): Promise<void> {
     const { storage, directory } = this.options;
+    this.#incomplete.delete(name);
     for (const path of [nodePath, unfinishedPath, appPath])
       await removeIfExists(storage, path(directory, name));
   }

@@ -13,6 +13,7 @@ import { lineOf, textOfLine } from '../journal/format.js';
  *     <crc> session {"id":…,"floor":…,"numbers":[…]}     one per session, least recently used first
  *     <crc> answer {"entry":…,"value":…}                 no `value` if too large to send; `wishes`: digest of its actions
  *     <crc> open {"key":…,"value":…,"at_ms":…}           a pending alarm, or a pending call with its `name`
+ *     <crc> objects {"count":…,"bytes":…,"new_bytes":…}  only if the application file has an object list
  *     <crc> parts [<crc>,…]                              one checksum per PART_BYTES of the application file
  *     <crc> end {"lines":…}                              the number of preceding lines
  */
@@ -31,12 +32,24 @@ export interface AppFile {
   readonly parts: readonly number[];
 }
 
+/**
+ * Totals of the objects that the application file names. A release that does not support objects rejects this
+ * line, and so cannot copy the snapshot without them.
+ */
+export interface ObjectTotals {
+  readonly count: number;
+  readonly bytes: number;
+  /** The size of those that no earlier snapshot of the saving node named. */
+  readonly new_bytes: number;
+}
+
 export interface Contents extends AppFile {
   readonly snapshot: Snapshot;
+  readonly objects?: ObjectTotals;
 }
 
 /** Generates the lines lazily, because the sessions may contain a million numbers. */
-export function* linesOf({ snapshot, app_bytes, parts }: Contents): Generator<Buffer, void> {
+export function* linesOf({ snapshot, app_bytes, parts, objects }: Contents): Generator<Buffer, void> {
   const { entry, configuration, deciding, skips, time_ms, membership } = snapshot;
   const { floor, sessions, answers, open = [] } = snapshot;
   let lines = 0;
@@ -59,6 +72,7 @@ export function* linesOf({ snapshot, app_bytes, parts }: Contents): Generator<Bu
   for (const session of sessions) yield line('session', session);
   for (const [at, value, wishes] of answers) yield line('answer', { entry: at, value, wishes });
   for (const wish of open) yield line('open', wish);
+  if (objects !== undefined) yield line('objects', objects);
   for (let i = 0; i < parts.length; i += PARTS_PER_LINE) {
     yield line('parts', parts.slice(i, i + PARTS_PER_LINE));
   }
@@ -82,6 +96,7 @@ export class SnapshotReader {
   #head: Head | undefined;
   #lines = 0;
   #ended = false;
+  #objects: ObjectTotals | undefined;
   readonly #sessions: SavedSession[] = [];
   readonly #answers: CachedResponse[] = [];
   readonly #open: PendingAction[] = [];
@@ -129,6 +144,9 @@ export class SnapshotReader {
       case 'open':
         this.#open.push(JSON.parse(json) as PendingAction);
         return undefined;
+      case 'objects':
+        this.#objects = JSON.parse(json) as ObjectTotals;
+        return undefined;
       case 'parts':
         this.#parts.push(...(JSON.parse(json) as number[]));
         return undefined;
@@ -158,6 +176,6 @@ export class SnapshotReader {
     const about = { entry, configuration, ...known, floor };
     const open = this.#open.length > 0 && { open: this.#open };
     const snapshot = { ...about, sessions: this.#sessions, answers: this.#answers, ...open };
-    return { snapshot, app_bytes, parts: this.#parts };
+    return { snapshot, app_bytes, parts: this.#parts, ...(this.#objects && { objects: this.#objects }) };
   }
 }

@@ -11,7 +11,6 @@ import { firstMembers } from '../../src/core/types/membership.js';
 import { MessageType, type LogResponse } from '../../src/core/types/message.js';
 import { textOf } from '../../src/core/types/value.js';
 import { disk } from '../../src/journal/storage.js';
-import { SNAPSHOT_FILES } from '../../src/net/log/snapshot-stream.js';
 import { Snapshots } from '../../src/snapshots/snapshots.js';
 import { encodeMessage } from '../../src/wire/codec/codec.js';
 import { decree } from '../journal/support.js';
@@ -38,7 +37,7 @@ async function snapshotIn(directory: string): Promise<LogResponse[]> {
   await snapshots.finish(draft, { entry: AT, configuration, floor: 0, sessions: [], answers: [] });
   const opened = (await snapshots.open('any', AT))!;
   const parts: LogResponse[] = [];
-  for (const file of SNAPSHOT_FILES) {
+  for (const file of ['node', 'app'] as const) {
     for (let offset = 0, isOver = false; !isOver;) {
       const bytes = await opened.read(file, offset);
       const part = { snapshot: opened.name, file, offset, value: bytes.toString('base64') };

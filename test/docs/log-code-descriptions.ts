@@ -12,6 +12,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
     'The application consistently returns a different response than clients received, and no longer serves clients.',
   'app-command': 'A remark about the `--app` command.',
   'app-copied': "The application's files changed during startup, so it is restarted.",
+  'app-damaged': 'The application found its state damaged. It is rebuilt from a snapshot. Check the disk.',
   'app-diverged':
     'The application returned a different response than clients received. It is restarted, or is nondeterministic.',
   'app-exited': 'The application exited.',
@@ -168,9 +169,13 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   snapshot: 'A snapshot was created.',
   'snapshot-coming': 'A snapshot transfer from another node started.',
   'snapshot-damaged': 'A snapshot is corrupt and was moved aside. Check the disk.',
-  'snapshot-failed': 'A snapshot could not be created. The node retries, and the log grows until then.',
-  'snapshot-left': 'A partly received snapshot could not be removed.',
+  'snapshot-failed':
+    'A snapshot could not be saved or fetched. The node retries, and the log grows until then.',
+  'snapshot-incomplete': 'A snapshot lacks objects that no peer could provide, and is not used.',
+  'snapshot-left': 'A partly received snapshot or an unused snapshot object could not be removed.',
+  'snapshot-object-damaged': 'A file in a snapshot is corrupt and is fetched from a peer. Check the disk.',
   'snapshot-received': 'A snapshot was received from another node.',
+  'snapshot-repaired': 'The missing objects of a snapshot were fetched from a peer.',
   'snapshot-resumed': 'An interrupted snapshot transfer was resumed.',
   'snapshot-unreadable': 'A snapshot could not be opened or read. It is left unchanged.',
   'stale-accepted': 'Ignored an Accepted for an inactive round.',

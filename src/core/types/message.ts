@@ -389,8 +389,8 @@ export const MESSAGES = {
     save: SAVE,
     load: LOAD,
     /**
-     * Extension: the snapshot of which `value` is a chunk, the chunk's offset, and its file (`node` or
-     * `app`).
+     * Extension: the snapshot of which `value` is a chunk, the chunk's offset, and its file (`node`, `app`
+     * or `objects`).
      */
     snapshot: optional(TEXT),
     offset: optional(counter()),
@@ -424,6 +424,8 @@ export const MESSAGES = {
      */
     snapshot: optional(TEXT),
     offset: optional(counter()),
+    /** Extension: instead of the log, send these snapshot objects, whose names are separated by commas. */
+    objects: optional(TEXT),
     token: TOKEN,
     /** Extension: the `members` of the agent's greetings. Only a node of the same cluster serves the log. */
     members: optional(TEXT),

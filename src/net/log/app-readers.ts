@@ -169,7 +169,7 @@ export class LogReaders {
       connection.refuse('not-allowed', text, message.request);
       return;
     }
-    if (message.request.noset && message.snapshot === NEWEST_SNAPSHOT)
+    if (message.request.noset && (message.snapshot === NEWEST_SNAPSHOT || message.objects !== undefined))
       return this.#sendSnapshot(connection, message);
     const { source } = this.#options;
     const first = message.entry;
@@ -246,23 +246,32 @@ export class LogReaders {
   /** Sends a snapshot to a peer, followed by the log unless only the snapshot was requested. */
   #sendSnapshot(connection: ReaderConnection, message: ClientApp): void {
     const { snapshot: wanted = '', offset = 0 } = message;
+    const objects = message.objects === undefined ? undefined : { names: message.objects.split(','), offset };
+    const onFailed = (reason: string): void => {
+      if (objects === undefined) return this.#onReadFailed(connection, reason);
+      // The peer requests objects from any node, so lacking one is not a failure of this node.
+      connection.refuse('not-allowed', `cannot send the requested objects: ${reason}`, message.request);
+      connection.close();
+    };
     const send = (snapshot: OpenSnapshot): void => {
       const stream = new SnapshotStream({
         snapshot,
         sink: connection,
         offset: snapshot.name === wanted ? offset : 0,
+        is_objects: objects !== undefined,
         pace: this.#options.newPace?.(),
         onSent: () => {
           const reader = this.#readers.get(connection.id);
-          if (wanted === NEWEST_SNAPSHOT) connection.close();
+          if (wanted === NEWEST_SNAPSHOT || objects !== undefined) connection.close();
           else if (reader !== undefined)
             reader.stream = this.#stream(connection, snapshot.entry, { kind: 'raw' });
         },
-        onFailed: (reason) => this.#onReadFailed(connection, reason),
+        onFailed,
       });
       this.#add(connection, stream);
     };
-    const opening = this.#options.source.openSnapshot?.(wanted, message.entry) ?? Promise.resolve(undefined);
+    const opening =
+      this.#options.source.openSnapshot?.(wanted, message.entry, objects) ?? Promise.resolve(undefined);
     opening.then(
       (snapshot) => {
         const isWanted = connection.writable && !this.#readers.has(connection.id);
@@ -270,8 +279,7 @@ export class LogReaders {
         void snapshot?.close();
         this.#refuse(connection, message);
       },
-      (error: unknown) =>
-        this.#onReadFailed(connection, error instanceof Error ? error.message : String(error)),
+      (error: unknown) => onFailed(error instanceof Error ? error.message : String(error)),
     );
   }
 

@@ -8,7 +8,7 @@ import type { PendingAction } from '../../core/types/pending-action.js';
 import { systemEntryOf, type SystemEntry } from '../../core/types/system-entry.js';
 import type { StoredEntry } from '../../core/types/record.js';
 import type { LogTime, TimeSource } from './log-time.js';
-import type { OpenSnapshot } from './snapshot-stream.js';
+import type { SnapshotOpener } from './snapshot-stream.js';
 import { validateActions, PendingActions } from './pending-actions.js';
 
 /**
@@ -43,8 +43,7 @@ export interface AppSource {
   readLines(first: Entry, limit: ReadLimit): Promise<LogLines>;
   /** Absent if the cluster time is unavailable to applications. */
   readonly time?: TimeSource;
-  /** Opens the named snapshot, or else the newest, if it reaches at least `entry`. */
-  openSnapshot?(name: string, entry: Entry): Promise<OpenSnapshot | undefined>;
+  readonly openSnapshot?: SnapshotOpener;
 }
 
 /** Consecutive entries as newline-terminated LogResponses. */

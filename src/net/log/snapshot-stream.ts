@@ -6,8 +6,11 @@ import { MessageType, type ClientApp, type ErrorMessage } from '../../core/types
 import type { StreamSink } from './log-stream.js';
 import type { CatchUpThrottle } from './catch-up-throttle.js';
 
-/** The files of a snapshot in transfer order: the node's state, then the application's. */
-export const SNAPSHOT_FILES = ['node', 'app'] as const;
+/**
+ * A snapshot is sent as the node's state, then the application's. `objects` is the concatenation of the
+ * objects that a separate request names.
+ */
+export const SNAPSHOT_FILES = ['node', 'app', 'objects'] as const;
 export type SnapshotFile = (typeof SNAPSHOT_FILES)[number];
 
 /** Accepts any snapshot if the requested entries are compacted. */
@@ -15,6 +18,22 @@ export const ANY_SNAPSHOT = 'any';
 
 /** Requests only a snapshot, reaching at least the given entry, without the log after it. */
 export const NEWEST_SNAPSHOT = 'newest';
+
+/** The objects that a peer requests, and the start in the first of them. */
+export interface WantedObjects {
+  readonly names: readonly string[];
+  readonly offset: number;
+}
+
+/**
+ * Opens the named snapshot, or else the newest, if it reaches at least `entry`. With `objects`, opens only
+ * those.
+ */
+export type SnapshotOpener = (
+  name: string,
+  entry: Entry,
+  objects?: WantedObjects,
+) => Promise<OpenSnapshot | undefined>;
 
 /** A snapshot that stays readable until closed, even if its files are deleted. */
 export interface OpenSnapshot {
@@ -40,6 +59,8 @@ export interface SnapshotStreamOptions {
   readonly sink: StreamSink;
   /** Resume offset in the application's file. If it is positive, the reader already has the node's file. */
   readonly offset: number;
+  /** Whether `snapshot` consists of objects. */
+  readonly is_objects?: boolean;
   readonly pace?: CatchUpThrottle | undefined;
   /** Yields between chunks. The simulator replaces it. */
   readonly rest?: (ms: number) => Promise<void>;
@@ -68,10 +89,10 @@ export class SnapshotStream {
   }
 
   async #run(): Promise<void> {
-    const { snapshot, offset, onSent } = this.#options;
+    const { snapshot, offset, is_objects = false, onSent } = this.#options;
     try {
-      if (offset === 0) await this.#send('node', 0);
-      await this.#send('app', offset);
+      if (offset === 0 && !is_objects) await this.#send('node', 0);
+      await this.#send(is_objects ? 'objects' : 'app', offset);
     } finally {
       await snapshot.close();
     }

@@ -47,7 +47,7 @@ export interface ApplicationOptions extends AppProgramOptions {
   /** How long a response may be outstanding before the application counts as hung: the request timeout. */
   readonly hang_ms: number;
   /** The snapshots from which it can start. */
-  readonly states?: Pick<SnapshotSelector, 'choose' | 'failed'>;
+  readonly states?: Pick<SnapshotSelector, 'choose' | 'failed' | 'damaged'>;
   /** The responses that clients received, which the application must reproduce. `path` is their file. */
   readonly told?: SentResponses & { cut(entry: Entry): void };
   readonly path?: string;
@@ -98,6 +98,8 @@ export class Application {
   /** The size of the snapshot from which it starts. */
   #state_bytes = 0;
   #lacks_state = false;
+  /** Whether its next run must load a snapshot even if it has a state of its own. */
+  #is_damaged = false;
   #leads = false;
   #isHeld = false;
   #wants_time: boolean | undefined;
@@ -227,7 +229,8 @@ export class Application {
     return run({
       command,
       chooseState: () => this.#chooseState(driver, role),
-      mustLoad: (first) => note?.is_foreign === true || !role.decides || !role.mayBeginWith(first),
+      mustLoad: (first) =>
+        this.#is_damaged || note?.is_foreign === true || !role.decides || !role.mayBeginWith(first),
       source: {
         ...source,
         committed: () => {
@@ -271,6 +274,7 @@ export class Application {
       onAttached: (first, reads, later = false) => {
         this.#wants_time = later;
         this.#lacks_state = false;
+        this.#is_damaged = false;
         begin(first);
         role.attached(first, reads);
       },
@@ -280,6 +284,10 @@ export class Application {
         driver.dispatch({ type: 'app-detached', expected: true });
       },
       onLoadFailed: (state) => states?.failed(state),
+      onDamaged: () => {
+        this.#is_damaged = true;
+        states?.damaged();
+      },
       onBusy: (busy) => {
         driver.dispatch({ type: 'app-busy', busy });
         if (!busy) void exchange?.removeCopy();
@@ -527,6 +535,18 @@ export class Application {
     if (latch?.is_awaited === true) return latch.open();
     latch?.open();
     this.#process?.restart();
+  }
+
+  get is_loading(): boolean {
+    return this.#process?.status.busy === 'loading';
+  }
+
+  /** Restarts the application from a snapshot, because its own state may be damaged. */
+  discardState(): void {
+    this.#is_damaged = true;
+    if (this.#leads)
+      this.#driver?.dispatch({ type: 'app-failed', reason: "the application's state is damaged" });
+    this.reload();
   }
 
   /** Sends reads to the application once it has received all entries below `index`. */

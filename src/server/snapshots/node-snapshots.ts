@@ -16,8 +16,13 @@ import type { Journal } from '../../journal/journal.js';
 import type { Storage } from '../../journal/storage.js';
 import type { LocalEndpoint } from '../../net/common/hosts.js';
 import type { Log } from '../../common/logging.js';
-import { NEWEST_SNAPSHOT, type OpenSnapshot } from '../../net/log/snapshot-stream.js';
-import { Snapshots } from '../../snapshots/snapshots.js';
+import { objectsFromPeer } from '../../net/log/fetch-objects.js';
+import { NEWEST_SNAPSHOT, type OpenSnapshot, type WantedObjects } from '../../net/log/snapshot-stream.js';
+import { ObjectFault } from '../../snapshots/object-reader.js';
+import { parseObjectNames } from '../../snapshots/objects.js';
+import type { ObjectFetch } from '../../snapshots/snapshot-objects.js';
+import { savedBytes, Snapshots, stateBytes } from '../../snapshots/snapshots.js';
+import { SnapshotRepair } from './snapshot-repair.js';
 import { SnapshotSelector } from './snapshot-selector.js';
 import type { Driver } from '../../driver/driver.js';
 import { DurableWaits } from '../common/flushes.js';
@@ -26,6 +31,11 @@ import type { CopyOptions } from './snapshot-copy.js';
 import { SnapshotScheduler, type SavingApp } from './snapshot-scheduler.js';
 import { SnapshotTransfer, type TransferStatus } from './snapshot-transfer.js';
 import { peerAddress } from '../common/listening.js';
+
+/** How long a snapshot is retained after a peer has read from its objects. */
+const OBJECT_HOLD_MS = 60_000;
+
+type Peer = Pick<CopyOptions, 'self' | 'peer' | 'name' | 'members'>;
 
 /** The state of a node's snapshots, which replace the start of its log. */
 export interface SnapshotStatus {
@@ -74,6 +84,7 @@ export class NodeSnapshots {
   readonly transfer: SnapshotTransfer;
   readonly #flushes = new DurableWaits(() => this.#deps?.journal.durable ?? position(0));
   readonly #stopping = new AbortController();
+  readonly #repair: SnapshotRepair;
   #deps: SnapshotDeps | undefined;
   #scheduler: SnapshotScheduler | undefined;
 
@@ -81,8 +92,42 @@ export class NodeSnapshots {
     private readonly snapshots: Snapshots,
     private readonly host: Host,
   ) {
-    this.states = new SnapshotSelector(snapshots, host.log, (entry) => this.#scheduler?.hold(entry));
-    this.transfer = new SnapshotTransfer(snapshots, host.log);
+    this.#repair = new SnapshotRepair({
+      ...host,
+      snapshots,
+      fetch: this.#objectFetch(),
+      copy: (least) => this.copy(least),
+      first: () => this.#deps?.state.learner.first ?? entryOf(0),
+      reload: () => this.#deps?.app.discardState?.(),
+    });
+    const onChosen = (entry: Entry): void => this.#scheduler?.holdForLoad(entry);
+    this.states = new SnapshotSelector(snapshots, host.log, onChosen, this.#repair);
+    this.transfer = new SnapshotTransfer(snapshots, host.log, this.#objectFetch());
+  }
+
+  /** Fetches objects from any member, starting with `first` or else with the source of the catch-up. */
+  #objectFetch(first?: AgentIndex): ObjectFetch {
+    const peers = (): Peer[] => this.#peers(first ?? this.#deps?.state.catchup.source);
+    return {
+      sources: (snapshot) => peers().map((peer) => objectsFromPeer(peer, snapshot)),
+      signal: this.#stopping.signal,
+    };
+  }
+
+  /** The other members: `first` first, and the leader last because it is serving clients. */
+  #peers(first: AgentIndex | undefined): (Peer & { readonly index: AgentIndex })[] {
+    if (this.#deps === undefined) return [];
+    const { state, here: self } = this.#deps;
+    const { config, learner, election } = state;
+    const others = learner.membership.members.map(indexOf).filter((peer) => peer !== config.self);
+    const rank = (peer: AgentIndex): number => (peer === first ? 0 : peer === election.leader ? 2 : 1);
+    return others
+      .sort((a, b) => rank(a) - rank(b))
+      .flatMap((index) => {
+        const peer = peerAddress(state, self, index);
+        const name = nameOf(config.agents, index);
+        return peer === undefined ? [] : [{ index, self, peer, name, members: listOf(config) }];
+      });
   }
 
   /** Opens the snapshots in a data directory. */
@@ -135,16 +180,16 @@ export class NodeSnapshots {
 
   /** The entries of the local snapshots, oldest first. */
   get kept(): readonly Entry[] {
-    return this.snapshots.whole.map(({ entry }) => entry);
+    return this.snapshots.usable.map(({ entry }) => entry);
   }
 
   /**
-   * Estimated size of the application's state: that of the last snapshot, or else that of the log as an upper
-   * bound.
+   * Estimated cost of saving the application's state: that of the last snapshot, or else the size of the log
+   * as an upper bound.
    */
   get state_bytes(): number {
     const { newest } = this.snapshots;
-    if (newest !== undefined) return newest.app_bytes;
+    if (newest !== undefined) return savedBytes(newest);
     const { journal, state } = this.#deps ?? {};
     return journal === undefined || state === undefined ? 0 : journal.bytesSince(state.learner.first);
   }
@@ -155,7 +200,7 @@ export class NodeSnapshots {
   }
 
   get status(): Omit<SnapshotStatus, 'log_from'> {
-    const kept = this.snapshots.whole.map(({ entry, app_bytes: bytes }) => ({ entry, bytes }));
+    const kept = this.snapshots.usable.map((one) => ({ entry: one.entry, bytes: stateBytes(one) }));
     return { kept, coming: this.transfer.status ?? null };
   }
 
@@ -174,7 +219,8 @@ export class NodeSnapshots {
    * Opens a snapshot for a peer. The peer needs the following entries next, so they are retained during the
    * transfer and for a while after it.
    */
-  async openForPeer(name: string, entry: Entry): Promise<OpenSnapshot | undefined> {
+  async openForPeer(name: string, entry: Entry, objects?: WantedObjects): Promise<OpenSnapshot | undefined> {
+    if (objects !== undefined) return this.#openObjects(name, objects);
     const opened = await this.snapshots.open(name, entry);
     if (opened === undefined || name === NEWEST_SNAPSHOT) return opened;
     const hold = (): void => this.#scheduler?.hold(opened.entry);
@@ -188,6 +234,19 @@ export class NodeSnapshots {
       },
       close: () => opened.close(),
     };
+  }
+
+  #openObjects(name: string, { names, offset }: WantedObjects): OpenSnapshot {
+    const reader = this.snapshots.objects.files.reader(parseObjectNames(names), offset);
+    const entry = this.snapshots.whole.find((whole) => whole.name === name)?.entry;
+    const read = (): Promise<Buffer> => {
+      if (entry !== undefined) this.#scheduler?.hold(entry, OBJECT_HOLD_MS);
+      return reader.read().catch((error: unknown) => {
+        if (error instanceof ObjectFault) this.#repair.failedToSend(error);
+        throw error;
+      });
+    };
+    return { name, entry: entry ?? entryOf(0), read, close: () => reader.close() };
   }
 
   /** Saves a snapshot now, including the responses from `answers_from`. Resolves to its entry. */
@@ -206,17 +265,7 @@ export class NodeSnapshots {
     return this.#copy(this.#deps, least, from);
   }
 
-  /** Tries `first` first, and the leader last because it is serving clients. */
-  async #copy(
-    { state, here, journal, driver }: SnapshotDeps,
-    least: Entry,
-    first?: AgentIndex,
-  ): Promise<void> {
-    const { membership } = state.learner;
-    const { self } = state.config;
-    const leader = state.election.leader;
-    const others = membership.members.map(indexOf).filter((peer) => peer !== self);
-    const rank = (peer: AgentIndex): number => (peer === first ? 0 : peer === leader ? 2 : 1);
+  async #copy({ state, journal, driver }: SnapshotDeps, least: Entry, first?: AgentIndex): Promise<void> {
     // The journal must durably reach the snapshot's entry first. Otherwise recovery would mistake the
     // snapshot for one to install.
     const beforeAdopting = async (entry: Entry): Promise<void> => {
@@ -226,15 +275,11 @@ export class NodeSnapshots {
       await this.#flushes.until(journal.appended);
     };
     const reasons: string[] = [];
-    for (const index of others.sort((a, b) => rank(a) - rank(b))) {
-      const peer = peerAddress(state, here, index);
-      if (peer === undefined) continue;
-      const transfer = new SnapshotTransfer(this.snapshots, this.host.log, beforeAdopting);
+    for (const { index, ...peer } of this.#peers(first)) {
+      const options = { ...this.#objectFetch(index), beforeAdopting };
+      const transfer = new SnapshotTransfer(this.snapshots, this.host.log, options);
       try {
-        const name = nameOf(state.config.agents, index);
-        const { signal } = this.#stopping;
-        const members = listOf(state.config);
-        await this.host.copy({ self: here, peer, name, members, least, transfer, signal });
+        await this.host.copy({ ...peer, least, transfer, signal: this.#stopping.signal });
         return;
       } catch (error) {
         reasons.push(error instanceof Error ? error.message : String(error));
@@ -249,6 +294,7 @@ export class NodeSnapshots {
     this.#stopping.abort();
     this.#flushes.end();
     await this.#scheduler?.stop();
+    await this.#repair.settled();
     await this.transfer.stop();
   }
 }

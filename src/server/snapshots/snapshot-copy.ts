@@ -33,6 +33,7 @@ export function copySnapshot(options: CopyOptions): Promise<void> {
       reject(error instanceof Error ? error : new Error(String(error)));
     };
     stop = (): void => end(new Error('the node is stopping'));
+    let taking: Promise<unknown> = Promise.resolve();
     const fetch: LogFetch = open({
       self,
       peer,
@@ -40,13 +41,14 @@ export function copySnapshot(options: CopyOptions): Promise<void> {
       members,
       first: least,
       onEntry: () => undefined,
-      onEnded: (reason) => reject(new Error(reason)),
+      // The last part may be complete although the stream has ended.
+      onEnded: (reason) => void taking.then(() => reject(new Error(reason))),
       snapshots: {
         begun: transfer.begun,
         only: true,
         onPart: (part) => {
           fetch.pause();
-          transfer.take(part).then((snapshot) => {
+          taking = transfer.take(part).then((snapshot) => {
             if (snapshot === undefined) return fetch.resume();
             fetch.cancel();
             resolve();

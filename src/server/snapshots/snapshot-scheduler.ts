@@ -9,7 +9,8 @@ import type { PendingAction } from '../../core/types/pending-action.js';
 import { describeError } from '../../common/errors.js';
 import type { Journal } from '../../journal/journal.js';
 import type { Log } from '../../common/logging.js';
-import type { Snapshots } from '../../snapshots/snapshots.js';
+import { DamagedStateError } from '../../snapshots/snapshot-objects.js';
+import { savedBytes, stateBytes, type Snapshots } from '../../snapshots/snapshots.js';
 import { nextConfiguration } from '../members/plan.js';
 
 /** Four segments, or about 270,000 small entries, which an application replays within seconds. */
@@ -35,6 +36,9 @@ const HOLD_MS = 10 * 60_000;
 export interface SavingApp {
   /** Whether the application is connected, supports snapshots and can save one now. */
   readonly can_save: boolean;
+  readonly is_loading?: boolean;
+  /** Restarts the application from a snapshot, because its own state may be damaged. */
+  discardState?(): void;
   /**
    * Saves the state after all entries below `entry` to a file. `entry` must be the commit index. Resolves to
    * the alarms and calls pending at that point; rejects on failure.
@@ -72,8 +76,10 @@ export class SnapshotScheduler {
   #stopped = false;
   /** The growth, relative to the threshold, at which the next snapshot is due. */
   #delay: number;
-  /** Retention deadline, by snapshot entry. */
-  readonly #held = new Map<Entry, number>();
+  /** Retention deadline and period, by snapshot entry. */
+  readonly #held = new Map<Entry, { readonly until_ms: number; readonly for_ms: number }>();
+  /** The snapshot that the application was last given. */
+  #loaded: Entry | undefined;
 
   constructor(options: SnapshotSchedulerOptions) {
     this.#options = options;
@@ -117,9 +123,15 @@ export class SnapshotScheduler {
    * Retains a snapshot and the log after it for a while, because a peer or the local application is starting
    * from it.
    */
-  hold(entry: Entry): void {
-    const { now_ms, hold_ms = HOLD_MS } = this.#options;
-    this.#held.set(entry, now_ms() + hold_ms);
+  hold(entry: Entry, least_ms = this.#options.hold_ms ?? HOLD_MS): void {
+    const for_ms = Math.max(least_ms, this.#held.get(entry)?.for_ms ?? 0);
+    this.#held.set(entry, { until_ms: this.#options.now_ms() + for_ms, for_ms });
+  }
+
+  /** Like `hold`, but also for as long as the application takes to load the snapshot. */
+  holdForLoad(entry: Entry): void {
+    this.#loaded = entry;
+    this.hold(entry);
   }
 
   async stop(): Promise<void> {
@@ -147,16 +159,17 @@ export class SnapshotScheduler {
     const { state, journal, snapshots, log_bytes } = this.#options;
     const { newest } = snapshots;
     // This keeps snapshot writes from exceeding log writes.
-    const due_bytes = Math.max(log_bytes, newest?.app_bytes ?? 0);
+    const due_bytes = Math.max(log_bytes, newest === undefined ? 0 : savedBytes(newest));
     return journal.bytesSince(newest?.entry ?? state.learner.first) / due_bytes;
   }
 
   /**
    * Whether saving is acceptable: no clients wait for the local application, or no other node has saved in
-   * time.
+   * time. With objects, saving only links changed files, whereas fetching would store them a second time.
    */
   get #mayDisturb(): boolean {
-    const { state } = this.#options;
+    const { state, snapshots } = this.#options;
+    if (snapshots.has_objects) return true;
     const answers = state.proposer.reign !== undefined && state.learner.membership.members.length > 1;
     return !answers || this.#growth >= LEADER_GROWTH;
   }
@@ -192,12 +205,13 @@ export class SnapshotScheduler {
       const open = await app.save(entry, draft.app_file);
       await durable(known);
       const table = mutants.table_of_later ? saveTable(state.learner.sessions) : undefined;
-      const { app_bytes } = await snapshots.finish(draft, { ...snapshot, open, ...table });
+      const saved = await snapshots.finish(draft, { ...snapshot, open, ...table });
       const ms = Math.round(now_ms() - began_ms);
-      log('info', 'snapshot', 'snapshot saved', { entry, bytes: app_bytes, ms });
+      log('info', 'snapshot', 'snapshot saved', { entry, bytes: stateBytes(saved), ms });
       return entry;
     } catch (error) {
       await snapshots.discard(draft);
+      if (error instanceof DamagedStateError) app.discardState?.();
       throw error;
     }
   }
@@ -207,8 +221,9 @@ export class SnapshotScheduler {
    * hold.
    */
   async compact(): Promise<void> {
-    const { state, journal, snapshots, dispatch, now_ms } = this.#options;
-    for (const [entry, until_ms] of this.#held) if (until_ms < now_ms()) this.#held.delete(entry);
+    const { state, journal, snapshots, app, dispatch, now_ms } = this.#options;
+    if (this.#loaded !== undefined && app.is_loading === true) this.hold(this.#loaded);
+    for (const [entry, { until_ms }] of this.#held) if (until_ms < now_ms()) this.#held.delete(entry);
     await snapshots.prune(state.learner.first, (entry) => this.#held.has(entry));
     const [oldest, newer] = snapshots.whole;
     if (oldest === undefined || newer === undefined) return;

@@ -1,7 +1,8 @@
 import type { Entry } from '../../core/types/ids.js';
 import type { Log } from '../../common/logging.js';
 import type { LoadFile } from '../../net/log/app-files.js';
-import type { Loadable, Snapshots } from '../../snapshots/snapshots.js';
+import { stateBytes, type Loadable, type Snapshots } from '../../snapshots/snapshots.js';
+import type { SnapshotRepair } from './snapshot-repair.js';
 
 /** After this many load failures, the application is given an older snapshot. */
 const MAX_FAILURES = 3;
@@ -15,15 +16,17 @@ export class SnapshotSelector {
     private readonly log: Log,
     /** Called with the entry of the selected snapshot. The application needs the log from there next. */
     private readonly onChosen: (entry: Entry) => void,
+    private readonly repair?: Pick<SnapshotRepair, 'beforeLoad' | 'suspect' | 'damaged'>,
   ) {}
 
   /**
-   * `isRight` filters the snapshots by entry. The result includes the file's size in `bytes` and the cached
+   * `isRight` filters the snapshots by entry. The result includes the state's size in `bytes` and the cached
    * responses in `answers`, for clients that retry.
    */
   async choose(
     isRight: (entry: Entry) => boolean = () => true,
   ): Promise<(LoadFile & Pick<Loadable, 'answers'> & { readonly bytes: number }) | undefined> {
+    await this.repair?.beforeLoad();
     const whole = await this.snapshots.newestLoadable(
       ({ app_file, entry }) => isRight(entry) && (this.#failures.get(app_file) ?? 0) < MAX_FAILURES,
     );
@@ -31,11 +34,17 @@ export class SnapshotSelector {
     if (whole === undefined) this.#failures.clear();
     if (whole !== undefined) this.onChosen(whole.entry);
     if (whole === undefined) return undefined;
-    const { entry, app_file: file, app_bytes: bytes, answers, open, time_ms } = whole;
-    return { entry, file, bytes, answers, open, time_ms };
+    const { entry, app_file: file, answers, open, time_ms } = whole;
+    return { entry, file, bytes: stateBytes(whole), answers, open, time_ms };
+  }
+
+  /** Call when the application has reported that its state is damaged. */
+  damaged(): void {
+    this.repair?.damaged();
   }
 
   failed({ file, entry }: LoadFile): void {
+    this.repair?.suspect();
     const failures = (this.#failures.get(file) ?? 0) + 1;
     this.#failures.set(file, failures);
     const text = `the application exited while loading a snapshot (${failures} times so far)`;

@@ -1,10 +1,7 @@
-import type { Entry } from '../../core/types/ids.js';
-import type { OpenSnapshot } from '../../net/log/snapshot-stream.js';
+import type { OpenSnapshot, SnapshotOpener } from '../../net/log/snapshot-stream.js';
 
 /** Maximum number of concurrent outgoing transfers. Each holds two files open, and more than one is rare. */
 const MAX_TRANSFERS = 8;
-
-type OpenForPeer = (name: string, entry: Entry) => Promise<OpenSnapshot | undefined>;
 
 interface Transfer {
   readonly snapshot: OpenSnapshot;
@@ -16,7 +13,7 @@ interface Transfer {
  * Limits concurrent transfers, because a stalled receiver keeps the snapshot files open. The least recently
  * read transfer is evicted; its receiver can reconnect and resume.
  */
-export function limitSnapshotTransfers(open: OpenForPeer, max = MAX_TRANSFERS): OpenForPeer {
+export function limitSnapshotTransfers(open: SnapshotOpener, max = MAX_TRANSFERS): SnapshotOpener {
   /** Least recently read first. */
   const all = new Set<Transfer>();
 
@@ -26,8 +23,8 @@ export function limitSnapshotTransfers(open: OpenForPeer, max = MAX_TRANSFERS): 
     await transfer.snapshot.close();
   };
 
-  return async (name, entry) => {
-    const snapshot = await open(name, entry);
+  return async (...wanted) => {
+    const snapshot = await open(...wanted);
     if (snapshot === undefined) return undefined;
     const transfer: Transfer = { snapshot, is_reading: false, is_closed: false };
     const [longest = transfer] = [...all].filter(({ is_reading }) => !is_reading);

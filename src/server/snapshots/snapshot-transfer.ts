@@ -2,10 +2,11 @@ import type { AgentIndex, Entry } from '../../core/types/ids.js';
 import type { Snapshot } from '../../core/types/snapshot.js';
 import { JournalError } from '../../journal/journal-error.js';
 import { describeError } from '../../common/errors.js';
-import type { Log } from '../../common/logging.js';
+import { limitedLog, type Log } from '../../common/logging.js';
 import type { SnapshotPart, SnapshotSink } from '../../driver/ports.js';
 import type { IncomingSnapshot } from '../../snapshots/incoming-snapshot.js';
-import type { Snapshots } from '../../snapshots/snapshots.js';
+import { IncompleteSnapshotError, type ObjectFetch } from '../../snapshots/snapshot-objects.js';
+import { stateBytes, type Snapshots } from '../../snapshots/snapshots.js';
 
 /** Progress of an incoming snapshot. */
 export interface TransferStatus {
@@ -15,7 +16,14 @@ export interface TransferStatus {
   readonly total_bytes?: number;
 }
 
-function isRefusal(error: unknown): boolean {
+export interface TransferOptions extends Partial<Pick<ObjectFetch, 'sources' | 'signal'>> {
+  /** Awaited before a complete snapshot is stored, and may reject it. */
+  readonly beforeAdopting?: (entry: Entry) => Promise<void>;
+}
+
+/** Whether the received files are still valid after `error`. */
+function isResumable(error: unknown): boolean {
+  if (error instanceof IncompleteSnapshotError) return true;
   return error instanceof JournalError && error.code === 'unreadable';
 }
 
@@ -30,13 +38,17 @@ export class SnapshotTransfer {
   #taking: Promise<unknown> = Promise.resolve();
   /** The write in progress. */
   #writing: Promise<unknown> = Promise.resolve();
+  /** The download of the incoming snapshot's objects. */
+  #download: { readonly cancel: AbortController; bytes: number; total_bytes: number } | undefined;
+  readonly #limited: Log;
 
-  /** `beforeAdopting` is awaited before a complete snapshot is stored, and may reject it. */
   constructor(
     private readonly snapshots: Snapshots,
     private readonly log: Log,
-    private readonly beforeAdopting: (entry: Entry) => Promise<void> = () => Promise.resolve(),
-  ) {}
+    private readonly options: TransferOptions = {},
+  ) {
+    this.#limited = limitedLog(log, () => performance.now());
+  }
 
   /** The progress of earlier streams. The next stream resumes there if its sender has the same snapshot. */
   get begun(): SnapshotSink['begun'] {
@@ -46,8 +58,10 @@ export class SnapshotTransfer {
 
   get status(): TransferStatus | undefined {
     if (this.#incoming === undefined) return undefined;
-    const { entry, app_bytes: bytes, total_bytes } = this.#incoming;
-    return { entry, bytes, ...(total_bytes !== undefined && { total_bytes }) };
+    const { entry, app_bytes, total_bytes } = this.#incoming;
+    const objects = this.#download ?? { bytes: 0, total_bytes: 0 };
+    const total = total_bytes !== undefined && { total_bytes: total_bytes + objects.total_bytes };
+    return { entry, bytes: app_bytes + objects.bytes, ...total };
   }
 
   /** Resumes a transfer that an earlier incarnation started. */
@@ -75,6 +89,7 @@ export class SnapshotTransfer {
   overtaken(committed: Entry): void {
     const incoming = this.#incoming;
     if (incoming === undefined || incoming.entry > committed) return;
+    this.#download?.cancel.abort();
     const given_up = this.#taking.then(() => (this.#incoming === incoming ? this.#discard() : undefined));
     this.#taking = given_up.catch((error: unknown) => {
       this.log('warn', 'snapshot-left', `cannot remove a partly received snapshot: ${describeError(error)}`);
@@ -96,20 +111,35 @@ export class SnapshotTransfer {
       const written = incoming.take(file, offset, bytes);
       this.#writing = written;
       if (!(await written)) return undefined;
-      await this.beforeAdopting(incoming.entry);
-      const { whole, snapshot: said } = await this.snapshots.adopt(incoming);
+      await this.options.beforeAdopting?.(incoming.entry);
+      const { whole, snapshot: contents } = await this.#adopt(incoming);
       this.#incoming = undefined;
-      const { entry, app_bytes } = whole;
-      this.log('info', 'snapshot-received', 'received a snapshot from another node', {
-        entry,
-        bytes: app_bytes,
-      });
-      return said;
+      const details = { entry: whole.entry, bytes: stateBytes(whole) };
+      this.log('info', 'snapshot-received', 'received a snapshot from another node', details);
+      return contents;
     } catch (error) {
-      // Keep the partial file if the kernel only refused to open or read it, so that the next stream can
-      // resume.
-      if (!isRefusal(error)) await this.#discard();
+      if (!isResumable(error)) await this.#discard();
       throw error;
+    }
+  }
+
+  async #adopt(incoming: IncomingSnapshot): ReturnType<Snapshots['adopt']> {
+    const { sources = () => [], signal } = this.options;
+    const download = (this.#download = { cancel: new AbortController(), bytes: 0, total_bytes: 0 });
+    const cancel = (): void => download.cancel.abort();
+    if (signal?.aborted === true) cancel();
+    signal?.addEventListener('abort', cancel);
+    const onProgress = (bytes: number, total_bytes: number): void =>
+      void Object.assign(download, { bytes, total_bytes });
+    try {
+      return await this.snapshots.adopt(incoming, { sources, signal: download.cancel.signal, onProgress });
+    } catch (error) {
+      if (error instanceof IncompleteSnapshotError && !download.cancel.signal.aborted)
+        this.#limited('warn', 'snapshot-failed', error.message);
+      throw error;
+    } finally {
+      signal?.removeEventListener('abort', cancel);
+      this.#download = undefined;
     }
   }
 
@@ -145,6 +175,7 @@ export class SnapshotTransfer {
   async stop(): Promise<void> {
     // Closing the file during a write would be mistaken for corruption.
     await this.#writing.catch(() => undefined);
+    if (this.#download !== undefined && this.#download.total_bytes > 0) await this.settled();
     await this.#incoming?.close();
   }
 }

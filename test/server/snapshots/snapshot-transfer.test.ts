@@ -47,7 +47,7 @@ describe('taking a snapshot over (spec.md, "Installing a snapshot")', () => {
     const storage = await newDisk();
     const snapshots = await open(storage);
     const parts = await partsOfOther();
-    const copy = new SnapshotTransfer(snapshots, () => undefined, notLater);
+    const copy = new SnapshotTransfer(snapshots, () => undefined, { beforeAdopting: notLater });
     const transfer = new SnapshotTransfer(snapshots, () => undefined);
     const outcomes: string[] = [];
     for (const part of parts) {

@@ -12,7 +12,7 @@ const FILE_MODE = 0o640;
 
 const ROOT = 0;
 
-type States = Pick<SnapshotSelector, 'choose' | 'failed'>;
+type States = Pick<SnapshotSelector, 'choose' | 'failed' | 'damaged'>;
 
 /**
  * Exchanges snapshot files with an application that runs as another user. That user usually cannot read the
@@ -108,6 +108,7 @@ export class AppExchange {
         return state && { ...state, file: await this.#share(state.file) };
       },
       failed: (state) => states.failed(chosen ?? state),
+      damaged: () => states.damaged(),
     };
   }
 

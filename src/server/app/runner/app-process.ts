@@ -74,6 +74,8 @@ export interface AppProcessCallbacks extends AppClientCallbacks {
   onAnswerTooLarge(entry: Entry): void;
   /** The application failed to load this snapshot. */
   onLoadFailed?(state: LoadFile): void;
+  /** The application has exited because its state is damaged. */
+  onDamaged?(): void;
   /** The application started or finished loading or saving a snapshot. */
   onBusy?(busy: boolean): void;
   /** `answer` is undefined if it is too large to forward. */
@@ -306,6 +308,12 @@ export class AppProcess {
 
   #onOver(end: AppRunEnd): void {
     this.#run = undefined;
+    if (end.is_damaged) {
+      const text =
+        'the application reports that its state is damaged; rebuilding it from a snapshot and the log';
+      this.#log('warn', 'app-damaged', text);
+      this.#options.callbacks.onDamaged?.();
+    }
     const listeners = this.#stopListeners;
     this.#stopListeners = [];
     if (listeners.length > 0) {

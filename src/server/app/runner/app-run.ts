@@ -26,6 +26,7 @@ import type {
 } from '../../../net/clients/client-connection.js';
 import type { Batch } from '../../../net/common/batch.js';
 import { APP_TYPES, openClientListener } from '../../../net/clients/client-listener.js';
+import { STATE_DAMAGED_EXIT_CODE } from '../../../common/exit-codes.js';
 import type { Log } from '../../../common/logging.js';
 
 /** Time for a new process to request the log, including the startup of an interpreter or virtual machine. */
@@ -89,6 +90,8 @@ export interface AppClientCallbacks {
 export interface AppRunEnd {
   /** Completes a sentence that begins with "the application". */
   readonly reason: string;
+  /** Whether it exited with STATE_DAMAGED_EXIT_CODE. No entry is then suspected. */
+  readonly is_damaged: boolean;
   /** The entry whose response was outstanding at the disconnect, if any. */
   readonly entry: Entry | undefined;
   /** That entry and all others that may have caused the exit. */
@@ -139,6 +142,7 @@ export class AppRun {
   #cause: string | undefined;
   /** Suffix for the exit reason if it was loading a snapshot. */
   #when = '';
+  #is_damaged = false;
   #was_copied = false;
   #ending = false;
   #closing = false;
@@ -160,12 +164,13 @@ export class AppRun {
         options.callbacks.onTrouble(trouble);
       },
     };
+    const { chooseState } = options;
     this.#readers = new LogReaders({
       source: options.source,
       mayRegister: () => !this.#ending,
       callbacks,
       hang_ms: options.timing.hang_ms,
-      state: options.chooseState,
+      state: chooseState && (() => this.#choose(chooseState)),
       // Wait for the version scan, because this may not be the active version.
       until: () => options.watch?.scanning,
       mustLoad: options.mustLoad,
@@ -250,7 +255,10 @@ export class AppRun {
       grace_ms: timing.grace_ms,
       pipes,
       log,
-      onGone: (reason) => this.#onGone(reason),
+      onGone: (reason, code) => {
+        this.#is_damaged = code === STATE_DAMAGED_EXIT_CODE;
+        this.#onGone(reason);
+      },
     });
     this.#awaitConnection();
     const { pid } = this.#child;
@@ -324,6 +332,16 @@ export class AppRun {
     else if (!this.#ending) this.#awaitConnection();
   }
 
+  /** Suspends the connect timeout, because verifying a snapshot takes time in proportion to its size. */
+  async #choose(choose: () => Promise<LoadFile | undefined>): Promise<LoadFile | undefined> {
+    clearTimeout(this.#connectTimer);
+    try {
+      return await choose();
+    } finally {
+      if (!this.#ending && this.#gone === undefined) this.#awaitConnection();
+    }
+  }
+
   /** Terminates a process that does not connect, or reconnect, in time. */
   #awaitConnection(): void {
     const { connect_ms } = this.#options.timing;
@@ -361,9 +379,10 @@ export class AppRun {
       this.#options.log('warn', 'app-listener', text);
     }
     // A failure to load a snapshot is not the fault of the entry that follows it.
-    const suspects = this.#when === '' ? this.#suspects : undefined;
+    const suspects = this.#when === '' && !this.#is_damaged ? this.#suspects : undefined;
     this.#options.onOver({
       reason: this.#cause ?? `${this.#gone ?? 'exited'}${this.#when}`,
+      is_damaged: this.#is_damaged,
       entry: suspects?.first,
       suspects,
       connected_ms: this.#connected_ms,

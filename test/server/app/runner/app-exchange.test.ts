@@ -58,6 +58,7 @@ describe('server, files of an application that runs as another user', () => {
       const states = exchange!.withCopies({
         choose: () => Promise.resolve({ entry: entry(1), file: state!, bytes: 5, answers: [] }),
         failed: ({ file }) => failed.push(file),
+        damaged: () => undefined,
       });
       writeFileSync(state!, 'saved');
       const lent = await states.choose();

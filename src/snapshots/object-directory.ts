@@ -1,0 +1,141 @@
+import { dirname, join } from 'node:path';
+import { hasCode } from '../common/errors.js';
+import { removeIfExists } from '../journal/segment.js';
+import { unreadable, type Storage } from '../journal/storage.js';
+import { ObjectDownload, type DownloadOptions, type ObjectSource } from './object-download.js';
+import { ObjectFault, ObjectReader } from './object-reader.js';
+import { PARTIAL_SUFFIX } from './object-writer.js';
+import { objectName, parseObjectName, parseObjectNames, type SnapshotObject } from './objects.js';
+
+/** The suffix of a damaged object. It may be the only copy, so it is kept until an intact one has arrived. */
+const DAMAGED_SUFFIX = '.bad';
+
+/** The object files that the snapshots of one data directory share (spec.md, "Snapshot objects"). */
+export class ObjectDirectory {
+  /** Downloads run one at a time, because two could write the same file. */
+  #downloads: Promise<unknown> = Promise.resolve();
+
+  constructor(
+    private readonly storage: Storage,
+    readonly directory: string,
+  ) {}
+
+  path(name: string): string {
+    return join(this.directory, name);
+  }
+
+  async #list(): Promise<Set<string>> {
+    try {
+      return new Set(await this.storage.list(this.directory));
+    } catch (error) {
+      if (hasCode(error, 'ENOENT')) return new Set();
+      throw unreadable(this.directory, error);
+    }
+  }
+
+  /** Returns the objects that have no file. Reads no contents. */
+  async missing(objects: readonly SnapshotObject[]): Promise<SnapshotObject[]> {
+    return lacking(await this.#list(), objects);
+  }
+
+  /** Returns the objects whose files exist but are not in `verified`, or were found damaged since. */
+  async unverified(
+    objects: readonly SnapshotObject[],
+    verified: ReadonlySet<string>,
+  ): Promise<SnapshotObject[]> {
+    const files = await this.#list();
+    return objects.filter((object) => {
+      const name = objectName(object);
+      return files.has(name) && (!verified.has(name) || files.has(name + DAMAGED_SUFFIX));
+    });
+  }
+
+  /** Reads the objects and returns the missing and damaged ones. Rejects on a system error. */
+  async verify(objects: readonly SnapshotObject[], signal?: AbortSignal): Promise<ObjectFault[]> {
+    const faults: ObjectFault[] = [];
+    for (const object of objects) {
+      const reader = this.reader([object]);
+      try {
+        while ((await reader.read()).length > 0) signal?.throwIfAborted();
+      } catch (error) {
+        if (!(error instanceof ObjectFault)) throw error;
+        faults.push(error);
+      } finally {
+        await reader.close();
+      }
+    }
+    return faults;
+  }
+
+  reader(objects: readonly SnapshotObject[], offset = 0): ObjectReader {
+    return new ObjectReader(this.storage, this.directory, objects, offset);
+  }
+
+  /** Serves these objects to the `fetch` of another directory. */
+  readonly source: ObjectSource = async ({ names, offset, onBytes }) => {
+    const reader = this.reader(parseObjectNames(names), offset);
+    try {
+      for (let bytes = await reader.read(); bytes.length > 0; bytes = await reader.read())
+        await onBytes(bytes);
+    } finally {
+      await reader.close();
+    }
+  };
+
+  /** Renames a damaged object, so that it counts as missing. */
+  async quarantine(object: SnapshotObject): Promise<void> {
+    const path = this.path(objectName(object));
+    await this.storage.rename(path, path + DAMAGED_SUFFIX).catch((error: unknown) => {
+      if (!hasCode(error, 'ENOENT')) throw error;
+    });
+  }
+
+  /** Downloads those of `objects` that are missing. When this resolves, they are verified and durable. */
+  fetch(
+    objects: readonly SnapshotObject[],
+    sources: readonly ObjectSource[],
+    options: DownloadOptions = {},
+  ): Promise<void> {
+    const download = this.#downloads.then(() => this.#fetch(objects, sources, options));
+    this.#downloads = download.catch(() => undefined);
+    return download;
+  }
+
+  async #fetch(
+    objects: readonly SnapshotObject[],
+    sources: readonly ObjectSource[],
+    options: DownloadOptions,
+  ): Promise<void> {
+    const { storage, directory } = this;
+    await storage.makeDirectory(directory).catch((error: unknown) => {
+      if (!hasCode(error, 'EEXIST')) throw error;
+    });
+    const files = await this.#list();
+    const missing = lacking(files, objects);
+    if (missing.length > 0)
+      await new ObjectDownload(storage, directory, files, missing, options).run(sources);
+    // An interrupted download may have left names that are not durable.
+    await storage.syncDirectory(directory);
+    await storage.syncDirectory(dirname(directory));
+    for (const name of missing.map((object) => objectName(object) + DAMAGED_SUFFIX))
+      if (files.has(name)) await removeIfExists(storage, this.path(name));
+  }
+
+  /**
+   * Removes partial downloads and the objects that are not in `used`, for as long as `mayContinue` holds.
+   * Other files remain.
+   */
+  async collect(used: ReadonlySet<string>, mayContinue: () => boolean): Promise<void> {
+    for (const file of await this.#list()) {
+      if (used.has(file)) continue;
+      const name = file.endsWith(PARTIAL_SUFFIX) ? file.slice(0, -PARTIAL_SUFFIX.length) : file;
+      if (parseObjectName(name) === undefined) continue;
+      if (!mayContinue()) return;
+      await removeIfExists(this.storage, this.path(file));
+    }
+  }
+}
+
+function lacking(files: ReadonlySet<string>, objects: readonly SnapshotObject[]): SnapshotObject[] {
+  return objects.filter((object) => !files.has(objectName(object)));
+}

@@ -1,0 +1,194 @@
+import { describeError } from '../common/errors.js';
+import { JournalError } from '../journal/journal-error.js';
+import { unwritable, type Storage } from '../journal/storage.js';
+import { ObjectWriter, PARTIAL_SUFFIX } from './object-writer.js';
+import { bytesOf, MAX_REQUEST_OBJECTS, objectName, type SnapshotObject } from './objects.js';
+
+export interface ObjectRequest {
+  readonly names: readonly string[];
+  /** The start in the first object. */
+  readonly offset: number;
+  /** Receives the concatenated contents. The source must await each call, also before it settles. */
+  readonly onBytes: (bytes: Buffer) => Promise<void>;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Delivers the requested objects, or a prefix of them and then rejects. */
+export type ObjectSource = (request: ObjectRequest) => Promise<void>;
+
+export interface DownloadOptions {
+  readonly signal?: AbortSignal | undefined;
+  /** Reports the progress on the objects that were missing at the start. */
+  readonly onProgress?: (bytes: number, total_bytes: number) => void;
+}
+
+/**
+ * Files that are flushed concurrently, so that the file system can combine the flushes. One of the four
+ * threads of Node.js remains for the journal.
+ */
+const CONCURRENT_FLUSHES = 3;
+
+/** Space that a download leaves free, because a node stops if it cannot extend its journal. */
+const RESERVE_BYTES = 64 * 1024 * 1024;
+
+/** The typical allocation unit of a file system. */
+const FILE_OVERHEAD_BYTES = 4_096;
+
+/** Downloads missing objects into a directory. Anything received is kept for the next download. */
+export class ObjectDownload {
+  /** The objects that remain, by name. */
+  readonly #missing: Map<string, SnapshotObject>;
+  readonly #total_bytes: number;
+  #stored_bytes = 0;
+  /** The object whose next byte is expected. It stays open across requests. */
+  #writer: ObjectWriter | undefined;
+  readonly #commits = new Set<Promise<void>>();
+  /** Objects that were received with a wrong checksum in the current request. */
+  #rejected: string[] = [];
+  /** A local failure, which no other source can remedy. */
+  #failure: JournalError | undefined;
+
+  /** `files` is the listing of `directory`. */
+  constructor(
+    private readonly storage: Storage,
+    private readonly directory: string,
+    private readonly files: ReadonlySet<string>,
+    missing: readonly SnapshotObject[],
+    private readonly options: DownloadOptions,
+  ) {
+    this.#missing = new Map(missing.map((object) => [objectName(object), object]));
+    this.#total_bytes = bytesOf(missing);
+  }
+
+  /** Uses each source until it fails, and rejects after two passes in which none has made progress. */
+  async run(sources: readonly ObjectSource[]): Promise<void> {
+    try {
+      await this.#resume();
+      await this.#requireSpace();
+      let furthest = 0;
+      // The second pass replaces an object whose resumed part was torn.
+      for (let idle = 0; this.#missing.size > 0;) {
+        const reasons: string[] = [];
+        for (const source of sources) reasons.push(...(await this.#drain(source)));
+        const reached = this.#stored_bytes + (this.#writer?.offset ?? 0);
+        idle = reached > furthest ? 0 : idle + 1;
+        furthest = Math.max(furthest, reached);
+        if (idle < 2 || this.#missing.size === 0) continue;
+        const why = reasons.join('; ') || 'there is no other member';
+        throw new Error(`cannot fetch ${this.#missing.size} objects of the snapshot: ${why}`);
+      }
+    } finally {
+      await this.#writer?.close();
+    }
+  }
+
+  /** Stores the objects that need no source, and reopens the largest partly received one. */
+  async #resume(): Promise<void> {
+    const objects = [...this.#missing.values()];
+    for (const object of objects) if (object.size === 0) await this.#commit(this.#writerFor(object));
+    const [partial] = objects
+      .filter((object) => object.size > 0 && this.files.has(objectName(object) + PARTIAL_SUFFIX))
+      .sort((a, b) => b.size - a.size);
+    if (partial !== undefined) {
+      this.#writer = this.#writerFor(partial);
+      await this.#writer.resume();
+      await this.#commitIfComplete(this.#writer);
+    }
+    await this.#settle();
+  }
+
+  async #requireSpace(): Promise<void> {
+    const left_bytes = this.#total_bytes - this.#stored_bytes - (this.#writer?.offset ?? 0);
+    const needed = left_bytes + this.#missing.size * FILE_OVERHEAD_BYTES + RESERVE_BYTES;
+    const free = (await this.storage.freeBytes?.(this.directory)) ?? Infinity;
+    if (free >= needed) return;
+    const mebibytes = (bytes: number): string => `${Math.ceil(bytes / 2 ** 20).toLocaleString('en')} MiB`;
+    const text =
+      `cannot store the objects of the snapshot in ${this.directory}: ${mebibytes(needed)} are needed, ` +
+      `but ${mebibytes(free)} are free. Free disk space.`;
+    throw new JournalError('unreadable', text, this.directory);
+  }
+
+  /** Requests objects until none is missing or the source fails. Returns the reason of a failure. */
+  async #drain(source: ObjectSource): Promise<string[]> {
+    const { signal } = this.options;
+    while (this.#missing.size > 0) {
+      signal?.throwIfAborted();
+      const queue = this.#nextRequest();
+      const request = { names: queue.map(objectName), offset: this.#writer?.offset ?? 0, signal };
+      let reason: string | undefined;
+      this.#rejected = [];
+      try {
+        await source({ ...request, onBytes: (bytes) => this.#take(queue, bytes) });
+        if (queue.length > 0) reason = 'the response is incomplete';
+      } catch (error) {
+        reason = describeError(error);
+      }
+      await this.#settle();
+      if (this.#rejected.length > 0) reason = `${this.#rejected.join(', ')} arrived with a wrong checksum`;
+      if (reason !== undefined) return [reason];
+    }
+    return [];
+  }
+
+  #nextRequest(): SnapshotObject[] {
+    const first = this.#writer?.object;
+    const objects = first === undefined ? [] : [first];
+    for (const object of this.#missing.values()) {
+      if (objects.length === MAX_REQUEST_OBJECTS) break;
+      if (object !== first) objects.push(object);
+    }
+    return objects;
+  }
+
+  /** Distributes a chunk among the objects in `queue`, and removes those that it completes. */
+  async #take(queue: SnapshotObject[], chunk: Buffer): Promise<void> {
+    for (let rest = chunk; rest.length > 0;) {
+      const [object] = queue;
+      if (object === undefined) throw new Error('the response is longer than the requested objects');
+      const writer = (this.#writer ??= this.#writerFor(object));
+      const bytes = rest.subarray(0, object.size - writer.offset);
+      rest = rest.subarray(bytes.length);
+      await writer.write(bytes).catch((error: unknown) => this.#fail(error));
+      if (this.#failure !== undefined) throw this.#failure;
+      if (await this.#commitIfComplete(writer)) queue.shift();
+    }
+    this.options.onProgress?.(this.#stored_bytes + (this.#writer?.offset ?? 0), this.#total_bytes);
+  }
+
+  #writerFor(object: SnapshotObject): ObjectWriter {
+    return new ObjectWriter(this.storage, this.directory, object);
+  }
+
+  async #commitIfComplete(writer: ObjectWriter): Promise<boolean> {
+    if (writer.offset < writer.object.size) return false;
+    this.#writer = undefined;
+    await this.#commit(writer);
+    return true;
+  }
+
+  /** Starts a commit, and resolves when there is room for another. */
+  async #commit(writer: ObjectWriter): Promise<void> {
+    const name = objectName(writer.object);
+    const commit: Promise<void> = writer
+      .commit()
+      .then((is_intact) => {
+        if (!is_intact) return void this.#rejected.push(name);
+        this.#missing.delete(name);
+        this.#stored_bytes += writer.object.size;
+      })
+      .catch((error: unknown) => this.#fail(error))
+      .finally(() => this.#commits.delete(commit));
+    this.#commits.add(commit);
+    if (this.#commits.size >= CONCURRENT_FLUSHES) await Promise.race(this.#commits);
+  }
+
+  #fail(error: unknown): void {
+    this.#failure ??= unwritable(this.directory, error);
+  }
+
+  async #settle(): Promise<void> {
+    await Promise.all(this.#commits);
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+}

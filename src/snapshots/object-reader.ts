@@ -1,0 +1,104 @@
+import { join } from 'node:path';
+import { RunningChecksum } from '../common/block-checksum.js';
+import { hasCode } from '../common/errors.js';
+import { JournalError } from '../journal/journal-error.js';
+import { unreadable, type Storage, type StorageFile } from '../journal/storage.js';
+import { objectName, type SnapshotObject } from './objects.js';
+import { PART_BYTES } from './text.js';
+
+/** Objects per chunk. This bounds the time between two chunks of small files. */
+const MAX_CHUNK_OBJECTS = 64;
+
+/** An object file that is missing or does not match its name. */
+export class ObjectFault extends JournalError {
+  constructor(
+    readonly object: SnapshotObject,
+    readonly is_missing: boolean,
+    path: string,
+    why: string,
+  ) {
+    super(is_missing ? 'missing' : 'corrupt', `the snapshot object ${path} ${why}`, path);
+  }
+}
+
+/**
+ * Reads the concatenated contents of objects and verifies each. The last chunk of a damaged object is never
+ * returned.
+ */
+export class ObjectReader {
+  #index = 0;
+  #file: StorageFile | undefined;
+  #checksum = new RunningChecksum();
+  /** A failure that is reported after the chunk that precedes it. */
+  #failure: JournalError | undefined;
+  #reading: Promise<unknown> = Promise.resolve();
+
+  /** `offset` is the start in the first object. If it is positive, only the caller can verify that object. */
+  constructor(
+    private readonly storage: Storage,
+    private readonly directory: string,
+    private readonly objects: readonly SnapshotObject[],
+    private offset = 0,
+  ) {}
+
+  /** Returns the next chunk, which is empty at the end. Rejects with an ObjectFault or another JournalError. */
+  read(): Promise<Buffer> {
+    const reading = this.#read();
+    this.#reading = reading.catch(() => undefined);
+    return reading;
+  }
+
+  async #read(): Promise<Buffer> {
+    const chunks: Buffer[] = [];
+    let length = 0;
+    while (this.#failure === undefined && length < PART_BYTES && chunks.length < MAX_CHUNK_OBJECTS) {
+      const object = this.objects[this.#index];
+      if (object === undefined) break;
+      const path = join(this.directory, objectName(object));
+      try {
+        const bytes = await this.#readFrom(object, path, PART_BYTES - length);
+        if (bytes.length > 0) chunks.push(bytes);
+        length += bytes.length;
+      } catch (error) {
+        this.#failure = failureOf(object, path, error);
+      }
+    }
+    if (length === 0 && this.#failure !== undefined) throw this.#failure;
+    return Buffer.concat(chunks);
+  }
+
+  async #readFrom(object: SnapshotObject, path: string, max_bytes: number): Promise<Buffer> {
+    const file = (this.#file ??= await this.storage.open(path, 'read'));
+    const bytes = Buffer.allocUnsafe(Math.max(0, Math.min(max_bytes, object.size - this.offset)));
+    if (file.size !== object.size || (await file.read(bytes, this.offset)) < bytes.length)
+      throw new ObjectFault(object, false, path, 'has the wrong size');
+    this.#checksum.add(bytes);
+    this.offset += bytes.length;
+    if (this.offset < object.size) return bytes;
+    if (this.#checksum.size === object.size && this.#checksum.checksum !== object.checksum)
+      throw new ObjectFault(object, false, path, 'has the wrong checksum');
+    this.#file = undefined;
+    this.#checksum = new RunningChecksum();
+    this.offset = 0;
+    this.#index++;
+    await file.close();
+    return bytes;
+  }
+
+  /** Idempotent. A read in progress completes first, so that it cannot leave a file open. */
+  async close(): Promise<void> {
+    this.#failure ??= new JournalError('unreadable', 'the object transfer was cancelled');
+    await this.#reading;
+    const file = this.#file;
+    this.#file = undefined;
+    await file?.close();
+  }
+}
+
+function failureOf(object: SnapshotObject, path: string, error: unknown): JournalError {
+  if (error instanceof JournalError) return error;
+  if (hasCode(error, 'ENOENT')) return new ObjectFault(object, true, path, 'is missing');
+  // A bad sector destroys one object, which another node can replace.
+  if (hasCode(error, 'EIO')) return new ObjectFault(object, false, path, 'cannot be read: I/O error');
+  return unreadable(path, error);
+}
