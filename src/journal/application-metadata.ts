@@ -18,6 +18,11 @@ interface MetadataFields {
    * responses to them.
    */
   readonly earlier?: Entry;
+  /**
+   * The digest of the application's dependencies when this node first computed one. While it is unchanged, a
+   * version name from a release that ignored dependencies still applies.
+   */
+  readonly dependencies?: string;
 }
 
 const MAX_BYTES = 1024;
@@ -54,6 +59,10 @@ export class ApplicationMetadata {
     return this.noted.is_foreign === true;
   }
 
+  get dependencies(): string | undefined {
+    return this.noted.dependencies;
+  }
+
   /** Records the current log length as `earlier` unless that is already set. Resolves to `earlier`. */
   async begin(length: Entry): Promise<Entry> {
     const { earlier = length } = this.noted;
@@ -75,12 +84,18 @@ export class ApplicationMetadata {
 
 function read(text: string): MetadataFields {
   try {
-    const { silent_from, is_foreign, earlier = 0 } = JSON.parse(text) as Readonly<Record<string, unknown>>;
+    const {
+      silent_from,
+      is_foreign,
+      dependencies,
+      earlier = 0,
+    } = JSON.parse(text) as Readonly<Record<string, unknown>>;
     const isEntry = (input: unknown): boolean => Number.isSafeInteger(input) && Number(input) >= 0;
     return {
       ...(isEntry(silent_from) && { silent_from: entryOf(Number(silent_from)) }),
       ...(isEntry(earlier) && { earlier: entryOf(Number(earlier)) }),
       ...(is_foreign === true && { is_foreign }),
+      ...(typeof dependencies === 'string' && { dependencies }),
     };
   } catch {
     return {};

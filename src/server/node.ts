@@ -127,6 +127,7 @@ export class Node implements StatusSource {
       peers: this.#peers,
       comparison: this.#comparison,
       versions: this.#versions,
+      monitor: this.#monitor,
       list: () => this.#members.list(),
       listener: this.#listener,
       watches: this.#watches,

@@ -222,8 +222,8 @@ describe('the application kit, on a connection (clients/README.md)', () => {
       await node.answered(1);
       expect(() => requests[0]!.later('a')).to.throw('not in a read or afterwards');
       node.socket.write(line(2, 'a', { read: true, ...at }));
-      const failure = (await node.ended) as Error;
-      expect(String(failure.cause)).to.include('not in a read or afterwards');
+      await node.answered(2);
+      expect(node.answers[1]).to.eql({ entry: 2, value: 'error: the read handler failed', read: true });
     });
 
     it('refuses what is no text and no time, and a beginning in the middle of the log', async () => {

@@ -148,6 +148,8 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   platform: 'A warning from Node.js.',
   progress: 'Progress of a long task.',
   read: 'Reads were passed to the application.',
+  rollout:
+    'The rollout state of the application version on this node changed. It is a warning if the rollout is blocked.',
   'read-answered': 'The application responded to a read.',
   receive: 'A message was received from a member.',
   'receive-error': 'The UDP socket reported an error.',

@@ -65,10 +65,7 @@ describe('integration: another version of an application', function () {
     // The new version goes on from what the old one has saved, and doesn't answer these requests again.
     await readiness(first, undefined);
     await restart(first, withLimit(1000, 'cannot-load'));
-    await readiness(
-      first,
-      /the application cannot load its state|is reloading its snapshot|has been started/,
-    );
+    await readiness(first, /is blocked: the application cannot load its state/);
     await restart(first, withLimit(1000, 'saves'));
     await readiness(first, undefined);
     expect(await deposits(all, 'bob 2000')).to.deep.equal(['bob has 2000']);
@@ -126,7 +123,7 @@ describe('integration: another version of an application', function () {
     await restartAll(1600);
     expect(await deposits(all, 'ann 0'), 'a version that has answered alike').to.deep.equal(['ann has 1500']);
     await restartAll(1000);
-    const why = /diverges at entry \d+\. Start one member with the old program, or type: paxosd rewrite/;
+    const why = /diverges at entry \d+\. Start one member with version \w+, or type: paxosd rewrite/;
     await Promise.all(all.nodes.map((node) => readiness(node, why)));
     expect(await waiting(all)).to.eql([1, 1, 1]);
     const leader = await all.leader();

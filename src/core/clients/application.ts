@@ -1,5 +1,6 @@
 import { entry as entryOf } from '../types/ids.js';
 import {
+  changedVersion,
   isActiveVersion,
   respectsSkips,
   mayBegin,
@@ -38,10 +39,7 @@ export function handle(agent: AgentState, out: Outbox, event: AppEvent): void {
     case 'app-attached':
       return onAttached(agent, out, event);
     case 'app-version':
-      agent.clients.answers.version = event.version;
-      // An attached application may have been assumed to run the active version.
-      if (!runsActiveVersion(agent)) detachApplication(agent, out);
-      return;
+      return onVersion(agent, out, event.version);
     case 'app-busy':
       agent.clients.answers.busy = event.busy;
       return;
@@ -56,6 +54,16 @@ export function handle(agent: AgentState, out: Outbox, event: AppEvent): void {
     case 'read-answered':
       return reads.onReadAnswered(agent, out, event.ticket, event.value);
   }
+}
+
+function onVersion(agent: AgentState, out: Outbox, version: string | undefined): void {
+  const { answers } = agent.clients;
+  const { deciding } = agent.learner;
+  answers.version = version;
+  if (runsActiveVersion(agent)) return;
+  // The application was assumed to run the active version, so its cached responses may be wrong.
+  if (deciding !== undefined && version === changedVersion(deciding.version)) answers.given.cut(entryOf(0));
+  detachApplication(agent, out);
 }
 
 /**

@@ -87,6 +87,16 @@ const STANDBY = {
   is_fresh: FLAG,
   /** Human-readable summary of the response comparison. */
   about: TEXT,
+  /** It must not replace a running active version. */
+  is_blocked: optional(FLAG),
+};
+
+/** The rollout state of a node whose version is not the active one (spec.md, "Rollout states"). */
+const ROLLOUT = {
+  /** `comparing`, `able`, `taking-over` or `blocked`. */
+  state: TEXT,
+  /** A human-readable explanation of the state. */
+  reason: TEXT,
 };
 
 /** A member's status for the managed program (docs/explanation/sqlite-replication.md). */
@@ -171,7 +181,7 @@ const GREETING = {
   next_version: TEXT,
   /** One more than the entry of the snapshot from which `next_version` is to start; 0 until that is saved. */
   next_state: counter(),
-  /** Absent if the sender's application is the active version, cannot take over, or is not running. */
+  /** Absent if the sender's application is the active version or is not running. */
   standby: optional({ kind: 'object', required: true, fields: STANDBY }),
   /** Absent if the sender manages no program. */
   keeps: optional({ kind: 'object', required: true, fields: KEEPS }),
@@ -183,6 +193,14 @@ const GREETING = {
    * While the log has no time entry: the sender may have responded to clients for the entries below this one.
    */
   answered: optional(ENTRY),
+  /** Absent if the sender's application is the active version. */
+  rollout: optional({ kind: 'object', required: true, fields: ROLLOUT }),
+  /** Why the sender, a leader, last failed to cut over to the version that a majority runs. */
+  cutover_failure: optional(TEXT),
+  /** The sender's application does not support snapshots. */
+  lacks_save: optional(FLAG),
+  /** The sender's application has a read handler. */
+  serves_reads: optional(FLAG),
   /** The sender is a witness: it runs no application and never leads. */
   witness: optional(FLAG),
   /** Absent if the sender was started without a tiebreaker. */

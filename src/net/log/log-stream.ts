@@ -170,7 +170,9 @@ export class LogStream {
 
   #isHeldBack(): boolean {
     const { mode } = this.#options;
-    return mode.kind === 'app' && (mode.stream.full || mode.stream.lacks_time);
+    if (mode.kind !== 'app') return false;
+    // An entry that kills the process could discard a buffered acknowledgement, and count as a failed load.
+    return mode.files?.busy === 'loading' || mode.stream.full || mode.stream.lacks_time;
   }
 
   /** Returns the message for the application or log reader, if the entry has one. */

@@ -61,6 +61,11 @@ export class AppRole {
     this.#skips = options.skips();
   }
 
+  /** Whether the log named the local version as active at the last poll. */
+  get was_active(): boolean {
+    return this.#decided && this.#deciding?.version === this.#options.version();
+  }
+
   /** Whether the connected application is a standby. */
   get waits(): boolean {
     return this.#options.standby.life !== undefined;

@@ -126,7 +126,7 @@ export function appObstacle(app: AppProgress): string | undefined {
     case 'failing':
       return (
         `the application crashes repeatedly at entry ${failing_entry ?? 0}: it ${last_end}. ` +
-        `Fix it${app.is_other === true ? '' : `, or type: paxosd skip ${failing_entry ?? 0}`}`
+        `Fix it${app.is_other === true ? '' : ` or roll it back, or type: paxosd skip ${failing_entry ?? 0}`}`
       );
     case 'connected':
       if (app.busy === 'loading' && last_end !== '')
@@ -149,22 +149,21 @@ export function whyNoSubstitute(
 ): string | undefined {
   if (!('saves' in app)) return undefined;
   const { differs_at, obstacle, busy, standby } = app;
-  if (standby !== undefined) return whyNoTakeover(app);
+  // The rollout state covers a standby.
+  if (standby !== undefined) return undefined;
   if (differs_at !== undefined) return `the application diverges at entry ${differs_at}`;
   if (!follows) return undefined;
   if (obstacle !== null && busy !== 'saving') return obstacle;
   return is_compared ? undefined : "the application's responses are being compared with the leader's";
 }
 
-/** Why a standby version cannot become active; undefined if it can once a majority runs it. */
-export function whyNoTakeover(app: AppSummary): string | undefined {
-  if (!('saves' in app)) return undefined;
-  const { version = '', saves, standby, obstacle } = app;
-  const first = standby?.first;
-  if (obstacle !== null) return obstacle;
-  if (saves || first === undefined) return undefined;
-  return (
-    `version ${version} of the application cannot become active: it ` +
-    `diverges at entry ${first.entry}, and does not implement save and load`
-  );
+/** How the application last failed; undefined if it has not, or has since replayed the log. */
+export function failureOf(app: AppSummary): string | undefined {
+  if (!('saves' in app) || app.obstacle === null) return undefined;
+  const { state, last_end, hanging_entry, replay_to } = app;
+  if (state === 'failing' || hanging_entry !== null) return app.obstacle;
+  const isDown = state === 'starting' || app.busy === 'loading' || replay_to !== undefined;
+  return state === 'restarting' || (isDown && app.has_failed === true)
+    ? `the application ${last_end}`
+    : undefined;
 }

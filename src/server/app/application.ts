@@ -1,7 +1,7 @@
 import type { LearnerState } from '../../core/state/learner-state.js';
 import type { AppRead } from '../../core/types/effect.js';
 import { entry, type Entry } from '../../core/types/ids.js';
-import type { AppResponse, ClientApp } from '../../core/types/message.js';
+import type { AppResponse, ClientApp, Greeting } from '../../core/types/message.js';
 import type { PendingAction } from '../../core/types/pending-action.js';
 import { mutants } from '../../core/types/mutants.js';
 import type { CommandOptions } from '../../process/app-command.js';
@@ -22,6 +22,7 @@ import type { ApplicationMetadata } from '../../journal/application-metadata.js'
 import type { AppPlace } from '../common/options.js';
 import type { SnapshotSelector } from '../snapshots/snapshot-selector.js';
 import type { AppExchange } from './runner/app-exchange.js';
+import { versionName } from './version-name.js';
 import { AppRole } from './app-role.js';
 import { answerEvent, clientCallbacks, newPace, readerCallbacks, type Dispatcher } from './dispatcher.js';
 import { Standby } from './divergence/standby.js';
@@ -48,11 +49,12 @@ export interface ApplicationOptions extends AppProgramOptions {
   readonly hang_ms: number;
   /** The snapshots from which it can start. */
   readonly states?: Pick<SnapshotSelector, 'choose' | 'failed' | 'damaged'>;
-  /** The responses that clients received, which the application must reproduce. `path` is their file. */
+  /** The responses that clients received, which the application must reproduce. */
   readonly told?: SentResponses & { cut(entry: Entry): void };
-  readonly path?: string;
+  /** Whether it is paxosd's own replica of a managed program, which operators do not upgrade or roll back. */
+  readonly is_replica?: boolean;
   /** Application metadata that persists across restarts of the node. */
-  readonly note?: Pick<ApplicationMetadata, 'is_foreign' | 'keep'>;
+  readonly note?: Pick<ApplicationMetadata, 'is_foreign' | 'dependencies' | 'keep'>;
   /** Exchanges snapshot files with an application that runs as another user. */
   readonly exchange?: Pick<AppExchange, 'receive' | 'removeCopy' | 'close'> | undefined;
   /** Replacements for the process runner and the timers, for the simulator. */
@@ -105,6 +107,16 @@ export class Application {
   #wants_time: boolean | undefined;
   #time: TimeSource | undefined;
   #logged: LoggedAppState = { deciding: undefined, skips: [] };
+  /** The name under which the program runs; see `versionName`. */
+  #version: string | undefined;
+  /** The active version whose responses this program did not reproduce, although it has the same name. */
+  #diverged_from: string | undefined;
+  /** The local version, if it was active until a cutover. */
+  replaced_version: string | undefined;
+  /** The features that the application declared when it last connected. */
+  features: Pick<Greeting, 'lacks_save' | 'serves_reads'> = {};
+  /** The application receives no entry from this one on; see `stopBefore`. */
+  #limit: Entry | undefined;
   readonly #batcher: ApplyBatcher;
   readonly #failures = new AppFailures();
 
@@ -118,16 +130,21 @@ export class Application {
       () => this.#process?.wake(),
       options.after,
     );
-    this.#program = new AppProgram(options, (version) => {
-      this.standby.forget();
-      this.#driver?.dispatch({ type: 'app-version', version });
-      if (this.#role?.poll() === true) this.#run();
+    this.#program = new AppProgram(options, () => {
+      this.#diverged_from = undefined;
+      if (this.#updateVersion()) this.#run();
     });
+    this.#version = options.version;
   }
 
   /** Rejects with an OptionError if the command cannot be run. Call before the node joins the cluster. */
-  check(): Promise<void> {
-    return this.#program.check();
+  async check(): Promise<void> {
+    await this.#program.check();
+    const { note } = this.#options;
+    const { dependencies } = this.#program.versions;
+    if (dependencies !== undefined && note?.dependencies === undefined)
+      await note?.keep({ dependencies: dependencies.digest });
+    this.#version = this.#versionName;
   }
 
   /**
@@ -135,7 +152,34 @@ export class Application {
    * was given and none can be derived.
    */
   get version(): string | undefined {
-    return this.#program.versions.version;
+    return this.#version;
+  }
+
+  get #versionName(): string | undefined {
+    const { version, dependencies } = this.#program.versions;
+    const isUnchanged = dependencies?.digest === this.#options.note?.dependencies;
+    return versionName({
+      version,
+      alias: isUnchanged ? dependencies?.version_without : undefined,
+      active: this.#logged.deciding?.version,
+      diverged_from: this.#diverged_from,
+    });
+  }
+
+  /** Applies a change of the program or of the active version. Returns whether the local role has changed. */
+  #updateVersion(): boolean {
+    const active = this.#logged.deciding?.version;
+    if (this.answers.verdict === 'changed' && active !== undefined && this.#options.is_replica !== true) {
+      // An unnamed new version: it becomes a standby like any other.
+      this.#diverged_from = active;
+      if (this.#version !== undefined) this.answers.reset();
+    }
+    const version = this.#versionName;
+    if (version === this.#version) return false;
+    this.#version = version;
+    this.standby.forget();
+    this.#driver?.dispatch({ type: 'app-version', version });
+    return this.#role?.poll() === true;
   }
 
   /** Whether `version` is confirmed for the running process. */
@@ -160,6 +204,7 @@ export class Application {
     this.#driver = driver;
     this.#time = source.time;
     this.#logged = said;
+    this.#version = this.#versionName;
     const begin = (first: Entry): void => {
       this.#runs++;
       this.#replay_to = known();
@@ -186,7 +231,7 @@ export class Application {
   }
 
   #newRole(driver: Dispatcher, said: LoggedAppState): AppRole {
-    const { path = '', log } = this.#options;
+    const { log } = this.#options;
     const version = (): string | undefined => this.version;
     const done = (): Entry | undefined => this.#process?.status.done;
     const reload = (): void => this.reload();
@@ -199,7 +244,9 @@ export class Application {
       version,
       done,
       reload,
-      path,
+      onChanged: () => {
+        if (this.#updateVersion()) this.#run();
+      },
       log,
     });
     this.#divergence = divergence;
@@ -237,14 +284,20 @@ export class Application {
           if (this.#isWithheld) return this.#first;
           // Followers expose entries in batches. Otherwise every response would fetch the few newly chosen
           // entries.
-          return this.#leads ? source.committed() : this.#batcher.end;
+          const end = this.#leads ? source.committed() : this.#batcher.end;
+          return this.#limit === undefined ? end : entry(Math.min(end, this.#limit));
         },
         // Also request the responses that no client can retrieve any more, so that they can be compared.
-        isRemembered: (entry, decree) =>
-          role.waits || source.isRemembered(entry, decree) || told.get(entry) !== 0,
+        // Without snapshots, the next version is compared with all of them, so missing digests are recomputed.
+        isRemembered: (at, decree) =>
+          role.waits ||
+          this.features.lacks_save === true ||
+          source.isRemembered(at, decree) ||
+          told.get(at) !== 0,
       },
       callbacks: this.#processCallbacks(driver, begin, role),
       watch: this.#program.versions,
+      isStandby: () => !role.decides,
       log,
       timing: { hang_ms },
       ...(this.#options.is_guarded && { openListener: openOwnerCheckedListener(this.#options.user) }),
@@ -255,7 +308,7 @@ export class Application {
   async #chooseState(driver: Dispatcher, role: AppRole): Promise<LoadFile | undefined> {
     const { states, note } = this.#options;
     await this.#latch?.passed();
-    const state = await states?.choose(role.mayBeginWith);
+    const state = await states?.choose(role.mayBeginWith, role.decides);
     // A standby's own files will reflect an inactive version. Loading a snapshot as the active version
     // rebuilds them.
     if (!role.decides) await note?.keep({ is_foreign: true });
@@ -275,6 +328,8 @@ export class Application {
         this.#wants_time = later;
         this.#lacks_state = false;
         this.#is_damaged = false;
+        const saves = this.#process?.status.saves === true;
+        this.features = { ...(!saves && { lacks_save: true }), ...(reads && { serves_reads: true }) };
         begin(first);
         role.attached(first, reads);
       },
@@ -305,6 +360,8 @@ export class Application {
           driver.dispatchSoon({ type: 'read-answered', ticket, value });
       },
       onTrouble: (trouble) => {
+        if (trouble.kind === 'failing' && trouble.entry !== undefined && !role.decides)
+          this.standby.crashed(trouble.entry);
         if (this.#failures.isReason(trouble, this.#leads, this.is_everywhere))
           driver.dispatch({ type: 'app-failed', reason: trouble.text });
       },
@@ -345,6 +402,33 @@ export class Application {
   get divergence(): { readonly from: Entry; readonly replay_to: Entry } | undefined {
     const { difference } = this.answers;
     return difference && { from: difference.entry, replay_to: this.#replay_to };
+  }
+
+  /** The length of the log when the application connected. */
+  get replay_to(): Entry {
+    return this.#replay_to;
+  }
+
+  /** The entry that repeatedly crashes the active version, if that version can save its state. */
+  get unsaved_crash(): Entry | undefined {
+    const canSave = this.features.lacks_save !== true && this.answers.difference === undefined;
+    const isActive = this.#role?.decides === true && this.#options.is_replica !== true;
+    const { state, failing_entry } = this.#process?.status ?? {};
+    return canSave && isActive && state !== 'stopped' ? failing_entry : undefined;
+  }
+
+  /** Restarts the application and withholds the entries from `limit` on. Undefined releases them. */
+  stopBefore(limit: Entry | undefined): void {
+    if (limit === this.#limit) return;
+    this.#limit = limit;
+    if (limit === undefined) this.#process?.wake();
+    else this.reload();
+  }
+
+  /** Whether the application has executed exactly the entries below the limit of `stopBefore`. */
+  get is_stopped(): boolean {
+    const { next, done, busy, saves } = this.#process?.status ?? {};
+    return saves === true && busy === undefined && !this.waits && next === this.#limit && done === next;
   }
 
   get runs(): number {
@@ -399,10 +483,7 @@ export class Application {
     const about = { version, standby: standby.life, replay_to: this.#replay_to, obstacle: lacking };
     if (this.#process === undefined) return summaryOfConnection(this.#readers?.app, about);
     const { difference } = this.answers;
-    const isNext = this.#latch !== undefined;
-    const obstacle = isNext
-      ? `version ${version ?? ''} of the application is about to become active`
-      : (this.obstacle ?? lacking);
+    const obstacle = this.obstacle ?? lacking;
     return summaryOfProcess(this.#process.status, {
       ...about,
       obstacle,
@@ -475,7 +556,12 @@ export class Application {
 
   /** Call when the commit index advances. */
   wake(): void {
-    if (this.#role?.poll() === true) this.#run();
+    const active_here = this.#role?.was_active === true ? this.#version : undefined;
+    if (this.#role?.poll() === true || this.answers.verdict === 'changed') {
+      this.#updateVersion();
+      this.replaced_version = active_here;
+      this.#run();
+    }
     if (this.#leads) this.#process?.wake();
     else this.#batcher.soon();
     this.#readers?.wake();
@@ -492,7 +578,7 @@ export class Application {
   }
 
   /**
-   * Saves the state after all entries below `entry`, which must be the commit index. Resolves to the alarms
+   * Saves the state after all entries below `entry`, which must be the commit index or the limit of `stopBefore`. Resolves to the alarms
    * and calls that are pending at that point.
    */
   save(entry: Entry, file: string): Promise<readonly PendingAction[]> {

@@ -1,7 +1,6 @@
 import { ResponseDigests } from '../../journal/response-digests.js';
 import type { ApplicationMetadata } from '../../journal/application-metadata.js';
 import type { Identity } from '../../journal/identity.js';
-import { answersPath } from '../../journal/segment.js';
 import { disk } from '../../journal/storage.js';
 import type { Log } from '../../common/logging.js';
 import type { SnapshotSelector } from '../snapshots/snapshot-selector.js';
@@ -36,7 +35,8 @@ export async function openApplication(
     exchange,
     told: record,
     note,
-    path: answersPath(data_dir),
+    // Only the members of a cluster with a managed program write to the log themselves.
+    is_replica: options.members_write === true,
     log,
   });
   await application.check();

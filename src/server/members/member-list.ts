@@ -8,6 +8,7 @@ import { quorumSize } from '../../core/types/quorum.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { ForeignNode } from './foreign-nodes.js';
 import type { PeerState } from './peer-state.js';
+import type { Rollout } from './rollout.js';
 import { VERSION } from '../common/version.js';
 
 /** A member that lags by fewer entries counts as caught up, because a leader can have this many in flight. */
@@ -17,6 +18,9 @@ export const CAUGHT_UP_ENTRIES = 1024;
  * The ineligibility reason of a member that is shutting down. Peers of all releases compare this exact text.
  */
 export const STOPPING = 'it is stopping';
+
+/** The ineligibility reason of a member that exits as soon as its journal grows. Peers compare this exact text. */
+export const DISK_FULL = 'its data volume is full';
 
 /**
  * Reachability of a member: reachable (`here`), unreachable (`silent`), never seen (`unheard`), or rejected
@@ -71,6 +75,8 @@ export interface MemberStatus {
   readonly version?: string;
   /** If it runs a standby version: how that version's responses compare with those that clients received. */
   readonly standby?: string;
+  /** Present if its version is not the active one. */
+  readonly rollout?: Rollout;
   /** Present if it runs the managed program. */
   readonly runs_program?: true;
   /**
@@ -85,8 +91,9 @@ export interface MemberStatus {
 export interface MemberListExtras {
   /** The local application version. */
   readonly version?: string | undefined;
-  /** The comparison summary, if the local version is a standby. */
-  readonly standby?: string | undefined;
+  /** Present if the local version is a standby. */
+  readonly standby?: PeerState['standby'];
+  readonly rollout?: Rollout | undefined;
   /** This node's report on the managed program. */
   readonly keeps?: PeerState['keeps'];
   readonly unanswered?: string | undefined;
@@ -112,12 +119,11 @@ export function memberList(
   const leader = knownLeader(state);
   const present = members.filter(({ role }) => role !== 'gone');
 
-  const eligible = countEligible(
-    voters.map((voter) =>
-      voter === config.self ? { unfit, keeps, standby, is_present: true } : stateOf(voter),
-    ),
-  );
-  const answering = voters.filter((voter) => voter === config.self || stateOf(voter).is_present).length;
+  const reachable = voters
+    .map((voter) =>
+      voter === config.self ? { unfit, keeps, version, standby, is_present: true } : stateOf(voter),
+    )
+    .filter(({ is_present }) => is_present);
   return {
     self: config.self + 1,
     leader: leader === undefined ? null : leader + 1,
@@ -133,8 +139,7 @@ export function memberList(
           ...place,
           ...own(state, unfit, programText(keeps) + plan),
           ...primaryFlag(keeps),
-          ...(version !== undefined && { version }),
-          ...(standby !== undefined && { standby }),
+          ...versionFields(extras),
           ...clock,
         };
       const peerState = stateOf(index);
@@ -150,15 +155,14 @@ export function memberList(
         behind: peerState.behind ?? null,
         last_heard_ms_ago: peerState.heard_ms_ago ?? null,
         release: peerState.release ?? null,
-        ...(peerState.version !== undefined && { version: peerState.version }),
-        ...(peerState.standby !== undefined && { standby: peerState.standby.about }),
+        ...versionFields(peerState),
         ...primaryFlag(there),
         ...clock,
         ...(peerState.refusal !== undefined && { refusal: peerState.refusal }),
       };
     }),
-    answering,
-    may_fail: Math.min(answering - quorumSize(voters.length), Math.max(0, eligible - 1)),
+    answering: reachable.length,
+    may_fail: tolerance(reachable, quorumSize(voters.length)),
     change: underWay ?? null,
     waits_for: waitsFor ?? null,
     deciding: learner.deciding?.version ?? null,
@@ -198,17 +202,43 @@ function programText(keeps: PeerState['keeps']): string {
   return keeps.problem === undefined ? '' : `; not eligible as primary: ${keeps.problem}`;
 }
 
-/** Counts the voters that could serve clients if all the others failed over to them. */
-function countEligible(
-  voters: readonly (Pick<PeerState, 'unfit' | 'keeps' | 'is_present'> & { readonly standby?: unknown })[],
-): number {
-  const present = voters.filter(({ is_present }) => is_present);
-  const has_program = present.some(({ keeps }) => keeps !== undefined);
-  return present.filter(({ unfit, keeps, standby }) =>
-    has_program
-      ? keeps !== undefined && !keeps.is_failing && keeps.problem === undefined
-      : unfit === undefined || standby !== undefined,
-  ).length;
+function versionFields({
+  version,
+  standby,
+  rollout,
+}: Pick<MemberListExtras, 'version' | 'standby' | 'rollout'>): Pick<
+  MemberStatus,
+  'version' | 'standby' | 'rollout'
+> {
+  return {
+    ...(version !== undefined && { version }),
+    ...(standby !== undefined && { standby: standby.about }),
+    ...(rollout !== undefined && { rollout }),
+  };
+}
+
+type ReachableVoter = Pick<PeerState, 'unfit' | 'keeps' | 'version' | 'standby'>;
+
+/** How many of the reachable voters may fail; negative if they are no quorum. */
+function tolerance(reachable: readonly ReachableVoter[], quorum: number): number {
+  const lasting = reachable.filter(({ unfit }) => unfit !== DISK_FULL);
+  const spare = Math.min(lasting.length - quorum, failuresToOutage(lasting, quorum) - 1);
+  return Math.min(reachable.length - quorum, Math.max(0, spare));
+}
+
+/** The fewest failures after which no remaining voter could serve clients. */
+function failuresToOutage(voters: readonly ReachableVoter[], quorum: number): number {
+  if (voters.some(({ keeps }) => keeps !== undefined))
+    return voters.filter(
+      ({ keeps }) => keeps !== undefined && !keeps.is_failing && keeps.problem === undefined,
+    ).length;
+  // Without the active version, a standby version takes over only with a majority whose responses match.
+  const alike = voters.filter(({ standby }) => standby?.is_alike === true && standby.is_blocked !== true);
+  const largest = Math.max(
+    0,
+    ...alike.map((one) => alike.filter(({ version }) => version === one.version).length),
+  );
+  return voters.filter(({ unfit }) => unfit === undefined).length + Math.max(0, largest - quorum + 1);
 }
 
 const ABSENT = { silent: 'silent', unheard: 'never heard', refused: 'refused' } as const;
@@ -235,9 +265,10 @@ export function whyUnfit(
 ): string | undefined {
   if (is_stopping) return STOPPING;
   if (state.catchup.installs) return 'it is receiving a snapshot';
+  if (no_substitute?.startsWith(DISK_FULL.replace('its', 'the')) === true) return DISK_FULL;
+  if (!runsActiveVersion(state)) return `version ${state.clients.answers.version ?? ''} is on standby`;
   if (state.proposer.reign === undefined && no_substitute !== undefined)
     return no_substitute.replace(/^the /, 'its ');
-  if (!runsActiveVersion(state)) return `version ${state.clients.answers.version ?? ''} is on standby`;
   return hasReadyApp(state) ? undefined : 'its application is not ready';
 }
 

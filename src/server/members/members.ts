@@ -80,7 +80,7 @@ export class Members {
         ? (this.changes.pendingElection ?? this.#address_changes.poll(peers))
         : { underWay, waitsFor };
     const { neighbours, version, standby, keeps, unanswered } = peers;
-    const around = { ...change, neighbours, version, standby, keeps, unanswered, clockAhead_ms };
+    const around = { ...change, neighbours, version, ...standby, keeps, unanswered, clockAhead_ms };
     return memberList(state, (peer) => peers.peerState(peer), this.handover.unfit, around);
   }
 

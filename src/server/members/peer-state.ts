@@ -1,5 +1,6 @@
 import { entry as entryOf, type Entry } from '../../core/types/ids.js';
 import type { Greeting } from '../../core/types/message.js';
+import { readRollout, type Rollout } from './rollout.js';
 
 /** The greeting fields that describe the sender's application. */
 export type AppReport = Pick<
@@ -10,6 +11,10 @@ export type AppReport = Pick<
   | 'next_version'
   | 'next_state'
   | 'standby'
+  | 'rollout'
+  | 'cutover_failure'
+  | 'lacks_save'
+  | 'serves_reads'
   | 'keeps'
   | 'time_ms'
   | 'later'
@@ -49,6 +54,12 @@ export interface PeerState {
   readonly next?: NextVersion | undefined;
   /** Set if it runs a standby version. */
   readonly standby?: Greeting['standby'];
+  readonly rollout?: Rollout | undefined;
+  /** Set by a leader whose last cutover failed. */
+  readonly cutover_failure?: string | undefined;
+  /** The features of its application, if reported. */
+  readonly lacks_save?: boolean | undefined;
+  readonly serves_reads?: boolean | undefined;
   /** Its state with respect to the managed program, if it has one. */
   readonly keeps?: Greeting['keeps'];
   /** Set if it was started with `--witness`. */
@@ -74,6 +85,7 @@ export function reportedBy(
 ): ReportedState {
   const { release, unfit, version, saved, silent_from, next_version, next_state, standby, keeps } = greeting;
   const { committed, witness, tiebreaker } = greeting;
+  const { cutover_failure, lacks_save, serves_reads } = greeting;
   const said = (text: string): string | undefined => (text === '' ? undefined : text);
   return {
     committed,
@@ -82,6 +94,10 @@ export function reportedBy(
     unfit: said(unfit),
     version: said(version),
     standby,
+    rollout: readRollout(greeting.rollout),
+    cutover_failure,
+    lacks_save,
+    serves_reads,
     keeps,
     ...(witness === true && { witness }),
     ...(tiebreaker && { tiebreaker }),

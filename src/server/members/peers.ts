@@ -39,6 +39,7 @@ import {
   type PeerState,
   type ReportedState,
 } from './peer-state.js';
+import { readRollout } from './rollout.js';
 import { listOf } from '../common/member-lists.js';
 import { VERSION } from '../common/version.js';
 import { afterTimeout } from '../common/platform.js';
@@ -215,9 +216,10 @@ export class Peers {
     return this.#options.application().keeps;
   }
 
-  /** The comparison summary of the local standby version; undefined if the local version is active. */
-  get standby(): string | undefined {
-    return this.#options.application().standby?.about;
+  /** This node's reports on its standby version; both are undefined if the local version is active. */
+  get standby(): Pick<PeerState, 'standby' | 'rollout'> {
+    const { standby, rollout } = this.#options.application();
+    return { standby, rollout: readRollout(rollout) };
   }
 
   /** Why the leader cannot serve requests; undefined or empty if no reason is known. */

@@ -1,10 +1,10 @@
 import { printable } from '../../common/logging.js';
-import { quorumSize } from '../../core/types/quorum.js';
 import type { MemberList, MemberStatus } from './member-list.js';
 import { list as listed } from './plan.js';
+import { describeRollout } from './rollout.js';
 
-/** Maximum displayed length of the leader's not-ready reason. */
-const MAX_REASON_LENGTH = 300;
+/** Maximum displayed length of a reason that another member reports. */
+const MAX_REASON_LENGTH = 500;
 
 /** Describes which application versions run where, if the versions reported by reachable members differ. */
 export function versionLines(list: MemberList): string[] {
@@ -22,11 +22,21 @@ export function versionLines(list: MemberList): string[] {
   if (others.length === 0) return [];
   const isThere = known.has(deciding);
   const first = `Version ${printable(deciding)} of the application ${isThere ? 'is active' : 'was active until now'}.`;
-  const { unanswered } = list;
-  if (isThere || unanswered === undefined)
-    return [first, ...others.flatMap(([version, members]) => describeStandby(version, members, list))];
-  const told = others.flatMap(([version, members]) => describeComparison(version, members) ?? []);
-  return [first, ...told, `No requests are served: ${printable(unanswered, MAX_REASON_LENGTH)}`];
+  const lines = [
+    first,
+    ...others.flatMap(([version, members]) => [
+      ...[describeComparison(version, members) ?? []].flat(),
+      ...describeRollouts(version, members),
+    ]),
+  ];
+  const { unanswered, may_fail } = list;
+  if (!isThere) {
+    const reason = printable(unanswered ?? '', MAX_REASON_LENGTH);
+    return unanswered === undefined ? lines : [...lines, `No requests are served: ${reason}`];
+  }
+  const [only, second] = known.get(deciding) ?? [];
+  if (only === undefined || second !== undefined || may_fail > 0) return lines;
+  return [...lines, `Only member ${only.id} runs the active version: the service stops if it fails.`];
 }
 
 /** Describes how a standby version's responses compare; undefined if its processes have not responded yet. */
@@ -58,26 +68,17 @@ function describeVersions(known: ReadonlyMap<string, readonly MemberStatus[]>): 
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
-function describeStandby(
-  version: string,
-  waiting: readonly MemberStatus[],
-  { members, deciding }: MemberList,
-): string[] {
-  const about = describeComparison(version, waiting);
-  const voters = members.filter(({ role }) => role === 'voter').length;
-  const lacking = quorumSize(voters) - waiting.filter(({ role }) => role === 'voter').length;
-  const ids = listed(waiting.map(({ id }) => id));
-  const when =
-    lacking > 0
-      ? `when ${lacking} more ${lacking === 1 ? 'member has' : 'members have'} it`
-      : 'as soon as these members are ready';
-  const name = about === undefined ? `Version ${printable(version)}` : 'It';
-  // If the application cannot start, the reason is shown in the member's own row.
-  const isReady = waiting.some(({ standby }) => standby !== undefined);
-  return [
-    ...(about === undefined ? [] : [about]),
-    `${name} ${isReady ? `becomes active ${when}` : 'is not ready to become active'}. ` +
-      `To cancel the upgrade, start ${waiting.length > 1 ? 'members' : 'member'} ` +
-      `${ids} with version ${printable(deciding ?? '')}.`,
-  ];
+/** Returns one line for each rollout state that the members with this version report. */
+function describeRollouts(version: string, members: readonly MemberStatus[]): string[] {
+  const ids = new Map<string, number[]>();
+  for (const { id, rollout } of members) {
+    // Earlier releases report no state.
+    const text =
+      rollout === undefined ? 'is on standby' : printable(describeRollout(rollout), MAX_REASON_LENGTH);
+    ids.set(text, [...(ids.get(text) ?? []), id]);
+  }
+  return [...ids].map(
+    ([text, group]) =>
+      `Version ${printable(version)} on ${group.length > 1 ? 'members' : 'member'} ${listed(group)} ${text}`,
+  );
 }

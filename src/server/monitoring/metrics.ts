@@ -1,5 +1,4 @@
 import type { MemberList, MemberStatus } from '../members/member-list.js';
-import { whyNoTakeover } from '../app/app-summary.js';
 import type { ProgramReport } from '../members/program-status.js';
 import type { AgentStatus } from './status.js';
 import type { DiskSpace } from './cluster-view.js';
@@ -206,7 +205,7 @@ function info(name: string, help: string, version: string | null | undefined): M
   return [{ type: 'gauge', name: `paxosd_${name}`, help, values }];
 }
 
-function application({ app, deciding = null, entries }: AgentStatus): Metric[] {
+function application({ app, deciding = null, rollout, entries }: AgentStatus): Metric[] {
   const waits = deciding !== null && app.version !== undefined && app.version !== deciding;
   const isHindered = 'obstacle' in app && app.obstacle !== null;
   const differs = 'differs_at' in app && app.differs_at !== undefined;
@@ -225,7 +224,7 @@ function application({ app, deciding = null, entries }: AgentStatus): Metric[] {
     gauge(
       'application_unfit',
       'Whether the standby version on this node is unable to become active.',
-      waits && whyNoTakeover(app) !== undefined,
+      rollout?.state === 'blocked',
     ),
     gauge(
       'application_ready',

@@ -20,8 +20,8 @@ import { StatusCollector } from './status-collector.js';
 
 const TICK_MS = 1_000;
 
-/** Interval between checks of free disk space, in ticks. */
-const DISK_EVERY = 10;
+/** With less free space than this, the data volume counts as full. */
+const MIN_FREE_BYTES = 1024 * 1024;
 
 /** The window over which the slowest flush is reported. */
 const FLUSH_S = 60;
@@ -52,7 +52,6 @@ export class Monitor {
   readonly #event_log: EventLog;
   readonly #collector: StatusCollector;
   #timer: NodeJS.Timeout | undefined;
-  #ticks = 0;
   #disk: DiskSpace | null = null;
   /** The last known leader. `#leads` is whether this node still leads. */
   #leader: AgentIndex | undefined;
@@ -85,6 +84,11 @@ export class Monitor {
   stop(): void {
     clearInterval(this.#timer);
     this.#collector.stop();
+  }
+
+  /** Whether the volume of the data directory was full at the last tick. */
+  get is_disk_full(): boolean {
+    return this.#disk !== null && this.#disk.size_bytes > 0 && this.#disk.free_bytes < MIN_FREE_BYTES;
   }
 
   /** Returns the cluster view as JSON. */
@@ -166,7 +170,7 @@ export class Monitor {
       flush_ms: this.#history.slowestFlush_ms(1),
       slow_ms: config.leader_timeout_ms * SLOW_FLUSH_SHARE,
     });
-    if (++this.#ticks % DISK_EVERY === 0) void this.#measureDisk();
+    void this.#measureDisk();
   }
 
   async #measureDisk(): Promise<void> {

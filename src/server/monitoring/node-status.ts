@@ -15,7 +15,8 @@ import type { MemberList } from '../members/member-list.js';
 import type { ReplicationPeers } from '../members/replication-peers.js';
 import type { Peers } from '../members/peers.js';
 import { versionLines } from '../members/version-lines.js';
-import type { ReadinessInputs } from './readiness.js';
+import type { Monitor } from './monitor.js';
+import { NO_SPACE, type ReadinessInputs } from './readiness.js';
 import type { Security } from '../common/security.js';
 import { statusOf, type AgentStatus } from './status.js';
 import { VERSION } from '../common/version.js';
@@ -27,7 +28,8 @@ export interface NodeSources {
   readonly snapshots: NodeSnapshots;
   readonly application: Application;
   readonly comparison: Comparison;
-  readonly versions: Pick<Versions, 'obstacle'>;
+  readonly versions: Pick<Versions, 'obstacle' | 'rollout'>;
+  readonly monitor: Pick<Monitor, 'is_disk_full'>;
   /** Returns this node's view of the members. */
   readonly list: () => MemberList;
   readonly listener: ClientListener;
@@ -45,14 +47,18 @@ export function readinessInputsOf({
   application,
   comparison,
   versions,
+  monitor,
   listener,
   peers,
 }: NodeSources): ReadinessInputs {
   const { summary: app, is_everywhere: follows } = application;
+  const other_version = versions.obstacle;
   return {
     app,
-    other_version: versions.obstacle,
-    no_substitute: whyNoSubstitute(app, { follows, is_compared: comparison.is_over }),
+    other_version,
+    no_substitute: monitor.is_disk_full
+      ? NO_SPACE
+      : (other_version ?? whyNoSubstitute(app, { follows, is_compared: comparison.is_over })),
     isFull: listener.isFull,
     obstacleOf: (peer) => peers.obstacleOf(peer),
   };
@@ -71,6 +77,7 @@ export function nodeStatus(state: AgentState, sources: NodeSources): AgentStatus
     snapshots: snapshots.status,
     ...readinessInputsOf(sources),
     versions: versionLines(sources.list()),
+    rollout: sources.versions.rollout,
     kept: replication.status,
     alarms: due.status,
     calls: calls.status,

@@ -26,6 +26,10 @@ const FULL = 'the limit on client connections is reached';
 export const NO_APPLICATION =
   'the cluster has an application, but this node runs none: start it with --app, or with --run, --keep and --front, like the others';
 
+/** `whyUnfit` recognizes the beginning of this text. */
+export const NO_SPACE =
+  'the data volume is full, so this node exits when its journal grows. Free space on it';
+
 /** These reasons reveal nothing that an unauthenticated client could use. */
 const PUBLIC_REASONS: ReadonlySet<string> = new Set([NO_LEADER, BEHIND, FULL, NOT_RUNNING]);
 

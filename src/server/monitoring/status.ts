@@ -5,6 +5,7 @@ import type { AgentIndex } from '../../core/types/ids.js';
 import { addressAt, indexOf } from '../../core/types/membership.js';
 import type { AgentState } from '../../core/state/state.js';
 import { whyNotServed, type KeptStatus } from '../members/program-status.js';
+import type { Rollout } from '../members/rollout.js';
 import type { JournalSize } from '../../journal/segment-writer.js';
 import type { AlarmsStatus } from '../time/format.js';
 import type { AppSummary } from '../app/app-summary.js';
@@ -45,6 +46,8 @@ export interface AgentStatus {
   readonly deciding?: string | null;
   /** Notes on differing application versions, for display. Absent in older releases. */
   readonly versions?: readonly string[];
+  /** Present if the local application version is not the active one. */
+  readonly rollout?: Rollout;
   /** The managed program and its database; absent if this node has none. */
   readonly kept?: KeptStatus;
   /** The application's alarms, reported by the leader. Absent in releases without alarms. */
@@ -108,6 +111,7 @@ export interface StatusSources extends ReadinessInputs {
   readonly journal: JournalStatus;
   readonly snapshots: Omit<SnapshotStatus, 'log_from'>;
   readonly versions: readonly string[];
+  readonly rollout?: Rollout | undefined;
   readonly kept: KeptStatus | undefined;
   readonly alarms: AlarmsStatus;
   readonly calls: CallsStatus | undefined;
@@ -130,7 +134,7 @@ export function statusOf(state: AgentState, sources: StatusSources): AgentStatus
   };
   const leader = knownLeader(state);
   const role = proposer.reign ? 'leader' : proposer.candidate ? 'candidate' : 'follower';
-  const { app, kept } = sources;
+  const { app, kept, rollout } = sources;
   const reason = whyNotReady(state, sources) ?? (kept?.holds_requests ? undefined : whyNotServed(kept));
   return {
     address: addressOf(config.self),
@@ -154,6 +158,7 @@ export function statusOf(state: AgentState, sources: StatusSources): AgentStatus
     app,
     deciding: learner.deciding?.version ?? null,
     versions: sources.versions,
+    ...(rollout !== undefined && { rollout: { state: rollout.state, reason: rollout.reason } }),
     ...(kept !== undefined && { kept }),
     alarms: sources.alarms,
     ...(sources.calls !== undefined && { calls: sources.calls }),

@@ -256,6 +256,11 @@ export class NodeSnapshots {
     );
   }
 
+  /** Saves a snapshot of the committed entries below `entry`. The application must have stopped there. */
+  saveBefore(entry: Entry): Promise<void> {
+    return this.#scheduler?.saveBefore(entry) ?? Promise.reject(new Error('the node has not started yet'));
+  }
+
   /**
    * Fetches a snapshot of entry `least` or later, preferably from the member `from`. Rejects with all reasons
    * if no member has one.

@@ -12,6 +12,7 @@ import type { Log } from '../../common/logging.js';
 import { DamagedStateError } from '../../snapshots/snapshot-objects.js';
 import { savedBytes, stateBytes, type Snapshots } from '../../snapshots/snapshots.js';
 import { nextConfiguration } from '../members/plan.js';
+import { learnerBefore } from './past-learner.js';
 
 /** Four segments, or about 270,000 small entries, which an application replays within seconds. */
 export const SNAPSHOT_LOG_BYTES = 64 * 1024 * 1024;
@@ -48,7 +49,7 @@ export interface SavingApp {
 
 export interface SnapshotSchedulerOptions {
   readonly state: AgentState;
-  readonly journal: Pick<Journal, 'appended' | 'bytesSince' | 'compact'>;
+  readonly journal: Pick<Journal, 'appended' | 'bytesSince' | 'compact' | 'readRange'>;
   readonly snapshots: Snapshots;
   readonly app: SavingApp;
   /** Minimum journal growth between snapshots. */
@@ -115,6 +116,21 @@ export class SnapshotScheduler {
     if (configuration === undefined) throw new Error('snapshots have not been enabled in the log yet');
     if (snapshots.newest?.entry === committed) return committed;
     const saving = this.#save(configuration, answers_from);
+    this.#busy = saving.catch(() => undefined).finally(() => (this.#busy = undefined));
+    return saving;
+  }
+
+  /** Saves a snapshot of the committed entries below `entry`. The application must have stopped there. */
+  async saveBefore(entry: Entry): Promise<void> {
+    await this.#busy;
+    const { state, journal, snapshots } = this.#options;
+    const save = async (): Promise<void> => {
+      const base = snapshots.newest && (await snapshots.read(snapshots.newest));
+      const learner = await learnerBefore(entry, state.config, base, journal);
+      if (learner.configuration === undefined) throw new Error('snapshots were not enabled at that entry');
+      await this.#save(learner.configuration, undefined, learner);
+    };
+    const saving = save();
     this.#busy = saving.catch(() => undefined).finally(() => (this.#busy = undefined));
     return saving;
   }
@@ -189,16 +205,20 @@ export class SnapshotScheduler {
     }
   }
 
-  async #save(configuration: Configuration, answers_from?: Entry): Promise<Entry> {
+  async #save(
+    configuration: Configuration,
+    answers_from?: Entry,
+    learner = this.#options.state.learner,
+  ): Promise<Entry> {
     const { state, journal, snapshots, app, dispatch, durable, log, now_ms } = this.#options;
     await snapshots.makeFolder();
     const began_ms = now_ms();
     dispatch({ type: 'saving' });
     // No await until `app.save` is called: the session table and the application's position must refer to the
     // same entry.
-    const { committed: entry } = state.learner;
+    const { committed: entry } = learner;
     const { given } = state.clients.answers;
-    const snapshot = snapshotOf(state, configuration, given.below(entry, answers_from));
+    const snapshot = snapshotOf({ learner }, configuration, given.below(entry, answers_from));
     const known = journal.appended;
     const draft = snapshots.begin(entry);
     try {

@@ -21,14 +21,17 @@ export class SnapshotSelector {
 
   /**
    * `isRight` filters the snapshots by entry. The result includes the state's size in `bytes` and the cached
-   * responses in `answers`, for clients that retry.
+   * responses in `answers`, for clients that retry. Without `mayFallBack`, load failures do not lead to an
+   * older snapshot: a standby version must prove that it can load the newest one.
    */
   async choose(
     isRight: (entry: Entry) => boolean = () => true,
+    mayFallBack = true,
   ): Promise<(LoadFile & Pick<Loadable, 'answers'> & { readonly bytes: number }) | undefined> {
     await this.repair?.beforeLoad();
     const whole = await this.snapshots.newestLoadable(
-      ({ app_file, entry }) => isRight(entry) && (this.#failures.get(app_file) ?? 0) < MAX_FAILURES,
+      ({ app_file, entry }) =>
+        isRight(entry) && (!mayFallBack || (this.#failures.get(app_file) ?? 0) < MAX_FAILURES),
     );
     // If all have failed, retry them all, because the program may have been replaced.
     if (whole === undefined) this.#failures.clear();

@@ -25,27 +25,19 @@ import {
 const EARLY_ENTRIES = 64;
 
 /** Maximum time that a cutover blocks clients. After that, the old version resumes. */
-const MAX_WAIT_MS = 3_000;
+export const MAX_WAIT_MS = 3_000;
 
 /**
- * Maximum time for members to load a large snapshot in the trial run. Clients are served during the trial,
- * but blocked about as long in the cutover.
+ * Maximum time for members to load a large snapshot in the trial run and to prestart a process. Clients are
+ * served meanwhile, but blocked in the cutover for about as long as loading took. Also the longest backoff.
  */
-const MAX_LARGE_MS = 60_000;
+const MAX_TRIAL_MS = 60_000;
 
 /** The cutover may take this many times as long as the trial run. */
 const TOLERANCE = 2;
 
-/** Maximum time for members to prestart a process. Clients are served meanwhile. */
-const PREPARE_MS = 10_000;
-
-/**
- * Exponential backoff after a failed cutover. `RETRY_UNAVAILABLE_MS` applies instead while no version serves
- * clients.
- */
-const RETRY_MIN_MS = 4_000;
-const RETRY_MAX_MS = 60_000;
-const RETRY_UNAVAILABLE_MS = 500;
+/** Delay before a step that blocks no client is repeated. */
+export const RETRY_MS = 500;
 
 const TOO_FEW = 'too few members loaded the snapshot in time';
 const OLD_MEMBER = 'a member runs an older release; upgrade it';
@@ -93,6 +85,8 @@ export class Cutover {
   #retry_at_ms = -Infinity;
   /** Number of consecutive failed cutovers. */
   #failures = 0;
+  /** The last failed cutover, for as long as a majority runs that version. */
+  #failure: { readonly version: string; readonly reason: string } | undefined;
   #next: NextVersion | undefined;
   #is_stopped = false;
 
@@ -104,6 +98,11 @@ export class Cutover {
   /** The version that is about to become active, if any. */
   get next(): NextVersion | undefined {
     return this.#next;
+  }
+
+  /** Why this leader's last cutover failed, if it is still pending. */
+  get failure(): string | undefined {
+    return this.#failure?.reason;
   }
 
   get is_under_way(): boolean {
@@ -132,6 +131,10 @@ export class Cutover {
     this.#waiter.poll();
     const { state, handOver, isSure, now_ms } = this.#options;
     const { reign } = state.proposer;
+    if (this.#failure !== undefined && !this.#isPending(this.#failure.version)) {
+      this.#failure = undefined;
+      this.#failures = 0;
+    }
     if (
       reign === undefined ||
       this.is_under_way ||
@@ -152,6 +155,13 @@ export class Cutover {
       case 'wait':
       case undefined:
     }
+  }
+
+  /** Whether this node leads, and a majority runs `version` although it is not active. */
+  #isPending(version: string): boolean {
+    const { state, voters } = this.#options;
+    if (state.proposer.reign === undefined || state.learner.deciding?.version === version) return false;
+    return this.#isMajority(voters().filter((voter) => voter.is_here && voter.version === version).length);
   }
 
   /**
@@ -177,12 +187,11 @@ export class Cutover {
   #begin(version: string): void {
     const { state, driver, greetAll, log, now_ms } = this.#options;
     this.#attempt = this.#cutOver(version)
-      .then(() => {
-        this.#failures = 0;
-      })
       .catch((error: unknown) => {
-        const again_ms = (): number => Math.min(RETRY_MAX_MS, RETRY_MIN_MS * 2 ** this.#failures++);
-        this.#retry_at_ms = now_ms() + (runsActiveVersion(state) ? again_ms() : RETRY_UNAVAILABLE_MS);
+        this.#failure = { version, reason: describeError(error) };
+        // The old version serves clients for longer than the next attempt may block them.
+        const backoff_ms = Math.min(MAX_TRIAL_MS, MAX_WAIT_MS * 2 ** ++this.#failures);
+        this.#retry_at_ms = now_ms() + (runsActiveVersion(state) ? backoff_ms : RETRY_MS);
         // A node that is shutting down does not resume proposals.
         if (!this.#is_stopped) driver.dispatch({ type: 'lead-on' });
         const text = `cutover to version ${version} of the application failed: ${describeError(error)}`;
@@ -229,11 +238,12 @@ export class Cutover {
     const takesState = saves() && this.#standbys(version).every(({ loads }) => loads);
     let ahead = { sent: entryOf(0), ms: 0 };
     if (takesState) {
-      ahead = await this.#sendAhead(version);
+      const trial = this.#deadline(MAX_TRIAL_MS, () => !this.#isPending(version));
+      ahead = await this.#sendAhead(version, trial);
       this.#next = { version, state: undefined };
       greetAll();
       const isPrepared = (): boolean => this.#isMajority(this.#fresh(version));
-      await this.#deadline(PREPARE_MS)(isPrepared, 'too few members started the new version in time');
+      await trial(isPrepared, 'too few members started the new version in time');
     }
     const wait = this.#deadline(Math.max(MAX_WAIT_MS, TOLERANCE * ahead.ms));
     this.#is_finished = false;
@@ -254,10 +264,9 @@ export class Cutover {
    * measures how long loading a snapshot takes, exposes members that cannot load one, and warms up the code
    * path. Resolves to the snapshot's entry and the duration.
    */
-  async #sendAhead(version: string): Promise<{ readonly sent: Entry; readonly ms: number }> {
+  async #sendAhead(version: string, wait: Wait): Promise<{ readonly sent: Entry; readonly ms: number }> {
     const { greetAll, now_ms } = this.#options;
     const began_ms = now_ms();
-    const wait = this.#deadline(MAX_LARGE_MS);
     const sent = await this.#save(undefined, wait);
     greetAll();
     const begun = (): number => this.#standbys(version).filter((one) => one.state >= sent).length;
@@ -267,7 +276,9 @@ export class Cutover {
 
   /** Saves a snapshot and resolves to its entry. Rejects on timeout. */
   async #save(answers_from: Entry | undefined, wait: Wait): Promise<Entry> {
-    const saving = this.#options.save(answers_from);
+    const saving = this.#options.save(answers_from).catch((error: unknown) => {
+      throw new Error(`the active version cannot save a snapshot: ${describeError(error)}`);
+    });
     let isSaved = false;
     const saved = saving.then(() => {
       isSaved = true;
@@ -306,17 +317,17 @@ export class Cutover {
     );
   }
 
-  /** Returns a `Wait` whose calls share one deadline and fail when this leadership term ends. */
-  #deadline(limit_ms: number): Wait {
+  /** Returns a `Wait` whose calls share one deadline, and fail when this leadership term ends or `isAbandoned`. */
+  #deadline(limit_ms: number, isAbandoned = (): boolean => false): Wait {
     const { state, now_ms } = this.#options;
     const end_ms = now_ms() + limit_ms;
     const round = state.proposer.reign?.round;
     const leads = (): boolean =>
       !this.#is_stopped && round !== undefined && state.proposer.reign?.round === round;
     return async (isOver, failure) => {
-      await this.#waiter.waitFor(() => isOver() || !leads(), Math.max(0, end_ms - now_ms()));
+      await this.#waiter.waitFor(() => isOver() || !leads() || isAbandoned(), Math.max(0, end_ms - now_ms()));
       if (!leads()) throw new Error('this node is no longer the leader');
-      if (!isOver()) throw new Error(failure);
+      if (!isOver()) throw new Error(isAbandoned() ? 'a majority no longer runs that version' : failure);
     };
   }
 
@@ -336,6 +347,7 @@ export class Cutover {
       is_here &&
       theirs === version &&
       standby?.is_fresh === false &&
+      standby.is_blocked !== true &&
       standby.state === from &&
       (from === committed || standby.agreed >= committed);
     return voters()
@@ -343,10 +355,12 @@ export class Cutover {
       .map(({ index }) => index);
   }
 
-  /** Returns the standby reports of the reachable members that run `version`. */
+  /** Returns the standby reports of the reachable members that run `version` and are not blocked. */
   #standbys(version: string): StandbyReport[] {
     const voters = this.#options.voters().filter((voter) => voter.is_here && voter.version === version);
-    return voters.flatMap(({ standby }) => standby ?? []);
+    return voters.flatMap(({ standby }) =>
+      standby === undefined || standby.is_blocked === true ? [] : standby,
+    );
   }
 
   /** Returns the number of members with a prestarted process of `version`. */
@@ -378,7 +392,7 @@ export class Cutover {
     if (!runsActiveVersion(state) || step?.kind !== 'take-over' || !this.#mayBegin(step.version)) return;
     this.#begin(step.version);
     await this.#attempt;
-    if (!runsActiveVersion(state))
+    if (state.learner.deciding?.version === step.version)
       await this.#waiter.waitFor(() => state.proposer.reign === undefined, state.config.leader_timeout_ms);
   }
 

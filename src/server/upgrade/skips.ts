@@ -10,9 +10,7 @@ import type { Peers } from '../members/peers.js';
 import { nextConfiguration } from '../members/plan.js';
 import type { Application } from '../app/application.js';
 import type { SentResponses } from '../app/divergence/sent-responses.js';
-
-/** If the skip is not chosen within this time, there is probably no quorum. */
-const MAX_WAIT_MS = 3_000;
+import { MAX_WAIT_MS } from './cutover.js';
 
 /** Interval between checks whether the skip has been chosen. */
 const POLL_MS = 10;

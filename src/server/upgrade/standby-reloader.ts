@@ -2,9 +2,7 @@ import { respectsSkips, mayBegin, type ActiveVersion, type Skip } from '../../co
 import type { AgentIndex, Entry } from '../../core/types/ids.js';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
-
-/** Delay before the same snapshot is tried again. */
-const RETRY_MS = 1_000;
+import { RETRY_MS } from './cutover.js';
 
 /** A snapshot that another member has. */
 export interface SavedState {

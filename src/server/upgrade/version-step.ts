@@ -1,7 +1,6 @@
 import type { AgentIndex, Entry } from '../../core/types/ids.js';
 import type { ActiveVersion } from '../../core/types/app-version.js';
 import { quorumSize } from '../../core/types/quorum.js';
-import { list } from '../members/plan.js';
 
 /** A node's report on its standby application (spec.md, "Greetings"). */
 export interface StandbyReport {
@@ -15,6 +14,8 @@ export interface StandbyReport {
   readonly loads: boolean;
   /** Whether it is a prestarted process that is waiting for its snapshot. */
   readonly is_fresh: boolean;
+  /** Whether it must not replace a running active version. */
+  readonly is_blocked?: boolean | undefined;
 }
 
 /** The leader's view of a voter. */
@@ -28,6 +29,9 @@ export interface VoterVersion {
   readonly version: string | undefined;
   /** Undefined if its version is active or its application is not connected. */
   readonly standby: StandbyReport | undefined;
+  /** The features of its application, if reported. */
+  readonly lacks_save?: boolean | undefined;
+  readonly serves_reads?: boolean | undefined;
 }
 
 /** The leader's next action concerning the active version. */
@@ -38,14 +42,13 @@ export type VersionStep =
   | { readonly kind: 'give-way'; readonly to: AgentIndex }
   /** Cut over: a majority runs this version and is able to continue. */
   | { readonly kind: 'take-over'; readonly version: string }
-  /** Do nothing. `why` is set if no requests can be served meanwhile. */
-  | { readonly kind: 'wait'; readonly why?: string };
+  | { readonly kind: 'wait' };
 
 /**
  * Whether an application stores its own state and cannot load a snapshot, so that it can only continue from
  * that state.
  */
-export function keepsOwnState({ state, loads }: StandbyReport): boolean {
+export function keepsOwnState({ state, loads }: Pick<StandbyReport, 'state' | 'loads'>): boolean {
   return state > 0 && !loads;
 }
 
@@ -53,8 +56,8 @@ export function keepsOwnState({ state, loads }: StandbyReport): boolean {
  * Whether a standby can succeed a running version: it loads snapshots, or has matched every response from the
  * start of the log.
  */
-function canFollow({ state, loads, is_alike }: StandbyReport): boolean {
-  return loads || (state === 0 && is_alike);
+function canFollow({ state, loads, is_alike, is_blocked }: StandbyReport): boolean {
+  return is_blocked !== true && (loads || (state === 0 && is_alike));
 }
 
 /** Chooses the next step from the voters' reports (spec.md, "Application versions"). */
@@ -82,21 +85,5 @@ export function nextVersionStep(
   const old = here.find((voter) => voter.version === version && !voter.is_unfit);
   if (old !== undefined) return { kind: 'give-way', to: old.index };
   if (isMajority(own, ({ is_alike }) => is_alike)) return { kind: 'take-over', version: own };
-  return { kind: 'wait', ...whyUnavailable(version, here) };
-}
-
-function whyUnavailable(version: string, here: readonly VoterVersion[]): { readonly why?: string } {
-  const old = here.find((voter) => voter.version === version);
-  if (old !== undefined)
-    return {
-      why: `member ${old.index + 1}, which runs version ${version} of the application, cannot lead yet`,
-    };
-  const versions = new Set(here.map((voter) => voter.version));
-  if (versions.size < 2) return {};
-  const ids = list(here.map(({ index }) => index + 1));
-  return {
-    why:
-      `no member runs the active version ${version} of the application, and members ${ids} run ` +
-      'different versions; if these are the same program, start them with the same --app-version',
-  };
+  return { kind: 'wait' };
 }

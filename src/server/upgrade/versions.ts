@@ -1,40 +1,48 @@
-import { runsActiveVersion } from '../../core/state/versions.js';
-import { isActiveVersion, type ActiveVersion } from '../../core/types/app-version.js';
+import { isBehind } from '../../core/liveness/catchup.js';
+import { knownLeader } from '../../core/liveness/election.js';
+import { knowsVersion, runsActiveVersion } from '../../core/state/versions.js';
+import { isActiveVersion } from '../../core/types/app-version.js';
 import type { AgentState } from '../../core/state/state.js';
 import { entry as entryOf, type AgentIndex, type Entry } from '../../core/types/ids.js';
 import type { Event } from '../../core/types/event.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { After } from '../../driver/ports.js';
 import { describeError } from '../../common/errors.js';
-import type { Log } from '../../common/logging.js';
-import type { AppReport } from '../members/peer-state.js';
+import { printable, type Log } from '../../common/logging.js';
+import { ConditionWaiter } from '../common/condition-waiter.js';
+import type { AppReport, NextVersion, PeerState } from '../members/peer-state.js';
 import { STOPPING } from '../members/member-list.js';
-import { list } from '../members/plan.js';
+import { describeRollout, type Rollout } from '../members/rollout.js';
 import type { Handover } from '../members/handover.js';
 import type { Peers } from '../members/peers.js';
-import type { NextVersion } from '../members/peer-state.js';
 import type { NodeSnapshots } from '../snapshots/node-snapshots.js';
 import type { Application } from '../app/application.js';
 import { StandbyReloader, wantedStates, type SavedState, type SnapshotFilter } from './standby-reloader.js';
 import { unansweredFrom, type UnansweredIndex } from './unanswered-index.js';
 import { describe, type Divergence } from '../app/divergence/standby.js';
-import { Cutover } from './cutover.js';
+import { failureOf } from '../app/app-summary.js';
+import { CrashSnapshot } from './crash-snapshot.js';
+import { Cutover, RETRY_MS } from './cutover.js';
+import {
+  firstMismatch,
+  MAX_ERROR_LENGTH,
+  rolloutState,
+  type RolloutState,
+  type StandbyProgress,
+} from './rollout-state.js';
 import type { VersionStep, VoterVersion } from './version-step.js';
 
 /**
- * Time limit for the final snapshot. A container is killed ten seconds after the stop signal, and the
- * application needs part of that to exit.
+ * Time limit for a cutover during shutdown, and for the final snapshot. A container is killed ten seconds
+ * after the stop signal, and the application needs part of that to exit.
  */
-const MAX_SAVE_MS = 5_000;
-
-/** Time limit for a cutover during shutdown. */
-const MAX_CUTOVER_MS = 4_000;
+const SHUTDOWN_STEP_MS = 4_500;
 
 /**
- * How long a stopping leader waits for outstanding responses. They never arrive if a majority has already
- * stopped.
+ * How long a stopping node waits for other nodes: for their own shutdown announcements, and for the votes on
+ * outstanding requests, which never arrive if a majority has already stopped.
  */
-const MAX_DRAIN_MS = 500;
+const SHUTDOWN_PEERS_MS = 500;
 
 /** A snapshot up to this size is saved within milliseconds. */
 const SMALL_STATE_BYTES = 4 * 1024 * 1024;
@@ -42,24 +50,8 @@ const SMALL_STATE_BYTES = 4 * 1024 * 1024;
 /** A stopping node may be made leader after its final snapshot and then has to save another. */
 const MAX_LAST_SAVES = 3;
 
-/** Time for other stopping nodes to announce their shutdown. */
-const OTHERS_MS = 200;
-
-/** Requests that are blocked for this long are reported, because the cause is not transient. */
-const BLOCKED_MS = 1_000;
-
-/**
- * The same delay while a member may still return or report the missing digests, which takes seconds on a busy
- * machine. Suggesting `paxosd rewrite` earlier could make an operator invalidate responses needlessly.
- */
-const MAX_REPORT_WAIT_MS = 10_000;
-
-/** Poll interval while the local version is a standby, and while it is active. */
+/** Poll interval during a rollout. Otherwise it is `RETRY_MS`. */
 const POLL_MS = 100;
-const IDLE_POLL_MS = 500;
-
-/** Retry interval for fetching the original response at a divergence. */
-const EXPLAIN_MS = 1_000;
 
 /** Poll interval during a cutover, when clients are waiting. */
 const FAST_POLL_MS = 5;
@@ -78,8 +70,17 @@ export interface VersionsOptions {
     | 'lacks_state'
     | 'refresh'
     | 'reload'
+    | 'features'
+    | 'replay_to'
+    | 'replaced_version'
+    | 'unsaved_crash'
+    | 'stopBefore'
+    | 'is_stopped'
   >;
-  readonly snapshots: Pick<NodeSnapshots, 'kept' | 'newest' | 'state_bytes' | 'copy' | 'saveNow'>;
+  readonly snapshots: Pick<
+    NodeSnapshots,
+    'kept' | 'newest' | 'state_bytes' | 'copy' | 'saveNow' | 'saveBefore'
+  >;
   readonly peers: Pick<Peers, 'peerState' | 'greetAll' | 'whyNotAll'>;
   readonly handover: Pick<Handover, 'is_under_way' | 'give'>;
   readonly unanswered_index: UnansweredIndex;
@@ -92,28 +93,28 @@ export interface VersionsOptions {
   readonly log: Log;
 }
 
-/** Why no requests can be served, and how long that must last before it is reported as permanent. */
-interface Blocker {
-  readonly why: string;
-  readonly after_ms: number;
-}
-
 /** Coordinates application upgrades on a node (spec.md, "Application versions"). */
 export class Versions {
   readonly #options: VersionsOptions;
   readonly #cutover: Cutover;
   readonly #reloader: StandbyReloader;
+  readonly #crash_snapshot: CrashSnapshot;
+  readonly #waiter: ConditionWaiter;
   #cancel: (() => void) | undefined;
   /** Whether the local standby was ready for the next entry at the last poll. */
   #was_ready = false;
   /** Earliest time of the next attempt to fetch the details of a divergence. */
   #explains_from_ms = -Infinity;
-  /** Why no requests can be served, and since when. */
-  #blocked: { readonly why: string; readonly since_ms: number; is_logged: boolean } | undefined;
+  /** A fingerprint of the comparison's progress and the reachable members, and when it last changed. */
+  #progress = { fingerprint: '', since_ms: 0 };
+  /** The last rollout state that was logged. */
+  #logged: string | undefined;
 
   constructor(options: VersionsOptions) {
     const { state, application, snapshots, peers, handover, driver, drawHex, after, now_ms, log } = options;
     this.#options = options;
+    this.#crash_snapshot = new CrashSnapshot(options);
+    this.#waiter = new ConditionWaiter(after);
     this.#cutover = new Cutover({
       state,
       driver,
@@ -147,8 +148,8 @@ export class Versions {
   start(): void {
     const { state, application, after } = this.#options;
     const isSoon = this.#cutover.is_under_way || this.#next !== undefined;
-    const isCalm = runsActiveVersion(state) && !application.waits;
-    this.#cancel = after(isSoon ? FAST_POLL_MS : isCalm ? IDLE_POLL_MS : POLL_MS, () => {
+    const isCalm = runsActiveVersion(state) && !application.waits && this.#crash_snapshot.entry === undefined;
+    this.#cancel = after(isSoon ? FAST_POLL_MS : isCalm ? RETRY_MS : POLL_MS, () => {
       this.#poll();
       this.start();
     });
@@ -160,16 +161,17 @@ export class Versions {
    */
   async beforeStop(): Promise<void> {
     const { state, application, snapshots, log } = this.#options;
-    await this.#wait(MAX_CUTOVER_MS, this.#cutover.beforeStop());
+    await this.#wait(SHUTDOWN_STEP_MS, this.#cutover.beforeStop());
     this.#cutover.stop();
+    await this.#waiter.waitFor(() => this.#crash_snapshot.entry === undefined, SHUTDOWN_STEP_MS);
     if (!application.can_save || state.learner.configuration === undefined) return;
     // Other nodes may be stopping at the same time. Saving a small snapshot is faster than finding out.
     const isSmall = snapshots.state_bytes <= SMALL_STATE_BYTES;
-    if (!isSmall) await this.#wait(OTHERS_MS);
+    if (!isSmall) await this.#wait(SHUTDOWN_PEERS_MS);
     if (!isSmall && !this.#isNeeded) return;
     for (let saves = 0; saves < MAX_LAST_SAVES; saves++) {
       // Drain first: a response sent after the snapshot would have to be reproduced by the new version.
-      await this.#cutover.rest(MAX_DRAIN_MS);
+      await this.#cutover.rest(SHUTDOWN_PEERS_MS);
       if (snapshots.newest >= state.learner.committed) return;
       const saved = snapshots.saveNow().then(
         () => undefined,
@@ -178,7 +180,7 @@ export class Versions {
           log('warn', 'state-not-saved', text);
         },
       );
-      await this.#wait(MAX_SAVE_MS, saved);
+      await this.#wait(SHUTDOWN_STEP_MS, saved);
       // Repeat if another stopping node has made this one leader, because clients may have received more
       // responses.
       if (state.proposer.reign === undefined) return;
@@ -209,11 +211,26 @@ export class Versions {
     });
   }
 
-  /** The first entry at which the local standby diverges or cannot be verified, if any. */
-  get #differs_from(): Entry | undefined {
-    const { life, unknown } = this.#options.application.standby;
-    const first = life?.first?.entry;
-    return first === undefined ? unknown : entryOf(Math.min(first, unknown ?? first));
+  /** The current run of the local standby, if one is connected. */
+  get #run(): StandbyProgress | undefined {
+    const { standby, summary, replay_to } = this.#options.application;
+    const { life, unverified = Infinity } = standby;
+    if (life === undefined) return undefined;
+    // While clients are served, the digests of the latest responses are always in transit.
+    const isOverdue = unverified < replay_to || !standby.is_alike || !this.#isServed;
+    const loads = 'saves' in summary && summary.saves;
+    return {
+      state: life.state,
+      loads,
+      differs_at: life.first?.entry,
+      unverified: isOverdue ? standby.unverified : undefined,
+    };
+  }
+
+  /** Whether the leader runs the active version. */
+  get #isServed(): boolean {
+    const { learner, proposer } = this.#options.state;
+    return proposer.reign === undefined && isActiveVersion(learner.deciding, this.#leader?.version);
   }
 
   /**
@@ -224,7 +241,7 @@ export class Versions {
     const { state, application } = this.#options;
     const { version, standby } = application;
     const { life } = standby;
-    const differs_from = this.#differs_from;
+    const differs_from = firstMismatch(this.#run);
     if (runsActiveVersion(state)) return 'the leader runs the active version, so there is nothing to rewrite';
     if (life === undefined || version === undefined || differs_from === undefined)
       return "the leader's application has not finished replaying the log; try again when it has";
@@ -238,68 +255,69 @@ export class Versions {
     return this.#cutover.step;
   }
 
-  /** Why this leader cannot serve requests because of its application version, if that is the case. */
+  /** The rollout state of this node; undefined if its version is the active one. */
+  get rollout(): RolloutState | undefined {
+    const { state, application, now_ms } = this.#options;
+    const { deciding } = state.learner;
+    const { version, summary, standby, is_fresh } = application;
+    if (deciding === undefined || version === undefined || runsActiveVersion(state)) return undefined;
+    const leads = state.proposer.reign !== undefined;
+    const isCurrent = leads ? knowsVersion(state) : !isBehind(state);
+    const obstacle = 'obstacle' in summary ? summary.obstacle : 'no application is connected';
+    return rolloutState({
+      version,
+      active_version: deciding.version,
+      is_replaced: application.replaced_version === version,
+      leader: isCurrent ? knownLeader(state) : undefined,
+      voters: this.#voters,
+      run: this.#run,
+      failure: failureOf(summary),
+      startup: obstacle ?? (this.#reloader.is_due ? 'fetching the newest snapshot' : undefined),
+      crashed_at: standby.crashed_at,
+      is_announced: is_fresh || this.#next?.version === version,
+      cutover_failure: leads ? this.#cutover.failure : this.#leader?.cutover_failure,
+      stalled_ms: this.#fingerprint === this.#progress.fingerprint ? now_ms() - this.#progress.since_ms : 0,
+    });
+  }
+
+  /** Why this node is not ready because of its application version, if that is the case. */
   get obstacle(): string | undefined {
-    const { state, application } = this.#options;
-    const { deciding } = state.learner;
-    if (deciding === undefined || runsActiveVersion(state) || state.proposer.reign === undefined)
-      return undefined;
-    const { version = '' } = application;
-    const found = this.#blocker(deciding);
-    if (found !== undefined && this.#lasted_ms(found) >= found.after_ms) return found.why;
-    return `version ${version} of the application is replacing ${deciding.version}`;
+    const { rollout } = this;
+    const isReady = rollout?.state === 'able' && this.#options.state.proposer.reign === undefined;
+    return rollout === undefined || isReady ? undefined : this.#describe(rollout);
   }
 
-  #lasted_ms({ why }: Blocker): number {
-    return why === this.#blocked?.why ? this.#options.now_ms() - this.#blocked.since_ms : 0;
+  #describe(rollout: Rollout): string {
+    return `version ${this.#options.application.version ?? ''} of the application ${describeRollout(rollout)}`;
   }
 
-  #blocker(deciding: ActiveVersion): Blocker | undefined {
-    const { version = '', standby } = this.#options.application;
-    const { step } = this.#cutover;
-    const voters = this.#voters;
-    if (step?.kind === 'wait' && step.why !== undefined) {
-      const isSaid = voters.every((voter) => !voter.is_here || voter.version !== undefined);
-      return { why: step.why, after_ms: isSaid ? 0 : MAX_REPORT_WAIT_MS };
-    }
-    const entry = this.#differs_from;
-    if (entry === undefined) return undefined;
-    const isOtherwise = standby.life?.first?.entry === entry;
-    const answers = isOtherwise
-      ? `${version} diverges at entry ${entry}`
-      : `no reachable member knows the response that clients received for entry ${entry}`;
-    // An unreachable member may have the old program or a newer snapshot, or may confirm that no response was
-    // sent.
-    const silent = voters.flatMap(({ index, is_here }) => (is_here ? [] : index + 1));
-    const rewrite = `paxosd rewrite ${entry}`;
-    const advice =
-      silent.length === 0
-        ? `Start one member with the old program, or type: ${rewrite}`
-        : `Start member ${list(silent)} again, or one member with the old program (as a last resort: ${rewrite})`;
-    const isKnown = isOtherwise && voters.every((voter) => voter.is_here && voter.version !== undefined);
-    return {
-      why: `no reachable voter runs version ${deciding.version} of the application, and ${answers}. ${advice}`,
-      after_ms: isKnown && !this.#reloader.is_due ? BLOCKED_MS : MAX_REPORT_WAIT_MS,
-    };
+  get #fingerprint(): string {
+    const members = this.#voters.map(({ is_here, version }) => is_here && version);
+    return JSON.stringify([this.#run, members]);
   }
 
-  /** Logs a blocker once it has persisted, for operators who watch only the log. */
+  /** Logs each change of the rollout state, and sends it to the peers. */
   #report(): void {
-    const { state, log, now_ms } = this.#options;
-    const { deciding } = state.learner;
-    const found = this.obstacle === undefined || deciding === undefined ? undefined : this.#blocker(deciding);
-    if (found?.why !== this.#blocked?.why)
-      this.#blocked = found && { why: found.why, since_ms: now_ms(), is_logged: false };
-    const impeded = this.#blocked;
-    if (found === undefined || impeded === undefined || impeded.is_logged) return;
-    if (this.#lasted_ms(found) < Math.max(found.after_ms, BLOCKED_MS)) return;
-    impeded.is_logged = true;
-    log('warn', 'obstacle', `cannot serve requests: ${found.why}`);
+    const { state, peers, log, now_ms } = this.#options;
+    const fingerprint = runsActiveVersion(state) ? '' : this.#fingerprint;
+    if (fingerprint !== this.#progress.fingerprint) this.#progress = { fingerprint, since_ms: now_ms() };
+    const { rollout } = this;
+    const isOutage = rollout?.state === 'blocked' && state.proposer.reign !== undefined;
+    const key = rollout?.state === 'blocked' ? `${isOutage} ${rollout.reason}` : rollout?.state;
+    if (key === this.#logged) return;
+    this.#logged = key;
+    peers.greetAll();
+    if (rollout === undefined) return;
+    const text = this.#describe(rollout);
+    if (isOutage) log('warn', 'obstacle', `cannot serve requests: ${text}`);
+    else if (rollout.state === 'blocked') log('warn', 'rollout', text, { state: rollout.state });
+    else log('info', 'rollout', text, { state: rollout.state });
   }
 
   stop(): void {
     this.#cancel?.();
     this.#cutover.stop();
+    this.#waiter.stop();
   }
 
   #poll(): void {
@@ -313,9 +331,11 @@ export class Versions {
     if (isReady && !this.#was_ready) peers.greetAll();
     this.#was_ready = isReady;
     this.#cutover.poll();
-    this.#report();
     this.#prepare();
     this.#reloader.poll();
+    this.#crash_snapshot.poll();
+    this.#waiter.poll();
+    this.#report();
   }
 
   /** Fetches the details of the first divergence, for display. */
@@ -324,15 +344,20 @@ export class Versions {
     const { first } = application.standby.life ?? {};
     // Retried, because no leader may be known yet or it may not have the response.
     if (first === undefined || first.told !== undefined || now_ms() < this.#explains_from_ms) return;
-    this.#explains_from_ms = now_ms() + EXPLAIN_MS;
+    this.#explains_from_ms = now_ms() + RETRY_MS;
     application.standby.explain(first.entry, await explain(first.entry));
+  }
+
+  /** The last report of the leader, if another node leads. */
+  get #leader(): PeerState | undefined {
+    const { state, peers } = this.#options;
+    const { leader } = state.election;
+    return leader === undefined ? undefined : peers.peerState(leader);
   }
 
   /** The version that the leader has announced for a cutover. */
   get #next(): NextVersion | undefined {
-    const { state, peers } = this.#options;
-    const { leader } = state.election;
-    return leader === undefined ? undefined : peers.peerState(leader).next;
+    return this.#leader?.next;
   }
 
   /** Prestarts a process of the next version, which waits for the cutover snapshot. */
@@ -340,7 +365,7 @@ export class Versions {
     const { application } = this.#options;
     const next = this.#next;
     const isMeant = next !== undefined && next.version === application.version;
-    const canLoad = application.waits && this.appReport.standby?.loads === true;
+    const canLoad = application.waits && this.#standbyReport?.loads === true;
     if (isMeant && next.state === undefined && canLoad) application.refresh();
     // The cutover was abandoned.
     if (!isMeant && application.is_fresh) application.reload();
@@ -348,7 +373,7 @@ export class Versions {
 
   /** Whether the local standby could execute the next entry. */
   get #isReady(): boolean {
-    const { standby } = this.appReport;
+    const standby = this.#standbyReport;
     return standby !== undefined && standby.agreed >= this.#options.state.learner.committed;
   }
 
@@ -375,47 +400,63 @@ export class Versions {
 
   /** The application state to include in greetings. */
   get appReport(): AppReport {
-    const { state, application, snapshots, unanswered_index } = this.#options;
-    const { version = '', standby, is_fresh } = application;
-    const { next } = this.#cutover;
+    const { application, snapshots, unanswered_index } = this.#options;
+    const { next, failure } = this.#cutover;
     const { from } = unanswered_index;
-    const { life } = standby;
-    const { summary } = application;
-    const done = 'saves' in summary ? summary.done : null;
-    const isThere = life !== undefined && 'saves' in summary && summary.busy !== 'loading' && done !== null;
-    const waiting = isThere && {
-      state: life.state,
-      agreed: standby.agreed(entryOf(done)),
-      is_alike: standby.is_alike,
-      loads: summary.saves,
-      is_fresh: false,
-      about: describe(standby.seen, state.learner.deciding?.version, version),
-    };
-    const fresh = { state: entryOf(0), agreed: entryOf(0), is_alike: true, loads: true, is_fresh, about: '' };
+    const { rollout } = this;
+    const standby = this.#standbyReport;
     return {
-      version,
+      version: application.version ?? '',
       saved: snapshots.newest,
       silent_from: from === undefined ? 0 : from + 1,
       next_version: next?.version ?? '',
       next_state: next?.state === undefined ? 0 : next.state + 1,
-      ...(is_fresh ? { standby: fresh } : waiting !== false && { standby: waiting }),
+      ...application.features,
+      ...(standby && { standby: { ...standby, ...(rollout?.is_veto && { is_blocked: true }) } }),
+      ...(rollout && { rollout: { state: rollout.state, reason: rollout.reason } }),
+      ...(failure !== undefined && { cutover_failure: printable(failure, MAX_ERROR_LENGTH) }),
+    };
+  }
+
+  get #standbyReport(): AppReport['standby'] {
+    const { state, application } = this.#options;
+    const { version, standby, summary, is_fresh } = application;
+    const { life } = standby;
+    if (is_fresh)
+      return { state: entryOf(0), agreed: entryOf(0), is_alike: true, loads: true, is_fresh, about: '' };
+    if (life === undefined || !('saves' in summary) || summary.busy === 'loading' || summary.done === null)
+      return undefined;
+    return {
+      state: life.state,
+      agreed: standby.agreed(entryOf(summary.done)),
+      is_alike: standby.is_alike,
+      loads: summary.saves,
+      is_fresh,
+      about: describe(standby.seen, state.learner.deciding?.version, version),
     };
   }
 
   get #voters(): VoterVersion[] {
-    const { state, peers } = this.#options;
-    const { version, standby } = this.appReport;
+    const { state, peers, application } = this.#options;
     return state.learner.membership.voters.map((index) => {
       if (index === state.config.self)
         return {
           index,
           is_here: true,
           is_unfit: false,
-          version: version === '' ? undefined : version,
-          standby,
+          version: application.version,
+          standby: this.#standbyReport,
         };
-      const { is_present: is_here, unfit, version: theirs, standby: waiting } = peers.peerState(index);
-      return { index, is_here, is_unfit: unfit !== undefined, version: theirs, standby: waiting };
+      const { is_present, unfit, version, standby, lacks_save, serves_reads } = peers.peerState(index);
+      return {
+        index,
+        is_here: is_present,
+        is_unfit: unfit !== undefined,
+        version,
+        standby,
+        lacks_save,
+        serves_reads,
+      };
     });
   }
 
@@ -446,6 +487,8 @@ export class Versions {
     const { state, application, snapshots } = this.#options;
     const { is_fresh, lacks_state, standby } = application;
     const { deciding, skips } = state.learner;
+    // Restarting would not help a standby that cannot load snapshots.
+    if (this.#run?.loads === false && !runsActiveVersion(state)) return undefined;
     return wantedStates({
       is_fresh,
       lacks_state,

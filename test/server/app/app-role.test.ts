@@ -25,7 +25,7 @@ class Harness {
       skips: () => [],
       next: () => entry(20),
       divergence: new DivergenceHandler({
-        ...{ ...common, check: new ResponseCheck(told), leads: () => false, path: '' },
+        ...{ ...common, check: new ResponseCheck(told), leads: () => false, onChanged: () => undefined },
         log: () => undefined,
       }),
       standby: new Standby(told),

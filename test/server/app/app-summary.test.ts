@@ -26,7 +26,7 @@ describe('server, what of the application stands in the way of a request', () =>
     [
       'an entry that ends it',
       { state: 'failing', failing_entry: entry(4) },
-      'the application crashes repeatedly at entry 4: it exited with code 3. Fix it, or type: paxosd skip 4',
+      'the application crashes repeatedly at entry 4: it exited with code 3. Fix it or roll it back, or type: paxosd skip 4',
     ],
     [
       'an entry that ends another version',

@@ -4,8 +4,8 @@ import { versionLines } from '../../../src/server/members/version-lines.js';
 
 /** What people are told of voters that run these versions. */
 function told(
-  about: string | null | Pick<MemberList, 'deciding' | 'unanswered'>,
-  ...members: readonly Pick<MemberStatus, 'version' | 'standby'>[]
+  about: string | null | Partial<Pick<MemberList, 'deciding' | 'unanswered' | 'may_fail'>>,
+  ...members: readonly Pick<MemberStatus, 'version' | 'standby' | 'rollout'>[]
 ): string[] {
   const here = { role: 'voter', presence: 'here', state: '', behind: 0, last_heard_ms_ago: 0 } as const;
   const list: MemberList = {
@@ -43,26 +43,21 @@ describe('server, what is said of versions', () => {
     expect(told(null, {}, {}, {}), 'a cluster without an application').to.eql([]);
   });
 
-  it('says how another version does, and when it takes over', () => {
-    expect(told('old', old, old, { ...next, standby: 'matches 3 of 3 responses' })).to.eql([
+  it('shows the comparison and the rollout state of a standby version', () => {
+    const rollout = { state: 'able', reason: 'it becomes active when 1 more member runs it' } as const;
+    expect(told('old', old, old, { ...next, standby: 'matches 3 of 3 responses', rollout })).to.eql([
       'Version old of the application is active.',
       'Version new matches 3 of 3 responses',
-      'It becomes active when 1 more member has it. To cancel the upgrade, start member 3 with version old.',
+      'Version new on member 3 is able to take over: it becomes active when 1 more member runs it',
     ]);
   });
 
-  it('says only when it takes over, while fresh processes of it have answered nothing', () => {
-    const fresh = { ...next, standby: '' };
-    expect(told('old', old, fresh, fresh)).to.eql([
+  it('groups members with the same state, and warns if one member alone can serve', () => {
+    const blocked = { ...next, standby: '', rollout: { state: 'blocked', reason: 'it crashed' } } as const;
+    expect(told({ deciding: 'old', may_fail: 0 }, old, blocked, blocked)).to.eql([
       'Version old of the application is active.',
-      'Version new becomes active as soon as these members are ready. To cancel the upgrade, start members 2 and 3 with version old.',
-    ]);
-  });
-
-  it('promises no takeover by a version whose application isn’t there', () => {
-    expect(told('old', old, old, next)).to.eql([
-      'Version old of the application is active.',
-      'Version new is not ready to become active. To cancel the upgrade, start member 3 with version old.',
+      'Version new on members 2 and 3 is blocked: it crashed',
+      'Only member 1 runs the active version: the service stops if it fails.',
     ]);
   });
 
@@ -72,6 +67,7 @@ describe('server, what is said of versions', () => {
     expect(told({ deciding: 'old', unanswered }, waits, waits, waits)).to.eql([
       'Version old of the application was active until now.',
       'Version new matches 1 of 2 responses; the first difference is at entry 2',
+      'Version new on members 1, 2 and 3 is on standby',
       `No requests are served: ${unanswered}`,
     ]);
   });

@@ -263,7 +263,7 @@ describe('monitoring: StatusCollector', () => {
     expect(versions).to.eql([
       'Version old of the application is active.',
       'Version new matches 8 of 8 responses',
-      'It becomes active when 1 more member has it. To cancel the upgrade, start member 3 with version old.',
+      'Version new on member 3 is on standby',
     ]);
     expect(troubles).to.eql([]);
     const reason =

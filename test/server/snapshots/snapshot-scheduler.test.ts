@@ -53,7 +53,8 @@ class World {
   }
 
   #build(): void {
-    const journal: Pick<Journal, 'appended' | 'bytesSince' | 'compact'> = {
+    const journal: Pick<Journal, 'appended' | 'bytesSince' | 'compact' | 'readRange'> = {
+      readRange: () => Promise.resolve([]),
       appended: position(0),
       bytesSince: (from) => (this.state.learner.committed - from) * ENTRY_BYTES,
       compact: (first) => {

@@ -33,6 +33,15 @@ describe('the state that an application begins with (spec.md, "Snapshots")', () 
     expect(chosen).to.deep.equal([20, 20, 20, 10, 10, 10, 20]);
   });
 
+  it('stays the newest one for a standby version', async () => {
+    const { states } = saved();
+    for (let run = 0; run < 5; run++) {
+      const state = await states.choose(undefined, false);
+      expect(state?.file).to.equal('s20.app');
+      states.failed(state!);
+    }
+  });
+
   it('stays the newest one where the application ended for another reason', async () => {
     const { states } = saved();
     for (let life = 0; life < 5; life++) expect((await states.choose())?.file).to.equal('s20.app');

@@ -57,6 +57,10 @@ class Harness {
     this.answer(1);
   }
 
+  get failure(): string | undefined {
+    return this.#takeover.failure;
+  }
+
   async pass(ms: number): Promise<void> {
     this.#now_ms += ms;
     for (const timer of this.#timers.filter(({ at_ms }) => at_ms <= this.#now_ms)) timer.run();
@@ -163,6 +167,17 @@ describe('server, another version takes over', () => {
     expect(harness.takesRequests).to.equal(false);
     await harness.pass(3_000);
     expect(harness.takesRequests).to.equal(true);
+  });
+
+  it('reports a failed attempt for as long as a majority runs that version', async () => {
+    const harness = new Harness();
+    await harness.hear(undefined, undefined);
+    harness.save = () => Promise.reject(new Error('not JSON'));
+    await harness.hear({}, {});
+    await harness.hear({}, {});
+    expect(harness.failure).to.equal('the active version cannot save a snapshot: not JSON');
+    await harness.hear({}, undefined);
+    expect(harness.failure).to.equal(undefined);
   });
 
   it('would be seen to do so with a state that one member has', async () => {

@@ -61,19 +61,18 @@ describe('server, the next step of versions', () => {
       step('old', 'old', ['new', { standby }], ['new', { standby }]);
     expect(without(ALIKE)).to.eql({ kind: 'take-over', version: 'new' });
     expect(without({ ...ALIKE, is_alike: false })).to.eql(WAIT);
+    expect(without({ ...ALIKE, loads: true, is_blocked: true })).to.eql(WAIT);
   });
 
   it('gives way to a member that has the version that decides', () => {
     expect(step('old', 'new', 'new', 'old')).to.eql({ kind: 'give-way', to: 2 });
-    const why = 'member 3, which runs version old of the application, cannot lead yet';
-    expect(step('old', 'new', 'new', ['old', { is_unfit: true }])).to.eql({ kind: 'wait', why });
+    expect(step('old', 'new', 'new', ['old', { is_unfit: true }])).to.eql(WAIT);
   });
 
   it('goes on without that version only where all answers are alike', () => {
     const alike = { standby: ALIKE };
     expect(step('old', ['new', alike], ['new', alike], 'new')).to.eql({ kind: 'take-over', version: 'new' });
     expect(step('old', 'new', 'new', 'new')).to.eql(WAIT);
-    const { why } = step('old', 'new', 'third', 'fourth') as { why?: string };
-    expect(why).to.contain('no member runs the active version old').and.to.contain('--app-version');
+    expect(step('old', ['new', alike], ['third', alike], ['fourth', alike])).to.eql(WAIT);
   });
 });

@@ -8,6 +8,8 @@ import { NOTHING_REPORTED, type PeerState } from '../../../src/server/members/pe
 import { digestOf } from '../../../src/server/app/divergence/digests.js';
 import { OneAgent } from '../../support/one-agent.js';
 
+const CONNECTED = { state: 'connected', next: 1, done: 1, unanswered: 0, hanging_entry: null } as const;
+
 /** A leader that came back with `new`, as all others did; clients were answered by `old`. */
 class Harness {
   now_ms = 0;
@@ -33,7 +35,14 @@ class Harness {
       state,
       application: {
         ...{ version: 'new', is_version_sure: true, waits: true, can_save: false, standby, is_fresh: false },
-        ...{ summary: { state: 'none' }, lacks_state: false },
+        ...{
+          summary: { ...CONNECTED, obstacle: null },
+          lacks_state: false,
+          features: {},
+          replay_to: entry(1),
+        },
+        ...{ replaced_version: undefined, unsaved_crash: undefined, is_stopped: false },
+        stopBefore: () => undefined,
         refresh: () => undefined,
         reload: () => undefined,
       },
@@ -41,6 +50,7 @@ class Harness {
         ...{ kept: [], newest: entry(0), state_bytes: 0 },
         copy: () => Promise.resolve(),
         saveNow: () => Promise.resolve(entry(0)),
+        saveBefore: () => Promise.resolve(),
       },
       peers: {
         peerState: (peer) => this.#peerState(peer),
@@ -57,7 +67,7 @@ class Harness {
         return () => undefined;
       },
       now_ms: () => this.now_ms,
-      log: (_level, _code, text) => this.log.push(text),
+      log: (level, code) => this.log.push(`${level} ${code}`),
     });
     this.versions.start();
     this.#poll = () => poll();
@@ -78,38 +88,39 @@ class Harness {
   }
 }
 
-describe('server, why no version answers', () => {
-  const TAKES_OVER = 'version new of the application is replacing old';
+describe('a leader whose version is not active', () => {
+  const COMPARING =
+    'version new of the application is being compared: waiting for reports from the other members';
 
-  it('has nobody give answers up while members may still say what clients were told', () => {
+  it('does not suggest a rewrite while members may still report the missing digests', () => {
     const harness = new Harness();
-    expect(harness.versions.obstacle).to.equal(TAKES_OVER);
-    expect(harness.after(9_000)).to.equal(TAKES_OVER);
-    expect(harness.log).to.eql([]);
+    expect(harness.versions.obstacle).to.equal(COMPARING);
+    expect(harness.after(9_000)).to.equal(COMPARING);
+    expect(harness.log).to.eql(['info rollout']);
     expect(harness.after(1_000)).to.match(
-      /no reachable member knows .* entry 0\. Start one member with the old program, or type: paxosd rewrite 0$/,
+      /is blocked: .*no reachable member knows .* entry 0\. Start one member with version old, or type: paxosd rewrite 0$/,
     );
-    expect(harness.log).to.have.length(1);
+    expect(harness.log).to.eql(['info rollout', 'warn obstacle']);
     harness.told.set(0, digestOf('mine'));
-    expect(harness.after(0), 'a member has said it').to.equal(TAKES_OVER);
+    expect(harness.after(0), 'a member has reported it').to.equal(COMPARING);
   });
 
-  it('takes nobody for one with another version who has yet to say his own', () => {
+  it('waits for a member that has yet to report its version', () => {
     const harness = new Harness();
+    harness.told.set(0, digestOf('mine'));
     harness.unsaid.add(2);
-    expect(harness.after(9_000)).to.equal(TAKES_OVER);
-    expect(harness.after(1_000)).to.match(/members 1, 2 and 3 run different versions/);
+    expect(harness.after(9_000)).to.equal(COMPARING);
+    expect(harness.after(1_000)).to.match(/no majority runs this version/);
   });
 
-  it('says it soon where all are here, and the answer is another one for certain', () => {
+  it('reports a divergence at once if all members are reachable', () => {
     const harness = new Harness();
     harness.told.set(0, digestOf('another'));
-    expect(harness.after(900)).to.equal(TAKES_OVER);
-    expect(harness.after(100)).to.match(/diverges at entry 0\. .*, or type: paxosd rewrite 0$/);
+    expect(harness.after(0)).to.match(/diverges at entry 0\. .*, or type: paxosd rewrite 0$/);
     harness.away.add(2);
-    expect(harness.after(9_000), 'it may have the old program').to.equal(TAKES_OVER);
+    expect(harness.after(9_000), 'it may have the old program').to.equal(COMPARING);
     expect(harness.after(1_000)).to.match(
-      /Start member 3 again, or one member with the old program \(as a last resort: paxosd rewrite 0\)$/,
+      /Start member 3 again, or one member with version old \(as a last resort: paxosd rewrite 0\)$/,
     );
   });
 });

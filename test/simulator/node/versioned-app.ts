@@ -283,7 +283,9 @@ export class VersionedApp implements NodeApp, ChangingApp {
 
   get no_substitute(): string | undefined {
     const { summary, is_everywhere: follows } = this.#application;
-    return whyNoSubstitute(summary, { follows, is_compared: this.#comparison.is_over });
+    return (
+      this.#versions.obstacle ?? whyNoSubstitute(summary, { follows, is_compared: this.#comparison.is_over })
+    );
   }
 
   /** Prepares for a graceful shutdown while the peers keep running. */

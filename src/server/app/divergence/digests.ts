@@ -83,6 +83,9 @@ export function digestsFor(
 /** Replaces a checksum of 0, such as that of the empty string, because 0 means unknown. */
 const EMPTY = 1;
 
+/** The digest of a response that was too large to send. */
+export const TOO_LARGE = 2;
+
 /** CRC-32 of the unescaped response text, seeded with the digest of its scheduled actions. */
 export function digestOf(answer: Value, wishes = 0): number {
   return crc32(textOf(answer), wishes) || EMPTY;
@@ -107,7 +110,8 @@ export function digestAt(given: ResponseCache, entry: Entry): number {
   const sum = wishes === 0 ? rawSum(given.textOf(entry)) : undefined;
   if (sum !== undefined) return sum || EMPTY;
   const answer = given.get(entry);
-  return answer === undefined ? 0 : digestOf(answer, wishes);
+  if (answer !== undefined) return digestOf(answer, wishes);
+  return given.has(entry) ? TOO_LARGE : 0;
 }
 
 /** Computes the checksum of a raw JSON string; undefined if it must be parsed first. */

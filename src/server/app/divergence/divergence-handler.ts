@@ -15,8 +15,8 @@ export interface DivergenceHandlerOptions {
   readonly version: () => string | undefined;
   /** Restarts the application. */
   readonly reload: () => void;
-  /** The path of the response digest file. */
-  readonly path: string;
+  /** Called when the program is known to differ from the one that served the clients. */
+  readonly onChanged: () => void;
   readonly log: Log;
 }
 
@@ -104,7 +104,7 @@ export class DivergenceHandler {
   }
 
   #conclude(verdict: Verdict | undefined): void {
-    const { check, driver, reload, log, path } = this.#options;
+    const { check, driver, reload, log, onChanged } = this.#options;
     const { difference } = check;
     if (verdict === undefined || difference === undefined) return;
     const { entry, answer } = difference;
@@ -126,9 +126,10 @@ export class DivergenceHandler {
         return;
       case 'changed': {
         const advice =
-          'Start this node with the previous program or a compatible one. To accept ' +
-          `the different responses, stop this node, remove ${path}, and restart it`;
-        log('error', 'app-changed', `${what}. It will not serve clients. ${advice}`, details);
+          'The program or a dependency has changed, so it will not serve clients under this version. ' +
+          'Complete the rollout on the other nodes, or restore the previous program';
+        log('error', 'app-changed', `${what}. ${advice}`, details);
+        queueMicrotask(onChanged);
         driver.dispatch({ type: 'app-failed', reason: what });
       }
     }

@@ -100,6 +100,12 @@ export class ResponseCheck {
     return this.#verdict;
   }
 
+  /** Call when the application continues under another version, for which past suspicions do not count. */
+  reset(): void {
+    this.clear();
+    this.#suspicions = 0;
+  }
+
   /** Discards the recorded divergence and its verdict. */
   clear(): void {
     this.#difference = undefined;

@@ -3,6 +3,7 @@ import { entry as entryOf, type Entry } from '../../../core/types/ids.js';
 import type { Value } from '../../../core/types/value.js';
 import { mutants } from '../../../core/types/mutants.js';
 import { printable } from '../../../common/logging.js';
+import { digestOf, TOO_LARGE } from './digests.js';
 import { differenceAt, type Difference } from './response-check.js';
 import { type SentResponses } from './sent-responses.js';
 
@@ -43,8 +44,8 @@ interface StandbyRun {
   readonly answers: ResponseCache;
   /** Responses, in entry order, for which the digest that clients received is not known yet. */
   readonly waiting: Map<Entry, Difference>;
-  /** Whether some response can no longer be compared. */
-  is_incomplete: boolean;
+  /** The first entry that was dropped from `waiting` and so can no longer be compared. */
+  dropped: Entry | undefined;
   compared: number;
   different: number;
   first: Divergence | undefined;
@@ -58,13 +59,16 @@ export class Standby {
   #run: StandbyRun | undefined;
   /** Totals across runs, because a standby restarts from each new snapshot. */
   #seen: Seen = { ...NOTHING_SEEN };
+  /** The entry of the last crash. It counts once the active version is known to have responded to it. */
+  #crash: Entry | undefined;
+  #confirmed_crash: Entry | undefined;
 
   /** `told` supplies the digests of the responses that clients received. */
   constructor(private readonly told: Pick<SentResponses, 'get'>) {}
 
   /** Call when a standby connects with the state at entry `state`. `reads`: it supports reads. */
   begin(state: Entry, reads: boolean): void {
-    const figures = { is_incomplete: false, compared: 0, different: 0, first: undefined };
+    const figures = { dropped: undefined, compared: 0, different: 0, first: undefined };
     this.#run = { state, reads, answers: new ResponseCache(), waiting: new Map(), ...figures };
   }
 
@@ -75,6 +79,7 @@ export class Standby {
   /** Resets the totals after the active or the standby version has changed. */
   forget(): void {
     this.#seen = { ...NOTHING_SEEN };
+    this.#crash = this.#confirmed_crash = undefined;
   }
 
   /** The totals since the last `forget`. */
@@ -93,13 +98,29 @@ export class Standby {
     const life = this.#run;
     if (life === undefined) return;
     life.answers.keep(entry, answer, wishes);
-    // A response that is too large to forward has no digest.
-    if (answer === undefined) life.is_incomplete = true;
-    else life.waiting.set(entry, differenceAt(entry, answer, wishes));
+    const shown = answer === undefined ? { entry, answer: '(too large)' } : differenceAt(entry, answer);
+    life.waiting.set(entry, {
+      ...shown,
+      digest: answer === undefined ? TOO_LARGE : digestOf(answer, wishes),
+    });
     if (life.waiting.size <= MAX_WAITING) return;
     const [oldest] = life.waiting.keys();
     if (oldest !== undefined) life.waiting.delete(oldest);
-    life.is_incomplete = true;
+    life.dropped ??= oldest;
+  }
+
+  /** Call when the standby crashes repeatedly at an entry. */
+  crashed(entry: Entry): void {
+    this.#crash = entry;
+  }
+
+  /**
+   * The first entry that crashed this version although the active version executed it. A later run that
+   * starts from a snapshot after that entry proves nothing, so this persists until `forget`.
+   */
+  get crashed_at(): Entry | undefined {
+    if (this.#crash !== undefined && this.told.get(this.#crash) !== 0) this.#confirmed_crash ??= this.#crash;
+    return this.#confirmed_crash;
   }
 
   /**
@@ -140,9 +161,14 @@ export class Standby {
     return first;
   }
 
+  /** The first entry of this run that has not been compared, and may never be. */
+  get unverified(): Entry | undefined {
+    return this.#run?.dropped ?? this.unknown;
+  }
+
   /** Whether this run has no known divergence and no response was dropped from comparison. */
   get is_alike(): boolean {
-    return this.#run !== undefined && this.#run.first === undefined && !this.#run.is_incomplete;
+    return this.#run !== undefined && this.#run.first === undefined && this.#run.dropped === undefined;
   }
 
   /** Adds the request and the original response to a divergence. Both are fetched after it is detected. */
@@ -158,7 +184,7 @@ export class Standby {
   agreed(done: Entry): Entry {
     const life = this.#run;
     if (life === undefined) return entryOf(0);
-    if (life.is_incomplete) return life.state;
+    if (life.dropped !== undefined) return life.state;
     const [unknown = done] = life.waiting.keys();
     return entryOf(Math.max(life.state, Math.min(unknown, life.first?.entry ?? done, done)));
   }
@@ -176,6 +202,8 @@ export function describe({ compared, different, first }: Comparisons, deciding =
   const width = Math.max(deciding.length, own.length);
   const line = (version: string, text: string): string => `  ${version.padEnd(width)}  ${short(text)}`;
   const what = `${alike}; the first difference is at entry ${count(entry)}${asked === '' ? '' : `: ${short(asked)}`}`;
+  if (told === answer && told !== '')
+    return `${what}\n  The responses are equal, but their alarms or calls differ.`;
   return [what, ...(told === '' ? [] : [line(deciding, told)]), line(own, answer)].join('\n');
 }
 

@@ -100,10 +100,10 @@ export class AppExchange {
   withCopies(states: States): States {
     let chosen: LoadFile | undefined;
     return {
-      choose: async () => {
+      choose: async (...criteria) => {
         await this.#open();
         await this.removeCopy();
-        const state = await states.choose();
+        const state = await states.choose(...criteria);
         chosen = state;
         return state && { ...state, file: await this.#share(state.file) };
       },

@@ -95,6 +95,8 @@ export interface AppProcessOptions {
   readonly mustLoad?: AppRunOptions['mustLoad'];
   /** Detects changes of the program files during startup. */
   readonly watch?: AppRunOptions['watch'];
+  /** Whether another version is active, so that a crash affects no client. */
+  readonly isStandby?: () => boolean;
   readonly callbacks: AppProcessCallbacks;
   readonly log: Log;
   readonly timing?: Partial<AppProcessTiming>;
@@ -136,6 +138,8 @@ export interface AppStatus {
    * purpose after a healthy run.
    */
   readonly last_end: string;
+  /** Set if the previous run ended by itself. */
+  readonly has_failed?: true;
 }
 
 /**
@@ -179,6 +183,7 @@ export class AppProcess {
       failing_entry: this.#failing_entry,
       hanging_entry: app?.hanging,
       last_end: this.#lastEnd,
+      ...(this.#failedRuns > 0 && { has_failed: true }),
     };
   }
 
@@ -366,9 +371,12 @@ export class AppProcess {
     this.#crashes = entry === this.#crashEntry ? this.#crashes + 1 : 1;
     this.#crashEntry = entry;
     if (this.#crashes < CRASH_LOOP_THRESHOLD) return;
-    const text =
-      `the application has crashed ${this.#crashes} times at entry ${entry} and cannot serve ` +
-      `clients. Fix its handling of that request, or skip the entry: paxosd skip ${entry}`;
+    const advice =
+      this.#options.isStandby?.() === true
+        ? 'cannot become the active version. Fix its handling of that request'
+        : 'cannot serve clients. Restart all nodes with a version that handles that request, or skip the ' +
+          `entry: paxosd skip ${entry}`;
+    const text = `the application has crashed ${this.#crashes} times at entry ${entry} and ${advice}`;
     this.#report({ kind: 'failing', text, entry });
   }
 

@@ -1,8 +1,9 @@
 import { createHash } from 'node:crypto';
 import { open, realpath, stat } from 'node:fs/promises';
-import { basename, isAbsolute, resolve } from 'node:path';
+import { basename, dirname, isAbsolute, resolve } from 'node:path';
 import { printable } from '../../../common/logging.js';
 import { findProgram, type CommandOptions } from '../../../process/app-command.js';
+import { dependencyDigest } from '../../../process/dependencies.js';
 import {
   isInterpreter,
   filesOfArgument,
@@ -49,6 +50,8 @@ export const OWN_VERSIONS = { kvapp: 'kvapp-1', printapp: 'printapp-1' };
 /** The identity of the program that a command runs. */
 export interface AppVersion {
   readonly version: string;
+  /** The digest of its dependencies, and its version without them. Absent for a bundled application. */
+  readonly dependencies?: { readonly digest: string; readonly version_without: string };
   /** A warning and its remedy, if the version may miss changes to the program. */
   readonly note?: string;
 }
@@ -93,7 +96,28 @@ export class AppVersions {
     // A large directory next to a recognized program is assumed to hold data.
     const cut = named.find((each) => each.is_truncated && (each.is_program || !is_known));
     const note = cut === undefined ? (is_known ? undefined : NO_FILE) : tooMuch(cut);
-    return { version: await this.#sum(shown, files), ...(note !== undefined && { note }) };
+    const version_without = await this.#sum(shown, files);
+    const digest = await this.#dependencies(words, named);
+    const version =
+      digest === ''
+        ? version_without
+        : createHash('sha256').update(`${version_without} ${digest}`).digest('hex').slice(0, DIGITS);
+    return { version, dependencies: { digest, version_without }, ...(note !== undefined && { note }) };
+  }
+
+  async #dependencies(words: readonly string[], named: readonly ArgumentFiles[]): Promise<string> {
+    const programs = named.filter(({ is_program }) => is_program);
+    const interpreters = words
+      .filter((word) => isInterpreter(basename(word)))
+      .map((word) => findProgram(word.includes('/') ? resolve(this.#cwd, word) : word, this.#options));
+    return dependencyDigest({
+      files: programs.flatMap(({ files }) => files.map(({ name }) => name)),
+      directories: programs.map(({ path, word }) => (word === '' ? path : dirname(path))),
+      cwd: await realpath(this.#cwd).catch(() => this.#cwd),
+      executables: (await Promise.all(interpreters)).flatMap((found) =>
+        typeof found === 'string' ? [] : found,
+      ),
+    });
   }
 
   /** Returns the versions of the bundled applications, by file path. */

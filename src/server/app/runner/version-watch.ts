@@ -1,5 +1,5 @@
 import type { Log } from '../../../common/logging.js';
-import { AppVersions } from './app-version.js';
+import { AppVersions, type AppVersion } from './app-version.js';
 import type { CommandOptions } from '../../../process/app-command.js';
 
 export interface VersionWatchOptions {
@@ -24,6 +24,7 @@ export class VersionWatch {
   readonly #options: VersionWatchOptions;
   readonly #versions: AppVersions | undefined;
   #version: string | undefined;
+  #dependencies: AppVersion['dependencies'];
   #scanning: Promise<void> | undefined;
   /** The version at the last process start. */
   #started: string | undefined;
@@ -47,6 +48,11 @@ export class VersionWatch {
     return this.#version;
   }
 
+  /** The dependencies that `version` includes; undefined unless it was derived from files. */
+  get dependencies(): AppVersion['dependencies'] {
+    return this.#dependencies;
+  }
+
   /**
    * Whether the version is confirmed for the running process. A program may write to files that its command
    * names.
@@ -59,6 +65,7 @@ export class VersionWatch {
   async open(): Promise<void> {
     const found = await this.#find();
     this.#version ??= found?.version;
+    this.#dependencies = found?.dependencies;
     if (found?.note !== undefined) this.#options.log('info', 'app-version', found.note);
   }
 
@@ -83,8 +90,9 @@ export class VersionWatch {
 
   async #scan(): Promise<void> {
     if (this.#is_self_modifying) return;
-    const version = (await this.#find())?.version;
+    const { version, dependencies } = (await this.#find()) ?? {};
     if (version === undefined) return;
+    this.#dependencies = dependencies;
     if (version !== this.#started) this.#has_run = false;
     this.#started = version;
     this.#was_still = version === this.#changed;
@@ -126,7 +134,7 @@ export class VersionWatch {
     this.#options.onVersion?.(version);
   }
 
-  async #find(): Promise<Awaited<ReturnType<AppVersions['find']>> | undefined> {
+  async #find(): Promise<AppVersion | undefined> {
     try {
       return await this.#versions?.find();
     } catch (error) {

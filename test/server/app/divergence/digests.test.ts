@@ -45,7 +45,7 @@ describe('server, digests of answers (spec.md, "Response digests")', () => {
       [entry(1), new RawValue(Buffer.from('""'))],
       [entry(2), undefined],
     ]);
-    expect([0, 1, 2, 3].map((at) => digestAt(given, entry(at)))).to.deep.equal([1, 1, 0, 0]);
+    expect([0, 1, 2, 3].map((at) => digestAt(given, entry(at)))).to.deep.equal([1, 1, 2, 0]);
     expect(digestOf('')).to.equal(1);
   });
 

@@ -18,7 +18,8 @@ class Harness {
       check: new ResponseCheck(this.record),
       driver: {
         dispatch: (event) => {
-          if (event.type === 'app-attached') this.done.push(event.reads === true ? 'reads' : 'no reads');
+          if (event.type === 'app-attached')
+            this.done.push(event.reads_suspended === true ? 'no reads' : 'reads');
           else if (event.type === 'app-busy')
             this.done.push(event.busy ? 'others first' : 'as good as others');
           else this.done.push(event.type);
@@ -28,9 +29,8 @@ class Harness {
       done: () => entry(told.length),
       version: () => undefined,
       reload: () => this.done.push('begins anew'),
-      path: 'data/answers',
-      log: (level, code, text) =>
-        this.done.push(`${level} ${code}${text.includes('remove data/answers') ? ', and how' : ''}`),
+      onChanged: () => this.done.push('another version'),
+      log: (level, code) => this.done.push(`${level} ${code}`),
     });
   }
 
@@ -64,7 +64,7 @@ describe('server, what follows where an application answers otherwise than clien
     harness.divergence.detached();
     expect(await harness.life('a', 'x', 'new')).to.deep.equal(['a']);
     expect(harness.news).to.deep.equal([
-      ...['reads', 'no reads', 'others first', 'error app-changed, and how', 'app-failed'],
+      ...['reads', 'no reads', 'others first', 'error app-changed', 'app-failed', 'another version'],
     ]);
     expect(harness.divergence.obstacle).to.equal('the application diverges at entry 1');
   });

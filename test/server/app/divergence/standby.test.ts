@@ -1,7 +1,8 @@
 import { expect } from 'chai';
 import { entry } from '../../../../src/core/types/ids.js';
 import { withMutant } from '../../../../src/core/types/mutants.js';
-import { digestOf } from '../../../../src/server/app/divergence/digests.js';
+import { ResponseCache } from '../../../../src/core/collections/response-cache.js';
+import { digestAt, digestOf } from '../../../../src/server/app/divergence/digests.js';
 import { Standby } from '../../../../src/server/app/divergence/standby.js';
 import { MemoryRecord } from '../memory-record.js';
 
@@ -40,6 +41,34 @@ describe('server, an application that waits to take over', () => {
     expect(standby.seen.first?.entry).to.equal(1);
     standby.forget();
     expect(standby.seen).to.deep.equal({ compared: 0, different: 0 });
+  });
+
+  it('compares a response that was too large to send', () => {
+    const told = new MemoryRecord();
+    const sent = new ResponseCache([[entry(0), undefined]]);
+    told.set(entry(0), digestAt(sent, entry(0)));
+    for (const [answer, expected] of [
+      [undefined, 1],
+      ['small', 0],
+    ] as const) {
+      const standby = new Standby(told);
+      standby.begin(entry(0), false);
+      standby.take(entry(0), answer);
+      standby.compare(undefined);
+      expect(standby.agreed(entry(1))).to.equal(expected);
+    }
+  });
+
+  it('remembers a crash across runs, if the active version executed that entry', () => {
+    const told = new MemoryRecord();
+    const standby = new Standby(told);
+    standby.crashed(entry(3));
+    expect(standby.crashed_at, 'it may crash every version').to.equal(undefined);
+    told.set(entry(3), digestOf('a'));
+    standby.begin(entry(10), false);
+    expect(standby.crashed_at).to.equal(3);
+    standby.forget();
+    expect(standby.crashed_at).to.equal(undefined);
   });
 
   it('would be seen to take over with an answer that nobody knows', () => {

@@ -88,7 +88,7 @@ describe('the version of an application', () => {
         [folder, other].map((each) => find(each, command.replaceAll('HERE', each))),
       );
       expect(found[0], command).to.deep.equal(found[1]);
-      expect(Object.keys(found[0] ?? {}), command).to.deep.equal(['version']);
+      expect(found[0], command).not.to.have.property('note');
     }
   });
 
@@ -235,5 +235,48 @@ describe('the version of an application', () => {
       rules: 'aa09c44c',
       version: 'kvapp-1',
     });
+  });
+
+  const venv = (at: string, ...packages: readonly string[]): Files => ({
+    [`${at}/pyvenv.cfg`]: '',
+    [`${at}/bin/python3`]: '\x7fELF 3',
+    ...Object.fromEntries(
+      packages.map((name) => [`${at}/lib/python3.11/site-packages/${name}.dist-info/RECORD`, '']),
+    ),
+  });
+  const npm = (version: string, more = {}): Files => ({
+    'node_modules/.package-lock.json': JSON.stringify({
+      packages: { 'node_modules/fees': { version }, ...more },
+    }),
+  });
+
+  it('changes with a lock file or an installed package', async () => {
+    for (const [command, files, changes] of [
+      [
+        'python3 bank.py',
+        BANK,
+        [{ 'requirements.txt': 'a==1' }, { 'requirements.txt': 'a==2' }, { 'uv.lock': '' }],
+      ],
+      ['python3 bank.py', BANK, [venv('.venv', 'babel-2.11'), venv('.venv', 'babel-2.12')]],
+      ['../env/bin/python3 bank.py', { ...BANK, ...venv('../env') }, [venv('../env', 'babel-2.12')]],
+      ['node dist/bank.js', { 'dist/bank.js': '' }, [npm('1.0.0'), npm('1.0.1'), { 'yarn.lock': '' }]],
+    ] as const)
+      expect(new Set(await versions(command, files, changes)).size, command).to.equal(changes.length + 1);
+  });
+
+  it('ignores packages that differ between machines, and those of other languages', async () => {
+    const python = [venv('.venv', 'babel-2.11', 'pip-23.0'), npm('1.0.0'), { 'Cargo.lock': '' }];
+    const files = { ...BANK, ...venv('.venv', 'babel-2.11') };
+    expect(new Set(await versions('python3 bank.py', files, python)).size).to.equal(1);
+    const node = [npm('1.0.0', { 'node_modules/fsevents': { version: '2.0.0', optional: true } })];
+    expect(new Set(await versions('node bank.js', { 'bank.js': '', ...npm('1.0.0') }, node)).size).to.equal(
+      1,
+    );
+  });
+
+  it('is also reported without the dependencies, as release 0.3.0 computed it', async () => {
+    const { version } = await find(await folderOf(BANK), 'python3 bank.py');
+    const locked = await find(await folderOf({ ...BANK, 'requirements.txt': 'a==1' }), 'python3 bank.py');
+    expect(locked.dependencies?.version_without).to.equal(version);
   });
 });

@@ -1,0 +1,156 @@
+import { expect } from 'chai';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { itIfEvery } from '../faults/support/mode.js';
+import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
+import type { Cluster, TestNode } from '../support/cluster.js';
+import { eventually, PROJECT } from '../support/process.js';
+
+/** Responds with WORD and the number of requests. The second argument lists its features and defects. */
+const APP = `import { readFileSync, writeFileSync } from 'node:fs';
+import { runApp } from '${PROJECT}dist/clients/typescript/app.js';
+const [word, traits] = process.argv.slice(2);
+let count = 0;
+function handle(value) {
+  if (value === 'poison' && traits.includes('crashes')) process.exit(1);
+  return value === 'export' ? 'x'.repeat(1_100_000) : word + ' ' + ++count;
+}
+function save(path) {
+  if (traits.includes('cannot-save')) throw new Error('not serializable');
+  writeFileSync(path, String(count));
+}
+const state = { save, load: (path) => void (count = Number(readFileSync(path, 'utf8'))) };
+await runApp(handle, { ...(traits.includes('state') && { state }), ...(traits.includes('reads') && { read: () => String(count) }) });`;
+
+describe('integration: rollouts that go wrong', function () {
+  this.timeout(2 * TEST_TIMEOUT_MS);
+  const cluster = useClusters();
+  let directory = '';
+  before(() => {
+    directory = mkdtempSync(join(tmpdir(), 'paxosd-rollout-'));
+    mkdirSync(join(directory, 'app'));
+    writeFileSync(join(directory, 'app/app.mjs'), APP);
+  });
+  after(() => rmSync(directory, { recursive: true }));
+
+  const app = (word: string, traits = 'none'): string =>
+    `'${process.execPath}' '${directory}/app/app.mjs' ${word} ${traits}`;
+
+  async function ask(all: Cluster, value = 'next'): Promise<string> {
+    const client = all.client();
+    return (await client.request(value).finally(() => client.close())).value;
+  }
+
+  /** Starts a cluster and waits until the log names its version. */
+  async function start(nodes: number, command: string, ...flags: string[]): Promise<Cluster> {
+    const all = await cluster({ nodes, app: command, flags: ['--app-on', 'all', ...flags] });
+    await ask(all);
+    await Promise.all(all.nodes.map((node) => node.until('a version', ({ deciding }) => Boolean(deciding))));
+    return all;
+  }
+
+  async function restart(node: TestNode, command: string, ...flags: string[]): Promise<void> {
+    await node.process.end('SIGTERM');
+    await node.start('--app', command, ...flags);
+  }
+
+  /** Waits until `/readyz` reports that the rollout is blocked for this reason, and returns the text. */
+  function blocked(node: TestNode, reason: RegExp): Promise<string> {
+    return eventually(`${node.name} to be blocked by ${reason.source}`, async () => {
+      const { status, body } = await node.get('/readyz');
+      const text = String(body['reason']);
+      return status === 503 && text.includes('is blocked: ') && reason.test(text) ? text : undefined;
+    });
+  }
+
+  const ready = (node: TestNode): Promise<unknown> => node.until('readiness', (status) => status.ready);
+
+  it('continue from just before a crashing entry with another version', async () => {
+    const all = await start(1, app('seat', 'state,crashes'));
+    const node = all.nodes[0]!;
+    const poison = all.client().request('poison', { timeout_ms: TEST_TIMEOUT_MS });
+    await node.until(
+      'a crash loop',
+      (status) => 'failing_entry' in status.app && status.app.failing_entry !== null,
+    );
+    await restart(node, app('place', 'state'));
+    expect((await poison).value).to.equal('place 2');
+  });
+
+  itIfEvery('show a failed cutover in /readyz, the log and the member list', async () => {
+    const all = await start(3, app('seat', 'state,cannot-save'));
+    const { leader, followers } = await all.roles();
+    for (const node of followers) await restart(node, app('place', 'state'));
+    for (const node of followers) {
+      const text = await blocked(node, /cannot save a snapshot: .*not serializable/);
+      await eventually('the log line', () => node.process.stderr.includes(text) || undefined);
+    }
+    await eventually('the member list to show it', async () => {
+      const { stdout } = await all.command('members', leader.name);
+      return /on members \d and \d is blocked: .*not serializable/.test(stdout) || undefined;
+    });
+    expect(await ask(all)).to.equal('seat 2');
+  });
+
+  itIfEvery('remember a crash of the standby after the next snapshot', async () => {
+    const all = await start(3, app('seat', 'state'), '--snapshot-log-bytes', '65536');
+    const { follower } = await all.roles();
+    await restart(follower, app('seat', 'state,crashes'));
+    await ready(follower);
+    await ask(all, 'poison');
+    await blocked(follower, /crashed at entry/);
+    await eventually('a run from a later snapshot', async () => {
+      await ask(all, 'x'.repeat(20_000));
+      return (await follower.status())?.app.state === 'connected' || undefined;
+    });
+    await blocked(follower, /crashed at entry/);
+    expect(follower.process.stderr).not.to.include('paxosd skip');
+  });
+
+  itIfEvery('treat different responses under the same name as a new version', async () => {
+    const all = await start(3, app('seat', 'state'), '--app-version', 'one');
+    const { leader, followers } = await all.roles();
+    for (const node of followers) await restart(node, app('place', 'state'));
+    await eventually('a cutover', async () => {
+      await ask(all);
+      return (await leader.status())?.deciding === 'one+changed.1' || undefined;
+    });
+    await restart(leader, app('place', 'state'));
+    await Promise.all(all.nodes.map((node) => ready(node)));
+    await (await all.leader()).kill();
+    expect(await ask(all)).to.match(/^place /);
+  });
+
+  itIfEvery('replay a log with an oversized response and lost digests', async () => {
+    const all = await start(3, app('seat'));
+    const client = all.client();
+    expect(await client.request('export').catch((error: unknown) => error)).to.include({
+      code: 'answer-too-large',
+    });
+    // More requests than the session table remembers for one client.
+    for (let batch = 0; batch < 4; batch++)
+      await Promise.all(Array.from({ length: 100 }, () => client.request('x')));
+    await Promise.all(all.nodes.map((node) => node.kill()));
+    for (const node of all.nodes) rmSync(join(node.directory, 'answers'));
+    await Promise.all(all.nodes.map((node) => node.start()));
+    expect(await ask(all)).to.equal('seat 402');
+    for (const node of all.nodes) {
+      await restart(node, app('seat', 'state'));
+      await ready(node);
+    }
+    expect(await ask(all)).to.equal('seat 403');
+  });
+
+  itIfEvery('block a replay that could change reads, unless the version is declared equal', async () => {
+    const all = await start(3, app('seat', 'reads'));
+    const { follower } = await all.roles();
+    await restart(follower, app('seat', 'reads,state'));
+    const [, version = ''] = /--app-version (\w+)$/.exec(await blocked(follower, /results of reads/)) ?? [];
+    for (const node of all.nodes) {
+      await restart(node, app('seat', 'reads,state'), '--app-version', version);
+      await ready(node);
+    }
+    expect(await ask(all)).to.equal('seat 2');
+  });
+});

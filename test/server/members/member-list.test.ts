@@ -1,0 +1,43 @@
+import { expect } from 'chai';
+import { entry } from '../../../src/core/types/ids.js';
+import { DISK_FULL, memberList, whyUnfit } from '../../../src/server/members/member-list.js';
+import { NOTHING_REPORTED, type PeerState } from '../../../src/server/members/peer-state.js';
+import { NO_SPACE } from '../../../src/server/monitoring/readiness.js';
+import { OneAgent } from '../../support/one-agent.js';
+
+/** `may_fail` as reported by a healthy leader with these two peers. */
+function mayFail(...peers: readonly Partial<PeerState>[]): number {
+  const { state } = new OneAgent().lead();
+  const present = { ...NOTHING_REPORTED, refusal: undefined, is_present: true, heard_ms_ago: 0 };
+  return memberList(state, (peer) => ({ ...present, ...peers[peer - 1] }), undefined).may_fail;
+}
+
+function standby(
+  version: string,
+  changes: Partial<NonNullable<PeerState['standby']>> = {},
+): Partial<PeerState> {
+  const report = {
+    state: entry(0),
+    agreed: entry(0),
+    is_alike: true,
+    loads: true,
+    is_fresh: false,
+    about: '',
+  };
+  return { version, unfit: 'standby', standby: { ...report, ...changes } };
+}
+
+describe('the number of members that may fail', () => {
+  it('counts a standby version only if it could take over without the active one', () => {
+    expect(mayFail({}, standby('b'))).to.equal(1);
+    expect(mayFail(standby('b'), standby('b'))).to.equal(1);
+    expect(mayFail(standby('b'), standby('c'))).to.equal(0);
+    expect(mayFail(standby('b'), standby('b', { is_alike: false }))).to.equal(0);
+  });
+
+  it('does not count a voter whose data volume is full', () => {
+    expect(whyUnfit(new OneAgent().state, false, NO_SPACE)).to.equal(DISK_FULL);
+    expect(mayFail({}, { unfit: DISK_FULL })).to.equal(0);
+    expect(mayFail({ unfit: DISK_FULL }, { unfit: DISK_FULL }), 'they still vote').to.equal(0);
+  });
+});
