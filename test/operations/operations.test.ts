@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { itIfEvery } from '../faults/support/mode.js';
 import { needsPython } from '../support/python.js';
 import { launchSeed, type SeedOptions } from './launch.js';
 
@@ -16,6 +17,12 @@ const SEEDS: readonly Pick<SeedOptions, 'seed' | 'steps'>[] = [
   { seed: 6, steps: ['install', 'restore'] },
 ];
 
+/** These run only with FAULTS=every. */
+const SLOW_SEEDS: typeof SEEDS = [
+  { seed: 3, steps: ['install', 'rollout', 'rollout-dependency', 'rollout-unloadable'] },
+  { seed: 6, steps: ['install', 'rollout-crashing', 'rollout-rolled-back'] },
+];
+
 describe('operations: reported status matches behavior', function () {
   this.timeout(TIMEOUT_MS);
   needsPython();
@@ -23,10 +30,12 @@ describe('operations: reported status matches behavior', function () {
   beforeEach(() => (cleanup = new AbortController()));
   afterEach(() => cleanup.abort());
 
-  for (const { seed, steps = [] } of SEEDS)
-    it(`seed ${seed}: ${steps.join(', ')}`, async () => {
+  for (const one of [...SEEDS, ...SLOW_SEEDS]) {
+    const { seed, steps = [] } = one;
+    (SEEDS.includes(one) ? it : itIfEvery)(`seed ${seed}: ${steps.join(', ')}`, async () => {
       const options = { seed, steps, length: steps.length, has_releases: false };
       const { passed, report } = await launchSeed(options, cleanup.signal);
       if (!passed) expect.fail(report);
     });
+  }
 });

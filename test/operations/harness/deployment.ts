@@ -34,6 +34,10 @@ export interface CommandResult {
 /** The fields of `/status` that the test reads. */
 export interface NodeStatus {
   readonly role: string;
+  readonly ready: boolean;
+  readonly deciding?: string | null;
+  readonly rollout?: { readonly state: string };
+  readonly app: { readonly version?: string; readonly failing_entry?: number | null };
   readonly leader: string | null;
   readonly entries: { readonly chosen: number };
   readonly kept?: { readonly runs_on: string | null };

@@ -4,6 +4,7 @@ import { join as shellJoin } from 'shlex';
 import { LOOPBACK } from '../../support/cluster-ports.js';
 import { runToEnd } from '../../support/process.js';
 import { PROJECT } from '../../support/project.js';
+import { installApp, type AppRelease } from './app-release.js';
 import type { Build } from './builds.js';
 import { http } from './http.js';
 import type { Flags, Machine } from './machine.js';
@@ -59,15 +60,20 @@ export class SqliteService implements Service {
 
 /** kvapp under `--app`. Requests use HTTP, or kvclient for a release without `--http-requests`. */
 export class KeyValueService implements Service {
+  /** The release that a starting node runs instead of kvapp, and the number of releases so far. */
+  release: AppRelease | undefined;
+  releases = 0;
+
   /** `application` provides kvapp. An upgrade of paxosd leaves the application unchanged. */
   constructor(
     private readonly application: Build,
     private readonly token: () => string | undefined,
   ) {}
 
-  flags({ build }: Machine): Flags {
+  flags({ build, directory }: Machine): Flags {
+    const command = this.release && installApp(join(directory, 'app'), this.release);
     return {
-      '--app': shellJoin(this.application.tool('kvapp')),
+      '--app': shellJoin(command ?? this.application.tool('kvapp')),
       '--app-on': build.hasFlag('--app-on') ? 'all' : undefined,
       '--http-requests': build.hasFlag('--http-requests') || undefined,
     };

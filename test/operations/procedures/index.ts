@@ -5,11 +5,13 @@ import { MEMBERSHIP } from './membership.js';
 import { MISTAKES } from './mistakes.js';
 import type { Procedure } from './procedure.js';
 import { RESTARTS } from './restarts.js';
+import { ROLLOUTS } from './rollouts.js';
 
 /** Every procedure that a seed can select. */
 export const PROCEDURES: readonly Procedure[] = [
   ...INSTALLATION,
   ...RESTARTS,
+  ...ROLLOUTS,
   ...MEMBERSHIP,
   ...BACKUPS,
   ...KEYS,
