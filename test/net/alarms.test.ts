@@ -208,8 +208,9 @@ describe('net, an application that is told the time and hears later (spec.md, "A
 
     program = new Program(log, { saves: true }, { entry: entry(1), file: '/s', time_ms: 3, open });
     log.addOwn({ time_ms: 5, of: open[0]!.key });
-    await program.sent();
+    expect(await program.sent(), 'no entry before the load is acknowledged').to.have.length(1);
     expect(program.answer().load).to.equal('/s');
+    await program.sent();
     expect(program.answer()).to.include({ value: 'y', time_ms: 3 });
     expect((await program.sent())[0]).to.include({ value: 'a', later: true });
     expect(program.open).to.deep.equal([open[1]]);

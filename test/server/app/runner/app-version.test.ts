@@ -145,9 +145,9 @@ describe('the version of an application', () => {
     const folder = await folderOf({});
     const before = await find(folder, 'bank');
     await write(join(top, 'bin'), { bank: '\x7fELF c' });
-    expect(await find(folder, 'bank'))
-      .to.have.all.keys('version')
-      .and.not.to.deep.equal(before);
+    const after = await find(folder, 'bank');
+    expect(after).not.to.have.property('note');
+    expect(after.version).not.to.equal(before.version);
   });
 
   it('has to be given by hand where no file is named', async () => {
