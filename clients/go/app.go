@@ -271,6 +271,10 @@ func (app TimedApp) take(m *message, answers io.Writer) error {
 	var refusal AppError
 	if errors.As(err, &refusal) {
 		value = "error: " + refusal.Error()
+	} else if errors.Is(err, errActionLimit) {
+		fmt.Fprintf(os.Stderr, "the handler stopped at entry %d: %s\n", m.Entry, err)
+		value = "error: " + err.Error()
+		request.actions.fields(&answer)
 	} else if err != nil && m.Read {
 		// A read changes no state, so the process can continue. Clients do not receive the details.
 		fmt.Fprintf(os.Stderr, "%s: %s\n", readFailed, err)
@@ -319,7 +323,9 @@ func (app TimedApp) saveOrLoad(save, load string) (err error) {
 // attempt converts a panic to an error, so that earlier responses are still sent.
 func attempt(handle TimedHandler, value string, request TimedRequest) (answer string, err error) {
 	defer func() {
-		if reason := recover(); reason != nil {
+		if reason := recover(); reason == errActionLimit {
+			err = errActionLimit
+		} else if reason != nil {
 			err = fmt.Errorf("panic: %v\n%s", reason, debug.Stack())
 		}
 	}()

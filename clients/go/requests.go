@@ -26,15 +26,17 @@ type TimedRequest struct {
 // Later schedules an alarm that passes value to [TimedApp.Later] at the given time, or immediately if that is
 // in the past. An existing alarm with the same value is rescheduled. The zero time cancels it.
 func (r TimedRequest) Later(value string, at time.Time) {
-	r.actions.check()
-	r.actions.later = append(r.actions.later, alarm{literal(value), milliseconds(at)})
+	action := alarm{literal(value), milliseconds(at)}
+	r.actions.reserve(action)
+	r.actions.later = append(r.actions.later, action)
 }
 
 // Call makes the leader perform the call configured by --call NAME=… with value. [TimedApp.Later] receives
 // the result. After until, the outcome is "unknown". The zero time sets no limit.
 func (r TimedRequest) Call(name, value string, until time.Time) {
-	r.actions.check()
-	r.actions.call = append(r.actions.call, outboundCall{literal(name), literal(value), milliseconds(until)})
+	action := outboundCall{literal(name), literal(value), milliseconds(until)}
+	r.actions.reserve(action)
+	r.actions.call = append(r.actions.call, action)
 }
 
 func requestOf(m *message) TimedRequest {
@@ -46,8 +48,15 @@ func requestOf(m *message) TimedRequest {
 	return request
 }
 
-// A node rejects a response with more alarms and calls.
-const maxActions = 256
+// A node rejects a response with more alarms and calls, or with a longer line.
+const (
+	maxActions     = 256
+	maxActionBytes = 1300000
+)
+
+// errActionLimit is the panic of an alarm or call that does not fit into the response. If the handler does
+// not recover, the request fails and its earlier alarms and calls remain in effect.
+var errActionLimit = fmt.Errorf("one response can have at most %d alarms and calls, of %d bytes in total", maxActions, maxActionBytes)
 
 type alarm struct {
 	Value literal `json:"value,omitempty"`
@@ -64,17 +73,22 @@ type outboundCall struct {
 type pendingActions struct {
 	later []alarm
 	call  []outboundCall
+	bytes int
 	// The response has been sent, so later alarms and calls would be lost.
 	isOver bool
 }
 
-func (w *pendingActions) check() {
+// reserve counts an alarm or call against the limits.
+func (w *pendingActions) reserve(action any) {
 	if w == nil || w.isOver {
 		panic("Later and Call require a TimedApp and are allowed only while a value is handled, not in a read or afterwards")
 	}
-	if len(w.later)+len(w.call) == maxActions {
-		panic(fmt.Sprintf("one response can have at most %d alarms and calls", maxActions))
+	encoded, _ := json.Marshal(action) // every field can be encoded
+	size := len(encoded) + 1
+	if len(w.later)+len(w.call) == maxActions || w.bytes+size > maxActionBytes {
+		panic(errActionLimit)
 	}
+	w.bytes += size
 }
 
 // milliseconds converts a time for the wire, rounding up so that nothing fires early. Only the zero time

@@ -94,7 +94,7 @@ def answer(value: str, request: AppRequest) -> str:
 
 
 def answer_in_time(value: str, request: AppRequest) -> str:
-    for _ in range(257 if value == "many" else 1):
+    for _ in range(257 if value.startswith("many") else 1):
         request.later(value, request.time_ms + 5)
     request.later("old")
     request.call("c", value, request.time_ms + 7)

@@ -99,8 +99,8 @@ read_in_time() {
 
 answer_in_time() {
   local i times=1
-  [[ $1 != many ]] || times=257
-  for ((i = 0; i < times; i++)); do paxosd_later "$1" $((paxosd_time_ms + 5)); done
+  [[ $1 != many* ]] || times=257
+  for ((i = 0; i < times; i++)); do paxosd_later "$1" $((paxosd_time_ms + 5)) || return 0; done
   paxosd_later old
   paxosd_call c "$1" $((paxosd_time_ms + 7))
   paxosd_call d "$1"

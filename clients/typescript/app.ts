@@ -14,7 +14,7 @@ import {
   parseServers,
 } from './messages.js';
 import type { Received, ServerAddress } from './messages.js';
-import { PendingActions, type AppRequest, type TimedRequest } from './requests.js';
+import { ActionLimitError, PendingActions, type AppRequest, type TimedRequest } from './requests.js';
 
 /**
  * Handles one value and returns the response. It must be deterministic: the same values in the same order
@@ -339,7 +339,11 @@ function apply(
   }
   if (message.type !== MessageType.LogResponse) return undefined;
   const actions = application.later && actionsFor(message);
-  const onError = (error: unknown): string | undefined => answerLine(message, rejection(error, message));
+  const onError = (error: unknown): string | undefined => {
+    if (!(error instanceof ActionLimitError)) return answerLine(message, rejection(error, message));
+    process.stderr.write(`the handler stopped at entry ${message.entry}: ${error.message}\n`);
+    return answerLine(message, `error: ${error.message}`, actions);
+  };
   const onAnswer = (answer: unknown): string | undefined =>
     typeof answer === 'string'
       ? answerLine(message, answer, actions)

@@ -111,7 +111,7 @@ function readInTime(value: string, request: TimedRequest): string {
 
 function answerInTime(value: string, request: TimedRequest): string {
   const { time_ms, later, call } = request;
-  for (let i = 0; i < (value === 'many' ? 257 : 1); i++) later(value, time_ms + 5);
+  for (let i = 0; i < (value.startsWith('many') ? 257 : 1); i++) later(value, time_ms + 5);
   later('old');
   call('c', value, time_ms + 7);
   call('d', value);

@@ -35,8 +35,15 @@ export interface TimedRequest extends AppRequest {
   readonly call: (name: string, value: string, until_ms?: number) => void;
 }
 
-/** A node rejects a response with more alarms and calls. */
+/** A node rejects a response with more alarms and calls, or with a longer line. */
 const MAX_ACTIONS = 256;
+const MAX_ACTION_BYTES = 1_300_000;
+
+/**
+ * An alarm or call does not fit into the response. If the handler does not catch this, the request fails and
+ * its earlier alarms and calls remain in effect.
+ */
+export class ActionLimitError extends RangeError {}
 
 interface Alarm {
   readonly value: string;
@@ -54,6 +61,7 @@ export class PendingActions {
   readonly later: Alarm[] = [];
   readonly call: Call[] = [];
   #isOpen: boolean;
+  #bytes = 0;
 
   /** `isOpen` is false for a read, which cannot schedule anything. */
   constructor(isOpen: boolean) {
@@ -77,8 +85,16 @@ export class PendingActions {
     // JavaScript callers are not type-checked.
     if (!texts.every((text) => typeof text === 'string'))
       throw new TypeError('`later` and `call` take strings and a time in milliseconds');
-    if (this.later.length + this.call.length === MAX_ACTIONS)
-      throw new RangeError(`one response can have at most ${MAX_ACTIONS} alarms and calls`);
+  }
+
+  #add<Action extends Alarm | Call>(actions: Action[], action: Action): void {
+    const bytes = this.#bytes + Buffer.byteLength(JSON.stringify(action)) + 1;
+    if (this.later.length + this.call.length === MAX_ACTIONS || bytes > MAX_ACTION_BYTES)
+      throw new ActionLimitError(
+        `one response can have at most ${MAX_ACTIONS} alarms and calls, of ${MAX_ACTION_BYTES} bytes in total`,
+      );
+    this.#bytes = bytes;
+    actions.push(action);
   }
 
   /** The functions do not use `this`, so a handler can destructure the request. */
@@ -93,11 +109,11 @@ export class PendingActions {
       answer,
       later: (value, at_ms) => {
         this.#check([value]);
-        this.later.push({ value, at_ms: wholeTime(at_ms) });
+        this.#add(this.later, { value, at_ms: wholeTime(at_ms) });
       },
       call: (name, value, until_ms) => {
         this.#check([name, value]);
-        this.call.push({ name, value, until_ms: wholeTime(until_ms) });
+        this.#add(this.call, { name, value, until_ms: wholeTime(until_ms) });
       },
     };
   }

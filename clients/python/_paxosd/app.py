@@ -25,7 +25,7 @@ from .messages import (
     format_server,
     parse_server,
 )
-from .requests import AppRequest, PendingActions, request_of
+from .requests import ActionLimitError, AppRequest, PendingActions, request_of
 
 # Maximum batching delay, so that a slow handler does not hold back earlier responses.
 _MAX_BATCH_DELAY_S = 0.01
@@ -185,6 +185,9 @@ def _apply(message: Received, handlers: _Handlers) -> bytes:
             raise TypeError("the handler returned %s at entry %d, not a str" % (type(value).__name__, message.entry))
     except AppError as error:
         value, actions = "error: %s" % error, None
+    except ActionLimitError as error:
+        print("the handler stopped at entry %d: %s" % (message.entry, error), file=sys.stderr, flush=True)
+        value = "error: %s" % error
     except Exception as error:
         if not message.read:
             raise RuntimeError("the handler failed at entry %d" % message.entry) from error

@@ -3,10 +3,17 @@
 import math
 from typing import Any, Dict, List, NamedTuple, Optional
 
-from .messages import MAX_SAFE_INTEGER, Received
+from .messages import MAX_SAFE_INTEGER, Received, encode_line
 
-# A node rejects a response with more alarms and calls.
+# A node rejects a response with more alarms and calls, or with a longer line.
 MAX_ACTIONS = 256
+MAX_ACTION_BYTES = 1_300_000
+
+
+class ActionLimitError(ValueError):
+    """An alarm or call does not fit into the response. If the handler does not catch this, the request fails
+    and its earlier alarms and calls remain in effect.
+    """
 
 
 class PendingActions:
@@ -15,14 +22,20 @@ class PendingActions:
     def __init__(self) -> None:
         self.later: List[Dict[str, Any]] = []
         self.call: List[Dict[str, Any]] = []
+        self._bytes = 0
 
     def add(self, actions: List[Dict[str, Any]], at_ms: Optional[float], time: str, **texts: str) -> None:
         for name, text in texts.items():
             if not isinstance(text, str):
                 raise TypeError("%s must be a str, not %s" % (name, type(text).__name__))
-        if len(self.later) + len(self.call) == MAX_ACTIONS:
-            raise ValueError("one response can have at most %d alarms and calls" % MAX_ACTIONS)
-        actions.append({**texts, time: _whole(at_ms, time)})
+        action = {**texts, time: _whole(at_ms, time)}
+        size = len(encode_line(action))
+        if len(self.later) + len(self.call) == MAX_ACTIONS or self._bytes + size > MAX_ACTION_BYTES:
+            raise ActionLimitError(
+                "one response can have at most %d alarms and calls, of %d bytes in total" % (MAX_ACTIONS, MAX_ACTION_BYTES)
+            )
+        self._bytes += size
+        actions.append(action)
 
     def fields(self) -> Dict[str, Any]:
         """Returns the fields for the response message."""

@@ -1,7 +1,8 @@
 """Watches: reads whose response is sent again whenever it changes (clients/README.md, "Watches")."""
 
 import asyncio
-from typing import Callable, Dict, List, NamedTuple, Optional, Tuple
+from collections import deque
+from typing import Callable, Deque, Dict, List, NamedTuple, Optional, Tuple
 
 from .connection import ClusterInfo, Connection
 from .credentials import Credentials, advise
@@ -71,7 +72,8 @@ class WatchStream:
         self.closed = False
         self.error: Optional[DefiniteError] = None
         self._last: Optional[str] = None
-        self._newest: Optional[News] = None
+        # A deque, because `take` runs in another thread and must remove the result atomically.
+        self._newest: Deque[News] = deque(maxlen=1)
         self._connection: Optional[Connection] = None
         self._opening: Optional["asyncio.Task[None]"] = None
         self._timer: Optional[asyncio.TimerHandle] = None
@@ -88,8 +90,10 @@ class WatchStream:
 
     def take(self) -> Optional[News]:
         """Returns the latest undelivered result, if any. Thread-safe."""
-        newest, self._newest = self._newest, None
-        return newest
+        try:
+            return self._newest.pop()
+        except IndexError:
+            return None
 
     def close(self) -> None:
         self.closed = True
@@ -197,7 +201,8 @@ class WatchStream:
             return
         if self._deadline is not None:
             self._deadline.cancel()
-        self.entry, self._last, self._newest = news.entry, news.value, news
+        self.entry, self._last = news.entry, news.value
+        self._newest.append(news)
         self.wake()
 
     def _refused(self, code: str, text: str) -> None:

@@ -8,7 +8,7 @@ use std::{env, fmt, io, process};
 use crate::credentials::ClientFile;
 use crate::event_loop::next_line;
 use crate::message::{Line, Received, kind};
-use crate::request::{AppRequest, TimedRequest};
+use crate::request::{ACTION_LIMIT, AppRequest, TimedRequest};
 use crate::server::Server;
 use crate::transport::{self, reason_of};
 use crate::{Credentials, FatalError};
@@ -168,6 +168,10 @@ impl<S> App<S> {
             (Some(read), _) if message.read => read(state, value, request),
             _ => (self.handle)(state, value, request),
         }));
+        if answer.as_ref().is_err_and(|reason| reason.downcast_ref::<&str>() == Some(&ACTION_LIMIT)) {
+            eprintln!("the handler stopped at entry {}: {ACTION_LIMIT}", message.entry);
+            return Ok(Ok(format!("error: {ACTION_LIMIT}")));
+        }
         if answer.is_err() && message.read {
             // A read changes no state, so the process can continue. The panic hook has printed the details.
             eprintln!("{READ_FAILED}");

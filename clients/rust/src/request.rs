@@ -1,6 +1,7 @@
 //! The request metadata that an application receives, and the alarms and calls that it schedules.
 
 use std::cell::RefCell;
+use std::panic::panic_any;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::message::{Line, MAX_NUMBER, Received};
@@ -62,14 +63,20 @@ pub enum Outcome {
     Unknown,
 }
 
-/// A node rejects a response with more alarms and calls.
+/// A node rejects a response with more alarms and calls, or with a longer line.
 const MAX_ACTIONS: usize = 256;
+const MAX_ACTION_BYTES: usize = 1_300_000;
+
+/// The panic of an alarm or call that does not fit into the response. The request fails, and its earlier
+/// alarms and calls remain in effect.
+pub(crate) const ACTION_LIMIT: &str = "one response can have at most 256 alarms and calls, of 1300000 bytes in total";
 
 /// The encoded alarms and calls that an application requested while handling one value.
 #[derive(Debug, Default)]
 struct PendingActions {
     later: Vec<String>,
     call: Vec<String>,
+    bytes: usize,
 }
 
 impl<'a> TimedRequest<'a> {
@@ -95,12 +102,13 @@ impl<'a> TimedRequest<'a> {
         AppRequest { id: self.id, no: self.no, entry: self.entry, json: self.json }
     }
 
-    /// Schedules an alarm that is_transient `value` to the `later` handler at the given time, or immediately if
+    /// Schedules an alarm that passes `value` to the `later` handler at the given time, or immediately if
     /// that is in the past. An existing alarm with the same value is rescheduled. `None` cancels it.
     ///
     /// # Panics
     ///
-    /// In a read, or if one response has more than 256 alarms and calls.
+    /// In a read, or if one response has more than 256 alarms and calls or 1.3 MB of them. The latter
+    /// fails only the request.
     pub fn later(&self, value: &str, at: impl Into<Option<SystemTime>>) {
         let alarm = Line::inner().text("value", value).number("at_ms", milliseconds(at.into()));
         self.schedule(|actions| &mut actions.later, alarm);
@@ -111,7 +119,8 @@ impl<'a> TimedRequest<'a> {
     ///
     /// # Panics
     ///
-    /// In a read, or if one response has more than 256 alarms and calls.
+    /// In a read, or if one response has more than 256 alarms and calls or 1.3 MB of them. The latter
+    /// fails only the request.
     pub fn call(&self, name: &str, value: &str, until: impl Into<Option<SystemTime>>) {
         let call = Line::inner().text("name", name).text("value", value);
         self.schedule(|actions| &mut actions.call, call.number("until_ms", milliseconds(until.into())));
@@ -122,13 +131,18 @@ impl<'a> TimedRequest<'a> {
             self.actions.as_ref().expect("`later` and `call` are allowed only while a value is handled, not in a read");
         let mut actions = actions.borrow_mut();
         let count = actions.later.len() + actions.call.len();
-        assert!(count < MAX_ACTIONS, "one response can have at most {MAX_ACTIONS} alarms and calls");
-        list(&mut actions).push(action.close());
+        let action = action.close();
+        let bytes = actions.bytes + action.len() + 1;
+        if count == MAX_ACTIONS || bytes > MAX_ACTION_BYTES {
+            panic_any(ACTION_LIMIT);
+        }
+        actions.bytes = bytes;
+        list(&mut actions).push(action);
     }
 
     /// Adds the alarms and calls to the response.
     pub(crate) fn add_to(self, answer: Line) -> Line {
-        let PendingActions { later, call } = self.actions.map(RefCell::into_inner).unwrap_or_default();
+        let PendingActions { later, call, .. } = self.actions.map(RefCell::into_inner).unwrap_or_default();
         answer.list("later", &later).list("call", &call)
     }
 }

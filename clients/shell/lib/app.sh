@@ -8,7 +8,10 @@ _paxosd_handle='' _paxosd_reader='' _paxosd_save='' _paxosd_load='' _paxosd_late
 # The alarms and calls of the current response as JSON, and their count. The count is empty if nothing can be
 # scheduled.
 _paxosd_alarms='' _paxosd_calls='' _paxosd_actions=''
-readonly _PAXOSD_MAX_ACTIONS=256
+
+# A node rejects a response with more alarms and calls, or with a longer line.
+readonly _PAXOSD_MAX_ACTIONS=256 _PAXOSD_MAX_ACTION_BYTES=1300000
+_paxosd_action_bytes=0 _paxosd_is_full=0
 
 # Rejects the current value with the error $1, which becomes the response on every node.
 paxosd_refuse() {
@@ -17,11 +20,13 @@ paxosd_refuse() {
 
 # Schedules an alarm that passes the value $1 to the --later function at $2, in milliseconds since the Unix
 # epoch, or immediately if that is in the past. An existing alarm with the same value is rescheduled, or
-# cancelled if $2 is omitted.
+# cancelled if $2 is omitted. Like paxosd_call, it returns 1 if the response is full. The request then fails,
+# and its earlier alarms and calls remain in effect.
 paxosd_later() {
-  _paxosd_count_action "${2:-}"
+  _paxosd_check_action "${2:-}"
   paxosd_quote "$1"
   _paxosd_object value "$REPLY" at_ms "$_paxosd_at_ms"
+  _paxosd_reserve "$REPLY" || return 1
   _paxosd_alarms+=,$REPLY
 }
 
@@ -29,21 +34,28 @@ paxosd_later() {
 # receives the result. After $3, in milliseconds since the Unix epoch, the outcome is unknown.
 paxosd_call() {
   local name
-  _paxosd_count_action "${3:-}"
+  _paxosd_check_action "${3:-}"
   paxosd_quote "$1" && name=$REPLY
   paxosd_quote "$2"
   _paxosd_object name "$name" value "$REPLY" until_ms "$_paxosd_at_ms"
+  _paxosd_reserve "$REPLY" || return 1
   _paxosd_calls+=,$REPLY
 }
 
-# Counts an alarm or call and validates its time.
-_paxosd_count_action() {
+# Counts the encoded alarm or call $1 against the limits. Once one has been refused, so are all later ones.
+_paxosd_reserve() {
+  local LC_ALL=C
+  _paxosd_actions=$((_paxosd_actions + 1)) _paxosd_action_bytes=$((_paxosd_action_bytes + ${#1} + 1))
+  ((_paxosd_actions <= _PAXOSD_MAX_ACTIONS && _paxosd_action_bytes <= _PAXOSD_MAX_ACTION_BYTES)) || _paxosd_is_full=1
+  return "$_paxosd_is_full"
+}
+
+# Checks that an alarm or call is allowed, and validates its time.
+_paxosd_check_action() {
   local why=''
   _paxosd_at_ms=$1
   if [[ -z $_paxosd_actions ]]; then
     why='require --later and are allowed only while a value is handled, not in a read or afterwards'
-  elif ((_paxosd_actions++ == _PAXOSD_MAX_ACTIONS)); then
-    why="can be called at most $_PAXOSD_MAX_ACTIONS times for one response"
   elif [[ ! $1 =~ ^-?[0-9]*$ ]]; then
     why="take a time in milliseconds since 1970, not $1"
   elif [[ $1 == -* || $1 =~ ^0+$ ]]; then
@@ -157,11 +169,16 @@ _paxosd_apply() {
   [[ -z $_paxosd_read || -z $_paxosd_reader ]] || _paxosd_now_handling=$_paxosd_reader
   [[ -z $_paxosd_later ]] || _paxosd_set_time
   paxosd_unquote "${_paxosd_message[value]:-}"
-  _paxosd_is_handling=1 _paxosd_is_refused=0
+  _paxosd_is_handling=1 _paxosd_is_refused=0 _paxosd_action_bytes=0 _paxosd_is_full=0
   if [[ -n $_paxosd_read ]]; then _paxosd_call_reader "$REPLY"; else "$_paxosd_now_handling" "$REPLY"; fi
   _paxosd_is_handling=0 _paxosd_actions=''
   [[ -z $_paxosd_noset ]] || return 0
   ((_paxosd_is_refused == 0)) || _paxosd_alarms='' _paxosd_calls=''
+  if ((_paxosd_is_full && !_paxosd_is_refused)); then
+    paxosd_answer="one response can have at most $_PAXOSD_MAX_ACTIONS alarms and calls, of $_PAXOSD_MAX_ACTION_BYTES bytes in total"
+    echo "the handler stopped at entry $paxosd_entry: $paxosd_answer" >&2
+    paxosd_answer="error: $paxosd_answer"
+  fi
   # No client waits for the response to an alarm or a call result.
   [[ $_paxosd_now_handling != "$_paxosd_later" ]] || paxosd_answer=''
   paxosd_quote "$paxosd_answer" && paxosd_answer=$REPLY

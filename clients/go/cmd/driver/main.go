@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -160,7 +161,7 @@ func readInTime(value string, request paxosd.TimedRequest) (string, error) {
 func answerInTime(value string, request paxosd.TimedRequest) (string, error) {
 	in := func(ms int) time.Time { return request.Time.Add(milliseconds(ms)) }
 	request.Later(value, in(5))
-	for i := 0; value == "many" && i < 256; i++ {
+	for i := 0; strings.HasPrefix(value, "many") && i < 256; i++ {
 		request.Later(value, in(5))
 	}
 	request.Later("old", time.Time{})

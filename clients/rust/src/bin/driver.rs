@@ -165,7 +165,7 @@ fn read_in_time(value: &str, request: &TimedRequest) -> Result<String, AppError>
 }
 
 fn answer_in_time(value: &str, request: &TimedRequest) -> Result<String, AppError> {
-    for _ in 0..if value == "many" { 257 } else { 1 } {
+    for _ in 0..if value.starts_with("many") { 257 } else { 1 } {
         request.later(value, request.time + Duration::from_millis(5));
     }
     request.later("old", None);

@@ -124,6 +124,10 @@ final class AppConnection implements AutoCloseable {
       if (maySchedule) actions.addTo(answer);
     } catch (AppException refusal) {
       answer.with("value", "error: " + refusal.getMessage());
+    } catch (PendingActions.LimitException limit) {
+      System.err.println("the handler stopped at entry " + message.entry() + ": " + limit.getMessage());
+      answer.with("value", "error: " + limit.getMessage());
+      if (maySchedule) actions.addTo(answer);
     } catch (Exception | Error error) { // includes StackOverflowError
       if (!message.read()) throw new IllegalStateException("the handler failed at entry " + message.entry(), error);
       // A read changes no state, so the process can continue. Clients do not receive the details.

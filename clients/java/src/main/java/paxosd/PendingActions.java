@@ -8,11 +8,26 @@ import paxosd.wire.Message;
 
 /** The alarms and calls that an application requested while handling one value. */
 final class PendingActions {
-  /** A node rejects a response with more alarms and calls. */
+  /** A node rejects a response with more alarms and calls, or with a longer line. */
   private static final int MAX_ACTIONS = 256;
+  private static final int MAX_ACTION_BYTES = 1_300_000;
+
+  /**
+   * An alarm or call does not fit into the response. If the handler does not catch this, the request fails
+   * and its earlier alarms and calls remain in effect.
+   */
+  static final class LimitException extends IllegalStateException {
+    private static final long serialVersionUID = 1;
+
+    LimitException() {
+      super("one response can have at most " + MAX_ACTIONS + " alarms and calls, of " + MAX_ACTION_BYTES
+          + " bytes in total");
+    }
+  }
 
   private final List<Message> later = new ArrayList<>(0);
   private final List<Message> call = new ArrayList<>(0);
+  private int bytes;
 
   void later(String value, Instant at) {
     add(later, new Message().with("value", Objects.requireNonNull(value)).with("at_ms", milliseconds(at)));
@@ -24,10 +39,9 @@ final class PendingActions {
   }
 
   private void add(List<Message> actions, Message action) {
-    if (later.size() + call.size() == MAX_ACTIONS) {
-      throw new IllegalStateException(
-          "one response can have at most " + MAX_ACTIONS + " alarms and calls");
-    }
+    int size = action.toLine().length;
+    if (later.size() + call.size() == MAX_ACTIONS || bytes + size > MAX_ACTION_BYTES) throw new LimitException();
+    bytes += size;
     actions.add(action);
   }
 

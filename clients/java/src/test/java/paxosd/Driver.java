@@ -53,7 +53,7 @@ public final class Driver {
   }
 
   private static String answerInTime(String value, TimedRequest request) {
-    int times = value.equals("many") ? 257 : 1;
+    int times = value.startsWith("many") ? 257 : 1;
     for (int i = 0; i < times; i++) request.later(value, request.time().plusMillis(5));
     request.later("old");
     request.call("c", value, request.time().plusMillis(7));
