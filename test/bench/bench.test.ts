@@ -218,6 +218,12 @@ describe('bench', function () {
     for (const one of caught_up ?? []) expect(Number(one.replaceAll(',', ''))).to.be.at.least(0);
   });
 
+  itIfEvery('reports the rate of outbound calls', async () => {
+    const { text } = await report({ only: ['calls'] });
+    for (const target of ['URL', 'command'])
+      expect(text).to.match(new RegExp(`^\\| ${target} \\| [\\d,.]+ \\|`, 'm'));
+  });
+
   itIfEvery('has a crowd lose its leader, with a key and without', async () => {
     const { text } = await report({ only: ['crowd'] });
     const rows = [...text.matchAll(/^\| with.* \| ([\d,.]+) \| ([\d,.]+) \| ([\d,.]+) \| 0 \|$/gm)];

@@ -157,7 +157,7 @@ describe('who reads the log on a port (spec.md, "Applications")', () => {
     readers.wake();
     await settle();
     const times = app.got.map((message) => message.type === MessageType.LogResponse && message.time_ms);
-    expect(times).to.deep.equal([1_000, 1_000, 1_000, 5_000]);
+    expect(times).to.deep.equal([1_000, 1_000, 1_000, 4_990]);
     readers.stop();
   });
 

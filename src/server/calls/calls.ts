@@ -145,8 +145,8 @@ export class Calls {
     };
     const cancel = after(DRAIN_TIMEOUT_MS, finish);
     this.#drains.add(finish);
-    if (this.#busy.size > 0) {
-      const text = `waiting up to ${DRAIN_TIMEOUT_MS / 1000} s for running calls before giving up leadership`;
+    if (!this.#isDrained) {
+      const text = `waiting up to ${DRAIN_TIMEOUT_MS / 1000} s for running calls before a planned change of leader`;
       log('info', 'call-drain', text, { calls: this.#busy.size });
     } else finish();
     return () => {
@@ -155,8 +155,13 @@ export class Calls {
     };
   }
 
+  /** Without a usable application no outcome can be confirmed, and waiting would only delay the next leader. */
+  get #isDrained(): boolean {
+    return this.#busy.size === 0 || this.#options.open() === undefined;
+  }
+
   #notifyDrained(): void {
-    if (this.#busy.size === 0) for (const finish of [...this.#drains]) finish();
+    if (this.#drains.size > 0 && this.#isDrained) for (const finish of [...this.#drains]) finish();
   }
 
   /** Number of call names being tracked. */
@@ -196,7 +201,7 @@ export class Calls {
   #advance(): void {
     const open = this.#options.open();
     // Leave running attempts alone during replay, which opens and closes calls that finished long ago.
-    if (open === undefined) return;
+    if (open === undefined) return this.#notifyDrained();
     for (const attempt of this.#busy) this.#follow(attempt, open.get(attempt.call.key));
     if (this.#options.now_ms() >= this.#compare_ms) this.#compare(open);
     if (this.#drains.size > 0) this.#notifyDrained();

@@ -68,8 +68,7 @@ export class Handover {
     this.#options.peers.greetAll();
     await this.#attempt?.ended;
     // Also without a successor, and never resumed.
-    const { drainCalls = drainNothing } = this.#options;
-    await new Promise<void>((resolve) => void drainCalls(resolve));
+    await new Promise<void>((resolve) => void this.drainCalls(resolve));
     const successor = this.#best();
     if (this.#options.state.proposer.reign === undefined || successor === undefined) return;
     await this.#handOver(successor, drainNothing);
@@ -117,6 +116,11 @@ export class Handover {
   /** Transfers leadership without checking the member's reported eligibility, which may be out of date. */
   give(to: AgentIndex): void {
     void this.#handOver(to);
+  }
+
+  /** Prepares any planned change of leader; see `HandoverOptions.drainCalls`. */
+  drainCalls(onDrained: () => void): () => void {
+    return (this.#options.drainCalls ?? drainNothing)(onDrained);
   }
 
   /** Called when the core has finished the transfer. */

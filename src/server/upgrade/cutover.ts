@@ -62,6 +62,8 @@ export interface CutoverOptions {
   readonly greetAll: () => void;
   /** Transfers leadership to a member that runs the active version. */
   readonly handOver: (to: AgentIndex) => void;
+  /** Pauses outbound calls until the returned function is called, and reports when none is running. */
+  readonly drainCalls?: ((onDrained: () => void) => () => void) | undefined;
   /** Whether the running releases of all other members support this format. */
   readonly allKnow: (format: number) => boolean;
   readonly drawHex: (bytes: number) => string;
@@ -89,6 +91,7 @@ export class Cutover {
   #failure: { readonly version: string; readonly reason: string } | undefined;
   #next: NextVersion | undefined;
   #is_stopped = false;
+  #resumeCalls: (() => void) | undefined;
 
   constructor(options: CutoverOptions) {
     this.#options = options;
@@ -200,6 +203,7 @@ export class Cutover {
       .finally(() => {
         this.#attempt = undefined;
         this.#next = undefined;
+        this.#resumeCalls?.();
         greetAll();
       });
   }
@@ -237,9 +241,12 @@ export class Cutover {
     const { driver, saves, greetAll } = this.#options;
     const takesState = saves() && this.#standbys(version).every(({ loads }) => loads);
     let ahead = { sent: entryOf(0), ms: 0 };
+    const trial = this.#deadline(MAX_TRIAL_MS, () => !this.#isPending(version));
+    if (takesState) ahead = await this.#sendAhead(version, trial);
+    // The cutover ends with a change of leader, which would interrupt running calls.
+    const { drainCalls } = this.#options;
+    if (drainCalls) await new Promise<void>((resolve) => (this.#resumeCalls = drainCalls(resolve)));
     if (takesState) {
-      const trial = this.#deadline(MAX_TRIAL_MS, () => !this.#isPending(version));
-      ahead = await this.#sendAhead(version, trial);
       this.#next = { version, state: undefined };
       greetAll();
       const isPrepared = (): boolean => this.#isMajority(this.#fresh(version));

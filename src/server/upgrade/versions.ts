@@ -82,7 +82,7 @@ export interface VersionsOptions {
     'kept' | 'newest' | 'state_bytes' | 'copy' | 'saveNow' | 'saveBefore'
   >;
   readonly peers: Pick<Peers, 'peerState' | 'greetAll' | 'whyNotAll'>;
-  readonly handover: Pick<Handover, 'is_under_way' | 'give'>;
+  readonly handover: Pick<Handover, 'is_under_way' | 'give'> & Partial<Pick<Handover, 'drainCalls'>>;
   readonly unanswered_index: UnansweredIndex;
   /** Fetches the request at an entry and the response that clients received. */
   readonly explain: (entry: Entry) => Promise<Pick<Divergence, 'asked' | 'told'>>;
@@ -131,6 +131,7 @@ export class Versions {
       handOver: (to) => {
         if (!handover.is_under_way) handover.give(to);
       },
+      drainCalls: handover.drainCalls?.bind(handover),
       allKnow: (format) => peers.whyNotAll(format) === undefined,
     });
     this.#reloader = new StandbyReloader({

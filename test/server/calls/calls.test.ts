@@ -260,6 +260,20 @@ describe('calls of the leader', () => {
     expect(drained, 'a call that hangs').to.equal(3);
   });
 
+  it('do not delay a change of leader while the application is unusable', () => {
+    const leader = new Leader();
+    let drained = 0;
+    leader.wish('2.aa');
+    leader.pass(20);
+    leader.calls.drain(() => drained++);
+    leader.hasCaughtUp = false;
+    leader.calls.drain(() => drained++);
+    expect(drained).to.equal(1);
+    leader.calls.poll();
+    leader.pass(20);
+    expect(drained).to.equal(2);
+  });
+
   it('are ended when the application has given them up, or when another node leads', () => {
     const leader = new Leader();
     leader.wish('2.aa');
