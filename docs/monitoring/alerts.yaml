@@ -84,6 +84,15 @@ groups:
             An upgrade is incomplete. "paxosd members" shows how the new version compares and how many more nodes it needs.
             Upgrade the other nodes, or roll this one back.
 
+      - alert: PaxosdPairUnprotected
+        expr: max by (job, state) (paxosd_pair_state{state!="protected"}) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The two machines of {{ $labels.job }} are in the state "{{ $labels.state }}", so a failure could stop the service.
+          description: >-
+            One machine is down, or a node cannot use the tiebreaker's bucket. "paxosd members" gives the cause and the remedy.
+
       - alert: PaxosdProgramNowhere
         expr: max by (job) (paxosd_kept_running) == 0
         for: 30s

@@ -32,6 +32,7 @@ import { NodeCredentials } from './http/requests/node-credentials.js';
 import { ReplicationPeers } from './members/replication-peers.js';
 import { removalOf, type RemovedError } from './members/commands.js';
 import type { EntryDecisions } from './members/member-requests.js';
+import { pairText } from './members/member-list.js';
 import { Members } from './members/members.js';
 import { Peers } from './members/peers.js';
 import { nextConfiguration } from './members/plan.js';
@@ -44,6 +45,9 @@ import { lacksApplication, NO_APPLICATION, whyNotReady } from './monitoring/read
 import type { AgentStatus } from './monitoring/status.js';
 import { Monitor } from './monitoring/monitor.js';
 import { whyNoSubstitute } from './app/app-summary.js';
+import { openTiebreakerStore } from './tiebreaker/open-store.js';
+import { Tiebreaker } from './tiebreaker/tiebreaker.js';
+import { requireOtherLeader } from './members/witness.js';
 
 /** Notifications from a node to its `Agent`. */
 export interface NodeCallbacks {
@@ -70,6 +74,7 @@ export class Node implements StatusSource {
   readonly #watches: Watches;
   readonly #large_values: LargeValueTransport;
   readonly #members: Members;
+  readonly #tiebreaker: Tiebreaker | undefined;
   readonly #responses: ResponseRecorder;
   readonly #comparison: Comparison;
   readonly #versions: Versions;
@@ -95,6 +100,7 @@ export class Node implements StatusSource {
     this.#watches = this.#newWatches();
     this.#large_values = this.#newLargeValues();
     this.#members = this.#newMembers();
+    this.#tiebreaker = this.#newTiebreaker();
     this.#responses = new ResponseRecorder(recovered.state, recovered.record);
     this.#comparison = this.#newComparison();
     this.#versions = this.#newVersions();
@@ -141,6 +147,9 @@ export class Node implements StatusSource {
   /** Binds the ports and attaches the application to the log. Registers every resource with `cleanup`. */
   async open(cleanup: CleanupStack): Promise<void> {
     const { options, log, state, application, snapshots, security, flight_recorder } = this.#recovered;
+    requireOtherLeader(state);
+    cleanup.add(() => this.#tiebreaker?.stop());
+    await this.#tiebreaker?.open();
     cleanup.add(() => this.#socket.close());
     await this.#socket.bind();
     cleanup.add(() => this.#peers.stop());
@@ -201,6 +210,7 @@ export class Node implements StatusSource {
     this.#comparison.start();
     this.#versions.start();
     this.#monitor.start();
+    this.#tiebreaker?.start();
   }
 
   /**
@@ -209,8 +219,10 @@ export class Node implements StatusSource {
   async leave(hasEnded: () => boolean): Promise<void> {
     const { state, application } = this.#recovered;
     const led = state.proposer.reign !== undefined;
+    this.#tiebreaker?.beginStop();
     await this.#members.handover.beforeStop();
     if (!hasEnded()) await this.#versions.beforeStop();
+    if (!hasEnded()) await this.#tiebreaker?.awaitDemotion();
     // Keep the listener open while the application exits, so that late clients are redirected to the new
     // leader.
     if (led && !hasEnded()) await application.end();
@@ -231,6 +243,7 @@ export class Node implements StatusSource {
 
   /** Stops processing events and sending messages. */
   halt(): void {
+    this.#tiebreaker?.stop();
     this.#scheduler.stop();
     this.#driver.stop();
   }
@@ -255,6 +268,7 @@ export class Node implements StatusSource {
         this.#peers.greeted(from, greeting);
         if (this.#peers.refusal(from) === undefined) this.#scheduler.time.heard(from, greeting);
         this.#members.heard(from);
+        this.#tiebreaker?.poll();
         this.#versions.heard(from);
       },
       onStranger: (from, greeting) => this.#peers.met(from, greeting),
@@ -290,7 +304,10 @@ export class Node implements StatusSource {
         ...this.#versions.appReport,
         ...this.#scheduler.time.greeting,
         keeps: this.replication.own,
+        ...(state.config.is_witness === true && { witness: true }),
+        ...(this.#tiebreaker && { tiebreaker: this.#tiebreaker.report }),
       }),
+      whyNoFailover: () => pairText(this.#tiebreaker?.status, 'waiting'),
       onObstacle: (obstacle) => this.#driver.dispatch({ type: 'obstacle', obstacle }),
       onOlder: (members) => this.#driver.dispatch({ type: 'older', members }),
       onOutdated: (peer, committed) => this.#driver.dispatch({ type: 'outdated', peer, committed }),
@@ -347,6 +364,7 @@ export class Node implements StatusSource {
       onReign: () => {
         this.#recovered.unanswered_index.lead();
         application.lead();
+        this.#tiebreaker?.poll();
       },
       onAbdicate: (reason) => {
         const level = this.#members.handover.is_under_way ? 'info' : 'warn';
@@ -358,7 +376,10 @@ export class Node implements StatusSource {
       onFollow: (leader) => this.#onFollow(leader),
       onFinished: () => this.#versions.finished(),
       onHandedOver: (leader) => this.#members.handover.over(leader),
-      onMembers: () => this.#members.follow(),
+      onMembers: () => {
+        this.#members.follow();
+        this.#tiebreaker?.poll();
+      },
       onRemoved: () => this.#callbacks.onRemoved(removalOf(state, identity, options)),
       onCommitted: (committed) => {
         application.wake();
@@ -423,6 +444,35 @@ export class Node implements StatusSource {
       noSubstitute: () => readinessInputsOf(this.#sources).no_substitute ?? this.#whyNoApplication(),
       drainCalls: (onDrained) => this.#scheduler.calls.drain(onDrained),
       clockAhead_ms: (member) => this.#scheduler.time.ahead_ms(member),
+      pair: () => this.#tiebreaker?.status,
+      whyNotReadmit: (member) => this.#tiebreaker?.whyNotReadmit(member),
+    });
+  }
+
+  #newTiebreaker(): Tiebreaker | undefined {
+    const { options, identity, state, application, log } = this.#recovered;
+    if (options.tiebreaker === undefined) return undefined;
+    return new Tiebreaker({
+      state,
+      store: openTiebreakerStore(options.tiebreaker, undefined),
+      readmit_ms: options.readmit_ms,
+      journal: identity.journal,
+      peers: this.#peers,
+      dispatch: (event) => this.#driver.dispatch(event),
+      // The comparison of responses needs a leader, so it cannot be a condition here.
+      isFit: () =>
+        this.replication.own?.is_failing !== true &&
+        !lacksApplication(state, application.summary) &&
+        (this.#versions.appReport.standby !== undefined ||
+          whyNoSubstitute(application.summary, { follows: application.is_everywhere, is_compared: true }) ===
+            undefined),
+      backup: () => ', and there is no backup',
+      command: this.#peers.command,
+      drawHex,
+      after: afterTimeout,
+      now_ms: () => performance.now(),
+      time_ms: Date.now,
+      log,
     });
   }
 

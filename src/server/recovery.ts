@@ -165,6 +165,11 @@ function firstState(identity: Identity, options: AgentOptions): AgentState {
     );
   }
   const has_app = options.app !== undefined;
+  const is_witness = options.witness === true;
+  if (is_witness && (has_app || options.tiebreaker !== undefined))
+    throw new OptionError(
+      '--witness: a witness runs no application and needs no tiebreaker; omit those options',
+    );
   return newAgent({
     ...DEFAULT_TIMES,
     ...timesFrom(options),
@@ -174,6 +179,7 @@ function firstState(identity: Identity, options: AgentOptions): AgentState {
     shown: publicClusterName({ agents, cluster }),
     ...(joined && { joined: joined.membership }),
     has_app,
+    ...(is_witness && { is_witness }),
     app_follows: has_app && appPlace(identity, options) === 'all',
     // Random, so that a collision with the request numbers of another incarnation is negligible.
     first_question: randomInt(MAX_FIRST_QUESTION),

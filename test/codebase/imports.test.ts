@@ -67,6 +67,7 @@ const SUBDIRECTORIES: Readonly<Record<string, readonly string[]>> = {
   'src/server': [
     'common',
     'members',
+    'tiebreaker',
     'time',
     'snapshots',
     'app',

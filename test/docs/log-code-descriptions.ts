@@ -61,6 +61,7 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'datagram-malformed': 'A datagram could not be decoded.',
   'datagram-not-allowed': 'A datagram contained a message that peers may not send.',
   'datagram-stranger': 'A datagram came from a non-member.',
+  demoting: 'The leader is demoting the other of two voters, and continues alone until that member rejoins.',
   done: 'A client sent Done, so the node stops.',
   durable: 'The journal is flushed up to `position`.',
   failed: 'The node stops after an unrecoverable error.',
@@ -191,6 +192,10 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   stopped: 'The node has stopped.',
   'stranger-*': 'An unauthenticated connection was closed, with the reason as the suffix.',
   'stray-entry': 'Ignored an entry from a cancelled catch-up stream.',
+  'tiebreaker-claim': 'Two voters cannot commit together, so this node is claiming the tiebreaker.',
+  'tiebreaker-unusable':
+    "The tiebreaker's bucket cannot be used, so a failover would be impossible. Check the bucket and the credentials.",
+  'tiebreaker-usable': "The tiebreaker's bucket can be used again.",
   'too-far-behind': 'Ignored a proposal because this node is too far behind.',
   'too-many-connections': 'The client connection limit is reached.',
   'two-values-at-one-round': 'Two different values were proposed for one entry in one round.',

@@ -227,6 +227,8 @@ function exchange(
       method,
       headers,
       signal,
+      // MinIO closes the connection after a 412 without announcing it, which would fail the next request.
+      ...('if-none-match' in headers && { agent: false }),
     });
     const fail = (error: Error): void => {
       clearTimeout(timer);

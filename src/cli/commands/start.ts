@@ -29,8 +29,9 @@ import { onClusterGone, reportToCluster } from '../cluster/supervised.js';
 import { addressOf, targetsOf } from '../arguments/values.js';
 import { joinCluster, type JoinFlags } from './join.js';
 import { sharedStartFlags } from './start-line.js';
+import { addPairFlags, pairOptionsFrom, type PairFlags } from '../arguments/pair-flags.js';
 
-export interface StartFlags extends NodeFlags, KeepFlags, JoinFlags {
+export interface StartFlags extends PairFlags, NodeFlags, KeepFlags, JoinFlags {
   readonly http?: Address;
   readonly httpRequests?: true;
   readonly logFormat?: 'pretty' | 'json';
@@ -84,7 +85,7 @@ export function addStart(program: Command): void {
       addressOf('--http'),
     )
     .option('--http-requests', 'accept client requests over HTTP; without a key they are not authenticated');
-  addKeepFlags(addNodeFlags(command))
+  addKeepFlags(addPairFlags(addNodeFlags(command)))
     .addOption(
       new Option('--log-format <format>', 'log format (default: pretty on a terminal, else json)').choices([
         'pretty',
@@ -114,6 +115,7 @@ async function start(flags: StartFlags, start_flags: readonly string[] | undefin
   const progress = new ProgressWatch(displayFor(flags, log));
   const agent = createAgent({
     ...agentOptionsFrom(flags),
+    ...pairOptionsFrom(flags),
     ...replicaOptions(flags, data_dir),
     data_dir,
     start_flags,

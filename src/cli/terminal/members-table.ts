@@ -1,4 +1,9 @@
-import { foreignClusters, type MemberList, type MemberStatus } from '../../server/members/member-list.js';
+import {
+  foreignClusters,
+  pairText,
+  type MemberList,
+  type MemberStatus,
+} from '../../server/members/member-list.js';
 import { list as listed } from '../../server/members/plan.js';
 import { commandsVia } from '../../server/members/commands.js';
 import { versionLines } from '../../server/members/version-lines.js';
@@ -22,7 +27,15 @@ function rowOf(member: MemberStatus): string[] {
   const shown = isLong(state)
     ? `${part}; see below${runs_program === true ? '; runs the program' : ''}`
     : state;
-  return [String(id), address, role, shown, lag, agoText(last_heard_ms_ago), release ?? '?'];
+  return [
+    String(id),
+    address,
+    member.demoted === true ? 'demoted' : role,
+    shown,
+    lag,
+    agoText(last_heard_ms_ago),
+    release ?? '?',
+  ];
 }
 
 const isLong = (state: string): boolean => state.length > MAX_STATE_LENGTH;
@@ -33,6 +46,7 @@ function outlook(list: MemberList, has_key: boolean): string {
   const own = members.find(({ id }) => id === self)?.address ?? '';
   return [
     chances(list),
+    ...pairLines(list),
     ...members.flatMap(({ id, state }) =>
       isLong(state) ? [`Member ${id}: ${state.slice(state.indexOf('; ') + 2)}`] : [],
     ),
@@ -47,6 +61,15 @@ function outlook(list: MemberList, has_key: boolean): string {
         `"${commandsVia(addresses[0] ?? '', has_key)(`remove ${own}`)}".`,
     ),
   ].join('\n');
+}
+
+function pairLines({ pair, members }: MemberList): string[] {
+  const text = pairText(pair);
+  if (text !== undefined) return [text];
+  const is_bare_pair = members.length === 2 && members.every(({ role }) => role === 'voter');
+  return is_bare_pair
+    ? ['Both members must be up. For automatic failover, start both with --tiebreaker, or add a --witness.']
+    : [];
 }
 
 function chances({ members, answering, may_fail }: MemberList): string {

@@ -43,9 +43,12 @@ export class Candidates {
 
   /** Whether enough voters are up for the log to respond. */
   get hasMajority(): boolean {
-    const { members, voters } = this.#peers;
+    const { members, voters, witnesses } = this.#peers;
     const up = members.filter(({ role, heard_ms_ago }) => role === 'voter' && heard_ms_ago <= GONE_MS);
-    return up.length >= quorumSize(voters);
+    return (
+      up.length + witnesses.filter(({ is_present }) => is_present).length >=
+      quorumSize(voters + witnesses.length)
+    );
   }
 
   /**

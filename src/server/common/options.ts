@@ -50,6 +50,14 @@ export interface AgentOptions {
   readonly once_calls?: readonly string[];
   /** Size of the pending alarms and calls at which the leader refuses new writes. Default: 256 MiB. */
   readonly max_pending_bytes?: number;
+  /**
+   * The S3 URL of the bucket that lets one of two voters continue alone; `true` selects the bucket of the backup.
+   */
+  readonly tiebreaker?: string | true;
+  /** How long a failed voter must stay reachable before it votes again. Default: 25 leader timeouts. */
+  readonly readmit_ms?: number;
+  /** Vote and store the log, but run no application and never lead. */
+  readonly witness?: boolean;
   /** Minimum journal growth between snapshots, in bytes. */
   readonly snapshot_log_bytes?: number;
   /** Resolves a host name to IP addresses. Default: the system resolver. */

@@ -49,10 +49,10 @@ export function stateRoutes(status: () => AgentStatus, is_guarded: boolean): Rou
   return {
     '/healthz': reading('everybody', () => json(200, { alive: true })),
     '/readyz': reading('everybody', () => {
-      const { ready, reason, leader, entries } = status();
+      const { ready, reason, leader, entries, pair } = status();
       const told = is_guarded
         ? { ready, ...(reason !== null && { reason: forStrangers(reason) }) }
-        : { ready, reason, leader, entries };
+        : { ready, reason, leader, entries, pair };
       return json(ready ? 200 : 503, told);
     }),
     '/primary': reading('everybody', () => {

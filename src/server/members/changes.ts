@@ -38,6 +38,8 @@ export interface MembershipChangesOptions {
    * Transfers leadership before this member leaves or moves. Resolves to whether another member now leads.
    */
   readonly handOver: () => Promise<boolean>;
+  /** Why a demoted member is not promoted yet; undefined if it may be. */
+  readonly whyNotReadmit?: ((member: Member) => string | undefined) | undefined;
   /** Returns `bytes` random bytes in hexadecimal. */
   readonly drawHex: (bytes: number) => string;
   readonly after: After;
@@ -96,12 +98,14 @@ export class MembershipChanges {
     const { state, peers, journal } = this.#options;
     const index = indexOf(member);
     if (index === state.config.self) return { answers: true, journal };
-    const { is_present, behind } = peers.peerState(index);
+    const { is_present, behind, witness } = peers.peerState(index);
     // An older release does not report its progress, so being reachable is enough.
     const answers = is_present && (behind ?? 0) < CAUGHT_UP_ENTRIES;
     return {
       answers,
       is_silent: !is_present,
+      is_witness: witness === true,
+      on_hold: this.#options.whyNotReadmit?.(member),
       journal: peers.journalOf(index),
       too_old: answers ? this.#whyIncompatible(index) : undefined,
     };
@@ -140,9 +144,15 @@ export class MembershipChanges {
 
   /** Describes the change in progress, if any. */
   get underWay(): string | undefined {
+    const demoted = this.#membership.members.find(({ demoted_ms }) => demoted_ms !== undefined);
+    return this.#requested ?? (demoted && `member ${demoted.id} is demoted and will rejoin`);
+  }
+
+  /** Describes the change in progress that an operator has requested, if any. */
+  get #requested(): string | undefined {
     const { members } = this.#membership;
     const leaving = members.find(({ leaving, role }) => leaving !== undefined && role === 'voter');
-    const joining = members.find(({ role }) => role === 'joining');
+    const joining = members.find(isNewcomer);
     if (leaving === undefined) return joining && `member ${joining.id} is joining`;
     if (typeof leaving.leaving !== 'number') return `member ${leaving.id} is leaving`;
     return `member ${leaving.leaving} is replacing member ${leaving.id}`;
@@ -233,9 +243,10 @@ export class MembershipChanges {
     const refusal = this.#whyNotAdd(address, role, known, instead);
     if (refusal !== undefined) return { ok: false, text: refusal };
     const fresh: Member = { id: next, address, journal: '', role };
-    const others = members.map((member) =>
-      member.id === instead?.id ? { ...member, leaving: next } : member,
-    );
+    const others = members.flatMap((member) => {
+      if (member.id !== instead?.id) return member;
+      return member.role === 'voter' ? { ...member, leaving: next } : [];
+    });
     const text = await this.#commit(before, {
       next: next + 1,
       members: [...withJournals(others, this.#conditionOf), fresh],
@@ -272,9 +283,9 @@ export class MembershipChanges {
 
   /** Voters change one at a time. */
   #whyBusy(): string | undefined {
-    const { underWay } = this;
+    const underWay = this.#requested;
     if (underWay === undefined) return undefined;
-    const joining = this.#membership.members.find(({ role }) => role === 'joining');
+    const joining = this.#membership.members.find(isNewcomer);
     const way = joining === undefined ? '' : `, or cancel it with "${this.#command(`remove ${joining.id}`)}"`;
     return `${underWay}, and only one change can run at a time; wait with "${this.#command('members --wait')}"${way}`;
   }
@@ -340,10 +351,11 @@ export class MembershipChanges {
     return (await this.#waitFor(() => why() === undefined, LIVENESS_CHECK_MS)) ? undefined : why();
   }
 
-  /** Adds a member that replaces an existing voter. */
+  /** Adds a member that replaces a voter or a demoted member. */
   replace(id: number, address: Address): Promise<ChangeResult> {
     const instead = this.#membership.members.find((member) => member.id === id && member.role !== 'gone');
-    if (instead?.role === 'voter') return this.add(address, 'joining', instead);
+    if (instead?.role === 'voter' || instead?.demoted_ms !== undefined)
+      return this.add(address, 'joining', instead);
     const text =
       instead === undefined
         ? this.unknown(String(id))
@@ -414,6 +426,10 @@ function whyNotAt(
   const far = members.find((member) => isLoopback(member.address) !== isLoopback(address));
   if (far === undefined) return undefined;
   return `${where} and member ${far.id} at ${formatAddress(far.address)} could not reach each other: one is a loopback address`;
+}
+
+function isNewcomer({ role, demoted_ms }: Member): boolean {
+  return role === 'joining' && demoted_ms === undefined;
 }
 
 function isAt({ address }: Member, wanted: Address): boolean {

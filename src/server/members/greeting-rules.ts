@@ -61,7 +61,7 @@ export function refusalOf(here: GreetingContext, from: AgentIndex, greeting: Gre
     );
   const note = here.notes.get(from);
   // A member that has never voted may start over with an empty journal.
-  const isFresh = member?.role === 'joining' && voted === '';
+  const isFresh = member?.role === 'joining' && voted === '' && member.demoted_ms === undefined;
   if (note !== undefined && !isFresh && !isSameJournal(note.journal, greeting.journal))
     return `${peer} has a different journal than before: its disk was replaced, and its votes are lost. ${ADVICE}`;
   if (note !== undefined && !isFresh && note.life !== greeting.life && greeting.began < note.reached)

@@ -3,13 +3,14 @@ import { hasReadyApp, knownLeader } from '../../core/liveness/election.js';
 import { runsActiveVersion } from '../../core/state/versions.js';
 import { formatAddress } from '../../core/types/address.js';
 import type { AgentIndex } from '../../core/types/ids.js';
-import { indexOf, type Role } from '../../core/types/membership.js';
+import { indexOf, type Member, type Role } from '../../core/types/membership.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { ForeignNode } from './foreign-nodes.js';
 import type { PeerState } from './peer-state.js';
 import type { Rollout } from './rollout.js';
 import { VERSION } from '../common/version.js';
+import { WITNESS } from './witness.js';
 
 /** A member that lags by fewer entries counts as caught up, because a leader can have this many in flight. */
 export const CAUGHT_UP_ENTRIES = 1024;
@@ -55,6 +56,29 @@ export interface MemberList {
    * releases.
    */
   readonly neighbours?: readonly ForeignNode[];
+  /** Absent unless the reporting node has a tiebreaker and is one of a pair. */
+  readonly pair?: PairStatus;
+}
+
+/** The state of two members with a tiebreaker (docs/how-to/two-machines.md). */
+export interface PairStatus {
+  /**
+   * `protected`: either member may fail. `unprotected`: both serve, but a failover might be impossible.
+   * `alone`: one is demoted. `waiting`: this node cannot serve until the other returns or a claim succeeds.
+   */
+  readonly state: 'protected' | 'unprotected' | 'alone' | 'waiting';
+  /** Complete sentences: the state and its cause, the remedy, and a command that completes the remedy. */
+  readonly text: string;
+  readonly advice?: string;
+  readonly command?: string;
+  /** While `alone`: the time of the demotion, in Unix milliseconds. */
+  readonly since_ms?: number;
+}
+
+/** Joins the sentences of a `PairStatus`; undefined if there is none, or if it is not in the state `only`. */
+export function pairText(pair: PairStatus | undefined, only = pair?.state): string | undefined {
+  if (pair === undefined || pair.state !== only) return undefined;
+  return [pair.text, pair.advice, pair.command].filter((part) => part !== undefined).join(' ');
 }
 
 export interface MemberStatus {
@@ -62,6 +86,10 @@ export interface MemberStatus {
   readonly id: number;
   readonly address: string;
   readonly role: Role;
+  /** Present if it is `joining` because it was demoted. */
+  readonly demoted?: true;
+  /** Present if it reports that it is a witness. */
+  readonly witness?: true;
   readonly presence: Presence;
   /** A description of its activity, for display. */
   readonly state: string;
@@ -97,6 +125,7 @@ export interface MemberListExtras {
   /** This node's report on the managed program. */
   readonly keeps?: PeerState['keeps'];
   readonly unanswered?: string | undefined;
+  readonly pair?: PairStatus | undefined;
   readonly underWay?: string | undefined;
   readonly waitsFor?: string | undefined;
   readonly neighbours?: readonly ForeignNode[];
@@ -130,7 +159,12 @@ export function memberList(
     members: present.map((member) => {
       const index = indexOf(member);
       const { id, role, leaving } = member;
-      const place = { id, address: formatAddress(member.address), role };
+      const place = {
+        id,
+        address: formatAddress(member.address),
+        role,
+        ...roleFlags(state, member, stateOf),
+      };
       const plan = leaving === undefined ? '' : '; leaves';
       const clock_ahead_ms = clockAhead_ms?.(index);
       const clock = clock_ahead_ms !== undefined && { clock_ahead_ms: Math.round(clock_ahead_ms) };
@@ -162,12 +196,26 @@ export function memberList(
       };
     }),
     answering: reachable.length,
-    may_fail: tolerance(reachable, quorumSize(voters.length)),
+    may_fail: tolerance(reachable, extras.pair?.state === 'protected' ? 1 : quorumSize(voters.length)),
     change: underWay ?? null,
     waits_for: waitsFor ?? null,
     deciding: learner.deciding?.version ?? null,
     ...(unanswered !== '' && { unanswered }),
     neighbours,
+    ...(extras.pair && { pair: extras.pair }),
+  };
+}
+
+function roleFlags(
+  { config }: AgentState,
+  member: Member,
+  stateOf: PeerStateLookup,
+): Pick<MemberStatus, 'demoted' | 'witness'> {
+  const index = indexOf(member);
+  const is_witness = index === config.self ? config.is_witness : stateOf(index).witness;
+  return {
+    ...(member.demoted_ms !== undefined && { demoted: true }),
+    ...(is_witness === true && { witness: true }),
   };
 }
 
@@ -264,6 +312,7 @@ export function whyUnfit(
   no_substitute: string | undefined,
 ): string | undefined {
   if (is_stopping) return STOPPING;
+  if (state.config.is_witness === true) return WITNESS;
   if (state.catchup.installs) return 'it is receiving a snapshot';
   if (no_substitute?.startsWith(DISK_FULL.replace('its', 'the')) === true) return DISK_FULL;
   if (!runsActiveVersion(state)) return `version ${state.clients.answers.version ?? ''} is on standby`;

@@ -14,7 +14,7 @@ import type { ReplicationPeers } from './replication-peers.js';
 import { whyNotServed } from './program-status.js';
 import type { Members } from './members.js';
 import type { Peers } from './peers.js';
-import type { MemberList } from './member-list.js';
+import { pairText, type MemberList } from './member-list.js';
 import { acceptsMemberChange, type AgentOptions } from '../common/options.js';
 import { list } from './plan.js';
 
@@ -239,7 +239,7 @@ export class MemberRequests {
       const text = `no member has been added at ${name}; run "${peers.command(`add ${name}`)}" on a member's machine first`;
       return { ok: false, text };
     }
-    if (member.journal !== '' || member.role === 'voter') {
+    if (member.journal !== '' || member.role === 'voter' || member.demoted_ms !== undefined) {
       const text = `member ${member.id} at ${name} has voted with another data directory; if that is lost, run "${peers.command(`replace ${member.id} ${name}`)}" on a member's machine first`;
       return { ok: false, text };
     }
@@ -256,7 +256,8 @@ export class MemberRequests {
 }
 
 /** Returns the error message for a command that needs a leader when there is none. */
-function whyNoLeader({ members, self, may_fail }: MemberList): string {
+function whyNoLeader({ members, self, may_fail, pair }: MemberList): string {
+  if (pair?.state === 'waiting') return `no quorum. ${pairText(pair) ?? ''}`;
   if (may_fail >= 0) return 'the cluster has no leader; try again';
   const away = members.filter(
     ({ id, role, presence }) => role === 'voter' && presence !== 'here' && id !== self,

@@ -3,10 +3,10 @@ import { newAddresses } from '../../core/types/membership.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { ClientListener } from '../../net/clients/client-listener.js';
 import type { Log } from '../../common/logging.js';
-import { MembershipChanges } from './changes.js';
+import { MembershipChanges, type MembershipChangesOptions } from './changes.js';
 import type { Driver } from '../../driver/driver.js';
 import { Handover, type HandoverOptions } from './handover.js';
-import { memberList, type MemberListExtras, type MemberList } from './member-list.js';
+import { memberList, type MemberListExtras, type MemberList, type PairStatus } from './member-list.js';
 import { PendingAddressChanges } from './pending-address-changes.js';
 import type { Peers } from './peers.js';
 import { list, votersOf } from './plan.js';
@@ -25,6 +25,9 @@ export interface MembersOptions {
   /** Offset of a member's clock from the cluster time; undefined if unknown or if the time is not in use. */
   readonly clockAhead_ms: MemberListExtras['clockAhead_ms'];
   readonly drainCalls?: HandoverOptions['drainCalls'];
+  /** The state of the tiebreaker, if it is in use. */
+  readonly pair?: () => PairStatus | undefined;
+  readonly whyNotReadmit?: MembershipChangesOptions['whyNotReadmit'];
   /** Sends the current member addresses to clients. */
   readonly notifyClients: () => void;
   readonly log: Log;
@@ -64,6 +67,7 @@ export class Members {
       peers,
       driver,
       command: peers.command,
+      whyNotReadmit: options.whyNotReadmit,
       handOver: async () => !this.handover.is_under_way && (await this.handover.transfer(undefined)).ok,
       drawHex,
       after: afterTimeout,
@@ -80,7 +84,16 @@ export class Members {
         ? (this.changes.pendingElection ?? this.#address_changes.poll(peers))
         : { underWay, waitsFor };
     const { neighbours, version, standby, keeps, unanswered } = peers;
-    const around = { ...change, neighbours, version, ...standby, keeps, unanswered, clockAhead_ms };
+    const around = {
+      ...change,
+      pair: this.options.pair?.(),
+      neighbours,
+      version,
+      ...standby,
+      keeps,
+      unanswered,
+      clockAhead_ms,
+    };
     return memberList(state, (peer) => peers.peerState(peer), this.handover.unfit, around);
   }
 

@@ -14,7 +14,7 @@ import {
 } from '../../core/types/membership.js';
 import { MESSAGE_NAMES, MessageType, type Greeting, type PeerMessage } from '../../core/types/message.js';
 import { quorumSize } from '../../core/types/quorum.js';
-import { knownLeader } from '../../core/liveness/election.js';
+import { isUsingClaim, knownLeader } from '../../core/liveness/election.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { Identity } from '../../journal/identity.js';
 import type { Journal } from '../../journal/journal.js';
@@ -82,6 +82,8 @@ export interface PeersOptions {
   whyUnfit(): string | undefined;
   /** Why this node must not lead even with all peers reachable; undefined if it may. */
   whyBarred(): string | undefined;
+  /** Why the tiebreaker does not let this node continue without a quorum, and the remedy. */
+  whyNoFailover?(): string | undefined;
   /** The application state to include in greetings. */
   application(): AppReport;
   /** Called when a condition starts to block all requests, and with undefined when it clears. */
@@ -257,6 +259,9 @@ export class Peers {
     ]);
     socket.follow(this.#places.found);
     this.#greetings.follow(this.#others);
+    // After a demotion, requests need not wait for the next greeting interval.
+    if (this.#obstacle !== undefined && state.learner.membership.tiebreaker !== undefined)
+      void this.#checkReadiness();
   }
 
   /**
@@ -478,10 +483,12 @@ export class Peers {
     const { voters } = membership;
     const away = voters.filter((voter) => voter !== config.self && !this.#isPresent(voter));
     const present = voters.length - away.length;
-    if (present >= quorumSize(voters.length)) return undefined;
+    if (present >= quorumSize(voters.length) || isUsingClaim(this.#options.state)) return undefined;
     const names = away.map((voter) => formatAddress(addressAt(membership, voter) ?? NOWHERE)).join(' and ');
     const found = `only ${present} of ${voters.length} members ${present === 1 ? 'is' : 'are'} reachable`;
-    return { text: `${found}, and a majority is needed: no votes from ${names}`, bars: false };
+    const failover = this.#options.whyNoFailover?.();
+    const missing = `${found}, and a majority is needed: no votes from ${names}`;
+    return { text: failover === undefined ? missing : `${missing}. ${failover}`, bars: false };
   }
 
   /**

@@ -14,6 +14,9 @@ export interface Condition {
   readonly is_silent?: boolean;
   /** Why its release cannot process the log; absent if it can. */
   readonly too_old?: string | undefined;
+  /** Why it is not readmitted yet after a demotion; absent if it may be. */
+  readonly on_hold?: string | undefined;
+  readonly is_witness?: boolean;
 }
 
 export type Conditions = (member: Member) => Condition;
@@ -35,7 +38,13 @@ export type Step =
 export function nextStep(membership: Membership, self: number, conditions: Conditions): Step | undefined {
   const { members } = membership;
   const leaving = members.find((member) => member.leaving !== undefined && member.role === 'voter');
-  const joining = members.find(({ role }) => role === 'joining');
+  const demoted = members.filter(({ demoted_ms }) => demoted_ms !== undefined);
+  const returning = demoted.find((member) => isCaughtUp(member, conditions));
+  const readmission = returning && admission(membership, returning, conditions);
+  if (readmission?.kind === 'log') return readmission;
+  // A demoted member may never return, so it delays no other change.
+  const joining =
+    members.find((member) => member.role === 'joining' && !demoted.includes(member)) ?? demoted[0];
   if (leaving === undefined) return joining && admission(membership, joining, conditions);
   // If the leaving member is still responsive, promote its replacement first, so that fault tolerance never
   // decreases.
@@ -50,15 +59,16 @@ export function nextStep(membership: Membership, self: number, conditions: Condi
 }
 
 function isCaughtUp(member: Member, conditions: Conditions): boolean {
-  const { answers, journal, too_old } = conditions(member);
-  return answers && journal !== '' && too_old === undefined;
+  const { answers, journal, too_old, on_hold } = conditions(member);
+  return answers && journal !== '' && too_old === undefined && on_hold === undefined;
 }
 
-function copying({ id, address }: Member, { too_old, is_silent, journal }: Condition): Step {
+function copying({ id, address }: Member, { too_old, on_hold, is_silent, journal }: Condition): Step {
   const state = journal === '' ? 'has not responded yet' : 'is unreachable';
   if (is_silent === true)
     return { kind: 'wait', why: `member ${id} ${state}; start it at ${formatAddress(address)}` };
   if (too_old !== undefined) return { kind: 'wait', why: `member ${id} cannot become a voter: ${too_old}` };
+  if (on_hold !== undefined) return { kind: 'wait', why: `member ${id} is not readmitted yet: ${on_hold}` };
   return {
     kind: 'wait',
     why: `member ${id} is catching up with the log; it becomes a voter when it has finished`,
@@ -93,7 +103,29 @@ function changeRole(
   return { kind: 'log', list: { next, members: withJournals(changed, conditions) } };
 }
 
-/** Also clears `leaving`. */
+/**
+ * The list that demotes one of two voters (spec.md, "Tiebreaker"). A voter that is already leaving is removed
+ * instead.
+ */
+export function withDemoted(
+  { next, members }: Membership,
+  { id, leaving }: Member,
+  demoted_ms: number,
+  journalOf: (member: Member) => string,
+): MemberList {
+  const staying = members.filter(({ role }) => role !== 'gone');
+  const changed = withJournals(staying, (member) => ({ answers: true, journal: journalOf(member) })).map(
+    (member) => {
+      if (member.id !== id) return member;
+      return leaving === undefined
+        ? { ...withRole(member, 'joining'), demoted_ms }
+        : withRole(member, 'gone');
+    },
+  );
+  return { next, members: changed };
+}
+
+/** Also clears `leaving` and `demoted_ms`. */
 function withRole({ id, address, journal }: Member, role: Member['role']): Member {
   return { id, address, journal, role };
 }
@@ -119,6 +151,8 @@ export function whyNotWithout(
   conditions: Conditions,
 ): string | undefined {
   const others = votersOf(membership).filter(({ id }) => id !== member.id);
+  if (others.length > 0 && others.every((voter) => conditions(voter).is_witness === true))
+    return `without member ${member.id} only witnesses would vote, and a witness never leads; remove them first, or add another member`;
   const silent = others.filter((voter) => !conditions(voter).answers);
   if (others.length - silent.length >= quorumSize(others.length)) return undefined;
   const who = list(others.map(({ id }) => id));

@@ -141,9 +141,17 @@ export class ReplicationPeers {
     return this.#options.state.proposer.reign !== undefined;
   }
 
-  /** The number of voting members. */
+  /** The number of voters that hold a replica, which excludes witnesses. */
   get voters(): number {
-    return this.#options.state.learner.membership.members.filter(({ role }) => role === 'voter').length;
+    return this.#options.state.learner.membership.voters.length - this.witnesses.length;
+  }
+
+  /** The voters that have reported that they are witnesses. */
+  get witnesses(): readonly { readonly is_present: boolean }[] {
+    const { state, peers } = this.#options;
+    return state.learner.membership.voters
+      .map((voter) => peers.peerState(voter))
+      .filter(({ witness }) => witness === true);
   }
 
   get journal(): string {

@@ -127,7 +127,7 @@ function durations({ whole, quorum, application, flush }: Stopwatch): Metric[] {
   ];
 }
 
-function members({ members: all, self, answering, may_fail }: MemberList): Metric[] {
+function members({ members: all, self, answering, may_fail, pair }: MemberList): Metric[] {
   const others = all.filter(({ id }) => id !== self);
   const each = (valueOf: (member: MemberStatus) => number | undefined): { value: number; labels: Labels }[] =>
     others.flatMap((member) => {
@@ -143,6 +143,15 @@ function members({ members: all, self, answering, may_fail }: MemberList): Metri
       'Voters that may fail while a quorum and an eligible member remain; negative if quorum is lost.',
       may_fail,
     ),
+    {
+      type: 'gauge',
+      name: 'paxosd_pair_state',
+      help: 'With a tiebreaker and two members: 1 for the current state, which is protected, unprotected, alone or waiting.',
+      values: (pair === undefined ? [] : ['protected', 'unprotected', 'alone', 'waiting']).map((state) => ({
+        value: Number(state === pair?.state),
+        labels: { state },
+      })),
+    },
     {
       type: 'gauge',
       name: 'paxosd_member_up',

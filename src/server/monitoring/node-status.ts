@@ -70,13 +70,15 @@ export function nodeStatus(state: AgentState, sources: NodeSources): AgentStatus
   const { security, refused, started_ms } = sources;
   const { trust, is_open } = security;
   const { keys = {}, plain = [], anonymous = [] } = listener.speakers ?? {};
+  const list = sources.list();
   return statusOf(state, {
+    pair: list.pair,
     lastHeard: (peer) => peers.lastHeard(peer),
     refusal: (peer) => peers.refusal(peer) ?? trust?.refusalOf(peer),
     journal: { ...journal.size(), unflushed: journal.appended - journal.durable },
     snapshots: snapshots.status,
     ...readinessInputsOf(sources),
-    versions: versionLines(sources.list()),
+    versions: versionLines(list),
     rollout: sources.versions.rollout,
     kept: replication.status,
     alarms: due.status,

@@ -37,7 +37,8 @@ export function problemsOf(findings: ProblemInputs): Problem[] {
   const one = list.members.find(({ id }) => id === (list.leader ?? list.self));
   const command = commandsVia(one?.address ?? 'HOST:PORT', findings.has_key);
   return [
-    ...withoutLeader(list),
+    ...pairProblem(list),
+    ...(list.pair?.state === 'waiting' ? [] : withoutLeader(list)),
     ...withoutProgram(findings),
     ...list.members.flatMap((member) => absence(member, findings, command)),
     ...list.members.flatMap((member) => condition(member, reports.get(member.id), findings)),
@@ -50,6 +51,12 @@ export function problemsOf(findings: ProblemInputs): Problem[] {
     ...stalledChange(list, command),
     ...missingKey(reports.values()),
   ];
+}
+
+function pairProblem({ pair }: MemberList): Problem[] {
+  if (pair === undefined || pair.state === 'protected') return [];
+  const { text, advice = '', command } = pair;
+  return [{ text, advice, ...(command !== undefined && { command }) }];
 }
 
 function withoutLeader({ leader, may_fail }: MemberList): Problem[] {

@@ -4,6 +4,7 @@ import type { AgentIndex } from '../../core/types/ids.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { AppSummary } from '../app/app-summary.js';
 import { NOT_RUNNING } from '../members/program-status.js';
+import { memberAt } from '../../core/types/membership.js';
 
 /** The inputs of `whyNotReady` that are not part of the core's state. */
 export interface ReadinessInputs {
@@ -20,6 +21,7 @@ export interface ReadinessInputs {
 
 const NO_LEADER = 'no leader is known';
 const BEHIND = 'this node is catching up with the log';
+const DEMOTED = 'this node is demoted, and is ready when it votes again';
 const FULL = 'the limit on client connections is reached';
 
 /** As on a restored node that was started without its former flags. */
@@ -31,7 +33,7 @@ export const NO_SPACE =
   'the data volume is full, so this node exits when its journal grows. Free space on it';
 
 /** These reasons reveal nothing that an unauthenticated client could use. */
-const PUBLIC_REASONS: ReadonlySet<string> = new Set([NO_LEADER, BEHIND, FULL, NOT_RUNNING]);
+const PUBLIC_REASONS: ReadonlySet<string> = new Set([NO_LEADER, BEHIND, DEMOTED, FULL, NOT_RUNNING]);
 
 /** Returns the reason as a node with a key shows it to an unauthenticated client. */
 export function forStrangers(reason: string): string {
@@ -40,7 +42,9 @@ export function forStrangers(reason: string): string {
 
 /** Whether the log has an active application version, and this node has neither `--app` nor a connected application. */
 export function lacksApplication({ config, learner }: AgentState, app: AppSummary): boolean {
-  return !config.has_app && learner.deciding !== undefined && app.state === 'none';
+  return (
+    !config.has_app && config.is_witness !== true && learner.deciding !== undefined && app.state === 'none'
+  );
 }
 
 /** Returns why a request to this node would not get a prompt response, or undefined if it would. */
@@ -50,6 +54,8 @@ export function whyNotReady(state: AgentState, inputs: ReadinessInputs): string 
   if (state.obstacle !== undefined && (isLeading || leader === undefined)) return state.obstacle.text;
   if (leader === undefined) return NO_LEADER;
   if (isBehind(state)) return BEHIND;
+  // A rolling restart must not continue with the only voter.
+  if (memberAt(state.learner.membership, state.config.self)?.demoted_ms !== undefined) return DEMOTED;
   if (inputs.isFull) return FULL;
   if (isLeading) {
     const { app, other_version } = inputs;

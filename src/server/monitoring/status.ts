@@ -12,6 +12,7 @@ import type { AppSummary } from '../app/app-summary.js';
 import type { CallsStatus } from '../calls/calls.js';
 import type { SnapshotStatus } from '../snapshots/node-snapshots.js';
 import { whyNotReady, type ReadinessInputs } from './readiness.js';
+import type { PairStatus } from '../members/member-list.js';
 
 /** A node's status, as served at `/status` and shown by `paxosd status`. Times are in milliseconds. */
 export interface AgentStatus {
@@ -50,6 +51,8 @@ export interface AgentStatus {
   readonly rollout?: Rollout;
   /** The managed program and its database; absent if this node has none. */
   readonly kept?: KeptStatus;
+  /** Absent unless this node has a tiebreaker and is one of a pair. */
+  readonly pair?: PairStatus;
   /** The application's alarms, reported by the leader. Absent in releases without alarms. */
   readonly alarms?: AlarmsStatus;
   /** The application's outbound calls; absent if the node has no call targets and no pending calls. */
@@ -113,6 +116,7 @@ export interface StatusSources extends ReadinessInputs {
   readonly versions: readonly string[];
   readonly rollout?: Rollout | undefined;
   readonly kept: KeptStatus | undefined;
+  readonly pair?: PairStatus | undefined;
   readonly alarms: AlarmsStatus;
   readonly calls: CallsStatus | undefined;
   readonly connections: number;
@@ -160,6 +164,7 @@ export function statusOf(state: AgentState, sources: StatusSources): AgentStatus
     versions: sources.versions,
     ...(rollout !== undefined && { rollout: { state: rollout.state, reason: rollout.reason } }),
     ...(kept !== undefined && { kept }),
+    ...(sources.pair && { pair: sources.pair }),
     alarms: sources.alarms,
     ...(sources.calls !== undefined && { calls: sources.calls }),
     security: securityOf(state, sources, addressOf),

@@ -14,6 +14,7 @@ import { ConditionWaiter } from '../common/condition-waiter.js';
 import type { NextVersion } from '../members/peer-state.js';
 import { nextConfiguration } from '../members/plan.js';
 import {
+  countWitnesses,
   keepsOwnState,
   nextVersionStep,
   type StandbyReport,
@@ -304,7 +305,9 @@ export class Cutover {
     if (own === undefined) throw new Error('the application has exited');
     const wait = this.#deadline(MAX_WAIT_MS);
     const from = keepsOwnState(own) ? undefined : own.state;
-    if (from !== undefined) await wait(() => this.#isMajority(this.#ready(version, from).length), TOO_FEW);
+    const witnesses = (): number => countWitnesses(this.#options.voters());
+    if (from !== undefined)
+      await wait(() => this.#isMajority(this.#ready(version, from).length + witnesses()), TOO_FEW);
     await this.#log({ version, ...(from !== undefined && { from }) }, wait);
     return from;
   }

@@ -3,7 +3,7 @@ import type { AgentIndex, Entry } from '../../core/types/ids.js';
 import { quorumSize } from '../../core/types/quorum.js';
 import { list } from '../members/plan.js';
 import type { Rollout } from '../members/rollout.js';
-import { keepsOwnState, type VoterVersion } from './version-step.js';
+import { countWitnesses, keepsOwnState, type VoterVersion } from './version-step.js';
 
 /**
  * How long a missing report of another member is awaited, which takes seconds on a busy machine. Suggesting
@@ -140,7 +140,8 @@ function withoutActiveVersion(inputs: RolloutInputs): Rollout {
   const { run, voters, active_version } = inputs;
   const entry = firstMismatch(run);
   const alike = sameVersion(inputs).filter(({ standby }) => standby?.is_alike === true);
-  if (entry === undefined && alike.length >= quorumSize(voters.length)) return cutoverState(inputs);
+  if (entry === undefined && alike.length + countWitnesses(voters) >= quorumSize(voters.length))
+    return cutoverState(inputs);
   const old = voters.find(({ is_here, version }) => is_here && version === active_version);
   if (old !== undefined)
     return blockedUnlessReported(
@@ -163,7 +164,8 @@ function withoutActiveVersion(inputs: RolloutInputs): Rollout {
       : `Start member ${list(absent)} again, or one member with version ${active_version} ` +
         `(as a last resort: paxosd rewrite ${entry})`;
   const reason = `${cause}, and ${differs ? `this version diverges at entry ${entry}` : unknownResponse(entry)}. ${advice}`;
-  const isCertain = differs && voters.every(({ is_here, version }) => is_here && version !== undefined);
+  const isCertain =
+    differs && voters.every((one) => one.is_here && (one.version !== undefined || one.is_witness === true));
   return isCertain ? blocked(reason) : blockedUnlessReported(inputs, reason);
 }
 

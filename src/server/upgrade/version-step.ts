@@ -25,6 +25,8 @@ export interface VoterVersion {
   readonly is_here: boolean;
   /** Whether it is ineligible for leadership for a reason other than its version. */
   readonly is_unfit: boolean;
+  /** A witness runs no version. */
+  readonly is_witness?: boolean;
   /** Undefined if its version is unknown or it runs no application. */
   readonly version: string | undefined;
   /** Undefined if its version is active or its application is not connected. */
@@ -67,15 +69,16 @@ export function nextVersionStep(
   voters: readonly VoterVersion[],
 ): VersionStep {
   const own = voters.find(({ index }) => index === self)?.version;
-  const here = voters.filter(({ is_here }) => is_here);
+  const runners = voters.filter(({ is_witness }) => is_witness !== true);
+  const here = runners.filter(({ is_here }) => is_here);
   if (deciding === undefined) {
-    const isCommon = own !== undefined && voters.every((voter) => voter.is_here && voter.version === own);
+    const isCommon = own !== undefined && runners.every((voter) => voter.is_here && voter.version === own);
     return isCommon ? { kind: 'name', version: own } : { kind: 'wait' };
   }
   const { version } = deciding;
-  const isMajority = (other: string, isAble: (standby: StandbyReport) => boolean): boolean => {
+  const isMajority = (other: string, isAble: (standby: StandbyReport) => boolean, witnesses = 0): boolean => {
     const able = here.filter((voter) => voter.version === other && voter.standby && isAble(voter.standby));
-    return able.length >= quorumSize(voters.length);
+    return able.length + witnesses >= quorumSize(voters.length);
   };
   if (own === undefined || own === version) {
     const others = new Set(here.flatMap((voter) => voter.version ?? []));
@@ -84,6 +87,15 @@ export function nextVersionStep(
   }
   const old = here.find((voter) => voter.version === version && !voter.is_unfit);
   if (old !== undefined) return { kind: 'give-way', to: old.index };
-  if (isMajority(own, ({ is_alike }) => is_alike)) return { kind: 'take-over', version: own };
+  if (isMajority(own, ({ is_alike }) => is_alike, countWitnesses(voters)))
+    return { kind: 'take-over', version: own };
   return { kind: 'wait' };
+}
+
+/**
+ * Counts the reachable witnesses. They complete a majority only if no member can run the active version, since
+ * requests would otherwise wait for a failed member.
+ */
+export function countWitnesses(voters: readonly VoterVersion[]): number {
+  return voters.filter(({ is_here, is_witness }) => is_here && is_witness === true).length;
 }

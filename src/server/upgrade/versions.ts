@@ -448,11 +448,13 @@ export class Versions {
           version: application.version,
           standby: this.#standbyReport,
         };
-      const { is_present, unfit, version, standby, lacks_save, serves_reads } = peers.peerState(index);
+      const { is_present, unfit, version, standby, lacks_save, serves_reads, witness } =
+        peers.peerState(index);
       return {
         index,
         is_here: is_present,
         is_unfit: unfit !== undefined,
+        is_witness: witness === true,
         version,
         standby,
         lacks_save,

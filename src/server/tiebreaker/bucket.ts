@@ -1,0 +1,181 @@
+import { setMaxListeners } from 'node:events';
+import { describeError } from '../../common/errors.js';
+import { StoreError, type RequestOptions } from '../../backup/store/object-store.js';
+import { mutants } from '../../core/types/mutants.js';
+import {
+  claimKeys,
+  claimRequests,
+  markerKey,
+  type Claim,
+  type ClaimOutcome,
+  type ClaimRequest,
+  type ClaimResponse,
+} from './claim.js';
+import { isSafe, probeStore, type StoreProperties, type TiebreakerStore } from './store-probe.js';
+
+/** The objects are a few bytes long, so a slower request is better repeated. */
+const REQUEST_TIMEOUT_MS = 5_000;
+
+/** Expired or read-only credentials must be noticed before a failover needs them. */
+const WRITE_INTERVAL_MS = 3_600_000;
+
+const MARKER_BYTES = 16;
+
+/** Servers close idle connections at any time, so a reset is no sign of an outage. */
+const MAX_ATTEMPTS = 3;
+
+const UNSAFE =
+  'the store has neither an atomic If-None-Match nor read-after-write consistency, so both nodes could win; use another store';
+
+/** The objects of one generation. */
+export type ClaimTarget = Omit<Claim, 'is_conditional'>;
+
+export interface BucketOptions {
+  readonly store: TiebreakerStore;
+  readonly drawHex: (bytes: number) => string;
+  readonly now_ms: () => number;
+}
+
+/** One node's requests to the tiebreaker's store. No method rejects; a failure sets `problem`. */
+export class Bucket {
+  /** Why the store could not decide a claim now; undefined if the last operation succeeded. */
+  problem: string | undefined = 'the store has not been tested yet';
+  readonly #options: BucketOptions;
+  readonly #abort = new AbortController();
+  readonly #request: RequestOptions = { timeout_ms: REQUEST_TIMEOUT_MS, signal: this.#abort.signal };
+  #probe: Promise<StoreProperties> | undefined;
+  #written_ms = -Infinity;
+
+  constructor(options: BucketOptions) {
+    this.#options = { ...options, store: withRetries(options.store) };
+    // The probe sends its requests concurrently.
+    setMaxListeners(0, this.#abort.signal);
+  }
+
+  get url(): string {
+    return this.#options.store.url;
+  }
+
+  stop(): void {
+    this.#abort.abort();
+  }
+
+  /**
+   * Tests access to the store. Reports whether the object of `marker` is missing and whether `target` has any
+   * object; undefined on failure.
+   */
+  check(
+    self: number,
+    marker?: string,
+    target?: ClaimTarget,
+  ): Promise<{ lacks_marker: boolean; is_spent: boolean } | undefined> {
+    const { store, now_ms } = this.#options;
+    return this.#attempt(async () => {
+      if (now_ms() - this.#written_ms >= WRITE_INTERVAL_MS) {
+        await store.put(`tiebreaker/probe/member-${self}`, Buffer.from(String(self)), this.#request);
+        this.#written_ms = now_ms();
+      }
+      const lacks_marker = marker !== undefined && !(await this.#hasMarker(marker));
+      const objects = await Promise.all(
+        (target ? claimKeys(target) : []).map((key) => store.get(key, this.#request)),
+      );
+      return { lacks_marker, is_spent: objects.some((object) => object !== undefined) };
+    });
+  }
+
+  /** Stores a new marker and resolves to its name; undefined on failure. */
+  createMarker(): Promise<string | undefined> {
+    const { store, drawHex } = this.#options;
+    const marker = drawHex(MARKER_BYTES);
+    return this.#attempt(async () => {
+      await store.put(markerKey(marker), Buffer.from(marker), this.#request);
+      return (await this.#hasMarker(marker)) ? marker : undefined;
+    });
+  }
+
+  async claim(target: ClaimTarget): Promise<ClaimOutcome> {
+    const outcome = await this.#attempt(async ({ condition }) => {
+      const requests = claimRequests({ ...target, is_conditional: condition !== 'unsupported' });
+      let failure: unknown;
+      let step = requests.next();
+      while (step.done !== true) {
+        const response = await this.#send(step.value).catch((error: unknown): ClaimResponse => {
+          failure = error;
+          return { kind: 'failed' };
+        });
+        step = requests.next(response);
+      }
+      if (step.value === 'unknown')
+        throw new Error(describeError(failure ?? 'the store did not return the claim'));
+      return step.value;
+    });
+    if (outcome === 'won' && mutants.claim_deleted)
+      await Promise.allSettled(
+        claimKeys(target).map((key) => this.#options.store.delete(key, this.#request)),
+      );
+    return outcome ?? 'unknown';
+  }
+
+  async #send(request: ClaimRequest): Promise<ClaimResponse> {
+    const { store } = this.#options;
+    if (request.method === 'get') {
+      const body = await store.get(request.key, this.#request);
+      return body === undefined ? { kind: 'missing' } : { kind: 'found', body: body.toString() };
+    }
+    const { key, body, if_absent } = request;
+    const result = await store.put(key, Buffer.from(body), { ...this.#request, if_absent });
+    if (result !== 'unsupported') return { kind: result };
+    this.#probe = undefined;
+    throw new Error('the store no longer supports If-None-Match');
+  }
+
+  async #hasMarker(marker: string): Promise<boolean> {
+    return (await this.#options.store.get(markerKey(marker), this.#request))?.toString() === marker;
+  }
+
+  /** Runs `operation` only on a store that has passed the probe. A store that has failed it stays refused. */
+  async #attempt<T>(operation: (properties: StoreProperties) => Promise<T>): Promise<T | undefined> {
+    const { store, drawHex, now_ms } = this.#options;
+    try {
+      this.#probe ??= probeStore(store, drawHex(MARKER_BYTES), this.#request).then(
+        (properties) => {
+          this.#written_ms = now_ms();
+          return properties;
+        },
+        (error: unknown) => {
+          this.#probe = undefined;
+          throw error;
+        },
+      );
+      const properties = await this.#probe;
+      if (!isSafe(properties)) throw new Error(UNSAFE);
+      const result = await operation(properties);
+      this.problem = undefined;
+      return result;
+    } catch (error) {
+      this.problem = describeError(error);
+      // A successful read does not show that a failed write would succeed now.
+      this.#written_ms = -Infinity;
+      return undefined;
+    }
+  }
+}
+
+/** Repeats requests that fail quickly. To the claim, an earlier attempt is like any other delayed PUT. */
+function withRetries(store: TiebreakerStore): TiebreakerStore {
+  async function retried<T>(request: () => Promise<T>, attempt = 1): Promise<T> {
+    try {
+      return await request();
+    } catch (error) {
+      const is_passing = error instanceof StoreError && error.is_transient && error.code !== 'Timeout';
+      if (!is_passing || attempt === MAX_ATTEMPTS) throw error;
+      return retried(request, attempt + 1);
+    }
+  }
+  return {
+    url: store.url,
+    put: (...args) => retried(() => store.put(...args)),
+    get: (...args) => retried(() => store.get(...args)),
+    delete: (...args) => retried(() => store.delete(...args)),
+  };
+}

@@ -1,0 +1,23 @@
+import { parseLocation } from '../../backup/store/location.js';
+import { openStore } from '../../backup/store/open-store.js';
+import { describeError } from '../../common/errors.js';
+import { OptionError } from '../common/options.js';
+import type { TiebreakerStore } from './store-probe.js';
+
+/** Returns the store that `--tiebreaker` names, without sending a request. Throws an OptionError. */
+export function openTiebreakerStore(
+  tiebreaker: string | true,
+  backup_url: string | undefined,
+): TiebreakerStore {
+  const url = tiebreaker === true ? backup_url : tiebreaker;
+  try {
+    if (url === undefined)
+      throw new Error('no bucket is given; add --backup-to s3://BUCKET/PREFIX, or pass a URL');
+    if (parseLocation(url).kind === 's3') return openStore(url);
+    throw new Error(
+      'a directory cannot be used, because both machines might have their own; pass s3://BUCKET/PREFIX',
+    );
+  } catch (error) {
+    throw new OptionError(`--tiebreaker: ${describeError(error)}`);
+  }
+}

@@ -1,0 +1,127 @@
+import { createHash } from 'node:crypto';
+import { isUsingClaim, knownLeader } from '../../core/liveness/election.js';
+import { whyNoClaim } from '../../core/safety/claim.js';
+import type { AgentState } from '../../core/state/state.js';
+import { indexOf, type Member } from '../../core/types/membership.js';
+import type { Greeting } from '../../core/types/message.js';
+import type { CommandLine } from '../members/commands.js';
+import type { PairStatus } from '../members/member-list.js';
+import type { PeerState } from '../members/peer-state.js';
+import type { ClaimOutcome } from './claim.js';
+
+export type TiebreakerReport = NonNullable<Greeting['tiebreaker']>;
+
+export interface PairFacts {
+  readonly state: AgentState;
+  readonly own: TiebreakerReport;
+  /** The other voter, or the demoted member, or the sole voter if this node is demoted. */
+  readonly other: Member;
+  readonly peer: PeerState;
+  /** Whether this node has been unable to commit with its peer at the last tick. */
+  readonly has_failure: boolean;
+  /** The result of this node's claim of the current generation. */
+  readonly outcome: ClaimOutcome | undefined;
+  readonly is_spent: boolean;
+  /** Whether the peer has applied the current membership. */
+  readonly is_peer_current: boolean;
+  /** Describes the backup's copy of new writes, as the end of a sentence. */
+  readonly backup: string;
+  readonly command: CommandLine;
+}
+
+const BUCKET_DIGITS = 16;
+
+/** Identifies a bucket in greetings. */
+export function bucketDigest(url: string): string {
+  return createHash('sha256').update(url).digest('hex').slice(0, BUCKET_DIGITS);
+}
+
+/** Describes a cluster of two voters, or of one voter and a demoted member. */
+export function pairStatus(facts: PairFacts): PairStatus {
+  const { state, other, peer, has_failure } = facts;
+  const { members, voters } = state.learner.membership;
+  if (voters.length === 1) {
+    const since_ms = members.find(({ demoted_ms }) => demoted_ms !== undefined)?.demoted_ms ?? 0;
+    if (other.role !== 'voter' || peer.is_present) return alone(facts, since_ms);
+    return stale(facts, `this node was demoted at ${timeText(since_ms)}`);
+  }
+  if (has_failure || !peer.is_present || isUsingClaim(state)) return waiting(facts);
+  const risk = whyUnprotected(facts);
+  if (risk === undefined) return { state: 'protected', text: 'Either member may fail now.' };
+  return { state: 'unprotected', text: `A failure now could stop the service: ${risk[0]}.`, advice: risk[1] };
+}
+
+function timeText(time_ms: number): string {
+  return `${new Date(time_ms).toISOString().slice(0, 19).replace('T', ' ')} UTC`;
+}
+
+function alone({ state, other, backup, command }: PairFacts, since_ms: number): PairStatus {
+  const self = state.config.self + 1;
+  const [voter, demoted] = other.role === 'voter' ? [other.id, self] : [self, other.id];
+  return {
+    state: 'alone',
+    since_ms,
+    text: `Member ${voter} has run alone since ${timeText(since_ms)}. New writes are confirmed from its disk only${backup}.`,
+    advice: `Member ${demoted} rejoins automatically when it is running and has caught up. If it is permanently lost, replace it:`,
+    command: command(`replace ${demoted} HOST:PORT`),
+  };
+}
+
+/** This node may lack acknowledged writes, so only the peer or the operator can end the wait. */
+function stale({ other }: PairFacts, cause: string): PairStatus {
+  return {
+    state: 'waiting',
+    text: `Waiting for member ${other.id}, which may have newer writes: ${cause}.`,
+    advice:
+      `Start or reconnect member ${other.id}. If its disk is lost, run "paxosd restore URL": a backup continues ` +
+      'while one node runs alone, so it normally has more than this disk. Without a backup, run "paxosd recover --accept-loss".',
+  };
+}
+
+function waiting(facts: PairFacts): PairStatus {
+  const { state, own, other, outcome } = facts;
+  if (outcome === 'lost') return stale(facts, 'it has claimed the tiebreaker');
+  if (outcome === 'no-marker') return stale(facts, "the tiebreaker's marker is missing from the bucket");
+  const obstacle = whyNoClaim(state);
+  if (obstacle === 'pending-change') return stale(facts, 'a change of voters was in progress when it failed');
+  if (obstacle !== undefined) return stale(facts, 'the tiebreaker was not armed when it failed');
+  const blocked = (text: string, advice: string): PairStatus => ({
+    state: 'waiting',
+    text: `Cannot continue without member ${other.id}: ${text}.`,
+    advice: `${advice}, or start or reconnect member ${other.id}.`,
+  });
+  const { url = '' } = state.learner.membership.tiebreaker ?? {};
+  if (own.bucket !== bucketDigest(url))
+    return blocked('this node was started with another bucket', `Restart it with --tiebreaker '${url}'`);
+  if (own.problem !== '') return blocked(own.problem, 'Restore access to the bucket');
+  return {
+    state: 'waiting',
+    text: `No writes can be committed with member ${other.id}; the tiebreaker is about to decide which member continues.`,
+    advice: "This takes a few seconds. If it persists, check this node's disk and log.",
+  };
+}
+
+/** Returns the cause and the remedy; undefined if either voter could claim successfully now. */
+function whyUnprotected(facts: PairFacts): readonly [string, string] | undefined {
+  const { state, own, other, peer, is_spent, is_peer_current } = facts;
+  const { tiebreaker } = state.learner.membership;
+  const theirs = peer.tiebreaker;
+  const same = 'Start both members with the same --tiebreaker, on this release.';
+  if (theirs === undefined) return [`member ${other.id} was started without --tiebreaker`, same];
+  if (theirs.bucket !== own.bucket) return ['the members were started with different buckets', same];
+  const access =
+    'Check the bucket, the credentials and the network. Service continues while both members are up.';
+  if (own.problem !== '')
+    return [`member ${state.config.self + 1} cannot use the bucket: ${own.problem}`, access];
+  if (theirs.problem !== '') return [`member ${other.id} cannot use the bucket: ${theirs.problem}`, access];
+  const soon =
+    'The leader corrects this within seconds, provided that all members are up and run this release.';
+  if (is_spent) return ['the claim of the tiebreaker is taken and must be renewed', soon];
+  const is_armed =
+    tiebreaker?.armed === true && bucketDigest(tiebreaker.url) === own.bucket && is_peer_current;
+  const leader = knownLeader(state);
+  const is_led = leader === state.config.self || leader === indexOf(other);
+  return is_armed && is_led && whyNoClaim(state) === undefined
+    ? undefined
+    : ['the tiebreaker is not armed yet', soon];
+}

@@ -1,0 +1,358 @@
+import type { Log } from '../../common/logging.js';
+import { isUsingClaim } from '../../core/liveness/election.js';
+import { whyNoClaim } from '../../core/safety/claim.js';
+import type { AgentState } from '../../core/state/state.js';
+import { NEWEST_FORMAT, type ConfigurationEntry } from '../../core/types/configuration.js';
+import type { Event } from '../../core/types/event.js';
+import { indexOf, type Member, type Membership } from '../../core/types/membership.js';
+import { mutants } from '../../core/types/mutants.js';
+import type { After } from '../../driver/ports.js';
+import { ConditionWaiter } from '../common/condition-waiter.js';
+import { OptionError } from '../common/options.js';
+import type { CommandLine } from '../members/commands.js';
+import { STOPPING, type PairStatus } from '../members/member-list.js';
+import type { PeerState } from '../members/peer-state.js';
+import type { Peers } from '../members/peers.js';
+import { nextConfiguration, withDemoted } from '../members/plan.js';
+import { Bucket, type ClaimTarget } from './bucket.js';
+import type { ClaimOutcome } from './claim.js';
+import { bucketDigest, pairStatus, type TiebreakerReport } from './pair-status.js';
+import type { TiebreakerStore } from './store-probe.js';
+import { FailureDetector, ReadmissionDelay, TICKS_PER_TIMEOUT } from './timing.js';
+
+/** The interval between checks of the bucket, and the interval after a failed one. */
+const CHECK_INTERVAL_MS = 60_000;
+const RECHECK_INTERVAL_MS = 2_000;
+
+/** A stopping voter waits at most this many leader timeouts to be demoted. */
+const DEMOTION_TIMEOUTS = 3;
+
+/** Limited because it is included in every greeting. */
+const MAX_PROBLEM_LENGTH = 200;
+
+export interface TiebreakerOptions {
+  readonly state: AgentState;
+  readonly store: TiebreakerStore;
+  readonly readmit_ms?: number | undefined;
+  /** The ID of this node's journal. */
+  readonly journal: string;
+  readonly peers: Pick<Peers, 'peerState' | 'journalOf' | 'whyNotAll'>;
+  readonly dispatch: (event: Event) => void;
+  /** Whether this node's application or replica could serve clients. */
+  readonly isFit: () => boolean;
+  /** See `PairFacts.backup`. */
+  readonly backup: () => string;
+  readonly command: CommandLine;
+  readonly drawHex: (bytes: number) => string;
+  readonly after: After;
+  readonly now_ms: () => number;
+  /** The wall clock. It only dates a demotion for display. */
+  readonly time_ms: () => number;
+  readonly log: Log;
+}
+
+/** This node's findings about one generation under one marker. They are discarded when either changes. */
+interface Findings {
+  readonly generation: number;
+  readonly marker: string | undefined;
+  /** `unknown` from the first request of a claim until it is decided. */
+  outcome?: ClaimOutcome;
+  is_spent?: boolean;
+  lacks_marker?: boolean;
+  check_due_ms: number;
+}
+
+/**
+ * Fails over between two voters (spec.md, "Tiebreaker"): arms, claims, demotes and renews. The core checks
+ * every condition that safety depends on, except the claim itself.
+ */
+export class Tiebreaker {
+  readonly #options: TiebreakerOptions;
+  readonly #bucket: Bucket;
+  readonly #digest: string;
+  readonly #detector: FailureDetector;
+  readonly #readmission: ReadmissionDelay;
+  readonly #waiter: ConditionWaiter;
+  #known: Findings = { generation: -1, marker: undefined, check_due_ms: 0 };
+  /** The last membership that was seen, and the commit index at that time. */
+  #applied = { no: -1, committed: 0 };
+  /** A marker that is stored in the bucket but not logged yet. */
+  #new_marker: string | undefined;
+  #is_checking = false;
+  #is_claiming = false;
+  #claim_due_ms = 0;
+  #logged_problem = '';
+  #phase: 'running' | 'stopping' | 'stopped' = 'running';
+  #cancel: (() => void) | undefined;
+
+  constructor(options: TiebreakerOptions) {
+    this.#options = options;
+    this.#bucket = new Bucket(options);
+    this.#digest = bucketDigest(options.store.url);
+    this.#detector = new FailureDetector(options.state);
+    const { readmit_ms, state } = options;
+    this.#readmission = new ReadmissionDelay(readmit_ms && readmit_ms / state.config.leader_timeout_ms);
+    this.#waiter = new ConditionWaiter(options.after);
+  }
+
+  /** Refuses a bucket that fails its first use. Once the log names it, a failure only raises an alert. */
+  async open(): Promise<void> {
+    if (this.#marker !== undefined) return;
+    if ((await this.#bucket.check(this.#self)) !== undefined) return;
+    throw new OptionError(`--tiebreaker: cannot use ${this.#bucket.url}: ${this.#bucket.problem ?? ''}`);
+  }
+
+  start(): void {
+    const { state, after } = this.#options;
+    this.#cancel = after(state.config.leader_timeout_ms / TICKS_PER_TIMEOUT, () => {
+      this.start();
+      this.#tick();
+    });
+  }
+
+  /** Call when shutdown begins. From then on this node neither claims nor demotes a stopping peer. */
+  beginStop(): void {
+    if (this.#phase === 'running') this.#phase = 'stopping';
+  }
+
+  /** Resolves when the leader has demoted this stopping node, or will not do so. */
+  async awaitDemotion(): Promise<void> {
+    const { state } = this.#options;
+    const isOver = (): boolean => {
+      const peer = this.#peer;
+      const will_demote =
+        peer?.is_present === true && peer.unfit !== STOPPING && peer.tiebreaker !== undefined;
+      return !will_demote || this.#marker === undefined || state.proposer.reign !== undefined;
+    };
+    await this.#waiter.waitFor(isOver, DEMOTION_TIMEOUTS * state.config.leader_timeout_ms);
+  }
+
+  stop(): void {
+    this.#phase = 'stopped';
+    this.#cancel?.();
+    this.#waiter.stop();
+    this.#bucket.stop();
+  }
+
+  get report(): TiebreakerReport {
+    const { generation, outcome, lacks_marker } = this.#findings;
+    const problem = this.#bucket.problem ?? (lacks_marker === true ? 'the marker object is missing' : '');
+    const claimed = outcome === undefined ? 0 : generation + 1;
+    return { bucket: this.#digest, problem: problem.slice(0, MAX_PROBLEM_LENGTH), claimed };
+  }
+
+  /** Undefined unless this node is one of two voters, or one of a sole voter and a demoted member. */
+  get status(): PairStatus | undefined {
+    const { state, peers, backup, command } = this.#options;
+    const { members, voters } = this.#membership;
+    const pair = members.filter(
+      ({ role, demoted_ms }) => role === 'voter' || (voters.length === 1 && demoted_ms !== undefined),
+    );
+    const other = pair.find(({ id }) => id !== this.#self);
+    if (other === undefined || pair.length !== 2 || !pair.some(({ id }) => id === this.#self))
+      return undefined;
+    const peer = peers.peerState(indexOf(other));
+    return pairStatus({
+      state,
+      own: this.report,
+      other,
+      peer,
+      has_failure: this.#detector.has_failure,
+      outcome: this.#findings.outcome,
+      is_spent: this.#isSpent(peer),
+      is_peer_current:
+        this.#applied.no === this.#membership.no && (peer.committed ?? 0) >= this.#applied.committed,
+      backup: backup(),
+      command,
+    });
+  }
+
+  /** Why a demoted member that has caught up is not promoted yet; undefined if it may be. */
+  whyNotReadmit(member: Member): string | undefined {
+    const { state, peers } = this.#options;
+    if (member.demoted_ms === undefined) return undefined;
+    if (peers.peerState(indexOf(member)).unfit === STOPPING) return STOPPING;
+    if (this.#new_marker !== undefined && this.#membership.voters.length === 1)
+      return 'the tiebreaker is being replaced';
+    const seconds = Math.ceil((this.#readmission.remaining * state.config.leader_timeout_ms) / 1000);
+    return seconds > 0 ? `it must stay reachable for another ${seconds} s` : undefined;
+  }
+
+  /** Takes the next step, if any. Call after each greeting, election and configuration entry. */
+  poll(): void {
+    if (this.#phase === 'stopped') return;
+    const { state, dispatch } = this.#options;
+    const { no, tiebreaker } = this.#membership;
+    if (no !== this.#applied.no) {
+      this.#applied = { no, committed: state.learner.committed };
+      // After a power failure, the node must still know that it is armed.
+      if (tiebreaker !== undefined) dispatch({ type: 'saving' });
+    }
+    this.#waiter.poll();
+    this.#lead();
+    this.#claim();
+  }
+
+  get #membership(): Membership {
+    return this.#options.state.learner.membership;
+  }
+
+  get #self(): number {
+    return this.#options.state.config.self + 1;
+  }
+
+  /** The logged marker; undefined if the log names no tiebreaker or another bucket than this node's. */
+  get #marker(): string | undefined {
+    const { tiebreaker } = this.#membership;
+    return tiebreaker?.url === this.#bucket.url ? tiebreaker.marker : undefined;
+  }
+
+  get #findings(): Findings {
+    const { generation } = this.#membership;
+    const marker = this.#marker;
+    const known = this.#known;
+    if (known.marker !== marker) this.#new_marker = undefined;
+    if (known.generation !== generation || known.marker !== marker)
+      this.#known = { generation, marker, check_due_ms: 0 };
+    return this.#known;
+  }
+
+  /** The other voter; undefined unless this node is one of two. */
+  get #other(): Member | undefined {
+    const voters = this.#membership.members.filter(({ role }) => role === 'voter');
+    const others = voters.filter(({ id }) => id !== this.#self);
+    return voters.length === 2 && others.length === 1 ? others[0] : undefined;
+  }
+
+  get #peer(): PeerState | undefined {
+    const other = this.#other;
+    return other && this.#options.peers.peerState(indexOf(other));
+  }
+
+  get #target(): ClaimTarget | undefined {
+    const { generation, marker } = this.#findings;
+    const other = this.#other;
+    return other && marker !== undefined
+      ? { marker, generation, self: this.#self, peer: other.id }
+      : undefined;
+  }
+
+  #isSpent(peer: PeerState): boolean {
+    const { generation, outcome, is_spent } = this.#findings;
+    return is_spent === true || outcome !== undefined || peer.tiebreaker?.claimed === generation + 1;
+  }
+
+  #tick(): void {
+    const { state, peers, now_ms, log } = this.#options;
+    this.#detector.tick(this.#peer);
+    const demoted = this.#membership.members.find(({ demoted_ms }) => demoted_ms !== undefined);
+    if (demoted !== undefined) this.#readmission.onDemotedTick(peers.peerState(indexOf(demoted)));
+    else if (!isUsingClaim(state)) this.#readmission.onWholeTick();
+    if (!this.#is_checking && now_ms() >= this.#findings.check_due_ms) void this.#check(this.#findings);
+    this.poll();
+    const { problem } = this.report;
+    if (this.#is_checking || problem === this.#logged_problem) return;
+    if (problem === '')
+      log('info', 'tiebreaker-usable', `the tiebreaker ${this.#bucket.url} is usable again`);
+    else log('error', 'tiebreaker-unusable', `cannot use the tiebreaker ${this.#bucket.url}: ${problem}`);
+    this.#logged_problem = problem;
+  }
+
+  /** Reads the bucket, and stores a new marker if this leader needs one. */
+  async #check(findings: Findings): Promise<void> {
+    const { state, now_ms } = this.#options;
+    this.#is_checking = true;
+    Object.assign(findings, await this.#bucket.check(this.#self, findings.marker, this.#target));
+    const needs_marker = findings.marker === undefined || findings.lacks_marker === true;
+    if (needs_marker && this.#bucket.problem === undefined && state.proposer.reign !== undefined) {
+      const marker = this.#new_marker ?? (await this.#bucket.createMarker());
+      if (findings === this.#findings) this.#new_marker = marker;
+    }
+    const is_well = this.#bucket.problem === undefined && !needs_marker;
+    findings.check_due_ms = now_ms() + (is_well ? CHECK_INTERVAL_MS : RECHECK_INTERVAL_MS);
+    this.#is_checking = false;
+  }
+
+  #lead(): void {
+    const { reign } = this.#options.state.proposer;
+    const { generation, no, tiebreaker, members } = this.#membership;
+    if (reign === undefined || reign.configures > no) return;
+    if (reign.electorate.generation !== generation && !mutants.armed_by_old_leader) return;
+    const [other, peer] = [this.#other, this.#peer];
+    if (other === undefined || peer === undefined || tiebreaker === undefined) return this.#logNewMarker();
+    if (reign.electorate.is_claim === true) {
+      this.#readmission.onClaim();
+      return this.#demote(other, 'this node has won the tiebreaker');
+    }
+    if (this.#phase !== 'running' || !peer.is_present || peer.tiebreaker === undefined) return;
+    if (peer.unfit === STOPPING) return this.#demote(other, STOPPING);
+    if (peer.tiebreaker.bucket !== this.#digest) return;
+    // A voter that is leaving would be removed instead of demoted.
+    if (other.leaving === undefined && !members.some(({ leaving }) => leaving === true)) {
+      if (this.#isSpent(peer) && !mutants.spent_claim_stays)
+        return this.#demote(other, 'the claim must be renewed');
+      if (this.#new_marker !== undefined) return this.#demote(other, 'the tiebreaker is being replaced');
+    }
+    if (tiebreaker.armed !== true && this.#marker !== undefined) this.#logTiebreaker(this.#marker);
+  }
+
+  /** Logs the first marker or its replacement, once all voters that could lead have the same bucket. */
+  #logNewMarker(): void {
+    const { state, peers } = this.#options;
+    const { voters, tiebreaker } = this.#membership;
+    if (this.#findings.lacks_marker === false && this.#marker !== undefined) this.#new_marker = undefined;
+    if (this.#new_marker === undefined) return;
+    if (tiebreaker === undefined && peers.whyNotAll(NEWEST_FORMAT) !== undefined) return;
+    const others = voters
+      .filter((voter) => voter !== state.config.self)
+      .map((voter) => peers.peerState(voter));
+    if (others.every((peer) => peer.witness === true || peer.tiebreaker?.bucket === this.#digest))
+      this.#logTiebreaker(this.#new_marker);
+  }
+
+  #logTiebreaker(marker: string): void {
+    this.#configure({ format: NEWEST_FORMAT, tiebreaker: { url: this.#bucket.url, marker } });
+  }
+
+  #demote(member: Member, why: string): void {
+    const { state, peers, journal, time_ms, log } = this.#options;
+    const journalOf = ({ id }: Member): string =>
+      id === this.#self ? journal : peers.journalOf(indexOf({ id }));
+    const { reign } = state.proposer;
+    // The core would refuse the entry, and the log line would be repeated.
+    if (reign === undefined || state.learner.committed < reign.gap + reign.inherited.length) return;
+    if (state.election.handover !== undefined) return;
+    log('warn', 'demoting', `demoting member ${member.id} and continuing alone: ${why}`);
+    this.#configure({ list: withDemoted(this.#membership, member, Math.floor(time_ms()), journalOf) });
+  }
+
+  #configure(fields: Partial<ConfigurationEntry>): void {
+    const { state, dispatch, drawHex } = this.#options;
+    dispatch({
+      type: 'configure',
+      configuration: { ...nextConfiguration(state.learner, drawHex), ...fields },
+    });
+  }
+
+  #claim(): void {
+    const { state, dispatch, isFit, now_ms, log } = this.#options;
+    if (!this.#detector.has_failure || this.#phase !== 'running' || isUsingClaim(state)) return;
+    const [findings, target, peer] = [this.#findings, this.#target, this.#peer];
+    if (target === undefined || peer === undefined || !this.#detector.isDue(peer, isFit())) return;
+    if (whyNoClaim(state) !== undefined || state.obstacle?.bars === true || state.catchup.installs) return;
+    if (findings.outcome === 'won') return dispatch({ type: 'claim', generation: target.generation });
+    if (findings.outcome === 'lost' || this.#is_claiming || now_ms() < this.#claim_due_ms) return;
+    if (findings.outcome === undefined)
+      log('warn', 'tiebreaker-claim', `cannot commit with member ${target.peer}; claiming the tiebreaker`);
+    findings.outcome ??= 'unknown';
+    this.#is_claiming = true;
+    void this.#bucket.claim(target).then((outcome) => {
+      findings.outcome = outcome;
+      this.#is_claiming = false;
+      // A marker may reappear, as when a wrong DNS entry is corrected.
+      const retry_ms = outcome === 'no-marker' ? RECHECK_INTERVAL_MS : state.config.leader_timeout_ms;
+      this.#claim_due_ms = now_ms() + retry_ms;
+      this.poll();
+    });
+  }
+}

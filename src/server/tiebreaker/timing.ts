@@ -1,0 +1,114 @@
+import { isUsingClaim, knownLeader } from '../../core/liveness/election.js';
+import type { AgentState } from '../../core/state/state.js';
+import { CAUGHT_UP_ENTRIES, STOPPING } from '../members/member-list.js';
+import type { PeerState } from '../members/peer-state.js';
+
+/**
+ * When to claim and when to readmit (spec.md, "Tiebreaker timing"). Safety does not depend on this file. Time
+ * is counted in ticks, so a process that resumes after a pause does not blame its peer. Constants are in leader
+ * timeouts.
+ */
+export const TICKS_PER_TIMEOUT = 4;
+
+/** The wait after a failure is detected, for the node that led last and for the other. */
+const SILENT_PEER = [1, 3] as const;
+/** Longer than an election, which a reachable peer may still complete. */
+const STALLED_PEER = [4, 8] as const;
+/** A starting node first gives its peer time to verify its journal. */
+const UNSEEN_PEER = 9;
+/** A node that could not serve lets its peer win, but is better than no node. */
+const UNFIT = 25;
+/** A slow network may need this long for large values. */
+const LARGE_VALUE = 12;
+
+const FIRST_READMISSION = 25;
+const MAX_READMISSION_GROWTH = 32;
+/** A claim within this time after a readmission doubles the next delay. */
+const RELAPSE = 1_500;
+
+/** Detects that two voters can no longer commit together. */
+export class FailureDetector {
+  #led_last = false;
+  #committed = 0;
+  #idle_ticks = 0;
+  #failed_ticks = 0;
+  /** The journal position when the failure began. */
+  #appended = 0;
+
+  constructor(private readonly state: AgentState) {}
+
+  get has_failure(): boolean {
+    return this.#failed_ticks > 0;
+  }
+
+  /** `peer` is undefined unless this node is one of two voters. */
+  tick(peer: PeerState | undefined): void {
+    const { state } = this;
+    const leader = knownLeader(state);
+    if (leader !== undefined) this.#led_last = leader === state.config.self;
+    const is_stalled = this.#tickProgress();
+    const has_failed = peer !== undefined && (this.#isSilent(peer) || leader === undefined || is_stalled);
+    if (!has_failed || isUsingClaim(state)) this.#failed_ticks = 0;
+    else if (this.#failed_ticks++ === 0) this.#appended = state.journal.appended;
+  }
+
+  /** Whether this node should claim now. One whose own disk has stalled never should. */
+  isDue(peer: PeerState, is_fit: boolean): boolean {
+    if (this.state.journal.durable < this.#appended) return false;
+    const [first, second] = this.#isSilent(peer) ? SILENT_PEER : STALLED_PEER;
+    const usual = this.#led_last || peer.unfit === STOPPING ? first : second;
+    const wait = is_fit ? (peer.heard_ms_ago === undefined ? UNSEEN_PEER : usual) : UNFIT;
+    return this.#failed_ticks > wait * TICKS_PER_TIMEOUT;
+  }
+
+  #isSilent({ heard_ms_ago = Infinity }: PeerState): boolean {
+    return heard_ms_ago > this.state.config.leader_timeout_ms;
+  }
+
+  /** Returns whether this node leads and its outstanding entries are not being chosen. */
+  #tickProgress(): boolean {
+    const { reign } = this.state.proposer;
+    const { committed } = this.state.learner;
+    const has_work = reign !== undefined && (reign.in_flight.size > 0 || committed < reign.gap);
+    this.#idle_ticks = has_work && committed === this.#committed ? this.#idle_ticks + 1 : 0;
+    this.#committed = committed;
+    return this.#idle_ticks >= ((reign?.large_length ?? 0) > 0 ? LARGE_VALUE : 1) * TICKS_PER_TIMEOUT;
+  }
+}
+
+/** Delays the readmission of a failed peer, so that an unstable machine does not interrupt service repeatedly. */
+export class ReadmissionDelay {
+  /** The delay after the last claim. It applies while `#is_pending`; a planned demotion has none. */
+  #delay = 0;
+  #is_pending = false;
+  #healthy_ticks = 0;
+  #ticks_since_readmission = Infinity;
+
+  /** `first` is the delay after a first failure. */
+  constructor(private readonly first = FIRST_READMISSION) {}
+
+  /** The remaining delay, in leader timeouts. */
+  get remaining(): number {
+    return this.#is_pending ? Math.max(0, this.#delay - this.#healthy_ticks / TICKS_PER_TIMEOUT) : 0;
+  }
+
+  /** Call when a claim term demotes the peer. */
+  onClaim(): void {
+    if (this.#is_pending) return;
+    const is_relapse = this.#ticks_since_readmission < RELAPSE * TICKS_PER_TIMEOUT;
+    this.#delay = is_relapse ? Math.min(2 * this.#delay, MAX_READMISSION_GROWTH * this.first) : this.first;
+    this.#is_pending = true;
+    this.#healthy_ticks = 0;
+  }
+
+  onDemotedTick({ is_present, behind = Infinity, unfit }: PeerState): void {
+    const is_healthy = is_present && behind < CAUGHT_UP_ENTRIES && unfit !== STOPPING;
+    this.#healthy_ticks = is_healthy ? this.#healthy_ticks + 1 : 0;
+  }
+
+  /** Call instead of `onDemotedTick` while no member is demoted. */
+  onWholeTick(): void {
+    this.#ticks_since_readmission = this.#is_pending ? 0 : this.#ticks_since_readmission + 1;
+    this.#is_pending = false;
+  }
+}
