@@ -176,6 +176,20 @@ const DRAWN: Readonly<Partial<Record<Mutant, RegExp>>> = {
 
 /** Mistakes that other tests turn on themselves, by the names of these. */
 const ELSEWHERE: Readonly<Partial<Record<Mutant, string>>> = {
+  claims_unarmed: 'test/sim/model-checker/tiebreaker.test.ts',
+  armed_survives_change: 'test/sim/model-checker/tiebreaker.test.ts',
+  armed_by_old_leader: 'test/sim/model-checker/tiebreaker.test.ts',
+  claim_outlives_generation: 'test/sim/model-checker/tiebreaker.test.ts',
+  claim_ignores_pending_change: 'test/sim/model-checker/tiebreaker.test.ts',
+  claim_drops_accepted: 'test/sim/model-checker/tiebreaker.test.ts',
+  claim_term_adds_voter: 'test/sim/model-checker/tiebreaker.test.ts',
+  claim_timeout_is_success: 'test/server/tiebreaker/claim.test.ts',
+  claim_without_flags: 'test/server/tiebreaker/claim.test.ts',
+  flag_read_first: 'test/server/tiebreaker/claim.test.ts',
+  claim_unconditional: 'test/server/tiebreaker/claim.test.ts',
+  claim_deleted: 'test/sim/pair.test.ts',
+  spent_claim_stays: 'test/sim/pair.test.ts',
+  sole_voter_must_be_armed: 'test/sim/pair.test.ts',
   skip_past_executed: 'test/core/skips.test.ts',
   last_change_counts: 'test/sim/model-checker/members.test.ts',
   time_goes_back: 'test/net/app-stream.test.ts',

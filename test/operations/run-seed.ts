@@ -36,7 +36,10 @@ function trace(text: string): void {
 
 /** Returns the next procedure, or undefined at the end. A run never ends with an uncorrected mistake. */
 function nextProcedure(random: SeededRandom): Procedure | undefined {
-  const possible = PROCEDURES.filter((procedure) => procedure.precondition(deployment));
+  const possible = PROCEDURES.filter(
+    (procedure) =>
+      (deployment.model.pair === undefined || procedure.suits_pair) && procedure.precondition(deployment),
+  );
   if (job.steps !== undefined) {
     const name = job.steps[steps.length];
     const procedure = possible.find((candidate) => candidate.name === name);

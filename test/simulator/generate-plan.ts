@@ -36,9 +36,9 @@ const LARGEST_SEGMENT_BYTES = 128 * 1024;
  * Generates the plan for a seed, swarm-style: the kinds of faults, the number of nodes and the load. Optional
  * features use separate random streams, so that adding one does not change the rest of a seed's plan.
  */
-export function generatePlan(seed: number, longest_ms = LONGEST_MS): Plan {
+export function generatePlan(seed: number, longest_ms = LONGEST_MS, fixed_nodes?: number): Plan {
   const random = new Random(seed, 'plan');
-  const nodes = random.pick([1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7]);
+  const nodes = fixed_nodes ?? random.pick([1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7]);
   const duration_ms = random.spread(5_000, LONGEST_MS) * (longest_ms / LONGEST_MS);
   const has_app = random.chance(0.5);
   // Long enough to fill the session table and to be mostly evicted from memory.

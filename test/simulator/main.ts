@@ -10,6 +10,7 @@ import { Counters, SOMETIMES, unseen } from './report/counters.js';
 import { shrink } from './shrink.js';
 import { simulate, type RunResult } from './simulation.js';
 import type { Plan } from './world/plan.js';
+import { generatePairPlan } from './generate-pair.js';
 
 function parseWhole(text: string): number {
   const n = Number(text);
@@ -21,6 +22,7 @@ interface Options {
   readonly seed?: number;
   readonly seeds?: number;
   readonly first: number;
+  readonly pair?: boolean;
   readonly trace?: boolean;
   readonly bail?: boolean;
   readonly plan?: string;
@@ -108,11 +110,18 @@ async function explain(result: RunResult, options: Options): Promise<Plan> {
 /** The plan from a file, or those of the seeds. */
 function* plansOf(options: Options, first: number, count: number): Generator<Plan> {
   if (options.plan !== undefined) yield JSON.parse(readFileSync(options.plan, 'utf8')) as Plan;
-  else for (let seed = first; seed < first + count; seed++) yield generatePlan(seed);
+  else
+    for (let seed = first; seed < first + count; seed++)
+      yield (options.pair === true ? generatePairPlan : generatePlan)(seed);
 }
 
 /** Prints the statistics. Returns the required events that never occurred. */
-function report(results: readonly RunResult[], counters: Counters, took_ms: number): string[] {
+function report(
+  results: readonly RunResult[],
+  counters: Counters,
+  took_ms: number,
+  is_pair: boolean,
+): string[] {
   const virtual_ms = results.reduce((sum, { virtual_ms: each_ms }) => sum + each_ms, 0);
   const { user, system } = process.cpuUsage();
   const cpu_ms = (user + system) / 1000;
@@ -122,7 +131,7 @@ function report(results: readonly RunResult[], counters: Counters, took_ms: numb
   }
   printLine('sometimes:');
   for (const name of SOMETIMES) printLine(`  ${String(counters.get(name)).padStart(10)}  ${name}`);
-  const lacking = unseen(counters, results.length);
+  const lacking = is_pair ? [] : unseen(counters, results.length);
   for (const name of lacking) printLine(`FAILED never seen: ${name}`);
   printLine(
     `${results.length} seeds, ${(virtual_ms / 3_600_000).toFixed(2)} virtual hours, ${events} events in ` +
@@ -152,7 +161,7 @@ async function main(options: Options): Promise<void> {
     if (result.failure && options.bail) break;
     if (count === 1) printLine(`hash ${result.hash}`);
   }
-  const lacking = report(results, counters, performance.now() - began_ms);
+  const lacking = report(results, counters, performance.now() - began_ms, options.pair === true);
   const failed = results.filter(({ failure }) => failure !== undefined);
   for (const { plan, failure } of failed) printLine(`FAILED seed ${plan.seed}: ${failure?.message ?? ''}`);
   printLine(`${heading} at commit ${version}: ${failed.length} failed`);
@@ -166,6 +175,7 @@ const command = new Command('sim')
   .option('--seeds <n>', 'how many seeds to run', parseWhole)
   .option('--first <seed>', 'the first of them', parseWhole, 1)
   .option('--seed <seed>', 'run this seed only', parseWhole)
+  .option('--pair', 'simulate two machines with a tiebreaker or a witness')
   .option('--plan <file>', 'run a stored plan')
   .option('--store <file>', 'write the plan of a failing seed there, made small')
   .option(

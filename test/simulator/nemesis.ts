@@ -102,9 +102,45 @@ export class Nemesis {
       case 'clock':
         this.world.clocks.set(node.index, action.ahead_ms);
         return;
+      case 'stop':
+        return this.#stop(node, action.down_ms);
+      case 'bucket-outage':
+        return this.world.bucket?.disconnect(node.index, action.for_ms);
+      case 'cut-at-change':
+        return this.#cutAtChange(action);
       case 'break-streams':
         return life?.breakStreams();
     }
+  }
+
+  #stop(node: Node, down_ms: number): void {
+    const { life } = node;
+    if (life === undefined || life.paused) return;
+    this.world.stir();
+    void life.members?.leave().then(() =>
+      this.world.enter(() => {
+        if (node.life === life) node.crashFor(false, down_ms);
+      }),
+    );
+  }
+
+  #cutAtChange({ steps, for_ms }: Action & { kind: 'cut-at-change' }): void {
+    const { world } = this;
+    let victim: number | undefined;
+    let left = steps;
+    world.onStep = (node, { proposer, learner }) => {
+      if ((proposer.reign?.configures ?? 0) > learner.membership.no) victim ??= node;
+      if (node !== victim || left-- > 0) return;
+      world.onStep = () => undefined;
+      const cuts = this.nodes.flatMap(
+        ({ index }) =>
+          [
+            [node, index],
+            [index, node],
+          ] as const,
+      );
+      if (!world.calm) this.#cut({ kind: 'cut', cuts, for_ms });
+    };
   }
 
   /** Does nothing until the log names a version, because any version would be accepted before that. */

@@ -20,9 +20,19 @@ import { versionName, type Plan } from './world/plan.js';
 import { Random } from './world/random.js';
 import { Schedule } from './world/schedule.js';
 import { addresses, World } from './world/world.js';
+import { LONGEST_DELAY_MS } from './world/bucket.js';
 
 /** After healing, the cluster has this long to agree on a leader and a log and to complete all requests. */
 export const LIVENESS_LIMIT_MS = 60_000;
+
+/** The same with a tiebreaker, which may delay a readmission by 320 s. */
+const PAIR_LIVENESS_LIMIT_MS = 400_000;
+
+/** After this time the leader has noticed every delayed request to the bucket. */
+const BUCKET_SETTLED_MS = LONGEST_DELAY_MS + 80_000;
+
+/** The survivor of a pair must be the only voter after this time, even with slow timers and disks. */
+const FAILOVER_LIMIT_MS = 5_000;
 
 /** Polling interval for that condition. */
 const LIVENESS_POLL_MS = 50;
@@ -124,6 +134,7 @@ class Simulation {
       if (this.plan.prehistory > 0) await writeInitialLog(this.#world, first);
       await this.#safetyPhase();
       await this.#livenessPhase();
+      if (this.plan.bucket !== undefined) await this.#failoverPhase();
       this.#history.finish();
     } catch (thrown) {
       const { error } = this.#world.failed ?? { error: thrown };
@@ -143,10 +154,10 @@ class Simulation {
     };
   }
 
-  async #advance(until_ms: number): Promise<void> {
+  async #advance(until_ms: number, isOver?: () => boolean): Promise<void> {
     const { schedule } = this.#world;
     await this.#world.settle();
-    while (schedule.step(until_ms)) {
+    while (isOver?.() !== true && schedule.step(until_ms)) {
       // The version code uses promises throughout.
       if (this.plan.versions !== undefined) this.#world.stir();
       if (this.#world.stirred) await this.#world.settle();
@@ -192,7 +203,37 @@ class Simulation {
     for (const client of this.#clients) client.askOnce();
     await this.#await(began_ms, () => this.#lacks([...majority]));
     this.#world.counters.most('most ms until idle', Math.round(schedule.now_ms - began_ms));
-    if (!this.#isStrange) await this.#expectQuiet([...majority]);
+    if (!this.#isStrange && this.plan.bucket === undefined) await this.#expectQuiet([...majority]);
+  }
+
+  /**
+   * Checks that a healed pair becomes protected, and then survives the loss of either voter: once while armed,
+   * and once more at the moment of the readmission.
+   */
+  async #failoverPhase(): Promise<void> {
+    const { schedule, random, counters } = this.#world;
+    await this.#advance(schedule.now_ms + BUCKET_SETTLED_MS);
+    await this.#await(schedule.now_ms, () => this.#lacks(this.#nodes));
+    await this.#expectQuiet(this.#nodes);
+    const votersOf = (node: Node): readonly number[] => node.state?.learner.membership.voters ?? [];
+    const voters = this.#membersOf(this.#nodes).filter((node) => votersOf(node).includes(node.self));
+    const [survivor, victim] = random.shuffle(voters);
+    if (survivor === undefined || victim === undefined || voters.length > 2) return;
+    await this.#await(schedule.now_ms, () => {
+      const statuses = voters.map(({ life }) => life?.members?.tiebreaker?.status);
+      return statuses.every((status) => status?.state === 'protected') ? undefined : JSON.stringify(statuses);
+    });
+    for (const when of ['while armed', 'at its readmission']) {
+      victim.crash(true);
+      await this.#advance(schedule.now_ms + FAILOVER_LIMIT_MS);
+      if (votersOf(survivor).length > 1)
+        throw new SimulationFailure('liveness', `node ${victim.index} failed ${when}, and was not demoted`);
+      counters.add('failovers of a healed pair');
+      for (const client of this.#clients) client.askOnce();
+      victim.start();
+      await this.#advance(schedule.now_ms + PAIR_LIVENESS_LIMIT_MS, () => votersOf(survivor).length > 1);
+    }
+    await this.#await(schedule.now_ms, () => this.#lacks(this.#nodes));
   }
 
   /**
@@ -226,7 +267,8 @@ class Simulation {
       const lack = lacks();
       if (lack === undefined) return;
       const since_ms = Math.max(began_ms, this.#operator.acted_ms);
-      if (schedule.now_ms - since_ms > LIVENESS_LIMIT_MS) throw new SimulationFailure('liveness', lack);
+      const limit_ms = this.plan.bucket === undefined ? LIVENESS_LIMIT_MS : PAIR_LIVENESS_LIMIT_MS;
+      if (schedule.now_ms - since_ms > limit_ms) throw new SimulationFailure('liveness', lack);
       this.#operator.look(this.#nodes, schedule.now_ms - since_ms);
     }
   }

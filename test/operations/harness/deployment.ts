@@ -55,6 +55,10 @@ export class Deployment {
   build = BUILD_UNDER_TEST;
   /** The operator's token. Undefined while the cluster has no key. */
   token: string | undefined;
+  /** Flags that every node gets from now on. */
+  common_flags: Flags = {};
+  /** Run at the end, to stop servers other than nodes. */
+  readonly cleanups: (() => Promise<void>)[] = [];
   readonly #processes: Program[] = [];
   #paths = 0;
 
@@ -169,6 +173,7 @@ export class Deployment {
         : undefined,
       '--key': this.token === undefined ? undefined : machine.key_file,
       ...this.service.flags(machine),
+      ...this.common_flags,
     };
   }
 
@@ -232,5 +237,6 @@ export class Deployment {
       for (const child of all) child.signal('SIGKILL');
       return all.every(({ running }) => !running);
     }, TRANSITION_TIMEOUT_MS);
+    for (const cleanup of this.cleanups) await cleanup();
   }
 }

@@ -32,6 +32,8 @@ export class Model {
   readonly user_files: UserFile[] = [];
   backup: Backup | undefined;
   mistake: Mistake | undefined;
+  /** Set while two members have a tiebreaker or a witness. The witness is not among `members`. */
+  pair: { readonly witness?: Machine } | undefined;
   readonly #sent: string[] = [];
 
   get sent(): number {
@@ -39,7 +41,7 @@ export class Model {
   }
 
   get quorum(): number {
-    return Math.floor(this.members.length / 2) + 1;
+    return this.pair === undefined ? Math.floor(this.members.length / 2) + 1 : 1;
   }
 
   /** The members that no mistake affects. */

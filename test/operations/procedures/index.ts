@@ -3,6 +3,7 @@ import { INSTALLATION } from './installation.js';
 import { KEYS } from './keys.js';
 import { MEMBERSHIP } from './membership.js';
 import { MISTAKES } from './mistakes.js';
+import { PAIRS } from './pairs.js';
 import type { Procedure } from './procedure.js';
 import { RESTARTS } from './restarts.js';
 import { ROLLOUTS } from './rollouts.js';
@@ -16,4 +17,5 @@ export const PROCEDURES: readonly Procedure[] = [
   ...BACKUPS,
   ...KEYS,
   ...MISTAKES,
+  ...PAIRS,
 ];

@@ -10,6 +10,8 @@ export interface Procedure {
   readonly weight?: number;
   /** Suspends the client that otherwise writes during the step. */
   readonly without_clients?: true;
+  /** Whether it may run on two full machines. Other procedures assume at least three. */
+  readonly suits_pair?: true;
   /** Must not depend on timing or on which node leads, so that a seed always selects the same steps. */
   precondition(deployment: Deployment): boolean;
   /** Acts on the deployment and applies the effect to `deployment.model`. */

@@ -10,6 +10,7 @@ export function switchoverCommand({ options }: Deployment, target: Machine, via:
 
 const switchover: Procedure = {
   name: 'switchover',
+  suits_pair: true,
   precondition: isHealthy,
   async run(deployment, random) {
     const target = random.pick(await deployment.replicas());
@@ -23,6 +24,7 @@ const switchover: Procedure = {
 
 const restartPrimary: Procedure = {
   name: 'restart-primary',
+  suits_pair: true,
   precondition: isInstalled,
   async run(deployment, random) {
     await deployment.restart([(await deployment.findPrimary()) ?? random.pick(deployment.model.members)]);
@@ -31,6 +33,7 @@ const restartPrimary: Procedure = {
 
 const fullRestart: Procedure = {
   name: 'full-restart',
+  suits_pair: true,
   precondition: isInstalled,
   async run(deployment, random) {
     await deployment.stop(deployment.model.members, pickSignal(random));

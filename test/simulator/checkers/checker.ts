@@ -224,6 +224,9 @@ export class Checker {
   /* --- the core ----------------------------------------------------------------------------------------- */
 
   afterStep(node: number, state: AgentState): void {
+    const { candidate } = state.proposer;
+    if (candidate !== undefined && state.learner.membership.tiebreaker !== undefined)
+      this.votes.onCampaign(node, candidate.round, candidate.electorate);
     this.#checkLearner(node, state);
     this.#checkVoters(node, state);
     this.model.compacted = Math.max(this.model.compacted, state.learner.first);

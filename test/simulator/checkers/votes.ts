@@ -5,6 +5,7 @@ import { textOf } from '../../../src/core/types/value.js';
 import { mustHold } from '../report/failure.js';
 import { DurableRecords } from './compaction.js';
 import { Generations, type ApplicationEntry } from '../../../src/lab/generations.js';
+import type { Electorate } from '../../../src/core/types/membership.js';
 
 /** A node's durable state, derived from its records independently of the core. */
 export interface DurableNode {
@@ -57,6 +58,12 @@ export class Votes {
   readonly #asked = new Map<number, Map<number, number>>();
   /** Round → the generation of its leader. */
   readonly #led = new Map<number, number>();
+
+  /** The campaigns that use a claim, as `round/candidate`, and the winner of each generation's claim. */
+  readonly #claim_campaigns = new Set<string>();
+  readonly #winners = new Map<number, number>();
+  /** Round → its leader, for claim terms. */
+  readonly #claim_terms = new Map<number, number>();
 
   /** `nodes` of the `machines` are voters initially. */
   constructor(
@@ -142,11 +149,28 @@ export class Votes {
   }
 
   #lead(round: number, owner: number): void {
-    if (!this.#led.has(round)) this.#led.set(round, this.#asked.get(round)?.get(owner) ?? 0);
+    if (this.#led.has(round)) return;
+    this.#led.set(round, this.#asked.get(round)?.get(owner) ?? 0);
+    if (this.#claim_campaigns.has(`${round}/${owner}`)) this.#claim_terms.set(round, owner);
+  }
+
+  /** Records whether a campaign uses a claim. A round whose record a crash has lost may be used again. */
+  onCampaign(node: number, round: number, { generation, is_claim }: Electorate): void {
+    if (is_claim !== true) return void this.#claim_campaigns.delete(`${round}/${node}`);
+    this.#claim_campaigns.add(`${round}/${node}`);
+    const winner = this.#winners.get(generation) ?? node;
+    mustHold(
+      winner === node,
+      '18 claim',
+      () => `nodes ${winner} and ${node} have won generation ${generation}`,
+    );
+    this.#winners.set(generation, node);
   }
 
   /** Whether the nodes that satisfy `isIn` are a majority of the round's voters. */
   #isMajority(round: number, isIn: (node: number) => boolean): boolean {
+    const claimant = this.#claim_terms.get(round);
+    if (claimant !== undefined) return isIn(claimant);
     const some = new Set([...this.disks.keys()].filter(isIn).map(agentIndex));
     return this.#generations.isMajority(this.#led.get(round) ?? 0, some);
   }

@@ -25,6 +25,14 @@ export interface Bounds {
    * undefined, all agents always vote. Requires `learners`, and excludes `snapshots` and `reads`.
    */
   readonly voters?: readonly (readonly number[])[];
+  /**
+   * Enables the tiebreaker: the agent that may win the claim of each generation, at any time. A claim has one
+   * winner (test/server/tiebreaker/claim.test.ts), so these assignments cover every behaviour of the store. A
+   * leader may arm, and may log any set of `voters`.
+   */
+  readonly winners?: readonly number[];
+  /** Whether the first generation starts armed. */
+  readonly armed?: boolean;
 }
 
 /**
@@ -50,6 +58,9 @@ const REMOVED = [
 ];
 const REPLACED = [[0], [0, 1], [1]];
 const BOTH_ADDED = [[0], [0, 1], [0, 1, 2]];
+
+const PAIR = { agents: 2, restarts: 0, learners: true, voters: [[0, 1], [0], [1]], armed: true };
+const REJOINING = { ...PAIR, voters: [[0], [0, 1], [1]], armed: false };
 
 /** Named bounds, from smallest to largest. */
 export const PRESETS: Readonly<Record<string, Bounds>> = {
@@ -87,4 +98,24 @@ export const PRESETS: Readonly<Record<string, Bounds>> = {
   'replace-2-2-4': { agents: 2, entries: 2, rounds: 4, restarts: 0, learners: true, voters: REPLACED },
   'add-two-3-2-3': { agents: 3, entries: 2, rounds: 3, restarts: 0, learners: true, voters: BOTH_ADDED },
   'add-two-3-2-3-1': { agents: 3, entries: 2, rounds: 3, restarts: 1, learners: true, voters: BOTH_ADDED },
+  'pair-1-1-2-1': { ...PAIR, entries: 1, rounds: 2, restarts: 1, winners: [1] },
+  'pair-0-1-3': { ...PAIR, entries: 1, rounds: 3, winners: [0] },
+  'pair-1-2-2': { ...PAIR, entries: 2, rounds: 2, winners: [1] },
+  'rejoin-1-2-4': { ...REJOINING, entries: 2, rounds: 4, winners: [0, 1] },
+  'pair-0-1-4-1': { ...PAIR, entries: 1, rounds: 4, restarts: 1, winners: [0] },
+  'pair-1-1-4-1': { ...PAIR, entries: 1, rounds: 4, restarts: 1, winners: [1] },
+  'pair-0-2-3': { ...PAIR, entries: 2, rounds: 3, winners: [0] },
+  'pair-1-2-3': { ...PAIR, entries: 2, rounds: 3, winners: [1] },
+  'rejoin-0-3-3': { ...REJOINING, entries: 3, rounds: 3, winners: [0, 0] },
+  'rejoin-1-3-4': { ...REJOINING, entries: 3, rounds: 4, winners: [0, 1] },
+  'pair-grows-1-2-4': { ...PAIR, agents: 3, voters: ADDED, entries: 2, rounds: 4, winners: [1] },
+  'pair-remains-1-2-4': {
+    ...PAIR,
+    agents: 3,
+    voters: REMOVED,
+    armed: false,
+    entries: 2,
+    rounds: 4,
+    winners: [0, 1],
+  },
 };

@@ -20,7 +20,7 @@ import type { Core, CoreTable, Held } from './cores.js';
 import { whyUnjustified } from './disk-check.js';
 import type { ItemSets } from './item-sets.js';
 import { readPart, type Item, type ItemTable } from './items.js';
-import { configurationOf, laterVoters, configOf } from './members.js';
+import { armingOf, configurationOf, laterVoters, configOf, tiebreakerActions } from './members.js';
 import { nextRound, rebase, settle, stateKey } from './project.js';
 import { Violation } from './violation.js';
 import { answersTo, readIndexRetries, isReadSeen, knowLeader, readEvent } from './reading.js';
@@ -41,6 +41,9 @@ export type Action =
   | { readonly kind: 'ask-again'; readonly leader: AgentIndex; readonly gives_up: boolean }
   /** The leader proposes the set of voters at this index of `Bounds.voters`. */
   | { readonly kind: 'configure'; readonly to: number }
+  | { readonly kind: 'arm' }
+  /** The agent has won the claim of this generation. */
+  | { readonly kind: 'claim'; readonly generation: number }
   /** The agent journals its commit index in order to take a snapshot. */
   | { readonly kind: 'save' }
   /** Once that is durable, the snapshot replaces the log before it. */
@@ -125,6 +128,10 @@ export class Local {
         for (const to of laterVoters(core.live, this.bounds)) actions.push({ kind: 'configure', to });
       }
     }
+    const may_campaign = nextRound(core.live) < this.bounds.rounds;
+    actions.push(
+      ...tiebreakerActions(core.live, this.bounds).filter(({ kind }) => kind === 'arm' || may_campaign),
+    );
     const asks = proposer.candidate === undefined && core.live.clients.reads.question !== undefined;
     if (asks) actions.push(...readIndexRetries(core.self, this.bounds.agents));
     return actions;
@@ -165,6 +172,10 @@ export class Local {
         const configuration = configurationOf(core.live, this.bounds.voters?.[action.to] ?? []);
         return [{ type: 'configure', configuration }];
       }
+      case 'arm':
+        return [{ type: 'configure', configuration: armingOf(core.live) }];
+      case 'claim':
+        return [{ type: 'claim', generation: action.generation }];
       case 'save':
         return [{ type: 'saving' }];
       case 'compact':
@@ -309,8 +320,10 @@ export class Local {
   /** The term may already have ended within this step. */
   #noteReign({ self, live: before }: Core, { live, added }: Draft, round: Round): void {
     const known = [live.proposer.reign, before.proposer.candidate].find((one) => one?.round === round);
-    const { generation, voters } = known?.electorate ?? live.learner.membership;
-    added.add(this.items.id({ kind: 'reign', by: self, round, generation, voters }));
+    const { generation, voters, is_claim } = known?.electorate ?? live.learner.membership;
+    added.add(
+      this.items.id({ kind: 'reign', by: self, round, generation, voters, ...(is_claim && { is_claim }) }),
+    );
   }
 
   #noteNotice(by: AgentIndex, draft: Draft, message: PeerMessage): void {

@@ -128,7 +128,12 @@ function printScenario(
   moves: Parameters<ScenarioWriter['write']>[1],
   options: Options,
 ): void {
-  const text = new ScenarioWriter(explorer, SHIPPED).write(title, moves);
+  const describe = ({ agent, action }: (typeof moves)[number]): string =>
+    `agent ${agent}: ${JSON.stringify(action.kind === 'deliver' ? explorer.items.get(action.item) : action)}`;
+  // Scenarios have no commands for the tiebreaker.
+  const text = explorer.bounds.winners
+    ? moves.map(describe).join('\n')
+    : new ScenarioWriter(explorer, SHIPPED).write(title, moves);
   if (options.store === undefined) return print(text);
   writeFileSync(options.store, text);
   print(`kept as ${options.store}; REWRITE=1 with the scenario tests fills in what it brings about`);

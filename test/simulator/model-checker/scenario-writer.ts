@@ -173,6 +173,9 @@ export class ScenarioWriter {
         return this.#compact(actor);
       case 'configure':
         return this.#configure(actor, action.to);
+      case 'arm':
+      case 'claim':
+        throw new RangeError('scenarios have no commands for the tiebreaker');
       case 'ask-again':
         return this.#askAgain(actor, action);
     }

@@ -23,13 +23,13 @@ export function whyNotInOrder(
   const generations = new Generations(first as AgentIndex[]);
   generations.follow({ get: (entry: Entry) => chosen.find((slot) => slot.entry === entry) });
   for (const reign of reigns) {
-    const { by, round, generation, voters } = reign;
+    const { by, round, generation, voters, is_claim } = reign;
     const rival = reigns.find((other) => other.round === round && other !== reign);
     if (rival !== undefined) return `round ${round} has two leaders: ${by} and ${rival.by}`;
     const older = reigns.find((other) => other.round > round && other.generation < generation);
     if (older !== undefined)
       return `round ${older.round} is led among older voters than round ${round}: ${older.voters.join()}, not ${voters.join()}`;
-    if (!generations.is(generation, voters))
+    if (is_claim !== true && !generations.is(generation, voters))
       return `agent ${by} leads among voters that nobody has agreed on: ${voters.join()}`;
   }
   return undefined;

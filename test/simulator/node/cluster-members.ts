@@ -14,6 +14,7 @@ import {
 import type { PeerGreeting } from '../world/network.js';
 import { REFUSED } from './releases.js';
 import type { Core, Process } from './process.js';
+import { Tiebreaker } from '../../../src/server/tiebreaker/tiebreaker.js';
 
 /** A peer is reachable if it sent a greeting within this many heartbeat intervals. */
 const PRESENT_BEATS = 2.5;
@@ -45,6 +46,7 @@ const NOTHING_REPORTED: ReportedState = {
 export class ClusterMembers {
   readonly #changes: MembershipChanges;
   readonly handover: Handover;
+  readonly tiebreaker: Tiebreaker | undefined;
   readonly peers: Pick<Peers, 'peerState' | 'journalOf' | 'whyNotAll' | 'greetAll'>;
   readonly #heard = new Map<AgentIndex, LastGreeting>();
 
@@ -67,7 +69,7 @@ export class ClusterMembers {
         return 'a member is of the first release';
       },
       greetAll: () => {
-        if (this.app() !== undefined) this.#greetAll();
+        if ((this.app() ?? this.tiebreaker) !== undefined) this.#greetAll();
       },
     };
     this.peers = peers;
@@ -87,8 +89,40 @@ export class ClusterMembers {
       drawHex,
       journal: process.machine.journal,
       command: (words) => words,
+      whyNotReadmit: (member) => this.tiebreaker?.whyNotReadmit(member),
       handOver: async () => !this.handover.is_under_way && (await this.handover.transfer(undefined)).ok,
     });
+    this.tiebreaker = this.#newTiebreaker(drawHex, after);
+  }
+
+  #newTiebreaker(drawHex: () => string, after: Ports['after']): Tiebreaker | undefined {
+    const { world, machine } = this.process;
+    if (world.bucket === undefined) return undefined;
+    return new Tiebreaker({
+      state: this.core.state,
+      store: world.bucket.storeFor(this.process),
+      journal: machine.journal,
+      peers: this.peers,
+      dispatch: (event) => this.core.driver.dispatch(event),
+      isFit: () => true,
+      backup: () => '',
+      command: (words) => words,
+      drawHex,
+      after,
+      now_ms: this.ports.clock.now_ms,
+      time_ms: () => world.time_ms,
+      log: (_level, code, text) => {
+        world.trace.note('tiebreaker', machine.index, text);
+        world.counters.add(code === 'demoting' ? `demoted: ${text.split(': ')[1] ?? ''}` : `note: ${code}`);
+      },
+    });
+  }
+
+  /** The part of a graceful shutdown that concerns the tiebreaker. */
+  async leave(): Promise<void> {
+    this.tiebreaker?.beginStop();
+    await this.handover.beforeStop();
+    await this.tiebreaker?.awaitDemotion();
   }
 
   /** Periodically greets the peers and advances the pending change. */
@@ -105,7 +139,10 @@ export class ClusterMembers {
     const app = this.app();
     if (app !== undefined && app.peerState.next_version !== '') world.onTakeover(machine.index);
     const about = app && { app: { ...app.peerState, unfit: this.handover.unfit ?? '' } };
-    const card: PeerGreeting = { committed, membership, journal: machine.journal, ...about };
+    const pair = this.tiebreaker && {
+      pair: { tiebreaker: this.tiebreaker.report, unfit: this.handover.unfit },
+    };
+    const card: PeerGreeting = { committed, membership, journal: machine.journal, ...about, ...pair };
     for (const [peer, listener] of network.machines.entries()) {
       if (peer === machine.index || network.isCut(machine.index, peer)) continue;
       schedule.after(network.delay_ms(), () => listener.meet(machine.self, card));
@@ -113,13 +150,18 @@ export class ClusterMembers {
   }
 
   /** Handles a peer's greeting. */
-  meet(from: AgentIndex, { committed, membership, journal, app }: PeerGreeting): void {
+  meet(from: AgentIndex, { committed, membership, journal, app, pair }: PeerGreeting): void {
     const { state, driver } = this.core;
     const known = Math.max(state.learner.committed, target(state));
     const behind = Math.max(0, known - committed);
     const told =
       app === undefined ? NOTHING_REPORTED : reportedBy({ release: 'simulated', committed, ...app }, behind);
-    this.#heard.set(from, { at_ms: this.ports.clock.now_ms(), behind, journal, told });
+    this.#heard.set(from, {
+      at_ms: this.ports.clock.now_ms(),
+      behind,
+      journal,
+      told: pair ? { ...told, ...pair, committed } : told,
+    });
     const isNews = membership.no > state.learner.membership.no;
     if (isNews && isRemoved(membership, state.config.self)) return this.process.machine.leave();
     if (isNews || (isBehind(state) && committed > state.learner.committed))
@@ -142,6 +184,7 @@ export class ClusterMembers {
   look(): void {
     this.process.world.stir();
     this.#changes.poll();
+    this.tiebreaker?.poll();
   }
 
   /** Adds the next spare machine, optionally replacing a member. */
@@ -165,6 +208,7 @@ export class ClusterMembers {
   }
 
   stop(): void {
+    this.tiebreaker?.stop();
     this.#changes.stop();
     this.handover.stop();
   }

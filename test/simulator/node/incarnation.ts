@@ -199,6 +199,7 @@ export class Incarnation implements Core {
   begin(): void {
     this.driver.dispatch({ type: 'start' });
     this.members?.beat();
+    this.members?.tiebreaker?.start();
     this.time?.beat();
     this.#app.begin();
   }
@@ -247,7 +248,8 @@ export class Incarnation implements Core {
     const { next, members } = learner.membership;
     const changed = members.map((member): Member => {
       if (indexOf(member) !== agent) return member;
-      return { ...member, role: member.role === 'voter' ? 'learner' : 'voter' };
+      const { demoted_ms: _demoted, ...plain } = member;
+      return { ...plain, role: member.role === 'voter' ? 'learner' : 'voter' };
     });
     const configuration = { ...this.#drawConfiguration(), list: { next, members: changed } };
     this.driver.dispatch({ type: 'configure', configuration });
@@ -358,6 +360,7 @@ export class Incarnation implements Core {
     const effects = this.#guarded(() => this.#world.step(this.state, event));
     this.#wanted?.push(...effects);
     this.#world.checker.afterStep(this.machine.index, this.state);
+    this.#world.onStep(this.machine.index, this.state);
     this.#records.forgetBelow(this.state.learner.first);
     for (const effect of effects) {
       if (effect.type === 'cancel-fetch') counters.add('catch-up finished');
@@ -400,6 +403,7 @@ export class Incarnation implements Core {
         trace.note('reign', index, this.state.proposer.reign?.round);
         counters.add('reigns');
         checker.onReign(index, this.state);
+        mustHold(index !== this.#world.plan.witness, '19 witness', () => `node ${index} leads`);
         this.#app.lead();
       },
       onAbdicate: (reason) => this.#onAbdicate(reason),

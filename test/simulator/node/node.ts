@@ -215,7 +215,8 @@ export class Node implements Listener, Machine, CheckedNode {
     const first_question = Math.floor(this.#questions.next() * 2 ** 48);
     const { joined } = this.#identity;
     const later = joined && { joined: joined.membership };
-    return { self, agents, ...later, has_app, app_follows, first_question, ...DEFAULT_TIMES };
+    const witness = this.world.plan.witness === this.index && { is_witness: true };
+    return { self, agents, ...later, ...witness, has_app, app_follows, first_question, ...DEFAULT_TIMES };
   }
 
   /** Starts the process, which recovers and then takes part. */

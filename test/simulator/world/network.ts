@@ -9,6 +9,7 @@ import { mustHold } from '../report/failure.js';
 import { CALM_NETWORK, type NetworkPlan } from './plan.js';
 import type { Random } from './random.js';
 import type { Schedule } from './schedule.js';
+import type { PeerState } from '../../../src/server/members/peer-state.js';
 
 /** A network endpoint. Nodes are 0, 1, …; clients start at FIRST_CLIENT_HOST. */
 export type Host = number;
@@ -16,6 +17,8 @@ export const FIRST_CLIENT_HOST = 100;
 
 /** The greeting that a node sends to all peers once per heartbeat interval. */
 export interface PeerGreeting {
+  /** Set if the plan has a tiebreaker. */
+  readonly pair?: Pick<PeerState, 'tiebreaker' | 'unfit'>;
   readonly committed: Entry;
   readonly membership: Membership;
   readonly journal: string;

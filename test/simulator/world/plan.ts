@@ -105,6 +105,16 @@ export type Action =
       readonly how: 'stop' | 'kill' | 'power';
       readonly down_ms: number;
     }
+  /** SIGTERM in a cluster with a tiebreaker. */
+  | { readonly kind: 'stop'; readonly node: Target; readonly down_ms: number }
+  | { readonly kind: 'bucket-outage'; readonly node: Target; readonly for_ms: number }
+  /** Isolates the next node that proposes a configuration entry, after this many more of its steps. */
+  | {
+      readonly kind: 'cut-at-change';
+      readonly node: 'leader';
+      readonly steps: number;
+      readonly for_ms: number;
+    }
   | { readonly kind: 'break-streams'; readonly node: Target }
   | { readonly kind: 'restart-all'; readonly power: boolean; readonly down_ms: number };
 
@@ -185,6 +195,15 @@ export interface TimePlan {
   readonly wishes: boolean;
 }
 
+/** Each flaw leaves one of the two guarantees that a claim can rely on. */
+export const BUCKET_FLAWS = ['ignores-condition', 'rejects-condition', 'stale-reads'] as const;
+
+export interface BucketPlan {
+  readonly flaw?: (typeof BUCKET_FLAWS)[number];
+  /** Probability of each fault per request: a lost request, a lost response, and a delay of either. */
+  readonly faults: number;
+}
+
 /** The name of a version in the log and in greetings. */
 export function versionName(version: number): string {
   return `v${version}`;
@@ -237,6 +256,10 @@ export interface Plan {
   readonly versions?: VersionsPlan;
   /** If absent, the application does not receive the time. */
   readonly time?: TimePlan;
+  /** If set, all nodes have a tiebreaker. Requires `spares`. */
+  readonly bucket?: BucketPlan;
+  /** The node that never leads, if any. */
+  readonly witness?: number;
   readonly actions: readonly TimedAction[];
 }
 

@@ -11,6 +11,7 @@ import type { Network } from './network.js';
 import type { Plan } from './plan.js';
 import type { Random } from './random.js';
 import type { Schedule } from './schedule.js';
+import { SimulatedBucket } from './bucket.js';
 
 /** Wall time at the start of a run, in milliseconds since 1970. */
 const START_MS = 1_800_000_000_000;
@@ -27,6 +28,9 @@ export class World {
   onTakeover: (node: number) => void = () => undefined;
   /** The offset of each machine's wall clock. */
   readonly clocks = new Map<number, number>();
+  /** Called after each step of a core. */
+  onStep: (node: number, state: AgentState) => void = () => undefined;
+  readonly bucket: SimulatedBucket | undefined;
   #stirred = false;
   #failed: { readonly error: unknown } | undefined;
 
@@ -47,6 +51,7 @@ export class World {
     private readonly tape?: StepRecorder,
   ) {
     this.older = plan.older;
+    this.bucket = plan.bucket && new SimulatedBucket(this, plan.bucket);
   }
 
   /** The true wall time. */

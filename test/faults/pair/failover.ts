@@ -1,0 +1,209 @@
+import { once } from 'node:events';
+import { appendFileSync } from 'node:fs';
+import { connect, createServer } from 'node:net';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream';
+import { setTimeout as pause } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import type { Cluster, TestNode } from '../../support/cluster.js';
+import { LOOPBACK } from '../../support/cluster-ports.js';
+import type { FaultProxy } from '../../support/fault-proxy.js';
+import { BUCKET, Minio, S3_ENV } from '../../support/minio.js';
+import { Program, PROJECT } from '../../support/process.js';
+import { SeededRandom } from '../../support/random.js';
+import { SEED } from '../support/chance.js';
+import { expectLinearizable } from '../support/history.js';
+import { Kept } from '../support/kept.js';
+import { load, type Load } from '../support/load.js';
+import { alike, deep } from '../support/mode.js';
+import type { Network } from '../support/namespaces.js';
+import type { Rows, World } from '../support/rows.js';
+
+/** Faults per row. The first ones are each kind once. */
+const COUNT = Number(process.env['FAULTS_KEPT'] ?? deep(0, 250));
+
+/** If set, one JSON line per fault is appended to this file, with the longest gap between two responses. */
+const REPORT = process.env['FAULTS_REPORT'];
+
+/** Responses between two faults. */
+const BETWEEN = 20;
+
+/** Each node reaches the store at this loopback port of its own namespace, through its own `FaultProxy`. */
+const STORE_PORT = 9000;
+const FLAGS = [
+  '--tiebreaker',
+  `s3://${BUCKET}/pair?endpoint=http://${LOOPBACK}:${STORE_PORT}`,
+  '--readmit-ms',
+  '50',
+];
+
+/** Longer than the follower waits before it claims, with the default timeouts. */
+const PAST_CLAIM_MS = 2_500;
+
+const RELAY = fileURLToPath(new URL(import.meta.resolve('./relay.js')));
+
+interface Scene {
+  readonly nodes: readonly TestNode[];
+  readonly victim: TestNode;
+  readonly survivor: TestNode;
+  readonly network: Network;
+  readonly work: Load;
+  readonly random: SeededRandom;
+  readonly start: (node: TestNode) => Promise<void>;
+  readonly storeOf: (node: TestNode) => FaultProxy;
+}
+
+async function untilAlone({ work }: Scene, node: TestNode): Promise<void> {
+  await node.until('running alone', ({ pair, role }) => pair?.state === 'alone' && role === 'leader');
+  await work.more(BETWEEN);
+}
+
+async function untilWaiting(node: TestNode, text: RegExp): Promise<void> {
+  await node.until(
+    `waiting: ${text.source}`,
+    ({ pair, ready }) => !ready && pair?.state === 'waiting' && text.test(pair.text),
+  );
+}
+
+async function end(scene: Scene, signal: NodeJS.Signals): Promise<void> {
+  await scene.victim.process.end(signal);
+  await untilAlone(scene, scene.survivor);
+}
+
+/** Each fault leaves nodes down, links cut and stores failing; `run` repairs them. */
+const FAULTS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
+  kill: (scene) => end(scene, 'SIGKILL'),
+  stop: (scene) => end(scene, 'SIGTERM'),
+  async pause(scene) {
+    scene.victim.process.signal('SIGSTOP');
+    await untilAlone(scene, scene.survivor);
+  },
+  async 'short pause'({ victim, random }) {
+    victim.process.signal('SIGSTOP');
+    await pause(random.next() * PAST_CLAIM_MS);
+  },
+  async partition({ network, nodes, victim, survivor, random, work }) {
+    if (random.chance(0.5)) await network.partition([0], [1]);
+    else await network.cut([nodes.indexOf(victim)], [nodes.indexOf(survivor)]);
+    await pause(PAST_CLAIM_MS);
+    await work.more(BETWEEN);
+  },
+  async 'partition from peer and bucket'(scene) {
+    scene.storeOf(scene.victim).fault = () => 'drop-request';
+    await scene.network.partition([0], [1]);
+    await untilAlone(scene, scene.survivor);
+  },
+  async 'bucket outage, then kill'(scene) {
+    const store = scene.storeOf(scene.survivor);
+    store.fault = () => ({ status: 503, code: 'SlowDown' });
+    await scene.work.more(BETWEEN);
+    await scene.victim.kill();
+    await untilWaiting(scene.survivor, /Cannot continue/);
+    store.fault = () => undefined;
+    await untilAlone(scene, scene.survivor);
+  },
+  async 'partition with a slow and lossy bucket'({ network, nodes, storeOf, random }) {
+    for (const node of nodes)
+      storeOf(node).fault = async () => {
+        await pause(random.next() ** 3 * 3 * PAST_CLAIM_MS);
+        return random.chance(0.3) ? 'drop-response' : undefined;
+      };
+    await network.partition([0], [1]);
+    await pause((0.5 + random.next()) * PAST_CLAIM_MS);
+  },
+  async 'kill both, and start one'(scene) {
+    await Promise.all(scene.nodes.map((node) => node.kill()));
+    await scene.start(scene.survivor);
+    await untilAlone(scene, scene.survivor);
+  },
+  async 'a stale node returns alone'(scene) {
+    await end(scene, 'SIGKILL');
+    await scene.survivor.kill();
+    await scene.start(scene.victim);
+    await untilWaiting(scene.victim, /may have newer writes/);
+  },
+};
+
+/** Connects the store port in a node's namespace to a new proxy. The row's end stops the relay. */
+async function connectStore(all: Cluster, node: TestNode, minio: Minio): Promise<FaultProxy> {
+  const proxy = await minio.proxy();
+  const path = join(all.folder, `store-${all.nodes.indexOf(node)}`);
+  const port = Number(new URL(proxy.endpoint).port);
+  const server = createServer((relay) => pipeline(relay, connect(port, LOOPBACK), relay, () => undefined));
+  await once(server.listen(path).unref(), 'listening');
+  const relay = new Program('relay', [...node.within, process.execPath, RELAY, String(STORE_PORT), path]);
+  await relay.until('its port', () => (relay.stdout.includes('ready') ? true : undefined));
+  return proxy;
+}
+
+function longestGap_ms({ acknowledged }: Load, first: number): number {
+  const times = acknowledged.slice(first - 1).map((one) => one.return / 1e6);
+  return Math.round(times.reduce((most, time, i) => Math.max(most, time - (times[i - 1] ?? time)), 0));
+}
+
+async function run(
+  world: World,
+  mode: 'app' | 'keep',
+  names: readonly string[],
+  count: number,
+): Promise<void> {
+  const flags =
+    mode === 'app'
+      ? [...FLAGS, '--app', `${process.execPath} ${PROJECT}dist/clients/typescript/kvapp.js`]
+      : FLAGS;
+  const { all, network } = await world.start({
+    nodes: 2,
+    starting: [],
+    flags,
+    env: S3_ENV,
+    default_times: true,
+  });
+  const { nodes } = all;
+  const minio = await Minio.start();
+  try {
+    const stores = await Promise.all(nodes.map((node) => connectStore(all, node, minio)));
+    const kept = mode === 'keep' ? await Kept.start(all) : undefined;
+    const start = async (node: TestNode): Promise<void> =>
+      (kept?.machines[nodes.indexOf(node)] ?? node).start();
+    const storeOf = (node: TestNode): FaultProxy => stores[nodes.indexOf(node)]!;
+    const repair = async (): Promise<void> => {
+      await network.heal();
+      for (const store of stores) store.fault = () => undefined;
+      for (const node of all.running) node.process.signal('SIGCONT');
+      await Promise.all(nodes.filter(({ running }) => !running).map(start));
+      for (const node of nodes)
+        await node.until('protection', ({ pair, ready }) => ready && pair?.state === 'protected');
+    };
+    await repair();
+    const work = kept?.load() ?? load(all);
+    const random = new SeededRandom(SEED);
+    for (let i = 0; i < Math.max(count, names.length); i++) {
+      await work.more(BETWEEN);
+      const name = names[i] ?? random.pick(names);
+      const { leader, follower } = await all.roles();
+      const [victim, survivor] = random.chance(0.6) ? [leader, follower] : [follower, leader];
+      const first = work.acknowledged.length;
+      const about = { mode, fault: name, victim: victim === leader ? 'leader' : 'follower' };
+      all.note(`fault ${i}: ${JSON.stringify(about)}`);
+      await FAULTS[name]!({ nodes, victim, survivor, network, work, random, start, storeOf });
+      await repair();
+      if (REPORT !== undefined)
+        appendFileSync(REPORT, `${JSON.stringify({ ...about, gap_ms: longestGap_ms(work, first) })}\n`);
+    }
+    await work.more(BETWEEN);
+    await work.stop();
+    await work.readAll();
+    await expectLinearizable(work.history);
+  } finally {
+    await minio.stop();
+  }
+}
+
+export const rows: Rows = {
+  'a partition and a stale node with --app': (world) =>
+    run(world, 'app', ['partition', 'a stale node returns alone'], 0),
+  ...alike<Rows>({
+    'all kinds of faults with --app': (world) => run(world, 'app', Object.keys(FAULTS), COUNT),
+    'all kinds of faults with --keep': (world) => run(world, 'keep', Object.keys(FAULTS), COUNT),
+  }),
+};

@@ -1,0 +1,41 @@
+import { expect } from 'chai';
+import { withMutant, type Mutant } from '../../../src/core/types/mutants.js';
+import type { Bounds } from '../../simulator/model-checker/bounds.js';
+import { ModelChecker } from '../../simulator/model-checker/model-checker.js';
+import { foundBehind, preset, type Wanted } from '../../support/explored.js';
+
+const areArmed: Wanted = (agents) =>
+  agents.every(({ learner }) => learner.membership.tiebreaker?.armed === true);
+const secondLeadsAlone: Wanted = (agents) => agents[1]?.proposer.reign?.electorate.is_claim === true;
+
+/** The bounds and the landmarks behind which each mutant violates safety. */
+const MUTANTS: readonly (readonly [Mutant, Bounds, ...Wanted[]])[] = [
+  ['claims_unarmed', preset('rejoin-1-3-4')],
+  ['armed_survives_change', { ...preset('rejoin-1-2-4'), armed: true }],
+  ['armed_by_old_leader', preset('rejoin-1-3-4')],
+  ['claim_outlives_generation', { ...preset('rejoin-1-3-4'), winners: [1, 0], rounds: 5 }, areArmed],
+  ['claim_ignores_pending_change', preset('pair-0-2-3')],
+  ['claim_drops_accepted', preset('pair-1-1-4-1')],
+  ['claim_term_adds_voter', preset('pair-grows-1-2-4'), secondLeadsAlone],
+];
+
+describe('model checker: two voters with a tiebreaker', function () {
+  this.timeout(60_000);
+
+  for (const [name, count] of Object.entries({
+    'pair-1-1-2-1': 7_439,
+    'pair-0-1-3': 10_602,
+    'rejoin-1-2-4': 13_438,
+  }))
+    it(`${name} has ${count} states, all of them safe`, () => {
+      const { violation, complete, states } = new ModelChecker(preset(name)).run();
+      expect(violation).to.equal(undefined);
+      expect([complete, states]).to.deep.equal([true, count]);
+    });
+
+  for (const [mutant, bounds, ...landmarks] of MUTANTS)
+    it(`finds a violation with ${mutant}`, () => {
+      const { violation } = withMutant(mutant, () => foundBehind(bounds, landmarks));
+      expect(violation?.what).to.match(/is chosen|two values are chosen|among older voters/);
+    });
+});
