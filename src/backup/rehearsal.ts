@@ -16,7 +16,7 @@ import type { AppProblem } from '../net/log/app-problem.js';
 import { differenceAt } from '../server/app/divergence/response-check.js';
 import { AppProgram } from '../server/app/runner/app-program.js';
 import type { Comparisons } from '../server/app/divergence/standby.js';
-import { appPath, entryOfName, readSnapshot } from '../snapshots/files.js';
+import { appPath, entryOfName, nodePath, readNodePart } from '../snapshots/files.js';
 import { removeOnSignal } from './cleanup-on-signal.js';
 import { SnapshotRoundTrip, type RoundTripResult } from './snapshot-round-trip.js';
 import type { RecoverySource } from './recovery-source.js';
@@ -89,7 +89,7 @@ async function stateIn({ directory, snapshots, state }: RecoverySource): Promise
   if (least === 0) return undefined;
   const name = snapshots.find((one) => entryOfName(one) >= least) ?? snapshots.at(-1);
   if (name === undefined) return undefined;
-  const contents = await readSnapshot(disk, directory, name);
+  const contents = await readNodePart(disk, nodePath(directory, name));
   if (typeof contents === 'string') throw new Error(`the snapshot ${name} is damaged: ${contents}`);
   const { time_ms, open } = contents.snapshot;
   return { entry: entryOfName(name), file: absolutePath(appPath(directory, name)), time_ms, open };

@@ -11,7 +11,8 @@ import { JournalSummaryBuilder } from '../../src/core/types/journal-summary.js';
 import { agentIndex, clientId, entry, requestNumber, round } from '../../src/core/types/ids.js';
 import { decreeOfSystemEntry } from '../../src/core/types/system-entry.js';
 import { PendingActions } from '../../src/net/log/pending-actions.js';
-import { appPath, nameOf, snapshotsPath } from '../../src/snapshots/files.js';
+import { disk } from '../../src/journal/storage.js';
+import { appPath, nameOf, nodePath, snapshotsPath, writeNodePart } from '../../src/snapshots/files.js';
 import { addresses, config } from '../support/make.js';
 import { urlOf } from '../support/project.js';
 
@@ -60,13 +61,15 @@ async function backup(values: readonly (string | Decree)[], first = 0, counted =
     await mkdir(snapshotsPath(directory));
     await writeFile(appPath(directory, name), String(counted));
     const configuration = { cluster: 'c', format: 2 };
-    restore(state, new JournalSummaryBuilder(), {
+    const snapshot = {
       entry: entry(first),
       configuration,
       sessions: [],
       floor: 0,
       answers: [],
-    });
+    };
+    await writeNodePart(disk, nodePath(directory, name), { snapshot, app_bytes: 0, parts: [] });
+    restore(state, new JournalSummaryBuilder(), snapshot);
   }
   const stored = values.map((value, i) => {
     const request = { id: clientId(1), no: requestNumber(i + 1), noset: false };
