@@ -5,6 +5,7 @@ import { MEMBERSHIP } from './membership.js';
 import { MISTAKES } from './mistakes.js';
 import { PAIRS } from './pairs.js';
 import type { Procedure } from './procedure.js';
+import { PROXY } from './proxy.js';
 import { RESTARTS } from './restarts.js';
 import { ROLLOUTS } from './rollouts.js';
 
@@ -16,6 +17,7 @@ export const PROCEDURES: readonly Procedure[] = [
   ...MEMBERSHIP,
   ...BACKUPS,
   ...KEYS,
+  ...PROXY,
   ...MISTAKES,
   ...PAIRS,
 ];

@@ -1,0 +1,180 @@
+import { expect } from 'chai';
+import { once } from 'node:events';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { newKeyLine } from '../../src/keys/cluster-key.js';
+import { itIfEvery } from '../faults/support/mode.js';
+import { balancedRequest, requestAt, type Backend } from '../keep/proxy/balancer.js';
+import { useClusters } from '../support/cluster-hooks.js';
+import { freePorts } from '../support/cluster-ports.js';
+import type { Cluster, TestNode } from '../support/cluster.js';
+import { testKey } from '../support/keyed.js';
+import { eventually, Program, PROJECT } from '../support/process.js';
+import { needsPython } from '../support/python.js';
+
+interface Machine extends Backend {
+  readonly node: TestNode;
+}
+
+async function startMachines(all: Cluster, ...flags: readonly string[]): Promise<Machine[]> {
+  const ports = await freePorts(2 * all.nodes.length);
+  const machines = await Promise.all(
+    all.nodes.map(async (node, i) => {
+      const [port = 0, own] = ports.slice(2 * i);
+      const database = join(all.folder, `machine-${i}`, 'data.db');
+      mkdirSync(join(database, '..'));
+      const run = `python3 -S ${join(PROJECT, 'test/keep/proxy/program.py')} ${database} ${own}`;
+      await node.start(
+        '--run',
+        run,
+        '--keep',
+        database,
+        '--front',
+        `${port}=${own}`,
+        '--front-mode',
+        'http',
+        ...flags,
+      );
+      const isReady = async (): Promise<boolean> =>
+        (await requestAt(Number(node.http_port), { path: '/readyz' }).catch(() => undefined))?.status === 200;
+      return { node, port, isReady };
+    }),
+  );
+  for (const { isReady } of machines)
+    await eventually('a node to be ready', async () => (await isReady()) || undefined, {
+      timeout_ms: 60_000,
+    });
+  return machines;
+}
+
+/** Returns the primary, followed by the other running machines. */
+function roles(machines: readonly Machine[]): Promise<[Machine, Machine, ...Machine[]]> {
+  return eventually('a primary', () => {
+    const running = machines.filter(({ node }) => node.running);
+    const primary = running.find(
+      ({ node }) => node.process.stderr.match(/"keep-(runs|follows)"/g)?.at(-1) === '"keep-runs"',
+    );
+    return primary && ([primary, ...running.filter((one) => one !== primary)] as [Machine, Machine]);
+  });
+}
+
+/** Sends a request on which the program waits. Resolves once the program has it. */
+async function blocked(all: Cluster, { port }: Machine, method: string, name: string) {
+  const file = join(all.folder, name);
+  const result = requestAt(port, { method, path: `/${name}`, headers: { 'X-Wait-For': file } });
+  await eventually('the program to receive the request', () => existsSync(`${file}.waiting`) || undefined);
+  return { result, unblock: () => writeFileSync(file, '') };
+}
+
+function keyFlags(all: Cluster): string[] {
+  if (testKey().key !== undefined) return [];
+  const file = join(all.folder, 'cluster.key');
+  writeFileSync(file, `${newKeyLine()}\n`, { mode: 0o600 });
+  return ['--key', file];
+}
+
+describe('integration: the proxy in HTTP mode', function () {
+  needsPython();
+  this.timeout(180_000);
+  const cluster = useClusters();
+
+  it('fails no request when the primary of a cluster with a key stops', async () => {
+    const all = await cluster({ nodes: 3, starting: [] });
+    const machines = await startMachines(all, ...keyFlags(all));
+    const [primary, replica] = await roles(machines);
+    for (const { port } of machines)
+      expect((await requestAt(port, { path: '/address', localAddress: '127.0.0.5' })).body).to.equal(
+        '127.0.0.5',
+      );
+
+    const tunnel = connect(Number(primary.node.port), primary.node.address).end(Buffer.from([2]));
+    expect(String((await once(tunnel, 'data'))[0]), 'a tunnel without the key').to.contain('"error"');
+    tunnel.destroy();
+
+    const written: string[] = [];
+    const writer = async (name: string): Promise<void> => {
+      for (let turn = 0; primary.node.running || turn % 10 !== 0; turn++) {
+        const result = await balancedRequest(machines, turn, { method: 'POST', path: `/${name}${turn}` });
+        expect(result).to.deep.equal({ status: 200, body: '' });
+        written.push(`${name}${turn}`);
+      }
+    };
+    const slow = await blocked(all, replica, 'POST', 'slow');
+    const writers = Promise.all(['a', 'b', 'c'].map(writer));
+    await eventually('some writes', () => written.length > 10 || undefined);
+    primary.node.process.signal('SIGTERM');
+    await eventually('the node to report that it stops', async () => !(await primary.isReady()) || undefined);
+    slow.unblock();
+    expect((await slow.result).status).to.equal(200);
+    await writers;
+    expect((await requestAt(replica.port, {})).body.split(' ')).to.have.members([...written, 'slow']);
+    expect(await primary.node.process.ended).to.include({ code: 0 });
+    expect(all.output).not.to.match(/keep-proxy-/);
+  });
+
+  itIfEvery(
+    'retries a GET after a crash of the primary, and reports an unknown outcome for a POST',
+    async () => {
+      const all = await cluster({ nodes: 3, starting: [] });
+      const [primary, replica] = await roles(await startMachines(all));
+      const [get, post] = [
+        await blocked(all, replica, 'GET', 'read'),
+        await blocked(all, replica, 'POST', 'write'),
+      ];
+      primary.node.process.signal('SIGKILL');
+      const { status, body } = await post.result;
+      expect([status, body]).to.match(/^502,.*outcome is unknown/);
+      get.unblock();
+      post.unblock();
+      expect((await get.result).status).to.equal(200);
+    },
+  );
+
+  itIfEvery('stays ready while it holds requests during move-program', async () => {
+    const all = await cluster({ nodes: 3, starting: [] });
+    const machines = await startMachines(all);
+    const [primary, target] = await roles(machines);
+    const moved = all.command('move-program', target.node.name);
+    const holding = await eventually('a status without a primary', async () => {
+      const status = await primary.node.status();
+      return status?.kept?.runs_on === null ? status : undefined;
+    });
+    expect([holding.ready, holding.kept?.holds_requests]).to.deep.equal([true, true]);
+    expect((await requestAt(primary.port, { method: 'POST', path: '/held' })).status).to.equal(200);
+    expect(await moved).to.include({ code: 0 });
+  });
+
+  for (const has_key of [true, false])
+    itIfEvery(`forwards requests ${has_key ? 'encrypted with' : 'in plain text without'} a key`, async () => {
+      const all = await cluster({ nodes: 3, starting: [] });
+      const [, replica] = await roles(await startMachines(all, ...(has_key ? keyFlags(all) : [])));
+      const trace = join(all.folder, 'trace');
+      const pid = String(replica.node.process.pid);
+      const strace = new Program('strace', [
+        'strace',
+        '-e',
+        'write,writev',
+        '-s',
+        '4096',
+        '-o',
+        trace,
+        '-p',
+        pid,
+      ]);
+      try {
+        await eventually('strace to attach', () => strace.stderr.includes('attached') || undefined);
+        const { body } = await requestAt(replica.port, {
+          path: '/address',
+          headers: { Cookie: 'confidential' },
+        });
+        expect(body).to.equal('127.0.0.1');
+      } finally {
+        strace.signal('SIGTERM');
+        await strace.ended;
+      }
+      const written = readFileSync(trace, 'latin1');
+      expect(written).to.contain('HTTP/1.1 200');
+      expect(written.includes('confidential')).to.equal(!has_key && testKey().key === undefined);
+    });
+});

@@ -1,0 +1,51 @@
+"""A SQLite web program for tests of the proxy: program.py DATABASE PORT
+
+POST /ID inserts a row. GET / returns all IDs, and GET /address the client's address.
+A request with the header X-Wait-For creates the file NAME.waiting, and responds once the file NAME exists.
+"""
+
+import os
+import sqlite3
+import sys
+import time
+from contextlib import closing
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+DATABASE, PORT = sys.argv[1:]
+
+
+def execute(statement: str, *parameters: str) -> str:
+    with closing(sqlite3.connect(DATABASE, isolation_level=None, timeout=60)) as db:
+        return " ".join(row[0] for row in db.execute(statement, parameters))
+
+
+class Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+
+    def do_GET(self) -> None:
+        if self.path == "/address":
+            self.respond(self.headers.get("X-Forwarded-For", "none"))
+        else:
+            self.respond(execute("select id from writes"))
+
+    def do_POST(self) -> None:
+        self.respond(execute("insert into writes values (?)", self.path[1:]))
+
+    def respond(self, text: str) -> None:
+        name = self.headers.get("X-Wait-For")
+        if name is not None:
+            Path(f"{name}.waiting").touch()
+            while not os.path.exists(name):
+                time.sleep(0.01)
+        self.send_response(200)
+        self.send_header("Content-Length", str(len(text)))
+        self.end_headers()
+        self.wfile.write(text.encode())
+
+    def log_message(self, *_: object) -> None:
+        pass
+
+
+execute("create table if not exists writes (id text)")
+ThreadingHTTPServer(("127.0.0.1", int(PORT)), Handler).serve_forever()
