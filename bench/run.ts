@@ -17,7 +17,7 @@ import { failover } from './measures/failover.js';
 import { fill, history } from './measures/history.js';
 import { half } from './measures/half.js';
 import { keptLarge } from './measures/kept-large.js';
-import { kept } from './measures/kept.js';
+import { kept, keptHttp } from './measures/kept.js';
 import { nodes } from './measures/nodes.js';
 import { overload } from './measures/overload.js';
 import { peersMeasure } from './measures/peers.js';
@@ -46,6 +46,7 @@ const OTHERS: readonly Measure[] = [
   overload,
   calls,
   kept,
+  keptHttp,
   keptLarge,
   core,
 ];

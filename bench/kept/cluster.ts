@@ -44,13 +44,13 @@ export class KeptCluster {
     this.#bare = endWithBench(spawn('python3', words, { stdio: ['ignore', 'ignore', 'inherit'] }));
   }
 
-  static async start(context: Context): Promise<KeptCluster> {
+  static async start(context: Context, flags: readonly string[] = []): Promise<KeptCluster> {
     const [bare_port = 0, ...ports] = await freePorts(1 + 2 * NODES);
     const runs = (node: number, folder: string): string[] => {
       const file = join(folder, `machine-${node}`, 'data.db');
       const port = String(ports[NODES + node]);
       const run = joinWords(['python3', PROGRAM, file, port]);
-      return ['--run', run, '--keep', file, '--front', `${LOOPBACK}:${ports[node]}=${port}`];
+      return ['--run', run, '--keep', file, '--front', `${LOOPBACK}:${ports[node]}=${port}`, ...flags];
     };
     return new KeptCluster(await context.freshCluster(NODES, { runs }), ports, bare_port);
   }

@@ -7,6 +7,8 @@ import { BenchError, until } from '../wait.js';
 const START_TIMEOUT_MS = 30_000;
 const RETRY_MS = 5;
 
+const OK = 'HTTP/1.1 200';
+
 /** Far longer than any request of the benchmark. */
 const ANSWER_TIMEOUT_MS = 600_000;
 
@@ -21,7 +23,11 @@ export class ProgramClient {
   private constructor(socket: Socket) {
     this.#socket = socket;
     socket.setTimeout(ANSWER_TIMEOUT_MS, () => socket.destroy());
-    socket.on('data', () => this.#waiting?.resolve());
+    socket.on('data', (response: Buffer) => {
+      if (response.toString('latin1', 0, OK.length) === OK) this.#waiting?.resolve();
+      else
+        this.#waiting?.reject(new BenchError(`unexpected response: ${response.toString('latin1', 0, 80)}`));
+    });
     socket.on('error', () => undefined);
     socket.on('close', () => this.#waiting?.reject(new BenchError('the connection to the program broke')));
   }
@@ -49,7 +55,7 @@ export class ProgramClient {
     const from_ms = performance.now();
     await new Promise<void>((resolve, reject) => {
       this.#waiting = { resolve, reject };
-      this.#socket.write(`POST /${path} HTTP/1.1\r\n\r\n`);
+      this.#socket.write(`POST /${path} HTTP/1.1\r\nHost: bench\r\n\r\n`);
     });
     return performance.now() - from_ms;
   }

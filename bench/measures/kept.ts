@@ -24,6 +24,13 @@ const LOADS: readonly Load[] = [
   { action: 'write', clients: 10, front: 'primary' },
 ];
 
+const HTTP_LOADS: readonly Load[] = [
+  { action: 'write', clients: 1, front: 'primary' },
+  { action: 'read', clients: 1, front: 'primary' },
+  { action: 'read', clients: 1, front: 'other node' },
+  { action: 'write', clients: 10, front: 'primary' },
+];
+
 /** The latency of each request, in milliseconds. */
 interface Round {
   readonly bare: readonly number[];
@@ -48,7 +55,7 @@ export const kept: Measure = {
             'CPU time covers all nodes and replica processes.',
           'The primary is then killed. The time until another proxy responds includes the startup of the program.',
         ],
-        tables: [await costs(context, cluster), await failovers(context, cluster)],
+        tables: [await costs(context, cluster, LOADS), await failovers(context, cluster)],
         plots: [],
       };
     } finally {
@@ -57,9 +64,29 @@ export const kept: Measure = {
   },
 };
 
-async function costs(context: Context, cluster: KeptCluster): Promise<Table> {
+/** Measures the same overhead with the proxy in HTTP mode. */
+export const keptHttp: Measure = {
+  name: 'kept-http',
+  title: 'SQLite replication in HTTP mode',
+  steps: ({ rounds }) => rounds * HTTP_LOADS.length,
+  async run(context) {
+    const cluster = await KeptCluster.start(context, ['--front-mode', 'http']);
+    try {
+      return {
+        title: 'SQLite replication in HTTP mode',
+        text: ['The same program and method, with `--front-mode http`.'],
+        tables: [await costs(context, cluster, HTTP_LOADS)],
+        plots: [],
+      };
+    } finally {
+      await cluster.remove();
+    }
+  },
+};
+
+async function costs(context: Context, cluster: KeptCluster, loads: readonly Load[]): Promise<Table> {
   const { rounds, compile_ms, measure_ms } = context.scale;
-  const rows = LOADS.map((load) => ({ load, rounds: [] as Round[] }));
+  const rows = loads.map((load) => ({ load, rounds: [] as Round[] }));
   await timesAt((await cluster.placement()).primary.front, { action: 'write', clients: 1 }, compile_ms);
   context.onLoad();
   for (let round = 1; round <= rounds; round++) {

@@ -99,7 +99,7 @@ export function newClientPort(parts: ClientPortOptions): ClientListener {
     isBusy,
     isWatching: (connection) => watches.has(connection.id),
     redeem: (connection, ticket) => socket.redeem(connection, ticket),
-    acceptTunnel: (tunnel) => parts.replication.acceptTunnel(tunnel),
+    acceptTunnel: parts.replication.acceptTunnel,
     together: (handle) => driver.together(handle),
     settle: () => driver.settle(),
     intake: {

@@ -210,8 +210,10 @@ export class HttpExchange {
     const is_retained = this.#retained !== undefined && Number(length) <= MAX_RETAINED_BYTES;
     const chunks: Buffer[] = [];
     const writeHead = (): boolean => {
+      if (this.#cancel === undefined) return false;
       try {
-        this.#writeHead(incoming.statusCode ?? 0, incoming.statusMessage, responseHeaders(incoming));
+        if (!response.headersSent)
+          this.#writeHead(incoming.statusCode ?? 0, incoming.statusMessage, responseHeaders(incoming));
         return true;
       } catch {
         settle('invalid');
@@ -219,20 +221,19 @@ export class HttpExchange {
       }
     };
     incoming.on('error', () => settle('lost'));
-    if (!is_retained) {
-      if (!writeHead()) return;
-      response.on('drain', () => incoming.resume()).write(EMPTY);
-    }
+    response.on('drain', () => incoming.resume());
+    // The body of a stream may begin much later. Otherwise the head leaves together with the first bytes.
+    if (length === undefined && writeHead()) response.write(EMPTY);
     incoming.on('data', (chunk: Buffer) => {
       if (is_retained) chunks.push(chunk);
-      else if (!response.write(chunk)) incoming.pause();
+      else if (writeHead() && !response.write(chunk)) incoming.pause();
     });
     incoming.on('end', () => {
       // Without a length, only a normal end of the connection shows that the body is complete.
       const is_delimited =
         length !== undefined || coding !== undefined || !mayHaveBody(this.#request, incoming);
       if (stream.was_reset && !is_delimited) return settle('lost');
-      if (this.#cancel === undefined || (is_retained && !writeHead())) return;
+      if (!writeHead()) return;
       settle('done');
       if (incoming.rawTrailers.length > 0) response.addTrailers(incoming.trailers);
       this.#end(chunks.length > 1 ? Buffer.concat(chunks) : chunks[0]);

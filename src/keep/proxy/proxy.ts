@@ -160,12 +160,13 @@ export class ProgramProxy {
     this.#router.cut();
   }
 
-  /** Serves the clients that another node forwards over `socket`. */
-  acceptTunnel(socket: Socket): void {
+  /** Serves the clients that another node forwards over `socket`. See `AcceptTunnel`. */
+  acceptTunnel(socket: Socket): () => void {
     const tunnel = new TunnelServer(socket, (stream, request) => void this.#onStream(stream, request));
     this.#tunnels.add(tunnel);
     socket.on('close', () => this.#tunnels.delete(tunnel));
     if (this.#drains > 0) tunnel.drain();
+    return () => tunnel.retire(this.#options.drain_ms);
   }
 
   /**

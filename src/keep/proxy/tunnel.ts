@@ -276,6 +276,7 @@ export class TunnelServer extends Tunnel {
   #last_id = 0;
   #http_streams = 0;
   #is_drained = false;
+  #is_retired = false;
 
   /** `onStream` must accept or reset each stream. */
   constructor(socket: Socket, onStream: (stream: TunnelStream, request: StreamRequest) => void) {
@@ -295,16 +296,26 @@ export class TunnelServer extends Tunnel {
   }
 
   resume(): void {
-    this.send(Frame.Resume);
+    if (!this.#is_retired) this.send(Frame.Resume);
+  }
+
+  /** Accepts no more streams, and closes after the HTTP requests in progress. The other node then reconnects. */
+  retire(timeout_ms: number): void {
+    if (this.#is_retired) return;
+    this.#is_retired = true;
+    this.drain();
+    setTimeout(() => this.close(), timeout_ms).unref();
   }
 
   protected onControl(type: number, id: number, payload: Buffer): void {
     if (type === Frame.Drained) this.#is_drained = true;
+    if (type === Frame.Drained && this.#is_retired) this.close();
     if (type !== Frame.Open) return;
     const request = parseRequest(payload);
     if (request === undefined || id <= this.#last_id) return this.close();
     this.#last_id = id;
     const stream = this.addStream(id);
+    if (this.#is_retired) return stream.reset();
     if (request.is_http) {
       this.#http_streams++;
       stream.onClosed(() => this.#http_streams--);

@@ -7,7 +7,6 @@ import { Slab } from '../../wire/bytes/slab.js';
 import { MessageWriter } from '../../wire/bytes/message-writer.js';
 import { afterPolling } from '../common/after-polling.js';
 import { ClientConnection, type ConnectionContext, type ConnectionHandlers } from './client-connection.js';
-import type { Access } from '../common/access.js';
 import type { AuthConfig } from '../common/auth-config.js';
 import { AdmissionControl } from './admission-control.js';
 import { LargeMessageLimiter } from './large-message-limiter.js';
@@ -113,8 +112,8 @@ class Listener implements ClientListener {
   readonly #rejected = new Set<ClientConnection>();
   /** Size limits of the two sets above. */
   readonly #passing: { readonly on_probation: number; readonly turned_away: number };
-  /** Proxy tunnels, oldest first. They have no slot. */
-  readonly #tunnels = new Map<Socket, Access | undefined>();
+  /** Proxy tunnels, oldest first. They have no slot. Each has a function that rechecks its key. */
+  readonly #tunnels = new Map<Socket, () => void>();
   /** Undefined if the node has no key. */
   readonly #authentication: Authentication | undefined;
   #address: Address;
@@ -192,7 +191,7 @@ class Listener implements ClientListener {
 
   recheck(): void {
     this.#authentication?.recheck();
-    for (const [socket, access] of this.#tunnels) if (access?.may_tunnel === false) socket.destroy();
+    for (const recheck of this.#tunnels.values()) recheck();
   }
 
   reserve(addresses: readonly string[], places: number): void {
@@ -329,10 +328,12 @@ class Listener implements ClientListener {
   }
 
   #onTunnel({ access }: ClientConnection, socket: Socket): boolean {
-    if (access?.may_tunnel === false || this.#options.acceptTunnel?.(socket) !== true) return false;
+    const isAllowed = (): boolean => access?.may_tunnel !== false;
+    const retire = isAllowed() ? this.#options.acceptTunnel?.(socket) : undefined;
+    if (retire === undefined) return false;
     const [oldest] = this.#tunnels.keys();
     if (this.#tunnels.size >= MAX_TUNNELS) oldest?.destroy();
-    this.#tunnels.set(socket, access);
+    this.#tunnels.set(socket, () => isAllowed() || retire());
     socket.once('close', () => this.#tunnels.delete(socket));
     return true;
   }

@@ -1,8 +1,8 @@
-import type { Socket } from 'node:net';
 import type { Address } from '../../core/types/address.js';
 import { MessageType } from '../../core/types/message.js';
 import type { MessageWriter } from '../../wire/bytes/message-writer.js';
 import type { AuthConfig } from '../common/auth-config.js';
+import type { AcceptTunnel } from '../common/tunnel.js';
 import type { Log } from '../../common/logging.js';
 import type { ClientConnection, ConnectionHandlers, ConnectionLimits } from './client-connection.js';
 
@@ -81,8 +81,7 @@ export interface ListenerOptions extends Omit<ConnectionHandlers, 'onTicket' | '
   readonly guard?: AuthConfig;
   /** Validates a ticket. On true the connection becomes a peer connection; on false it is closed. */
   readonly redeem?: (connection: ClientConnection, ticket: string) => boolean;
-  /** Takes over the socket of a member's proxy tunnel. Returns false if this node has no proxy. */
-  readonly acceptTunnel?: (socket: Socket) => boolean;
+  readonly acceptTunnel?: AcceptTunnel;
   readonly log: Log;
   /** Monotonic clock, replaceable in tests. */
   readonly now_ms?: () => number;

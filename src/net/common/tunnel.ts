@@ -8,6 +8,12 @@ const TUNNEL = 0x02;
 /** Detects a vanished primary while the tunnel is idle. */
 const KEEP_ALIVE_MS = 30_000;
 
+/**
+ * Takes over the socket of a tunnel. Returns the function that closes the tunnel after its requests in
+ * progress, or undefined if this node has no proxy.
+ */
+export type AcceptTunnel = (socket: Socket) => (() => void) | undefined;
+
 /** Connects to another member's node port for a tunnel. The caller must wait for the first frame. */
 export function dialTunnel(here: LocalEndpoint, peer: Address): Socket {
   const socket = connectTo(here, peer, { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS });

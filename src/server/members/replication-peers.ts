@@ -5,7 +5,7 @@ import { indexOf, type Role } from '../../core/types/membership.js';
 import type { Greeting } from '../../core/types/message.js';
 import type { AgentState } from '../../core/state/state.js';
 import type { LocalEndpoint } from '../../net/common/hosts.js';
-import { dialTunnel } from '../../net/common/tunnel.js';
+import { dialTunnel, type AcceptTunnel } from '../../net/common/tunnel.js';
 import { peerAddress } from '../common/listening.js';
 import { InProcessClient, type InProcessDriver, type Session } from '../common/in-process-client.js';
 import {
@@ -72,7 +72,7 @@ export interface LocalProgram {
   /** Switches over to `target`. Resolves when the program has stopped here, or on a timeout. */
   readonly moveTo: (target: SwitchoverTarget) => Promise<void>;
   /** Serves the clients that another member forwards over `socket`. */
-  readonly acceptTunnel: (socket: Socket) => void;
+  readonly acceptTunnel: AcceptTunnel;
 }
 
 /** The interval between checks for the completion of a switchover. */
@@ -203,11 +203,7 @@ export class ReplicationPeers {
     return dialTunnel(here, (member && peerAddress(state, here, indexOf(member))) ?? address);
   }
 
-  /** Returns false if this node has no managed program. */
-  acceptTunnel(socket: Socket): boolean {
-    this.#keeper?.acceptTunnel(socket);
-    return this.#keeper !== undefined;
-  }
+  readonly acceptTunnel: AcceptTunnel = (socket) => this.#keeper?.acceptTunnel(socket);
 
   /** Returns an in-process client that continues `session`. */
   ownClient(session: Session): InProcessClient {

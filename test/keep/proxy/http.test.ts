@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { once } from 'node:events';
 import { Agent, request, type IncomingMessage, type RequestOptions, type ServerResponse } from 'node:http';
-import type { Socket } from 'node:net';
+import { createServer, type Socket } from 'node:net';
 import { text as textOf } from 'node:stream/consumers';
 import { MAX_RETAINED_BYTES } from '../../../src/keep/proxy/http-exchange.js';
 import type { ProxyOptions } from '../../../src/keep/proxy/proxy.js';
@@ -350,6 +350,22 @@ describe('the proxy in HTTP mode', () => {
         expect([(await first).body, (await second).body]).to.deep.equal(['first', 'second']);
       });
     });
+
+  it('fails no request when a tunnel is replaced because its key was removed', async () => {
+    const [program, primary, entry] = [await manual(), await rig.node(HTTP), await rig.node(HTTP)];
+    const retire: (() => void)[] = [];
+    const port = await rig.listen(createServer((socket) => retire.push(primary.proxy.acceptTunnel(socket))));
+    promote({ ...primary, node_port: port }, program.port, 1, [entry]);
+    promote(primary, program.port, 1, []);
+    const first = fetchFrom(entry, { method: 'POST' });
+    const response = await program.next();
+    retire[0]?.();
+    const second = fetchFrom(entry, { method: 'POST' });
+    await eventually('the request to wait', () => entry.proxy.counts.waiting === 1 || undefined);
+    response.end('first');
+    (await program.next()).end('second');
+    expect([(await first).body, (await second).body, retire.length]).to.deep.equal(['first', 'second', 2]);
+  });
 
   describe('after a crash', () => {
     it('retries idempotent requests on the next primary, and reports an unknown outcome for the others', async () => {
