@@ -96,25 +96,28 @@ export class HttpExchange {
   }
 
   async run(): Promise<void> {
+    const outcome = await this.#attemptRepeatedly();
+    if (outcome !== 'done' && !this.#is_closed) this.#fail(outcome);
+  }
+
+  async #attemptRepeatedly(): Promise<Outcome> {
     const { counts, reuse, connect } = this.#context;
     const epochs = new Set<number>();
     let attempts = 0;
     for (;;) {
       const reused = reuse();
       const upstream = reused ?? (await connect());
-      if (this.#is_closed) return upstream?.close();
-      if (upstream === undefined) return this.#fail(epochs.size === 0 ? 'unavailable' : 'lost');
+      if (upstream === undefined) return epochs.size === 0 ? 'unavailable' : 'lost';
       const is_retry = epochs.size > 0;
       epochs.add(upstream.epoch);
-      if (attempts >= MAX_ATTEMPTS + Math.min(MAX_FAILOVERS, epochs.size - 1)) {
+      if (this.#is_closed || attempts >= MAX_ATTEMPTS + Math.min(MAX_FAILOVERS, epochs.size - 1)) {
         upstream.close();
-        return this.#fail('lost');
+        return 'lost';
       }
       if (is_retry) counts.retried_total++;
       if (reused === undefined) attempts++;
       const outcome = await this.#attempt(upstream);
-      if (outcome === 'done') return;
-      if (outcome !== 'lost' || this.#retained === undefined) return this.#fail(outcome);
+      if (outcome !== 'lost' || this.#retained === undefined) return outcome;
       await pause(RETRY_PAUSE_MS);
     }
   }

@@ -89,6 +89,8 @@ class HttpClient {
   readonly #context: ExchangeContext;
   #upstream: HttpUpstream | undefined;
   #requests = 0;
+  /** The client has left before the program responded to its upgrade. */
+  readonly #cancelUpgrade = (): void => this.#abort();
 
   constructor(stream: Socket | ChannelStream, front: number, peer: Endpoints, options: HttpProxyOptions) {
     const { router, counts, log, isClosing } = options;
@@ -130,7 +132,7 @@ class HttpClient {
     response.shouldKeepAlive = false;
     response.assignSocket(stream as Socket);
     response.on('finish', () => this.#end());
-    stream.on('drain', () => response.emit('drain'));
+    stream.on('drain', () => response.emit('drain')).on('end', this.#cancelUpgrade);
     this.#forward(request, response);
   }
 
@@ -144,12 +146,11 @@ class HttpClient {
   #relay(upstream: ChannelStream, head: Buffer): void {
     const client = this.#stream;
     client.write(head);
-    const onClientEnd = (): void => {
+    client.off('end', this.#cancelUpgrade).pipe(upstream, { end: false });
+    client.on('end', () => {
       if (client instanceof Socket ? wasReset(client) : client.was_reset) client.destroy();
       else upstream.end();
-    };
-    if (client.readableEnded) onClientEnd();
-    client.on('end', onClientEnd).pipe(upstream, { end: false });
+    });
     upstream.on('end', () => (upstream.was_reset ? this.#abort() : this.#end())).pipe(client, { end: false });
   }
 

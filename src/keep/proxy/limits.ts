@@ -49,7 +49,7 @@ export class ProxyLimits {
     const { counts } = this;
     if (counts.connections < this.max_connections) {
       counts.connections++;
-      return () => void counts.connections--;
+      return () => counts.connections--;
     }
     counts.refused_total++;
     this.onRefused();

@@ -162,7 +162,7 @@ export class ProgramProxy {
 
   /** Serves the clients that another node forwards over `socket`. See `AcceptTunnel`. */
   acceptTunnel(socket: Socket): () => void {
-    const tunnel = new TunnelServer(socket, (stream, request) => void this.#onStream(stream, request));
+    const tunnel = new TunnelServer(socket, (stream, request) => this.#onStream(stream, request));
     this.#tunnels.add(tunnel);
     socket.on('close', () => this.#tunnels.delete(tunnel));
     if (this.#drains > 0) tunnel.drain();
@@ -269,7 +269,7 @@ export class ProgramProxy {
     else relay(client, connection.channel);
   }
 
-  async #onStream(stream: TunnelStream, { front, epoch, is_http, client }: StreamRequest): Promise<void> {
+  #onStream(stream: TunnelStream, { front, epoch, is_http, client }: StreamRequest): void {
     const { modes, listen, upstream } = this.#options;
     const is_primary = listen[front] !== undefined && upstream(front)?.type === 'here';
     const release = is_primary ? this.limits.admit() : undefined;
@@ -280,10 +280,11 @@ export class ProgramProxy {
       stream.accept();
       return this.#http?.serve(new ChannelStream(stream), front, client);
     }
-    const program = await this.#router.connectLocal(front, epoch, client);
-    if (program === undefined) return stream.reset();
-    stream.accept();
-    relay(stream, program);
+    void this.#router.connectLocal(front, epoch, client).then((program) => {
+      if (program === undefined) return stream.reset();
+      stream.accept();
+      relay(stream, program);
+    });
   }
 }
 

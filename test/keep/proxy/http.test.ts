@@ -367,6 +367,19 @@ describe('the proxy in HTTP mode', () => {
     expect([(await first).body, (await second).body, retire.length]).to.deep.equal(['first', 'second', 2]);
   });
 
+  it('does not forward a held request whose client has left', async () => {
+    const node = await rig.node(HTTP);
+    const { counts } = node.proxy;
+    for (const text of [UPGRADE, 'POST / HTTP/1.1\r\nHost: a\r\n\r\n']) {
+      const client = rig.client(node);
+      client.write(text);
+      await eventually('the request to wait', () => counts.waiting === 1 || undefined);
+      client.destroy();
+      await eventually('the request to end', () => counts.waiting + counts.connections === 0 || undefined);
+    }
+    expect(counts).to.include({ requests_active: 0, failed_total: 0 });
+  });
+
   describe('after a crash', () => {
     it('retries idempotent requests on the next primary, and reports an unknown outcome for the others', async () => {
       const [program, next] = [await manual(), await rig.node(HTTP)];
@@ -390,7 +403,10 @@ describe('the proxy in HTTP mode', () => {
 
     it('sends a request that breaks every connection only twice', async () => {
       let requests = 0;
-      const port = await rig.httpProgram(({ socket }) => void (++requests && socket.destroy()));
+      const port = await rig.httpProgram(({ socket }) => {
+        requests++;
+        socket.destroy();
+      });
       const { entry } = await rig.cluster('on the primary', port, HTTP);
       expect([(await fetchFrom(entry)).status, requests]).to.deep.equal([502, 2]);
     });

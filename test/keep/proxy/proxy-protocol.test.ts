@@ -1,5 +1,12 @@
 import { expect } from 'chai';
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { formatProxyHeader, parseProxyHeader } from '../../../src/keep/proxy/proxy-protocol.js';
+import { freePorts } from '../../support/cluster-ports.js';
+import { eventually, Program } from '../../support/process.js';
+import { requestAt } from './balancer.js';
 import { readAll, Rig, ROUTES } from './rig.js';
 
 const V4 = { address: '192.0.2.7', port: 56_324, local_address: '198.51.100.1', local_port: 443 };
@@ -73,4 +80,32 @@ describe('the PROXY protocol', () => {
       expect([plain, entry.codes]).to.deep.equal([{ text: '', ending: 'ECONNRESET' }, ['keep-proxy-header']]);
     });
   }
+
+  const has_haproxy = spawnSync('haproxy', ['-v']).status === 0;
+  (has_haproxy ? it : it.skip)(
+    'exchanges headers of both versions with HAProxy (needs haproxy)',
+    async () => {
+      const folder = mkdtempSync(join(tmpdir(), 'paxosd-haproxy-'));
+      rig.defer(() => rmSync(folder, { recursive: true }));
+      const [program = 0, ...balancers] = await freePorts(3);
+      const lines = ['defaults', 'timeout connect 30s', 'timeout client 30s', 'timeout server 30s'];
+      lines.push('frontend program', 'mode http', `bind 127.0.0.1:${program} accept-proxy`);
+      lines.push('http-request return status 200 content-type text/plain lf-string %[src]');
+      for (const [i, mode] of (['proxy-v1', 'proxy-v2'] as const).entries()) {
+        const options = { modes: [mode], trusted, accepts_proxy: true };
+        const { entry } = await rig.cluster('through a tunnel', program, options);
+        lines.push(`listen ${mode}`, `bind 127.0.0.1:${balancers[i]}`);
+        lines.push(`server node 127.0.0.1:${entry.port} source 127.0.0.9 send-proxy${i === 0 ? '-v2' : ''}`);
+      }
+      writeFileSync(join(folder, 'haproxy.cfg'), `${lines.join('\n')}\n`);
+      const haproxy = new Program('haproxy', ['haproxy', '-db', '-f', join(folder, 'haproxy.cfg')]);
+      rig.defer(() => haproxy.signal('SIGKILL'));
+      for (const port of balancers) {
+        const result = await eventually('HAProxy to listen', () =>
+          requestAt(port, { localAddress: '127.0.0.5' }).catch(() => undefined),
+        );
+        expect(result).to.deep.equal({ status: 200, body: '127.0.0.5' });
+      }
+    },
+  );
 });

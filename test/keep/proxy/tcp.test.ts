@@ -209,6 +209,16 @@ describe('the proxy in TCP mode', () => {
     }
   });
 
+  it('warns once about ports without a mode that are not on loopback', async () => {
+    // This spelling binds loopback, but counts as a public address.
+    const listen = (await freePorts(2)).map((port) => ({ address: '::ffff:127.0.0.1', port: String(port) }));
+    const { codes, proxy } = await rig.node({ listen, modes: [undefined, undefined] });
+    expect(codes).to.deep.equal(['keep-proxy-address']);
+    proxy.close();
+    expect((await rig.node({ listen, modes: ['tcp', 'http'] })).codes).to.deep.equal([]);
+    expect((await rig.node()).codes).to.deep.equal([]);
+  });
+
   it('resets a client for which no primary appears in time', async () => {
     const node = await rig.node({ wait_ms: 30 });
     expect(await readAll(rig.client(node))).to.deep.equal({ text: '', ending: 'ECONNRESET' });
