@@ -12,6 +12,7 @@ import { addConform } from './commands/conform.js';
 import { addCopy } from './commands/copy.js';
 import { addDone } from './commands/done.js';
 import { addEntryCommands } from './commands/entries.js';
+import { addExec } from './commands/exec.js';
 import { addInit } from './commands/init.js';
 import { addJournal } from './commands/journal.js';
 import { addKey } from './commands/key.js';
@@ -64,6 +65,7 @@ export function createProgram(): Command {
   addMemberChanges(program);
   addTransferLeader(program);
   addMoveProgram(program);
+  addExec(program);
   addEntryCommands(program);
   addDone(program);
   addJournal(program);

@@ -2,12 +2,14 @@ import type { FSWatcher } from 'node:fs';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
 import { describeError } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
-import type { Address } from '../core/types/address.js';
+import { formatAddress, type Address } from '../core/types/address.js';
 import { clientId } from '../core/types/ids.js';
 import { OptionError } from '../server/common/options.js';
-import type { ProgramReport } from '../server/members/program-status.js';
+import type { ProgramCondition, ProgramReport } from '../server/members/program-status.js';
 import type { ReplicationPeers } from '../server/members/replication-peers.js';
 import { Eligibility } from './eligibility.js';
+import { admission } from './exec/admission.js';
+import { ExecServer } from './exec/server.js';
 import { Candidates } from './primary/candidates.js';
 import { ChunkSender } from './primary/chunk-sender.js';
 import { PrimaryEpoch, WAL_ADVICE } from './primary/epoch.js';
@@ -31,7 +33,8 @@ import { DatabaseNames } from './program/database-names.js';
 import { InitialDatabases } from './program/initial-database.js';
 import type { Marker } from './program/marker.js';
 import { StartLock } from './program/start-lock.js';
-import { Program } from './program/supervisor.js';
+import { programUrl, type Supervision } from './program/supervision.js';
+import { ABORT_TIMEOUT_MS, Program } from './program/supervisor.js';
 import { UnreplicatedFiles } from './program/unreplicated-files.js';
 import { WorkingFiles } from './program/working-files.js';
 import { OutputGate } from './proxy/output-gate.js';
@@ -59,6 +62,9 @@ const LEAVE_MS = 6_000;
 /** A program that exits this soon after its start may be unable to open a database in WAL mode. */
 const EARLY_EXIT_MS = 30_000;
 
+/** A program that becomes unhealthy again within this time of a restart fails over. */
+const RELAPSE_MS = 600_000;
+
 /** These events occur for every response, and change nothing that other members need to know. */
 const FREQUENT: ReadonlySet<ProgramEvent['type']> = new Set(['polled', 'output', 'answered']);
 
@@ -85,6 +91,8 @@ export interface ProgramManagerOptions {
   readonly max_connections: number;
   readonly proxy: ProxySettings;
   readonly start_timeout_ms: number;
+  readonly supervision: Supervision;
+  readonly data_dir: string;
   readonly log: Log;
 }
 
@@ -99,6 +107,7 @@ export class ProgramManager {
   readonly #files: WorkingFiles;
   readonly #names: DatabaseNames;
   readonly #program: Program;
+  readonly #exec: ExecServer;
   readonly #lock: StartLock;
   readonly #eligibility: Eligibility;
   readonly #unreplicated: UnreplicatedFiles;
@@ -131,6 +140,8 @@ export class ProgramManager {
   #failure: string | undefined;
   /** Doubles after each timeout, so that a slow program starts eventually. */
   #start_timeout_ms: number;
+  /** When this node last ended an unhealthy run. */
+  #unhealthy_ms = -Infinity;
 
   constructor(options: ProgramManagerOptions) {
     const { folder, files: paths, names, run, fronts } = options;
@@ -147,7 +158,18 @@ export class ProgramManager {
       log,
       isOwn: (marker) => this.#isOwn(marker),
     }));
-    const program = (this.#program = new Program(run, paths[0] ?? '', options.log));
+    const program = (this.#program = new Program(run, paths[0] ?? '', options.log, options.supervision));
+    this.#exec = new ExecServer({
+      program,
+      log,
+      admission: () => admission(this.#state, this.#peers, program.is_pre_start),
+      obstacle: () =>
+        this.#state.primary?.is_frozen === true
+          ? 'paused, because this node cannot reach a majority'
+          : this.#epoch?.capture.problem,
+      // Output of 0 bytes is the end of a connection, which needs no epoch check of its own.
+      gate: (release) => this.#dispatch({ type: 'output', no: this.#gate.add(release), bytes: 1 }),
+    });
     this.#strays = new StrayDatabases({
       paths: () => files.paths,
       ignored: options.ignored,
@@ -196,6 +218,7 @@ export class ProgramManager {
     const { freeze_ms } = timeoutsFor(peers.leader_timeout_ms);
     this.#state = newProgramState(peers.self, { files: files.length, freeze_ms });
     this.#candidates = new Candidates(peers, log);
+    await this.#exec.listen(this.#options.data_dir);
     this.#pollMachine();
     await this.#work;
     this.#pollReplica();
@@ -227,6 +250,7 @@ export class ProgramManager {
     while (this.#program.pid !== undefined && performance.now() < until_ms) await pause(WAIT_MS);
     this.#closeEpoch();
     this.#proxy.close();
+    this.#exec.close();
     this.#client?.close();
   }
 
@@ -463,6 +487,7 @@ export class ProgramManager {
     this.#gate.drop();
     this.#program.endEpoch();
     this.#proxy.cut();
+    this.#exec.abort();
     this.#epoch?.capture.stop();
     // Releases the start lock once any preparation has ended.
     this.#enqueue(() => Promise.resolve());
@@ -517,10 +542,30 @@ export class ProgramManager {
     epoch.record(this.#state.program === 'frozen' ? 'unconfirmed' : 'running');
     if (epoch.takeRestart(() => !this.#proxy.is_busy)) this.#dispatch({ type: 'restart' });
     const { health } = epoch;
+    const failure = health?.takeFailure();
+    if (failure !== undefined) this.#recover(failure);
     if (health?.is_overdue !== true || this.#start_timeout_ms !== health.timeout_ms) return;
-    this.#failure = `no connection was accepted within ${health.timeout_ms} ms (--start-timeout-ms): ${health.problem}`;
+    this.#failure = `the program did not become ready within ${health.timeout_ms} ms (--start-timeout-ms): ${health.problem}`;
     this.#start_timeout_ms *= 2;
     this.#options.log('error', 'keep-failed', `${this.#failure}. Failing over if another node is eligible`);
+  }
+
+  /** Restarts an unhealthy program, or fails over if that was tried recently and would abort no command. */
+  #recover(failure: string): void {
+    const { primary, node, epochs } = this.#state;
+    if (primary?.stage !== 'running') return;
+    const may_move = performance.now() - this.#unhealthy_ms < RELAPSE_MS && !this.#exec.is_busy;
+    const to = may_move ? this.#candidates?.eligible(epochs).find((one) => one.node !== node) : undefined;
+    this.#unhealthy_ms = performance.now();
+    const action =
+      to === undefined
+        ? 'Restarting the program'
+        : `A restart did not help; failing over to member ${to.node}`;
+    this.#options.log('error', 'keep-unhealthy', `${failure}. ${action}`);
+    this.#program.stop(ABORT_TIMEOUT_MS);
+    if (to === undefined) return;
+    this.#failure = failure;
+    this.#dispatch({ type: 'move', to });
   }
 
   #pollMachine(): void {
@@ -570,11 +615,25 @@ export class ProgramManager {
   get #doubt(): string | undefined {
     if (this.#is_serving) return this.#epoch?.problem;
     const failure =
-      this.#failure && `the program failed here, and "paxosd move-program" tries it again: ${this.#failure}`;
+      this.#failure && `the program failed here; ${this.#retryCommand} tries it again: ${this.#failure}`;
     const ports = this.#peers?.holder?.fronts.split(',').length ?? 0;
     const fronts =
       ports > this.#options.fronts.length ? 'it has fewer --front flags than the primary' : undefined;
     return this.#eligibility.conflict ?? fronts ?? failure;
+  }
+
+  get #retryCommand(): string {
+    const address = this.#peers?.address;
+    return `"paxosd move-program ${address === undefined ? this.#state.node : formatAddress(address)}"`;
+  }
+
+  /** Undefined unless this node is the primary. */
+  get #condition(): ProgramCondition | undefined {
+    const { primary } = this.#state;
+    if (primary === undefined) return undefined;
+    if (primary.is_frozen) return 'paused';
+    if (isLeaving(this.#state)) return 'stopping';
+    return primary.stage === 'resting' ? 'failed' : (this.#epoch?.health?.condition ?? 'starting');
   }
 
   /** Sends this node's state to the other members, if it has changed. */
@@ -604,6 +663,8 @@ export class ProgramManager {
       names: this.#names.digests,
       modes: this.#epoch?.modes,
       tunnel: true,
+      pid: this.#program.pid,
+      health: this.#condition,
     });
   }
 
@@ -620,6 +681,8 @@ export class ProgramManager {
     const fault = this.#fault;
     const about = {
       program: run,
+      connections: this.#proxy.counts.connections,
+      url: programUrl(this.#options.supervision, this.#options.fronts[0]?.listen, this.#peers?.address),
       file: names.join(', '),
       epoch: epochs.epoch,
       wal_bytes: wal_sizes.reduce((sum, bytes) => sum + bytes, 0),

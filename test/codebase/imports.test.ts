@@ -62,7 +62,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 const SUBDIRECTORIES: Readonly<Record<string, readonly string[]>> = {
   'src/core': ['types', 'collections', 'state', 'safety', 'liveness', 'clients'],
   'src/net': ['common', 'agents', 'clients', 'log'],
-  'src/keep': ['common', 'sqlite', 'replica', 'proxy', 'program', 'primary'],
+  'src/keep': ['common', 'sqlite', 'replica', 'proxy', 'program', 'primary', 'exec'],
   'src/wire': ['codec', 'bytes', 'stream'],
   'src/server': [
     'common',

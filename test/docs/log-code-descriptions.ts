@@ -91,6 +91,10 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
   'keep-follows': 'Another node is the primary, and this node has a replica.',
   'keep-foreign': "Another process listens on the program's port. Stop it.",
   'keep-full': "The database's disk is full. The program fails over if another node has space.",
+  'keep-check-failed': 'One health check of the program failed.',
+  'keep-healthy': 'The health check passes again.',
+  'keep-unhealthy': 'The program is unhealthy, and is restarted or fails over.',
+  'keep-exec': 'A command of `paxosd exec` started, ended or was aborted, or its socket is unavailable.',
   'keep-killed': 'The program did not exit within the stop timeout, and is killed.',
   'keep-pre-start': 'This node is running the pre-start command.',
   'keep-unsupervised':

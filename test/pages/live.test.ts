@@ -95,7 +95,7 @@ describePages(browserTitle('pages: live'), () => {
     await client.request('{"op":"put","key":"a","value":"c"}');
     await hears('b,c');
     await page.getByText(`Node ${idOf(leader)} at ${leader.name} is unreachable.`).waitFor();
-    await page.getByRole('button', { name: `Copy: paxosd replace ${idOf(leader)} HOST:PORT` }).waitFor();
+    await page.getByRole('button', { name: `Copy: paxosd replace ${idOf(leader)} ${leader.name}` }).waitFor();
     expect(await page.title()).to.match(/^Serving, with .* · paxosd$/);
 
     const plot = page.getByRole('slider', { name: 'Responses, by second' });

@@ -13,13 +13,20 @@ import {
   proxySettings,
   type ProxyFlags,
 } from './proxy-flags.js';
+import {
+  addSupervisionFlags,
+  checkSupervisionFlags,
+  supervisionArguments,
+  supervisionFrom,
+  type SupervisionFlags,
+} from './supervision-flags.js';
 import { packageFolder } from '../../server/common/version.js';
 import { hasReplicated } from '../../keep/program/database-names.js';
 import { resolveLinks } from '../../keep/sqlite/paths.js';
 import { proxyConnections } from '../../server/common/descriptors.js';
 
 /** The flags that replicate an unmodified SQLite program. */
-export interface KeepFlags extends ProxyFlags {
+export interface KeepFlags extends ProxyFlags, SupervisionFlags {
   readonly keep?: readonly string[];
   readonly run?: string;
   readonly front?: readonly ProxyPorts[];
@@ -62,7 +69,7 @@ export function addKeepFlags(command: Command): Command {
     )
     .option(
       '--start-timeout-ms <ms>',
-      `time for the program to accept a connection or write to its database before failover (default: ${DEFAULT_START_TIMEOUT_MS})`,
+      `time for the program to become ready or write to its database before failover (default: ${DEFAULT_START_TIMEOUT_MS})`,
       positiveInteger('--start-timeout-ms'),
     )
     .option(
@@ -71,7 +78,7 @@ export function addKeepFlags(command: Command): Command {
       (file: string, before?: readonly string[]) => [...(before ?? []), file],
     )
     .option('--keep-renamed', 'accept --keep file names that differ from those this node has used before');
-  return addProxyFlags(command);
+  return addSupervisionFlags(addProxyFlags(command));
 }
 
 function positiveInteger(flag: string): (text: string) => number {
@@ -110,6 +117,7 @@ export function checkKeepFlags(
 ): void {
   checkProxyFlags(flags);
   const { keep, run, front, app, call, callOnce, httpRequests } = flags;
+  checkSupervisionFlags(flags);
   const given = { '--run': run, '--keep': keep, '--front': front };
   const missing = Object.entries(given)
     .filter(([, value]) => value === undefined)
@@ -171,6 +179,8 @@ export function programManagerFrom(
     max_connections: maxConnections(flags),
     proxy: proxySettings(flags),
     start_timeout_ms: startTimeoutMs,
+    supervision: supervisionFrom(flags, proxySettings(flags).modes),
+    data_dir,
     log,
   });
 }
@@ -181,6 +191,7 @@ export function keepArguments(flags: KeepFlags, node: number): string[] {
   if (keep === undefined || run === undefined) return [];
   const optional = [
     ...proxyArguments(flags),
+    ...supervisionArguments(flags),
     ...(flags.keepIgnore ?? []).flatMap((file) => ['--keep-ignore', file]),
     ...(flags.frontMaxConnections === undefined
       ? []

@@ -4,6 +4,7 @@ import { createAgent, createLogger, logThrough, type Address, type Agent, type L
 import type { ProgramManager } from '../../keep/program-manager.js';
 import { levelFrom } from '../../server/common/log.js';
 import { standardError } from '../../server/common/output.js';
+import { aboutReplica } from '../../server/members/program-status.js';
 import { Exit, exitCodeOf } from '../terminal/failure.js';
 import { configureHeap } from './heap.js';
 import { addNodeFlags, agentOptionsFrom, type NodeFlags } from '../arguments/node-flags.js';
@@ -122,7 +123,10 @@ async function start(flags: StartFlags, start_flags: readonly string[] | undefin
     ...(listen !== undefined && { listen }),
     ...(http !== undefined && { http }),
     ...(http_requests !== undefined && { http_requests }),
-    log,
+    log:
+      flags.run === undefined
+        ? log
+        : (level, code, text, ...more) => log(level, code, aboutReplica(text), ...more),
     log_debug: logger.isLevelEnabled('debug'),
     onRecovery: (done_bytes, total_bytes) => progress.update(recovery(done_bytes, total_bytes)),
   });

@@ -5,6 +5,7 @@ import { standardError } from '../../server/common/output.js';
 import { Exit } from '../terminal/failure.js';
 import { fetchStatus, type StatusResponse } from './http-status.js';
 import { print } from '../terminal/print.js';
+import { asTyped } from '../terminal/shell.js';
 import { statusText } from '../terminal/status-table.js';
 import { addAs, timeoutFlag, type AsFlag } from '../arguments/as.js';
 import { targetOf } from '../arguments/values.js';
@@ -48,7 +49,7 @@ export function addStatus(program: Command): void {
     const credentials = await readCredentials(as);
     const answers = await Promise.all(targets.map((target) => fetchStatus(target, timeoutMs, credentials)));
     const names = targets.map(formatAddress);
-    print(json ? asJson(names, answers) : asText(answers));
+    print(json ? asJson(names, answers) : asTyped(asText(answers), as));
     answers.forEach((answer, i) => {
       if (!answer.ok) standardError.write(`paxosd: ${names[i] ?? ''}: ${answer.error}\n`);
     });

@@ -6,6 +6,7 @@ import {
 } from '../../server/members/member-list.js';
 import { list as listed } from '../../server/members/plan.js';
 import { commandsVia } from '../../server/members/commands.js';
+import { conditionText } from '../../server/members/program-status.js';
 import { versionLines } from '../../server/members/version-lines.js';
 import { agoText } from './ago.js';
 import { table } from './status-table.js';
@@ -47,6 +48,9 @@ function outlook(list: MemberList, has_key: boolean): string {
   return [
     chances(list),
     ...pairLines(list),
+    ...members.flatMap(({ id, program }) =>
+      program ? [`The program on member ${id}: ${conditionText(program)}.`] : [],
+    ),
     ...members.flatMap(({ id, state }) =>
       isLong(state) ? [`Member ${id}: ${state.slice(state.indexOf('; ') + 2)}`] : [],
     ),

@@ -38,7 +38,8 @@ export function asTyped(text: string, as: string | undefined, env = process.env)
   const known = as === undefined ? config : ` --as ${quote(as)}`;
   const isKnown = known !== '' || (env[CLIENT_VARIABLE] ?? '') !== '';
   return text.replaceAll(/"paxosd ([^"]*)"/g, (_, words: string) => {
-    const typed = isKnown ? words.replace(/ --as FILE$/, known) : words;
+    // The program's supervisor does not know whether the cluster has a key.
+    const typed = isKnown ? words.replace(/ --as FILE$|(?<=^move-program \S+)$/, known) : words;
     return `"${commandLine(ownCommand())} ${typed}"`;
   });
 }

@@ -1,5 +1,6 @@
 import type { AgentStatus, AppSummary, PeerStatus } from '../../index.js';
 import { callsText } from '../../server/calls/format.js';
+import { conditionText, type KeptStatus } from '../../server/members/program-status.js';
 import { printable } from '../../common/logging.js';
 import { alarmsText, NO_ALARMS } from '../../server/time/format.js';
 import { agoText } from './ago.js';
@@ -19,7 +20,18 @@ const NODE_HEADINGS = [
   'APP',
   'PID',
 ];
-const KEPT_HEADINGS = ['NODE', 'PORT', 'KEPT', 'SIZE', 'RUNS ON', 'EPOCH', 'SINCE', 'HELD BACK, P50, P99'];
+const KEPT_HEADINGS = [
+  'NODE',
+  'PORT',
+  'KEPT',
+  'SIZE',
+  'RUNS ON',
+  'EPOCH',
+  'SINCE',
+  'HELD BACK, P50, P99',
+  'CONNECTIONS',
+  'LINK',
+];
 const PEER_HEADINGS = ['NODE', 'HEARD PEER', 'WHEN', 'LAST MESSAGE'];
 
 /** Formats the tables of nodes and their peers, followed by any problems. */
@@ -109,7 +121,7 @@ function nodeRow(node: AgentStatus, chosen: number): string[] {
     String(chosen - entries.chosen),
     entries.applied === null ? '-' : String(entries.applied),
     `${sizeText(journal.bytes)} in ${journal.segments}, ${journal.begun} begun${compactionOf(node)}`,
-    appText(node.app),
+    node.kept ? programText(node, node.kept) : appText(node.app),
     String(node.pid),
   ];
 }
@@ -138,6 +150,8 @@ function keptRow({ address, kept }: AgentStatus): string[][] {
       String(epoch),
       since,
       waits ?? '-',
+      String(kept.connections ?? '-'),
+      kept.url ?? '-',
     ],
   ];
 }
@@ -145,6 +159,12 @@ function keptRow({ address, kept }: AgentStatus): string[][] {
 function peerRow(node: AgentStatus, peer: PeerStatus): string[] {
   const heard = peer.last_heard_ms_ago;
   return [node.address, peer.address, heard === null ? 'never' : `${heard} ms ago`, peer.last_message ?? '-'];
+}
+
+/** Describes the managed program. The replica process is mentioned only if it does not work. */
+function programText({ address, app }: AgentStatus, kept: KeptStatus): string {
+  const role = (kept.primary ?? kept.runs_on) === address ? `primary: ${conditionText(kept)}` : 'replica';
+  return app.state === 'connected' ? role : `${role}; replica process ${app.state}`;
 }
 
 function appText(app: AppSummary): string {

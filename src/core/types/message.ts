@@ -119,6 +119,9 @@ const KEEPS = {
   modes: optional(TEXT),
   /** The member accepts proxy tunnels on its node port. */
   tunnel: optional(FLAG),
+  /** On the primary: the program's main process, and its condition, such as `starting` or `healthy`. */
+  pid: optional(counter()),
+  health: optional(TEXT),
 };
 
 /** The sender's access to the tiebreaker (spec.md, "Tiebreaker"). */

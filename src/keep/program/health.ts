@@ -1,7 +1,9 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Log } from '../../common/logging.js';
+import type { ProgramCondition } from '../../server/members/program-status.js';
 import { describeProcesses, isStopped, processesWithOpen } from '../common/processes.js';
 import { isListening } from '../proxy/dial.js';
+import { HealthCheck } from './health-check.js';
 import { LOOPBACK_HOSTS, PortOwner, socketsAt, type LoopbackHost } from './port-owner.js';
 import type { Program } from './supervisor.js';
 
@@ -12,8 +14,11 @@ const CHECK_MS = 1_000;
 /** A port on which the program does not listen is logged after this time. */
 const WARN_MS = 10_000;
 
+/** A daemon's exit cannot be observed, so it counts as exited once it has not listened for this long. */
+const DAEMON_GONE_MS = 3_000;
+
 export interface ProgramHealthOptions {
-  readonly program: Pick<Program, 'pid' | 'is_frozen' | 'serverPids'>;
+  readonly program: Program;
   readonly run: string;
   readonly ports: readonly number[];
   readonly timeout_ms: number;
@@ -29,7 +34,7 @@ interface Port {
   is_foreign: boolean;
 }
 
-/** Observes whether one run of the program accepts connections. */
+/** Observes whether one run of the program accepts connections and passes its health check. */
 export class ProgramHealth {
   readonly #options: ProgramHealthOptions;
   readonly #ports: readonly Port[];
@@ -39,6 +44,10 @@ export class ProgramHealth {
   #progress_ms = performance.now();
   #complete_ms = performance.now();
   #logged: string | undefined;
+  /** Begins when the program first listens. */
+  #user_check: HealthCheck | undefined;
+  #has_listened = false;
+  #is_failure_taken = false;
   #has_ended = false;
 
   constructor(options: ProgramHealthOptions) {
@@ -53,9 +62,38 @@ export class ProgramHealth {
     void this.#watch();
   }
 
-  /** Whether the program accepts connections on at least one port. */
+  /** Whether the program accepts connections on at least one port, and passes its health check if it has one. */
   get is_listening(): boolean {
-    return this.#stopped_checks < 2 && this.#ports.some(({ host }) => host !== undefined);
+    const check = this.#user_check;
+    const passes =
+      this.#options.program.supervision.health === undefined ||
+      (check?.has_passed === true && !check.has_failed);
+    return passes && this.#stopped_checks < 2 && this.#host !== undefined;
+  }
+
+  get #host(): LoopbackHost | undefined {
+    return this.#ports.find(({ host }) => host !== undefined)?.host;
+  }
+
+  get condition(): ProgramCondition {
+    const { program } = this.#options;
+    if (program.is_pre_start) return 'pre-start';
+    if (!this.is_listening)
+      return this.#has_listened || this.#user_check?.has_passed === true ? 'unhealthy' : 'starting';
+    if (this.#user_check === undefined) return 'listening';
+    return this.#user_check.failures > 0 ? 'failing' : 'healthy';
+  }
+
+  /** Returns, once, why this run must be ended although its processes still exist. */
+  takeFailure(): string | undefined {
+    const is_gone =
+      this.#options.program.is_detached &&
+      this.#has_listened &&
+      this.#host === undefined &&
+      performance.now() - this.#progress_ms > DAEMON_GONE_MS;
+    if (this.#is_failure_taken || !(is_gone || this.#user_check?.has_failed === true)) return undefined;
+    this.#is_failure_taken = true;
+    return this.problem;
   }
 
   /** Whether the program has accepted no connection, and made no progress, within the start timeout. */
@@ -65,7 +103,11 @@ export class ProgramHealth {
 
   /** Why some clients cannot reach the program; undefined if all can. */
   get problem(): string | undefined {
-    const { run } = this.#options;
+    const { run, program } = this.#options;
+    const check = this.#user_check;
+    if (program.is_pre_start) return 'the pre-start command is running';
+    if (check?.has_failed === true || check?.has_passed === false)
+      return `the health check ${check.error === undefined ? 'has not passed yet' : `fails: ${check.error}`}`;
     if (this.#stopped_checks >= 2) return `${run} was stopped by a signal. Send it SIGCONT, or kill it`;
     const { port, is_foreign } = this.#ports.find(({ host }) => host === undefined) ?? {};
     if (port === undefined) return undefined;
@@ -88,13 +130,17 @@ export class ProgramHealth {
     return pid !== undefined && port?.host !== undefined && port.owner.isProgram(port.host) === true;
   }
 
-  /** Restarts the start timeout, so that a long migration is not interrupted. */
+  /**
+   * Restarts the start timeout, so that a long migration is not interrupted. Writes do not excuse a program
+   * that listens but fails its health check.
+   */
   noteProgress(): void {
-    this.#progress_ms = performance.now();
+    if (this.#user_check === undefined) this.#progress_ms = performance.now();
   }
 
   end(): void {
     this.#has_ended = true;
+    this.#user_check?.end();
   }
 
   async #watch(): Promise<void> {
@@ -107,7 +153,7 @@ export class ProgramHealth {
         { ref: false },
       );
       const { pid } = program;
-      if (pid !== undefined && !this.#hasEnded()) await this.#check(pid);
+      if (pid !== undefined && !program.is_pre_start && !this.#hasEnded()) await this.#check(pid);
       if (this.#hasEnded()) return;
       this.#report();
       onChange();
@@ -120,20 +166,25 @@ export class ProgramHealth {
   }
 
   async #check(pid: number): Promise<void> {
-    this.#stopped_checks = isStopped(pid) && !this.#options.program.is_frozen ? this.#stopped_checks + 1 : 0;
+    const { program, log, onChange } = this.#options;
+    this.#stopped_checks = isStopped(pid) && !program.is_frozen ? this.#stopped_checks + 1 : 0;
     for (const port of this.#ports) {
       if (port.host !== undefined && port.owner.isProgram(port.host) === false) port.host = undefined;
       if (port.host === undefined) await probe(port);
     }
-    if (this.is_listening) this.noteProgress();
+    const [host, settings] = [this.#host, program.supervision.health];
+    if (host !== undefined && settings !== undefined && !this.#hasEnded())
+      this.#user_check ??= new HealthCheck({ settings, program, host, log, onChange });
+    this.#has_listened ||= this.is_listening;
+    if (this.is_listening || program.is_frozen) this.#progress_ms = performance.now();
   }
 
   #report(): void {
     const { problem } = this;
     const foreign = this.#ports.find(({ is_foreign }) => is_foreign);
-    if (problem === undefined) this.#complete_ms = performance.now();
+    if (problem === undefined || this.#options.program.is_pre_start) this.#complete_ms = performance.now();
     else if (foreign === undefined && performance.now() - this.#complete_ms < WARN_MS) return;
-    if (problem !== undefined && problem !== this.#logged) {
+    if (problem !== undefined && problem !== this.#logged && !this.#options.program.is_pre_start) {
       if (foreign === undefined) this.#options.log('warn', 'keep-unreachable', problem);
       else this.#options.log('error', 'keep-foreign', `${problem} (${listenerOn(foreign.port)})`);
     }

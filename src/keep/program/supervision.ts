@@ -1,7 +1,8 @@
+import { formatAddress, type Address } from '../../core/types/address.js';
+import { isWildcard } from '../../net/common/hosts.js';
+
 /** The time between SIGTERM and SIGKILL. It is also the default of gunicorn and of Kubernetes. */
 export const DEFAULT_STOP_TIMEOUT_MS = 30_000;
-
-export const DEFAULT_START_TIMEOUT_MS = 120_000;
 
 /** An HTTP request to the program on this machine. */
 export interface HttpCheck {
@@ -13,6 +14,8 @@ export interface HttpCheck {
   readonly path: string;
   /** Replaces the Host header. */
   readonly host_header: string | undefined;
+  /** The version of the PROXY protocol, if the program expects that on this port. */
+  readonly proxy_version?: 1 | 2 | undefined;
 }
 
 export interface HealthCheckSettings {
@@ -27,5 +30,18 @@ export interface HealthCheckSettings {
 export interface Supervision {
   readonly stop_timeout_ms: number;
   readonly pre_start?: string | undefined;
+  /** The address under which users reach the program. */
+  readonly public_url?: string | undefined;
   readonly health?: HealthCheckSettings | undefined;
+}
+
+/** Returns the link to the program through this node, whose member address is `own`. */
+export function programUrl(
+  { public_url }: Supervision,
+  listen: Address | undefined,
+  own: Address | undefined,
+): string | undefined {
+  if (public_url !== undefined || listen === undefined) return public_url;
+  const address = isWildcard(listen) ? own?.address : listen.address;
+  return address && `http://${formatAddress({ address, port: listen.port })}/`;
 }

@@ -89,6 +89,9 @@ function Problems({ view }: { view: ClusterView }): JSX.Element | null {
               <b>{text}</b> {advice}
             </p>
             {command !== undefined && <Command text={command} />}
+            {command?.endsWith(' --as FILE') === true && (
+              <p class="quiet">FILE is a client file with the role “operate”.</p>
+            )}
           </li>
         ))}
       </ul>
@@ -118,14 +121,14 @@ function Plots({ view }: { view: ClusterView }): JSX.Element {
   return (
     <section class="plots" aria-label="Recent throughput and latency">
       <Plot
-        title="Responses"
+        title={view.kept ? 'Replication requests' : 'Responses'}
         lines={[{ name: 'per second', values: answers, look: 'strong' }]}
         format={number}
         scale="linear"
         {...shared}
       />
       <Plot
-        title="Latency"
+        title={view.kept ? 'Replication latency' : 'Latency'}
         lines={[
           { name: 'p50', values: median_ms, look: 'plain' },
           { name: 'p99', values: p99_ms, look: 'faint' },

@@ -1,11 +1,27 @@
 import type { JSX } from 'preact';
 import type { KeptView } from '../../server/monitoring/cluster-view.js';
+import type { ProgramCondition } from '../../server/members/program-status.js';
 import { duration, number, size, span } from './format.js';
 
-/** Shows the managed program (`--keep`): its primary and replication latency. */
+const CONDITIONS: Readonly<Record<ProgramCondition, string>> = {
+  'pre-start': 'The pre-start command is running',
+  starting: 'Starting',
+  listening: 'Accepts connections (no health check is configured)',
+  healthy: 'Passes its health check',
+  failing: 'Failed its last health check',
+  unhealthy: 'Unhealthy',
+  paused: 'Paused, because its node cannot reach a majority',
+  stopping: 'Stopping for a switchover',
+  failed: 'Failed repeatedly; waiting for the next attempt',
+};
+
+/** Shows the managed program (`--keep`): its process, health, clients and replication latency. */
 export function Program({ kept }: { kept: KeptView }): JSX.Element {
   const { program, file, bytes, member, since_ms, epoch, held_back, ports, unkept } = kept;
+  const { pid, health, connections, url, primary } = kept;
   const facts: readonly (readonly [string, string])[] = [
+    ...(pid === undefined ? [] : [['pid', String(pid)] as const]),
+    ...(connections === undefined ? [] : [['connections', number(connections)] as const]),
     [ports.length > 1 ? 'proxy ports' : 'proxy port', ports.join(', ')],
     ['epoch', number(epoch)],
     ...(held_back === null
@@ -18,12 +34,27 @@ export function Program({ kept }: { kept: KeptView }): JSX.Element {
   return (
     <section aria-labelledby="program">
       <h2 id="program">Replicated program</h2>
-      <div class={`member program ${member === null ? 'gone' : 'leads'}`}>
+      <div
+        class={`member program ${member === null ? 'gone' : health === 'failing' || health === 'paused' ? 'busy' : 'leads'}`}
+      >
         <h3>
           <span class="dot" aria-hidden="true" />{' '}
           {member === null ? 'Not running' : `Running on node ${member}`}
           {since_ms !== null && <span class="quiet"> · for {span(since_ms)}</span>}
         </h3>
+        {health !== undefined && (
+          <p class="state">
+            {(CONDITIONS as Readonly<Record<string, string>>)[health] ?? health}
+            {member === null && primary !== undefined && <span class="quiet"> · {primary}</span>}
+          </p>
+        )}
+        {url !== undefined && (
+          <p>
+            <a href={url} rel="noreferrer">
+              {url}
+            </a>
+          </p>
+        )}
         <p class="address">{program}</p>
         <p class="address">
           {file}, {size(bytes)}

@@ -9,6 +9,7 @@ import type { AgentState } from '../../core/state/state.js';
 import type { ForeignNode } from './foreign-nodes.js';
 import type { PeerState } from './peer-state.js';
 import type { Rollout } from './rollout.js';
+import { aboutReplica } from './program-status.js';
 import { VERSION } from '../common/version.js';
 import { WITNESS } from './witness.js';
 
@@ -107,6 +108,8 @@ export interface MemberStatus {
   readonly rollout?: Rollout;
   /** Present if it runs the managed program. */
   readonly runs_program?: true;
+  /** Present on the primary: the program's condition and main process. */
+  readonly program?: { readonly health: string; readonly pid: number | undefined };
   /**
    * Offset of its clock from the cluster time; absent if the log has no time or the member has not reported.
    */
@@ -171,7 +174,7 @@ export function memberList(
       if (index === config.self)
         return {
           ...place,
-          ...own(state, unfit, programText(keeps) + plan),
+          ...own(state, keeps && unfit ? aboutReplica(unfit) : unfit, programText(keeps) + plan),
           ...primaryFlag(keeps),
           ...versionFields(extras),
           ...clock,
@@ -240,13 +243,18 @@ function own(
   };
 }
 
-function primaryFlag(keeps: PeerState['keeps']): Pick<MemberStatus, 'runs_program'> {
-  return (keeps?.runs ?? 0) > 0 ? { runs_program: true } : {};
+function primaryFlag(keeps: PeerState['keeps']): Pick<MemberStatus, 'runs_program' | 'program'> {
+  const { runs = 0, health, pid } = keeps ?? {};
+  return {
+    ...(runs > 0 && { runs_program: true }),
+    ...(health !== undefined && { program: { health, pid } }),
+  };
 }
 
 function programText(keeps: PeerState['keeps']): string {
   if (keeps === undefined) return '';
   if (keeps.runs > 0) return '; runs the program';
+  if (keeps.health !== undefined) return `; primary, ${keeps.health}`;
   return keeps.problem === undefined ? '' : `; not eligible as primary: ${keeps.problem}`;
 }
 
@@ -297,9 +305,9 @@ function presenceOf({ refusal, is_present, heard_ms_ago }: PeerState): Presence 
   return heard_ms_ago === undefined ? 'unheard' : 'silent';
 }
 
-function activityOf({ unfit }: PeerState, leads: boolean, role: Role): string {
+function activityOf({ unfit, keeps }: PeerState, leads: boolean, role: Role): string {
   const part = leads ? 'leads' : role === 'joining' ? 'copies' : 'follows';
-  return unfit === undefined ? part : `${part}; ${unfit}`;
+  return unfit === undefined ? part : `${part}; ${keeps ? aboutReplica(unfit) : unfit}`;
 }
 
 /**

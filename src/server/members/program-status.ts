@@ -5,11 +5,30 @@ import type { ReplicationMember } from './replication-peers.js';
 /** The prefix of a readiness failure that is caused by the managed program. */
 export const NOT_RUNNING = 'the program is not running';
 
+/**
+ * The state of the program on the primary (docs/how-to/supervise-and-administer.md). `listening` replaces
+ * `healthy` if there is no health check.
+ */
+export type ProgramCondition =
+  | 'pre-start'
+  | 'starting'
+  | 'listening'
+  | 'healthy'
+  | 'failing'
+  | 'unhealthy'
+  | 'paused'
+  | 'stopping'
+  | 'failed';
+
 /** This node's status and statistics for the managed program. */
 export interface ProgramReport {
   /** The program's command and database, as specified by the user. */
   readonly program: string;
   readonly file: string;
+  /** The link to the program. Like `connections`, it is absent in older releases. */
+  readonly url?: string | undefined;
+  /** The number of clients that are connected to this node's proxy. */
+  readonly connections?: number | undefined;
   /** The size of the local replica. */
   readonly bytes: number;
   /** The size of the program's WAL; 0 if it does not run here. */
@@ -55,6 +74,11 @@ export interface KeptStatus extends Omit<
    * How long the program has run there; null if there is no primary or this node did not observe the start.
    */
   readonly since_ms: number | null;
+  /** The address of the primary, even while the program does not run there; absent if unknown. */
+  readonly primary?: string | undefined;
+  /** The program's main process on the primary, and its `ProgramCondition`; absent if unknown. */
+  readonly pid?: number | undefined;
+  readonly health?: string | undefined;
   /** The proxy addresses of this node. */
   readonly ports: readonly string[];
   /**
@@ -162,9 +186,16 @@ export function keptStatus(
   const holder = primaryAmong(members);
   const { program, file, bytes, epoch, starts, lately, problem, obstacle, set_aside } = report;
   const fronts = members.find(({ node }) => node === self)?.fronts ?? '';
+  const { address, pid, health } =
+    holder ?? members.find((one) => one.is_present && one.health !== undefined) ?? {};
   return {
     program,
     file,
+    primary: address && formatAddress(address),
+    pid,
+    health,
+    url: report.url,
+    connections: report.connections,
     bytes,
     epoch,
     starts,
@@ -186,6 +217,19 @@ export function whyNotServed(kept: Pick<KeptStatus, 'runs_on' | 'problem'> | und
   if (kept === undefined) return undefined;
   if (kept.runs_on !== null) return kept.problem ?? undefined;
   return kept.problem === null ? NOT_RUNNING : `${NOT_RUNNING}: ${kept.problem}`;
+}
+
+/**
+ * Rewords a message about the node's application. With a managed program that is the internal replica
+ * process, and a reader would take it for the program.
+ */
+export function aboutReplica(text: string): string {
+  return text.replaceAll(/\b(the|its) application\b/g, '$1 replica process');
+}
+
+/** Describes the program on the primary, as in `healthy, pid 4711`. */
+export function conditionText({ health, pid }: Pick<KeptStatus, 'health' | 'pid'>): string {
+  return [health ?? 'running', ...(pid === undefined ? [] : [`pid ${pid}`])].join(', ');
 }
 
 function primaryProblem({ node, problem }: ReplicationMember): string | undefined {

@@ -122,6 +122,11 @@ export class ReplicationPeers {
     return this.#options.state.config.self + 1;
   }
 
+  /** This node's address in the member list. */
+  get address(): Address | undefined {
+    return this.#options.state.learner.membership.members.find(({ id }) => id === this.self)?.address;
+  }
+
   /** The name that the cluster received when it was rebuilt from another cluster's log, if it was. */
   get cluster(): string | undefined {
     return this.#options.state.config.cluster;

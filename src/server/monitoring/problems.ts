@@ -40,6 +40,7 @@ export function problemsOf(findings: ProblemInputs): Problem[] {
     ...pairProblem(list),
     ...(list.pair?.state === 'waiting' ? [] : withoutLeader(list)),
     ...withoutProgram(findings),
+    ...failingCheck(list),
     ...list.members.flatMap((member) => absence(member, findings, command)),
     ...list.members.flatMap((member) => condition(member, reports.get(member.id), findings)),
     ...alarmProblems(reports.get(list.leader ?? 0)?.alarms ?? NO_ALARMS),
@@ -95,6 +96,14 @@ function withoutProgram({ list, reports }: ProblemInputs): Problem[] {
   return [{ text: 'The program is not running on any node, so its clients are waiting.', advice }];
 }
 
+function failingCheck({ members }: MemberList): Problem[] {
+  const advice =
+    'Its log has the cause (keep-check-failed). The program is restarted if the failures continue.';
+  return members
+    .filter(({ program }) => program?.health === 'failing')
+    .map(({ id }) => ({ text: `The program’s last health check on node ${id} failed.`, advice }));
+}
+
 function absence(member: MemberStatus, { refusalOf }: ProblemInputs, command: CommandLine): Problem[] {
   const { id, address, role, presence } = member;
   const refusal = refusalOf(id);
@@ -102,8 +111,8 @@ function absence(member: MemberStatus, { refusalOf }: ProblemInputs, command: Co
     return [
       {
         text: `The votes of node ${id} are ignored: ${refusal}.`,
-        advice: 'Restore the correct disk or key file, or replace the node:',
-        command: command(`replace ${id} HOST:PORT`),
+        advice: 'Restore the correct disk or key file, or replace the node at the same address:',
+        command: command(`replace ${id} ${address}`),
       },
     ];
   // A joining member is covered by `stalledChange`.
@@ -111,8 +120,9 @@ function absence(member: MemberStatus, { refusalOf }: ProblemInputs, command: Co
   return [
     {
       text: `Node ${id} at ${address} ${presence === 'silent' ? 'is unreachable' : 'has never responded'}.`,
-      advice: 'Restart it. If its disk is lost, replace the node:',
-      command: command(`replace ${id} HOST:PORT`),
+      advice:
+        'Restart it. If its disk is lost, replace the node; for another machine, change the first address:',
+      command: command(`replace ${id} ${address}`),
     },
   ];
 }
@@ -214,9 +224,7 @@ function disks({ reports, leader_timeout_ms }: ProblemInputs): Problem[] {
     const most = Math.max(...slow.map(({ flush_ms }) => flush_ms));
     found.push({
       text: `${theDisks(slow)} took ${slow.length === 1 ? '' : 'up to '}${Math.round(most)} ms for a write within the last minute.`,
-      advice:
-        'This may cause unnecessary elections. Use faster disks, or start all nodes with a longer leader timeout:',
-      command: `paxosd start --leader-timeout-ms ${Math.ceil((most * TIMEOUT_PER_FLUSH) / 100) * 100} …`,
+      advice: `This may cause unnecessary elections. Use faster disks, or add --leader-timeout-ms ${Math.ceil((most * TIMEOUT_PER_FLUSH) / 100) * 100} to the flags of all nodes.`,
     });
   }
   return found;

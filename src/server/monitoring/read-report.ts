@@ -39,6 +39,9 @@ function keptIn(value: unknown): SelfReport['kept'] {
   return {
     program,
     file,
+    pid: numberOrNull(kept['pid']) ?? undefined,
+    health: textOrNull(kept['health']) ?? undefined,
+    connections: numberOrNull(kept['connections']) ?? undefined,
     bytes: numberIn(kept, 'bytes'),
     epoch: numberIn(kept, 'epoch'),
     starts: numberIn(kept, 'starts'),

@@ -155,7 +155,8 @@ function memberView(
   const keeps_up = behind !== null && behind < CAUGHT_UP_ENTRIES;
   const place = { id, address, role, presence, state, behind, keeps_up, last_heard_ms_ago, release };
   if (report === undefined) return { ...place, report: null };
-  const { ready, connections, journal_bytes, disk, flush_ms, uptime_ms } = report;
+  const { ready, journal_bytes, disk, flush_ms, uptime_ms } = report;
+  const connections = report.kept?.connections ?? report.connections;
   return { ...place, report: { ready, connections, journal_bytes, disk, flush_ms, uptime_ms } };
 }
 
@@ -167,5 +168,6 @@ function keptView(reports: ReadonlyMap<number, SelfReport>, { self, members }: M
   const { runs_on, ...own } = asked;
   const member = holder?.id ?? members.find(({ address }) => address === runs_on)?.id ?? null;
   const { since_ms, held_back, starts, epoch, unkept } = reports.get(member ?? self)?.kept ?? own;
-  return { ...own, since_ms, held_back, starts, epoch, unkept, member };
+  const connections = [...reports.values()].reduce((sum, { kept }) => sum + (kept?.connections ?? 0), 0);
+  return { ...own, since_ms, held_back, starts, epoch, unkept, member, connections };
 }

@@ -4,8 +4,8 @@ import { knownLeader } from '../../core/liveness/election.js';
 import type { AgentIndex } from '../../core/types/ids.js';
 import { addressAt, indexOf } from '../../core/types/membership.js';
 import type { AgentState } from '../../core/state/state.js';
-import { whyNotServed, type KeptStatus } from '../members/program-status.js';
 import type { Rollout } from '../members/rollout.js';
+import { aboutReplica, whyNotServed, type KeptStatus } from '../members/program-status.js';
 import type { JournalSize } from '../../journal/segment-writer.js';
 import type { AlarmsStatus } from '../time/format.js';
 import type { AppSummary } from '../app/app-summary.js';
@@ -139,7 +139,10 @@ export function statusOf(state: AgentState, sources: StatusSources): AgentStatus
   const leader = knownLeader(state);
   const role = proposer.reign ? 'leader' : proposer.candidate ? 'candidate' : 'follower';
   const { app, kept, rollout } = sources;
-  const reason = whyNotReady(state, sources) ?? (kept?.holds_requests ? undefined : whyNotServed(kept));
+  const unready = whyNotReady(state, sources);
+  const reason =
+    (kept && unready ? aboutReplica(unready) : unready) ??
+    (kept?.holds_requests ? undefined : whyNotServed(kept));
   return {
     address: addressOf(config.self),
     role,

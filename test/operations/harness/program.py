@@ -1,6 +1,7 @@
 """The SQLite program of the operations test. It stores one row for each write.
 
-program.py DATABASE serve PORT   POST /ID inserts a row; GET / returns all IDs as JSON
+program.py DATABASE serve PORT   POST /ID inserts a row; GET / returns all IDs as JSON;
+                                 after POST /hang the program still listens, but never responds
 program.py DATABASE insert ID    inserts a row and exits, like an administrative command
 program.py DATABASE list         prints all IDs as JSON
 """
@@ -8,10 +9,14 @@ program.py DATABASE list         prints all IDs as JSON
 import json
 import sqlite3
 import sys
+import threading
 from contextlib import closing
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 DATABASE, COMMAND, *ARGUMENTS = sys.argv[1:]
+
+RESPONSIVE = threading.Event()
+RESPONSIVE.set()
 
 
 def execute(statement: str, *parameters: str) -> list[str]:
@@ -32,9 +37,13 @@ class Handler(BaseHTTPRequestHandler):
         self.respond(list_ids())
 
     def do_POST(self) -> None:
+        if self.path == "/hang":
+            RESPONSIVE.clear()
+            return
         self.respond(insert(self.path[1:]))
 
     def respond(self, ids: list[str]) -> None:
+        RESPONSIVE.wait()
         body = json.dumps(ids).encode()
         self.send_response(200)
         self.send_header("content-length", str(len(body)))

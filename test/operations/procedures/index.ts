@@ -1,3 +1,4 @@
+import { ADMINISTRATION } from './administration.js';
 import { BACKUPS } from './backups.js';
 import { INSTALLATION } from './installation.js';
 import { KEYS } from './keys.js';
@@ -18,6 +19,7 @@ export const PROCEDURES: readonly Procedure[] = [
   ...BACKUPS,
   ...KEYS,
   ...PROXY,
+  ...ADMINISTRATION,
   ...MISTAKES,
   ...PAIRS,
 ];

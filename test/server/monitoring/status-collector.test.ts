@@ -225,11 +225,9 @@ describe('monitoring: StatusCollector', () => {
     const alike = (await surveying(others).collect()).troubles.slice(-2);
     expect(alike.map(({ text, command }) => [text, command])).to.eql([
       ['The disks of nodes 2 and 3 are nearly full: 1 MiB are left on the fullest.', undefined],
-      [
-        'The disks of nodes 2 and 3 took up to 500 ms for a write within the last minute.',
-        'paxosd start --leader-timeout-ms 2500 …',
-      ],
+      ['The disks of nodes 2 and 3 took up to 500 ms for a write within the last minute.', undefined],
     ]);
+    expect(alike[1]?.advice).to.include('--leader-timeout-ms 2500');
     const members = (['here', 'silent', 'unheard'] as const).map((presence, i) => ({
       ...{
         id: i + 2,

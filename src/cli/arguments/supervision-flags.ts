@@ -1,0 +1,187 @@
+import type { Command } from 'commander';
+import { OptionError } from '../../index.js';
+import type { ProxyPorts } from '../../keep/program-manager.js';
+import { DEFAULT_STOP_TIMEOUT_MS, type HttpCheck, type Supervision } from '../../keep/program/supervision.js';
+import { wholeNumber } from './values.js';
+
+/** The flags that control how a node starts, checks and stops the program of `--run`. */
+export interface SupervisionFlags {
+  readonly stopTimeoutMs?: number;
+  readonly preStart?: string;
+  readonly healthUrl?: string;
+  readonly healthHost?: string;
+  readonly healthCommand?: string;
+  readonly healthIntervalMs?: number;
+  readonly healthTimeoutMs?: number;
+  readonly healthFailures?: number;
+  readonly publicUrl?: string;
+}
+
+type Flags = SupervisionFlags & { readonly run?: string; readonly front?: readonly ProxyPorts[] };
+
+const NAMES: Readonly<Record<keyof SupervisionFlags, string>> = {
+  stopTimeoutMs: '--stop-timeout-ms',
+  preStart: '--pre-start',
+  healthUrl: '--health-url',
+  healthHost: '--health-host',
+  healthCommand: '--health-command',
+  healthIntervalMs: '--health-interval-ms',
+  healthTimeoutMs: '--health-timeout-ms',
+  healthFailures: '--health-failures',
+  publicUrl: '--public-url',
+};
+
+/** With these, a program that hangs is restarted after about 20 s. */
+const DEFAULT_INTERVAL_MS = 2_000;
+const DEFAULT_TIMEOUT_MS = 5_000;
+const DEFAULT_FAILURES = 3;
+
+/** The lower bound catches a value that was meant as seconds. */
+const duration = wholeNumber(100, 3_600_000);
+const MAX_FAILURES = 1_000;
+
+const LOOPBACK = /^(localhost|127(\.\d+){3}|\[::1\])$/;
+
+export function addSupervisionFlags(command: Command): Command {
+  return command
+    .option(
+      '--stop-timeout-ms <ms>',
+      `time for the program to exit after SIGTERM before it is killed (default: ${DEFAULT_STOP_TIMEOUT_MS})`,
+      duration,
+    )
+    .option(
+      '--pre-start <command>',
+      'command that must succeed on the primary before each start of the program, such as a migration',
+    )
+    .option(
+      '--health-url <url>',
+      "health check: a path on the program's first port, or a loopback URL; passes with a status below 400",
+      readHealthUrl,
+    )
+    .option(
+      '--health-host <name>',
+      'Host header for --health-url, if the program accepts only its public name',
+      readHost,
+    )
+    .option('--health-command <command>', 'health check: a command that passes with exit code 0')
+    .option(
+      '--health-interval-ms <ms>',
+      `time between health checks (default: ${DEFAULT_INTERVAL_MS})`,
+      duration,
+    )
+    .option(
+      '--health-timeout-ms <ms>',
+      `time after which a health check fails (default: ${DEFAULT_TIMEOUT_MS})`,
+      duration,
+    )
+    .option(
+      '--health-failures <count>',
+      `consecutive failed health checks that cause a restart or failover (default: ${DEFAULT_FAILURES})`,
+      wholeNumber(1, MAX_FAILURES),
+    )
+    .option(
+      '--public-url <url>',
+      "link to the program in the status (default: this node's first proxy port)",
+      readPublicUrl,
+    );
+}
+
+function webUrl(text: string): URL | undefined {
+  return /^https?:\/\//i.test(text) && URL.canParse(text) ? new URL(text) : undefined;
+}
+
+function readHealthUrl(text: string): string {
+  if (text.startsWith('/')) return text;
+  const url = webUrl(text);
+  if (url === undefined || url.username !== '')
+    throw new OptionError(
+      `--health-url: "${text}" is not a path or URL such as /healthz or http://127.0.0.1:8000/healthz`,
+    );
+  if (!LOOPBACK.test(url.hostname))
+    throw new OptionError(
+      `--health-url: the check must reach the program on this machine, not ${url.hostname}. Use the path ${url.pathname}, and --health-host if the program needs that name`,
+    );
+  return text;
+}
+
+function readHost(text: string): string {
+  if (/^[\w.:[\]-]+$/.test(text)) return text;
+  throw new OptionError(`--health-host: "${text}" is not a host name such as notes.example.com`);
+}
+
+function readPublicUrl(text: string): string {
+  const url = webUrl(text);
+  if (url?.username === '') return url.href;
+  throw new OptionError(`--public-url: "${text}" is not a URL such as https://notes.example.com`);
+}
+
+function given(flags: SupervisionFlags): [name: string, value: string][] {
+  return Object.entries(NAMES).flatMap(([key, name]) => {
+    const value = flags[key as keyof SupervisionFlags];
+    return value === undefined ? [] : [[name, String(value)]];
+  });
+}
+
+/** Returns the given flags as arguments for another node. */
+export function supervisionArguments(flags: SupervisionFlags): string[] {
+  return given(flags).flat();
+}
+
+/** Rejects flags that would have no effect. */
+export function checkSupervisionFlags(flags: Flags): void {
+  const { run, front, healthUrl, healthHost, healthCommand } = flags;
+  const names = given(flags).map(([name]) => name);
+  if (run === undefined && names[0] !== undefined) throw new OptionError(`${names[0]}: requires --run`);
+  if (healthUrl !== undefined && healthCommand !== undefined)
+    throw new OptionError('--health-command: cannot be combined with --health-url; use one health check');
+  if (healthHost !== undefined && healthUrl === undefined)
+    throw new OptionError('--health-host: requires --health-url');
+  const setting = names.find((name) => name.startsWith('--health-'));
+  if (setting !== undefined && (healthUrl ?? healthCommand) === undefined)
+    throw new OptionError(`${setting}: requires --health-url or --health-command`);
+  const { port } = httpCheck(flags) ?? {};
+  const proxy = front?.find(({ listen }) => Number(listen.port) === port);
+  if (proxy !== undefined)
+    throw new OptionError(
+      `--health-url: port ${port} is the proxy, which admits no request until the check passes. Use the program's port, ${proxy.port}`,
+    );
+}
+
+function httpCheck(
+  { healthUrl, healthHost, front }: Flags,
+  modes: readonly (string | undefined)[] = [],
+): HttpCheck | undefined {
+  if (healthUrl === undefined || front?.[0] === undefined) return undefined;
+  const url = new URL(
+    healthUrl.startsWith('/') ? `http://localhost:${front[0].port}${healthUrl}` : healthUrl,
+  );
+  const is_tls = url.protocol === 'https:';
+  const port = Number(url.port || (is_tls ? 443 : 80));
+  const mode = modes[front.findIndex((one) => one.port === port)];
+  return {
+    type: 'http',
+    is_tls,
+    host: url.hostname === 'localhost' ? undefined : url.hostname.replaceAll(/[[\]]/g, ''),
+    port,
+    proxy_version: mode === 'proxy-v1' ? 1 : mode === 'proxy-v2' ? 2 : undefined,
+    path: url.pathname + url.search,
+    host_header: healthHost,
+  };
+}
+
+/** `modes` has the `--front-mode` of each `--front`. */
+export function supervisionFrom(flags: Flags, modes: readonly (string | undefined)[] = []): Supervision {
+  const { healthCommand: command, stopTimeoutMs = DEFAULT_STOP_TIMEOUT_MS } = flags;
+  const target = command === undefined ? httpCheck(flags, modes) : ({ type: 'command', command } as const);
+  return {
+    stop_timeout_ms: stopTimeoutMs,
+    pre_start: flags.preStart,
+    public_url: flags.publicUrl,
+    health: target && {
+      target,
+      interval_ms: flags.healthIntervalMs ?? DEFAULT_INTERVAL_MS,
+      timeout_ms: flags.healthTimeoutMs ?? DEFAULT_TIMEOUT_MS,
+      failures: flags.healthFailures ?? DEFAULT_FAILURES,
+    },
+  };
+}

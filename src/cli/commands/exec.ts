@@ -1,0 +1,221 @@
+import { spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { connect, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { isatty } from 'node:tty';
+import type { Command } from 'commander';
+import { describeError, hasCode } from '../../common/errors.js';
+import { parseAddress } from '../../index.js';
+import {
+  openSocketPath,
+  receive,
+  send,
+  type ExecResponse,
+  type NotPrimary,
+} from '../../keep/exec/protocol.js';
+import { readCredentials } from '../../keys/credentials.js';
+import { standardError } from '../../server/common/output.js';
+import { MAX_SWITCHOVER_MS } from '../../server/members/switchover.js';
+import { addAs, type AsFlag } from '../arguments/as.js';
+import { asTyped, commandLine, ownCommand } from '../terminal/shell.js';
+import { onStopSignals } from '../terminal/signals.js';
+import { requestMembers } from './members-request.js';
+
+/** These are unlikely exit codes of a command. Docker and ssh use them in the same way. */
+const NOT_RUN = 125;
+const OUTCOME_UNKNOWN = 255;
+
+const EXAMPLES = `
+Examples:
+  paxosd exec --data-dir data -- python3 manage.py migrate
+  paxosd exec --data-dir data -- sqlite3 notes/data.db             an interactive shell
+  paxosd exec --data-dir data --move -- ntfy user add bob          on a replica, switch over to it first
+
+The node starts the command with the program's user, environment and working directory. Run this as that user or as root.
+Exit codes: the command's own, once its writes are replicated; ${NOT_RUN} it was not run; ${OUTCOME_UNKNOWN} it was aborted, and some of its
+writes may be lost.`;
+
+interface ExecFlags extends AsFlag {
+  readonly dataDir: string;
+  readonly move?: true;
+  readonly tty: boolean;
+}
+
+/** An exit code, with a message unless it is the command's own. */
+interface Outcome {
+  readonly type: 'outcome';
+  readonly code: number;
+  readonly text?: string;
+}
+
+const notRun = (text: string): Outcome => ({
+  type: 'outcome',
+  code: NOT_RUN,
+  text: `the command was not run: ${text}`,
+});
+
+const aborted = (cause: string): Outcome => ({
+  type: 'outcome',
+  code: OUTCOME_UNKNOWN,
+  text: `the command was aborted: ${cause}. Its last writes may or may not be replicated; check the data before you repeat it`,
+});
+
+export function addExec(program: Command): void {
+  const exec = program
+    .command('exec')
+    .summary("run a command on the program's live data")
+    .description(
+      'Run a migration or an administrative command on the primary, and wait until its writes are replicated. It runs only on this machine.',
+    )
+    .argument('<command...>', 'the command and its arguments, after --')
+    .requiredOption('--data-dir <dir>', 'data directory of the node on this machine')
+    .option(
+      '--move',
+      'if this node is a replica, switch over to it first; with a cluster key this needs --as',
+    )
+    .option('--no-tty', 'do not give the command a terminal, even if this command has one')
+    .addHelpText('after', EXAMPLES);
+  addAs(exec).action(async (words: readonly string[], flags: ExecFlags) => {
+    const { code, text } = await execute(words, flags);
+    if (text !== undefined) standardError.write(`paxosd: ${text}\n`);
+    // Standard input may still be open.
+    process.exit(code);
+  });
+}
+
+async function execute(words: readonly string[], flags: ExecFlags): Promise<Outcome> {
+  const { dataDir, move, as } = flags;
+  const first = await runOnNode(words, flags);
+  if (first.type === 'outcome') return first;
+  if (move !== true) {
+    const credentials = as === undefined ? [] : ['--as', as];
+    const again = commandLine([
+      ...ownCommand(),
+      'exec',
+      '--data-dir',
+      dataDir,
+      '--move',
+      ...credentials,
+      '--',
+      ...words,
+    ]);
+    return notRun(
+      `this node is a replica. Run it on the primary, ${first.primary}, or switch over to this node:\n  ${again}`,
+    );
+  }
+  standardError.write(`paxosd: switching over from ${first.primary} to ${first.self}\n`);
+  const primary = parseAddress(first.primary, 'the primary');
+  const moved = await requestMembers(
+    primary,
+    `move-program ${first.self}`,
+    MAX_SWITCHOVER_MS,
+    await readCredentials(as),
+  );
+  if (!moved.ok) return notRun(`the switchover failed: ${asTyped(moved.error, as)}`);
+  const second = await runOnNode(words, flags);
+  return second.type === 'outcome' ? second : notRun(`the program has moved on to ${second.primary}`);
+}
+
+async function runOnNode(
+  words: readonly string[],
+  { dataDir, tty }: ExecFlags,
+): Promise<Outcome | NotPrimary> {
+  const socket = await connectTo(dataDir).catch((error: unknown) => whyUnreachable(dataDir, error));
+  if (typeof socket === 'string') return notRun(socket);
+  const in_terminal = tty ? withTerminal(words) : undefined;
+  send(socket, { type: 'run', words: in_terminal ?? words });
+  try {
+    for await (const response of receive<ExecResponse>(socket)) {
+      if (response.type === 'started') forwardInput(socket, in_terminal !== undefined);
+      const outcome = await handle(response);
+      if (outcome !== undefined) return outcome;
+    }
+    return aborted('the node has stopped');
+  } catch (error) {
+    return aborted(describeError(error));
+  } finally {
+    if (in_terminal !== undefined) process.stdin.setRawMode(false);
+  }
+}
+
+async function handle(response: ExecResponse): Promise<Outcome | NotPrimary | undefined> {
+  switch (response.type) {
+    case 'replica':
+      return response;
+    case 'refused':
+      return notRun(response.text);
+    case 'aborted':
+      return aborted('this node is no longer the primary');
+    case 'exit':
+      return { type: 'outcome', code: response.code };
+    case 'waiting':
+      standardError.write(`paxosd: waiting: ${response.text}\n`);
+      return undefined;
+    case 'started':
+    case 'input-taken':
+      process.stdin.resume();
+      return undefined;
+    case 'stdout':
+    case 'stderr':
+      return new Promise((resolve) =>
+        process[response.type].write(Buffer.from(response.data, 'base64'), (error) =>
+          resolve(error ? aborted(`cannot write its output (${describeError(error)})`) : undefined),
+        ),
+      );
+  }
+}
+
+async function connectTo(data_dir: string): Promise<Socket> {
+  const { path, close } = openSocketPath(data_dir);
+  const socket = connect(path).on('error', () => undefined);
+  await once(socket, 'connect').finally(close);
+  return socket;
+}
+
+function whyUnreachable(data_dir: string, error: unknown): string {
+  if (hasCode(error, 'EACCES')) return `no access to ${data_dir}. Run this as the node's user or as root`;
+  if (!existsSync(join(data_dir, 'identity.json')))
+    return `${data_dir} is not a data directory. Use the --data-dir of the node on this machine`;
+  if (hasCode(error, 'ENOENT') || hasCode(error, 'ECONNREFUSED'))
+    return `no node is running a program from ${data_dir}. Start the node with --run, --keep and --front`;
+  return `cannot connect to the node of ${data_dir}: ${describeError(error)}`;
+}
+
+/** Forwards standard input and termination signals. A second signal abandons the command, which kills it. */
+function forwardInput(socket: Socket, is_raw: boolean): void {
+  const { stdin, stdout, stderr } = process;
+  // `handle` reports a failed write.
+  for (const stream of [stdout, stderr]) stream.on('error', () => undefined);
+  if (is_raw) stdin.setRawMode(true);
+  stdin.on('data', (data: Buffer) => {
+    stdin.pause();
+    send(socket, { type: 'input', data: data.toString('base64') });
+  });
+  for (const event of ['end', 'error']) stdin.on(event, () => send(socket, { type: 'input-end' }));
+  onStopSignals(
+    (signal) => send(socket, { type: 'interrupt', signal: signal === 'SIGINT' ? signal : 'SIGTERM' }),
+    () => process.exit(OUTCOME_UNKNOWN),
+  );
+}
+
+/**
+ * Wraps the command in a pseudo-terminal, which password prompts require. Node.js cannot create one. Returns
+ * undefined without a terminal, or without the `script` of util-linux; that of BusyBox loses the exit code.
+ */
+function withTerminal(words: readonly string[]): string[] | undefined {
+  if (!isatty(0) || !isatty(1)) return undefined;
+  const version = spawnSync('script', ['--version'], { encoding: 'utf8' });
+  if (version.status !== 0 || !version.stdout.includes('util-linux')) return undefined;
+  const { rows, columns } = process.stdout;
+  const line = `stty rows ${rows} cols ${columns}; exec ${commandLine(words)}`;
+  return [
+    'env',
+    'SHELL=/bin/sh',
+    `TERM=${process.env['TERM'] ?? 'dumb'}`,
+    'script',
+    '-qefc',
+    line,
+    '/dev/null',
+  ];
+}

@@ -1,0 +1,28 @@
+import { formatAddress } from '../../core/types/address.js';
+import type { ReplicationPeers } from '../../server/members/replication-peers.js';
+import type { ProgramState } from '../primary/state-machine.js';
+import type { Admission } from './session.js';
+
+/**
+ * Decides whether a command may use the working files now. The program itself need not work, because the
+ * command may be the migration that it lacks.
+ */
+export function admission(
+  { primary }: Pick<ProgramState, 'primary'>,
+  peers: Pick<ReplicationPeers, 'members' | 'self'> | undefined,
+  is_pre_start: boolean,
+): Admission {
+  const wait = (text: string): Admission => ({ type: 'wait', text });
+  if (primary === undefined) {
+    const self = peers?.members.find(({ node }) => node === peers.self);
+    const other = peers?.members.find(
+      (member) => member !== self && member.is_present && (member.runs > 0 || member.health !== undefined),
+    );
+    if (self === undefined || other === undefined) return wait('the cluster has no primary');
+    return { type: 'replica', self: formatAddress(self.address), primary: formatAddress(other.address) };
+  }
+  if (primary.target !== undefined) return wait('a switchover is in progress');
+  if (is_pre_start) return wait('the pre-start command is running');
+  const has_files = ['running', 'restarting', 'resting'].includes(primary.stage);
+  return has_files ? { type: 'ready' } : wait('this node is still becoming the primary');
+}

@@ -1,0 +1,56 @@
+import { expect } from 'chai';
+import { Command } from 'commander';
+import {
+  addSupervisionFlags,
+  checkSupervisionFlags,
+  supervisionArguments,
+  supervisionFrom,
+  type SupervisionFlags,
+} from '../../src/cli/arguments/supervision-flags.js';
+
+const PROGRAM = { run: 'notes', front: [{ listen: { address: '0.0.0.0', port: '8090' }, port: 8000 }] };
+
+function parse(...words: string[]): SupervisionFlags & typeof PROGRAM {
+  const command = new Command().exitOverride().configureOutput({ writeErr: () => undefined });
+  const flags = {
+    ...PROGRAM,
+    ...addSupervisionFlags(command).parse(words, { from: 'user' }).opts<SupervisionFlags>(),
+  };
+  checkSupervisionFlags(flags);
+  return flags;
+}
+
+describe('cli, the supervision flags', () => {
+  it("resolves a health URL against the program's port", () => {
+    const target = (url: string): unknown => supervisionFrom(parse('--health-url', url)).health?.target;
+    expect(target('/up?deep=1')).to.include({
+      host: undefined,
+      port: 8000,
+      path: '/up?deep=1',
+      is_tls: false,
+    });
+    expect(target('https://[::1]:9443/up')).to.include({ host: '::1', port: 9443, is_tls: true });
+    expect(supervisionFrom(parse())).to.include({ health: undefined, stop_timeout_ms: 30_000 });
+  });
+
+  it('passes all flags to the nodes of a local cluster', () => {
+    const flags = parse('--pre-start', 'sh migrate.sh', '--health-command', 'true', '--health-failures', '5');
+    expect(parse(...supervisionArguments(flags))).to.deep.equal(flags);
+  });
+
+  for (const [words, message] of [
+    ['--health-url healthz', /is not a path or URL/],
+    ['--health-url https://notes.example.com/up', /on this machine.*Use the path \/up/],
+    ['--health-url http://127.0.0.1:8090/', /port 8090 is the proxy.*8000/],
+    ['--health-url / --health-command true', /use one health check/],
+    ['--health-host notes.example.com', /requires --health-url/],
+    ['--health-failures 2', /requires --health-url or --health-command/],
+    ['--stop-timeout-ms 30', /from 100/],
+    ['--public-url javascript:void(0)', /is not a URL/],
+  ] as const)
+    it(`rejects ${words}`, () => expect(() => parse(...words.split(' '))).to.throw(message));
+
+  it('rejects them without a program', () => {
+    expect(() => checkSupervisionFlags({ preStart: 'true' })).to.throw('--pre-start: requires --run');
+  });
+});

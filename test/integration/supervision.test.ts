@@ -1,0 +1,304 @@
+import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { join as shellJoin } from 'shlex';
+import { taggedFor } from '../../src/keep/common/process-tags.js';
+import { isStopped, processInfo } from '../../src/keep/common/processes.js';
+import { itIfEvery } from '../faults/support/mode.js';
+import { programCommand } from '../operations/harness/services.js';
+import { useClusters } from '../support/cluster-hooks.js';
+import { freePorts } from '../support/cluster-ports.js';
+import type { Cluster, TestNode } from '../support/cluster.js';
+import { eventually, gone, isOnPath, paxosd, runToEnd, type Program } from '../support/process.js';
+import { needsPython } from '../support/python.js';
+
+const HEALTH_CHECK = [
+  '--health-url',
+  '/',
+  '--health-interval-ms',
+  '100',
+  '--health-timeout-ms',
+  '1000',
+  '--health-failures',
+  '2',
+];
+
+interface Machine {
+  readonly node: TestNode;
+  readonly folder: string;
+  readonly database: string;
+  readonly url: string;
+}
+
+/** Starts the program of the operations test on every node. */
+async function startAll(
+  all: Cluster,
+  flagsOf: (machine: Machine) => readonly string[] = () => [],
+  wrap = (run: string): string => run,
+): Promise<Machine[]> {
+  const ports = await freePorts(2 * all.nodes.length);
+  return Promise.all(
+    all.nodes.map(async (node, i) => {
+      const [port, front] = [ports[2 * i], ports[2 * i + 1]];
+      const folder = join(all.folder, `machine-${i}`);
+      mkdirSync(folder);
+      const machine = { node, folder, database: join(folder, 'data.db'), url: `http://127.0.0.1:${front}/` };
+      const run = wrap(shellJoin(programCommand(machine.database, 'serve', String(port))));
+      await node.start(
+        '--run',
+        run,
+        '--keep',
+        machine.database,
+        '--front',
+        `127.0.0.1:${front}=${port}`,
+        ...flagsOf(machine),
+      );
+      return machine;
+    }),
+  );
+}
+
+/** Waits for a ready primary whose process is not `old_pid`. */
+function primaryOf(machines: readonly Machine[], old_pid?: number): Promise<Machine & { pid: number }> {
+  return eventually('a primary', async () => {
+    for (const machine of machines) {
+      const { kept, ready } = (await machine.node.status()) ?? {};
+      if (
+        ready === true &&
+        kept?.runs_on === machine.node.name &&
+        kept.pid !== undefined &&
+        kept.pid !== old_pid
+      )
+        return { ...machine, pid: kept.pid };
+    }
+    return undefined;
+  });
+}
+
+const othersThan = (machines: readonly Machine[], { node }: Machine): Machine[] =>
+  machines.filter((one) => one.node !== node);
+
+const rows = ({ url }: Machine): Promise<string[]> =>
+  eventually('a response', () =>
+    fetch(url).then(
+      (response) => response.json() as Promise<string[]>,
+      () => undefined,
+    ),
+  );
+
+const exec = ({ node }: Machine, ...words: readonly string[]): string[] =>
+  paxosd('exec', '--data-dir', node.directory, ...words);
+
+const insert = ({ database }: Machine, id: string): string[] => [
+  '--',
+  ...programCommand(database, 'insert', id),
+];
+
+/** Starts a command whose descendant in another session waits for the file `continue`, and returns its pid. */
+async function startWaiting(all: Cluster, machine: Machine): Promise<{ client: Program; pid: number }> {
+  const script = `echo $$; until test -e ${machine.folder}/continue; do sleep 0.05; done`;
+  const client = all.run('exec', exec(machine, '--', 'setsid', 'sh', '-c', script));
+  return { client, pid: Number(await client.until('its pid', () => /^\d+\n/.exec(client.stdout)?.[0])) };
+}
+
+describe('integration: supervision and administration', function () {
+  needsPython();
+  this.timeout(180_000);
+  const cluster = useClusters();
+
+  it('runs commands on the primary only, restarts a program that hangs, and then fails over', async () => {
+    const all = await cluster({ nodes: 3, starting: [] });
+    const machines = await startAll(all, () => HEALTH_CHECK);
+    await rows(machines[0]!);
+    const first = await primaryOf(machines);
+    const replica = othersThan(machines, first)[0]!;
+    const [inserted, refused] = await Promise.all([
+      runToEnd(exec(first, ...insert(first, 'by exec'))),
+      runToEnd(exec(replica, '--', 'touch', join(replica.folder, 'ran'))),
+    ]);
+    expect(inserted, inserted.stderr).to.include({ code: 0 });
+    expect(refused).to.include({ code: 125 });
+    expect(refused.stderr).to.include(`Run it on the primary, ${first.node.name}`).and.include('--move');
+    expect(existsSync(join(replica.folder, 'ran'))).to.equal(false);
+    expect(readFileSync(`/proc/${first.pid}/cmdline`, 'utf8')).to.include('program.py');
+    // On a busy machine the program is briefly paused now and then.
+    const prints = async (words: string[], text: string): Promise<string> => {
+      let stdout = '';
+      const look = async (): Promise<true | undefined> =>
+        ({ stdout } = await all.command(...words)).stdout.includes(text) || undefined;
+      await eventually(text, look, { seen: () => stdout });
+      return stdout;
+    };
+    const [status] = await Promise.all([
+      prints(
+        ['status', `${first.node.address}:${first.node.http_port}`],
+        `primary: healthy, pid ${first.pid}`,
+      ),
+      prints(['members', replica.node.name], `healthy, pid ${first.pid}.`),
+    ]);
+    expect(status).to.include(first.url);
+
+    const hang = (): void => void fetch(`${first.url}hang`, { method: 'POST' }).catch(() => undefined);
+    hang();
+    const restarted = await primaryOf(machines, first.pid);
+    expect(restarted.node).to.equal(first.node);
+    expect(first.node.process.log('keep-unhealthy')[0]?.msg).to.include('did not finish within 1000 ms');
+    hang();
+    const next = await primaryOf(othersThan(machines, first));
+    await gone(restarted.pid);
+    expect(await rows(next)).to.deep.equal(['by exec']);
+  });
+
+  itIfEvery(
+    'pauses a command without a quorum, withholds its exit code, and kills it at a failover',
+    async () => {
+      const all = await cluster({ nodes: 3, starting: [] });
+      const machines = await startAll(all);
+      await rows(machines[0]!);
+      const first = await primaryOf(machines);
+      const others = othersThan(machines, first);
+      const { client, pid } = await startWaiting(all, first);
+      for (const { node } of others) node.process.signal('SIGSTOP');
+      await eventually('the pause', () => isStopped(pid) || undefined);
+      // The command finishes regardless, as one does that exits just before the pause.
+      writeFileSync(join(first.folder, 'continue'), '');
+      await eventually('the command to exit', () => {
+        if (first.node.process.log('keep-exec').some(({ msg }) => msg.includes('exited with code 0')))
+          return true;
+        try {
+          process.kill(-pid, 'SIGCONT');
+        } catch {
+          // It has exited.
+        }
+        return undefined;
+      });
+      await client.until('the notice', () => client.stderr.includes('cannot reach a majority') || undefined);
+      expect(client.running).to.equal(true);
+      for (const { node } of others) node.process.signal('SIGCONT');
+      // The others may have elected a new primary first.
+      expect((await client.over('the exit')).code).to.be.oneOf([0, 255]);
+
+      await rows(first);
+      const second = await primaryOf(machines);
+      const waiting = await startWaiting(all, { ...second, folder: all.folder });
+      second.node.process.signal('SIGSTOP');
+      const third = await primaryOf(othersThan(machines, second));
+      second.node.process.signal('SIGCONT');
+      expect((await waiting.client.over('the abort')).code).to.equal(255);
+      expect(waiting.client.stderr).to.include('no longer the primary');
+      await gone(waiting.pid);
+
+      const orphan = await startWaiting(all, { ...third, folder: all.folder });
+      expect(await runToEnd(exec(third, ...insert(third, 'before the crash')))).to.include({ code: 0 });
+      await third.node.kill();
+      expect((await orphan.client.over('the abort')).code).to.equal(255);
+      await gone(orphan.pid);
+      expect(await rows(second)).to.deep.equal(['before the crash']);
+    },
+  );
+
+  itIfEvery('passes input, output, signals, terminals and exit codes', async () => {
+    const all = await cluster({ nodes: 1, starting: [] });
+    const machines = await startAll(all);
+    await rows(machines[0]!);
+    const machine = await primaryOf(machines);
+    const shell = (line: string): ReturnType<typeof runToEnd> =>
+      runToEnd(['sh', '-c', line], { cwd: machine.folder });
+    const line = (...words: string[]): string => shellJoin(exec(machine, '--', ...words));
+    expect(statSync(join(machine.node.directory, 'exec')).mode & 0o777).to.equal(0o700);
+    expect(
+      await shell(`head -c 3000000 /dev/urandom >in && ${line('cat')} <in >out && cmp in out`),
+    ).to.include({ code: 0 });
+    expect(await shell(line('sh', '-c', 'echo out; echo err >/dev/stderr; exit 7'))).to.include({
+      code: 7,
+      stdout: 'out\n',
+      stderr: 'err\n',
+    });
+    expect(await shell(`yes | ${line('head', '-n', '1')}`)).to.include({ code: 0, stdout: 'y\n' });
+    expect(await shell(`${line('yes')} | head -n 1`)).to.include({ stdout: 'y\n' });
+    const missing = await shell(line('no-such-program'));
+    expect([missing.code, missing.stderr]).to.match(/^125,.*no such program/);
+    if (isOnPath('script')) {
+      const in_terminal = await shell(
+        `${shellJoin(['script', '-qec', line('sh', '-c', 'test -t 0 && exit 9'), '/dev/null'])} </dev/null`,
+      );
+      expect(in_terminal, in_terminal.stdout).to.include({ code: 9 });
+    }
+    const interrupted = all.run('exec', exec(machine, '--', 'sh', '-c', 'echo started; exec sleep 600'));
+    await interrupted.until('its start', () => interrupted.stdout || undefined);
+    expect((await interrupted.end('SIGINT')).code).to.equal(130);
+    const abandoned = await startWaiting(all, machine);
+    await abandoned.client.end('SIGKILL');
+    await gone(abandoned.pid);
+    const survivor = await startWaiting(all, machine);
+    process.kill(machine.pid, 'SIGKILL');
+    await primaryOf(machines, machine.pid);
+    writeFileSync(join(machine.folder, 'continue'), '');
+    expect((await survivor.client.over('its exit')).code, 'after a restart of the program').to.equal(0);
+    await machine.node.kill();
+    expect((await shell(line('true'))).stderr).to.include('no node is running a program');
+  });
+
+  itIfEvery(
+    'migrates with the pre-start command, avoids a node where it fails, and switches over for exec',
+    async () => {
+      const all = await cluster({ nodes: 3, starting: [] });
+      const machines = await startAll(all, ({ folder }) => {
+        writeFileSync(join(folder, 'migrate.sh'), 'true\n');
+        return ['--pre-start', `sh ${folder}/migrate.sh`];
+      });
+      await rows(machines[0]!);
+      const [broken, upgraded] = othersThan(machines, await primaryOf(machines)) as [Machine, Machine];
+      writeFileSync(join(broken.folder, 'migrate.sh'), 'exit 4\n');
+      const failed = await all.command('move-program', broken.node.name);
+      expect(failed).to.include({ code: 1 });
+      expect(broken.node.process.log('keep-ended')[0]?.msg).to.match(
+        /pre-start command .* exited with code 4/,
+      );
+      writeFileSync(
+        join(upgraded.folder, 'migrate.sh'),
+        shellJoin(programCommand(upgraded.database, 'insert', 'migrated')),
+      );
+      const current = await primaryOf(othersThan(machines, broken));
+      // It may have become the primary before its upgrade.
+      if (current.node === upgraded.node) process.kill(current.pid, 'SIGKILL');
+      if (current.node === upgraded.node) await primaryOf(machines, current.pid);
+      const moved = await runToEnd(exec(upgraded, '--move', ...insert(upgraded, 'by exec')));
+      expect(moved, moved.stderr).to.include({ code: 0 });
+      await upgraded.node.kill();
+      expect(await rows(broken)).to.deep.equal(['migrated', 'by exec']);
+    },
+  );
+
+  itIfEvery(
+    'is not ready until the health command passes, and restarts a daemon that has exited',
+    async () => {
+      const all = await cluster({ nodes: 1, starting: [] });
+      const flags = ({ folder }: Machine): string[] => [
+        '--health-command',
+        `ls ${folder}/healthy`,
+        '--health-interval-ms',
+        '100',
+      ];
+      const machines = await startAll(all, flags, (run) => `sh -c "sleep 600 & setsid ${run} &"`);
+      const { node, folder } = machines[0]!;
+      await eventually(
+        'the reason',
+        async () =>
+          /health check fails: ls .*No such file/.test((await node.status())?.reason ?? '') || undefined,
+      );
+      expect((await node.get('/readyz')).status).to.equal(503);
+      writeFileSync(join(folder, 'healthy'), '');
+      expect(await rows(machines[0]!)).to.deep.equal([]);
+      const before = await primaryOf(machines);
+      const isServer = (pid: number): boolean =>
+        readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes('program.py');
+      const helpers = taggedFor(before.database).filter((pid) => processInfo(pid)?.command === 'sleep');
+      expect(helpers).to.have.length(1);
+      process.kill(taggedFor(before.database).find(isServer)!, 'SIGKILL');
+      await gone(helpers[0]!);
+      await primaryOf(machines, before.pid);
+      expect(await rows(before)).to.deep.equal([]);
+    },
+  );
+});
