@@ -111,3 +111,12 @@ groups:
           description: >-
             The program or its machines keep failing. Its last output is in the log of the node that ran it, before each
             "keep-ended" line.
+
+      - alert: PaxosdBackupUnhealthy
+        expr: min by (job) (paxosd_backup_healthy) == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: The continuous backup of {{ $labels.job }} is failing, behind or unverified.
+          description: >-
+            The service is not affected, but recent writes may not be restorable. "paxosd status" shows the cause.

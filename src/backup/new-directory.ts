@@ -57,7 +57,7 @@ export class NewDirectory {
     // An existing directory may be a mount point, which cannot be replaced and whose parent may not be
     // writable, so stage inside it.
     const name = `${basename(path)}.part`;
-    const isThere = await requireEmpty(path, 'Specify an empty or new directory.', [...HARMLESS_NAMES, name]);
+    const isThere = await requireEmptyTarget(path);
     const part = join(isThere ? path : dirname(path), name);
     await requireEmpty(part, 'It belongs to an earlier or running attempt. Remove it if none is running.');
     await initialise(part, options);
@@ -159,6 +159,15 @@ export class NewDirectory {
   }
 }
 
+/** The name of a restore's temporary directory starts with this. It may be inside the target. */
+export const SCRATCH_PREFIX = '.paxosd-restore-';
+
+/** Rejects unless a data directory can be created at `path`. Returns whether the directory exists. */
+export function requireEmptyTarget(path: string): Promise<boolean> {
+  const harmless = [...HARMLESS_NAMES, `${basename(path)}.part`];
+  return requireEmpty(resolve(path), 'Specify an empty or new directory.', harmless);
+}
+
 /** Returns whether the directory exists. */
 async function requireEmpty(
   path: string,
@@ -170,7 +179,7 @@ async function requireEmpty(
     if (!hasCode(error, 'ENOTDIR')) throw unreadable(path, error);
     throw new JournalError('not-a-file', `${path}: ${describeError(error)}. ${advice}`, path);
   });
-  if (names?.some((name) => !harmless.includes(name)))
+  if (names?.some((name) => !harmless.includes(name) && !name.startsWith(SCRATCH_PREFIX)))
     throw new JournalError('not-empty', `${path} is not empty. ${advice}`, path);
   return names !== undefined;
 }

@@ -83,7 +83,11 @@ export async function rehearse(options: RehearsalOptions): Promise<Rehearsal> {
  * Returns the oldest snapshot since the current version became active. Undefined means that both versions
  * replay the log from the start, as they would on a node.
  */
-async function stateIn({ directory, snapshots, state }: RecoverySource): Promise<LoadFile | undefined> {
+export async function stateIn({
+  directory,
+  snapshots,
+  state,
+}: RecoverySource): Promise<LoadFile | undefined> {
   const { first, deciding } = state.learner;
   const least = Math.max(first, deciding?.from ?? 0);
   if (least === 0) return undefined;
@@ -146,9 +150,9 @@ interface ProcessPart {
   readonly onAttached?: () => void;
 }
 
-function newProcess(
+export function newProcess(
   { program, source, state, take, fail, onAttached = () => undefined }: ProcessPart,
-  { timeout_ms: hang_ms, log }: RehearsalOptions,
+  { timeout_ms: hang_ms, log }: Pick<RehearsalOptions, 'timeout_ms' | 'log'>,
 ): AppProcess {
   const { command } = program;
   if (command === undefined) throw new Error('a rehearsal needs commands');
@@ -255,7 +259,7 @@ function savingHalfway(
 }
 
 /** Runs processes until `resolve` or `fail` is called, then stops them. */
-async function runUntilDone(
+export async function runUntilDone(
   begin: (resolve: () => void, fail: (error: Error) => void) => readonly AppProcess[],
 ): Promise<void> {
   let processes: readonly AppProcess[] = [];
@@ -277,7 +281,7 @@ function describeProblem({ kind, text, entry }: AppProblem, end: string): string
 }
 
 /** Presents the log of a backup as a node presents its log to the application. */
-function sourceOf(backup: RecoverySource, committed: () => Entry, began_ms: number): AppSource {
+export function sourceOf(backup: RecoverySource, committed: () => Entry, began_ms: number): AppSource {
   const { learner } = backup.state;
   // The log may predate the cluster time. Both versions must still receive the same time.
   const time_ms = learner.time?.now_ms ?? began_ms;

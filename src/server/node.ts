@@ -19,6 +19,7 @@ import { ResponseRecorder } from './app/divergence/response-recorder.js';
 import { Comparison } from './app/divergence/comparison.js';
 import { Skips } from './upgrade/skips.js';
 import { Versions } from './upgrade/versions.js';
+import { NodeBackup } from './backup/node-backup.js';
 import { newClientPort } from './client-port.js';
 import { logSource } from './log-source.js';
 import { clientServers, peerAddress } from './common/listening.js';
@@ -79,6 +80,7 @@ export class Node implements StatusSource {
   readonly #comparison: Comparison;
   readonly #versions: Versions;
   readonly #scheduler: Scheduler;
+  readonly #backup: NodeBackup;
   /** The state that members exchange about a managed program. */
   readonly replication: ReplicationPeers;
   readonly #listener: ClientListener;
@@ -96,6 +98,7 @@ export class Node implements StatusSource {
       () => this.#peers,
       (event) => this.#driver.dispatch(event),
     );
+    this.#backup = this.#newBackup();
     this.#driver = this.#newDriver();
     this.#watches = this.#newWatches();
     this.#large_values = this.#newLargeValues();
@@ -140,6 +143,7 @@ export class Node implements StatusSource {
       replication: this.replication,
       due: this.#scheduler,
       calls: this.#scheduler.calls,
+      backup: this.#backup,
       refused: this.#refused,
     };
   }
@@ -158,6 +162,8 @@ export class Node implements StatusSource {
     cleanup.add(() => this.#comparison.stop());
     cleanup.add(() => this.#versions.stop());
     cleanup.add(() => application.end());
+    await this.#backup.open();
+    cleanup.add(() => this.#backup.stop());
     await this.#attachApplication();
     const { http_connections: max_connections, warning } = shareDescriptors(options);
     if (warning !== undefined) log('warn', 'few-descriptors', warning);
@@ -188,6 +194,7 @@ export class Node implements StatusSource {
       journal,
       driver: this.#driver,
       app: application,
+      needed: () => this.#backup.needed,
       log_bytes: options.snapshot_log_bytes ?? SNAPSHOT_LOG_BYTES,
       allKnow: (format) => this.#peers.whyNotAll(format) === undefined,
     });
@@ -209,6 +216,7 @@ export class Node implements StatusSource {
     this.#recovered.application.start();
     this.#comparison.start();
     this.#versions.start();
+    this.#backup.start();
     this.#monitor.start();
     this.#tiebreaker?.start();
   }
@@ -218,6 +226,7 @@ export class Node implements StatusSource {
    */
   async leave(hasEnded: () => boolean): Promise<void> {
     const { state, application } = this.#recovered;
+    this.#backup.beforeStop();
     const led = state.proposer.reign !== undefined;
     this.#tiebreaker?.beginStop();
     await this.#members.handover.beforeStop();
@@ -269,6 +278,7 @@ export class Node implements StatusSource {
         if (this.#peers.refusal(from) === undefined) this.#scheduler.time.heard(from, greeting);
         this.#members.heard(from);
         this.#tiebreaker?.poll();
+        if (this.#peers.refusal(from) === undefined) this.#backup.greeted(from, greeting);
         this.#versions.heard(from);
       },
       onStranger: (from, greeting) => this.#peers.met(from, greeting),
@@ -303,6 +313,7 @@ export class Node implements StatusSource {
       application: () => ({
         ...this.#versions.appReport,
         ...this.#scheduler.time.greeting,
+        ...this.#backup.greeting,
         keeps: this.replication.own,
         ...(state.config.is_witness === true && { witness: true }),
         ...(this.#tiebreaker && { tiebreaker: this.#tiebreaker.report }),
@@ -323,6 +334,18 @@ export class Node implements StatusSource {
     return others.some(({ is_present, version }) => is_present && version !== undefined)
       ? NO_APPLICATION
       : undefined;
+  }
+
+  #newBackup(): NodeBackup {
+    const { state, journal, clock } = this.#recovered;
+    const { time } = this.#scheduler;
+    return new NodeBackup({
+      ...this.#recovered,
+      entries: logSource(state, journal),
+      dispatch: (event) => this.#driver.dispatch(event),
+      time_ms: () => (time.clock.is_set ? time.time_ms : Date.now()),
+      now_ms: clock.now_ms,
+    });
   }
 
   #newMonitor(): Monitor {
@@ -349,7 +372,7 @@ export class Node implements StatusSource {
       transfer: snapshots.transfer,
       ports: nodePorts({ state, here: security.here, clock, socket: this.#socket, peers: this.#peers }),
       watch: this.#monitor.stopwatch,
-      ahead: this.#scheduler.time.ahead,
+      ahead: (message) => this.#backup.ahead(message, this.#scheduler.time.ahead(message)),
       step: recorder && ((event) => recorder.step(event)),
       log,
       limited_log: limitedLog(log, clock.now_ms),
@@ -384,6 +407,7 @@ export class Node implements StatusSource {
       onCommitted: (committed) => {
         application.wake();
         this.#versions.committed();
+        this.#backup.committed();
         snapshots.poll();
         this.#callbacks.onCommitted(committed);
       },

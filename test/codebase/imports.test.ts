@@ -70,6 +70,7 @@ const SUBDIRECTORIES: Readonly<Record<string, readonly string[]>> = {
     'tiebreaker',
     'time',
     'snapshots',
+    'backup',
     'app',
     'upgrade',
     'calls',

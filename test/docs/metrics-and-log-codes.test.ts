@@ -10,7 +10,7 @@ import { readText } from './markdown.js';
 
 const PAGE = 'docs/reference/metrics-and-log-codes.md';
 
-type Feature = 'kept' | 'calls' | 'time';
+type Feature = 'backup' | 'kept' | 'calls' | 'time';
 
 /** The metrics of a node with one optional feature. The sources have just enough data to produce every label. */
 function metricsWith(feature?: Feature): Metric[] {
@@ -23,6 +23,7 @@ function metricsWith(feature?: Feature): Metric[] {
       refused: { malformed: 1 },
       app: { version: 'a', restarts: 0 },
       deciding: 'a',
+      backup: feature === 'backup' ? { problems: [], requests: { put: 0 } } : undefined,
       calls: feature === 'calls' ? calls : undefined,
     },
     list: { self: 1, members: [{ id: 2, behind: 0, clock_ahead_ms: feature === 'time' ? 0 : undefined }] },
@@ -82,6 +83,12 @@ ${metricTable('kept')}
 Present with \`--call\` or \`--call-once\`. The \`outcome\` is \`done\`, \`refused\`, \`unknown\` or \`again\` (a retry).
 
 ${metricTable('calls')}
+
+### Continuous backup
+
+Present with \`--backup-to\`.
+
+${metricTable('backup')}
 
 ### Log time
 

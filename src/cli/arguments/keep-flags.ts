@@ -141,15 +141,18 @@ export function replicaOptions(flags: KeepFlags, data_dir: string): Partial<Agen
       `${data_dir} belongs to a node that replicates a program. Start it with --run, --keep and --front, as before`,
     );
   }
-  const script = join(packageFolder(), 'dist', 'src', 'keep', 'replica', 'main.js');
-  const app = joinWords([process.execPath, script, replicaFolder(data_dir)]);
   return {
-    app,
+    app: `${replicaCommand()} ${joinWords([replicaFolder(data_dir)])}`,
     app_on: 'all',
     app_version: REPLICA_VERSION,
     members_write: true,
     reserved_descriptors: 2 * maxConnections(flags),
   };
+}
+
+/** The command of the replica process, without its directory. */
+export function replicaCommand(): string {
+  return joinWords([process.execPath, join(packageFolder(), 'dist', 'src', 'keep', 'replica', 'main.js')]);
 }
 
 function maxConnections({ frontMaxConnections = DEFAULT_PROXY_CONNECTIONS }: KeepFlags): number {

@@ -1,17 +1,20 @@
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { readRecoverySource } from '../../backup/recovery-source.js';
 import { takeBackup, type Source } from '../../backup/take.js';
 import { entry, round } from '../../core/types/ids.js';
 import { addressAt, indexOf, readMembership } from '../../core/types/membership.js';
-import { formatAddress, parseAddress, type Address } from '../../index.js';
+import { formatAddress, OptionError, parseAddress, type Address } from '../../index.js';
 import { readCredentials, type Credentials } from '../../keys/credentials.js';
 import type { LogDescription } from '../../server/members/member-requests.js';
 import type { MemberList } from '../../server/members/member-list.js';
 import { addAs, timeoutFlag, type AsFlag } from '../arguments/as.js';
+import { backupKeyOption } from '../arguments/backup-flags.js';
 import { targetOf, wholeNumber } from '../arguments/values.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 import { commandLine, ownCommand } from '../terminal/shell.js';
+import { checkBackup, listBackup } from './backup-inspect.js';
+import { isOneOffBackup, type SourceFlags } from './backup-source.js';
 import { requestMembers, DEFAULT_NODE } from './members-request.js';
 
 const EXAMPLES = `
@@ -19,6 +22,7 @@ Examples:
   paxosd backup backup-monday                       back up the cluster at 127.0.0.1:7001
   paxosd backup backup-monday --ask 10.0.0.2:7001   read from this member, preferably a follower
   paxosd backup --check backup-monday               verify an existing backup
+  paxosd backup --list s3://acme/notes              show the periods of a continuous backup (--backup-to)
 
 The backup is a directory that contains every request acknowledged before the command started. Clients are not interrupted. The copy is
 verified before it gets its final name. Use "paxosd restore" to create a cluster from it. Only a leader can confirm that a backup is
@@ -30,7 +34,9 @@ const DEFAULT_TIMEOUT_MS = 2_000;
 /** The polling interval while a leader is being elected. */
 const POLL_INTERVAL_MS = 250;
 
-interface BackupFlags extends AsFlag {
+interface BackupFlags extends AsFlag, SourceFlags {
+  readonly app?: string;
+  readonly list?: true;
   readonly acceptLoss?: number;
   readonly ask?: readonly Address[];
   readonly check?: true;
@@ -43,13 +49,27 @@ export function addBackup(program: Command): void {
     .command('backup')
     .summary('back up a running cluster')
     .description('Copy the snapshot and the committed log of a running cluster into a new directory.')
-    .argument('<dir>', 'new backup directory, or an existing one with --check')
+    .argument(
+      '<dir>',
+      'new backup directory; with --check or --list, an existing one or the URL given with --backup-to',
+    )
     .option(
       '--ask <host:port>',
       'client address of the member to copy from (default: 7001)',
       targetOf('--ask'),
     )
-    .option('--check', 'verify an existing backup instead of taking one')
+    .option(
+      '--check',
+      'verify an existing backup instead of taking one; a continuous one is restored into a temporary directory',
+    )
+    .addOption(
+      new Option('--list', 'show the restorable periods and the gaps of a continuous backup').conflicts(
+        'check',
+      ),
+    )
+    .option('--timeline <id>', 'timeline to check (default: the one written last)')
+    .addOption(backupKeyOption())
+    .option('--app <command>', 'with --check: also replay a continuous backup with this application')
     .option(
       '--accept-loss <entry>',
       'back up without a leader, accepting that entries from this index on may be missing',
@@ -58,7 +78,13 @@ export function addBackup(program: Command): void {
     .addOption(timeoutFlag('timeout for the first response and for finding a leader', DEFAULT_TIMEOUT_MS))
     .addHelpText('after', EXAMPLES);
   addAs(backup).action(async (directory: string, flags: BackupFlags) => {
-    if (flags.check) return print(await checked(directory));
+    if (flags.list) return listBackup(directory, flags);
+    if (flags.check)
+      return isOneOffBackup(directory) ? print(await checked(directory)) : checkBackup(directory, flags);
+    if (directory.includes('://') || (flags.backupKey ?? flags.timeline ?? flags.app) !== undefined)
+      throw new OptionError(
+        'this command makes one unencrypted copy in a directory. For a continuous backup, start the nodes with --backup-to',
+      );
     const source = await sourceAt(flags, await readCredentials(flags.as));
     const entries = await takeBackup(source, directory);
     const next = commandLine([...ownCommand(), 'restore', directory]);

@@ -99,13 +99,21 @@ const SHOWN = object(
         }),
       },
     }),
+    backup: object({
+      url: { type: 'string' },
+      lag_ms: count,
+      restorable_from_at_ms: { type: ['number', 'null'], minimum: 0, maximum: 8.64e15 },
+      verified_at_ms: { type: ['number', 'null'] },
+      problems: { type: 'array', items: object({ text: { type: 'string' }, advice: { type: 'string' } }) },
+      requests: object({ put: count }),
+    }),
     snapshots: object({
       log_from: count,
       kept: { type: 'array', items: snapshot },
       coming: { anyOf: [snapshot, { type: 'null' }] },
     }),
   },
-  ['snapshots', 'security', 'alarms', 'calls'],
+  ['snapshots', 'security', 'alarms', 'calls', 'backup'],
 );
 
 /** Imports ajv lazily: loading it takes longer than the request, and no other command needs it. */

@@ -1,20 +1,27 @@
 import type { Command } from 'commander';
 import { existsSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { requireEmptyTarget } from '../../backup/new-directory.js';
 import { rebuild, recoverLog, type RecoveredLog } from '../../backup/rebuild.js';
 import { readRecoverySource, type RecoverySource } from '../../backup/recovery-source.js';
-import { formatAddress, type Address } from '../../index.js';
+import { formatAddress, OptionError, type Address } from '../../index.js';
 import { identityPath } from '../../journal/segment.js';
 import { ownCredentials } from '../../keys/credentials.js';
 import { readKeyring } from '../../keys/key-file.js';
 import { isLoopback } from '../../net/common/hosts.js';
+import { writeBackupNote } from '../../server/backup/note.js';
 import { standardError } from '../../server/common/output.js';
 import { list } from '../../server/members/plan.js';
 import { needsKey, noKeyWarning } from '../../server/common/security.js';
+import { backupKeyOption } from '../arguments/backup-flags.js';
+import { parseTime } from '../arguments/times.js';
 import { addFolderFlags } from '../arguments/node-flags.js';
 import { addressOf, reachableMembers, wholeNumber } from '../arguments/values.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { print } from '../terminal/print.js';
 import { commandLine, ownCommand } from '../terminal/shell.js';
+import { scratchParent, withBackup, type SourceFlags } from './backup-source.js';
+import { extractDatabases, replayProgram, requireAbsent } from './restore-files.js';
 import { runningMembers } from './running-members.js';
 
 const NEXT_STEPS = `
@@ -23,6 +30,8 @@ Nodes of the original cluster cannot take part in it. If --listen is the address
 
 const RESTORE_EXAMPLES = `
 Examples:
+  paxosd restore s3://acme/notes --at "2027-01-12 09:30" --database notes.db
+  paxosd restore s3://acme/notes --at 10m-ago --listen 10.0.0.1:7001 --data-dir /var/lib/paxosd
   paxosd restore backup-monday --listen 10.0.0.1:7001 --data-dir /var/lib/paxosd
 ${NEXT_STEPS}
 Exit codes: 0 success, 1 failure or refusal, 2 usage error.`;
@@ -50,20 +59,13 @@ interface RebuildFlags {
   readonly insecure?: true;
 }
 
+interface RestoreFlags extends Partial<RebuildFlags>, SourceFlags {
+  readonly database?: readonly string[];
+}
+
 /** Adds `paxosd restore` and `paxosd recover`. */
 export function addRebuilding(program: Command): void {
-  const restore = program
-    .command('restore')
-    .summary('create a new cluster from a backup')
-    .description('Create the data directory of a new single-member cluster from a backup.')
-    .argument('<backup>', 'directory created by "paxosd backup"');
-  withFlags(restore, RESTORE_EXAMPLES).action(async (backup: string, flags: RebuildFlags) => {
-    requireDirectory(backup, 'not a backup', 'create one with "paxosd backup"');
-    await withSources([backup], (sources) => {
-      if (sources[0]?.identity.is_backup === true) return make(sources, flags);
-      throw new CommandFailure(`${backup} is a data directory, not a backup; see "paxosd recover --help"`);
-    });
-  });
+  addRestore(program);
   const recover = program
     .command('recover')
     .summary('create a new cluster after the loss of a majority')
@@ -76,6 +78,7 @@ export function addRebuilding(program: Command): void {
       'proceed although entries from this index on may be missing',
       wholeNumber(0, Number.MAX_SAFE_INTEGER),
     );
+  recover.requiredOption('--listen <host:port>', 'address of the new member', addressOf('--listen'));
   withFlags(recover, RECOVER_EXAMPLES).action(async (directories: string[], flags: RebuildFlags) => {
     for (const directory of directories)
       requireDirectory(directory, 'not a data directory', 'pass the --data-dir of each remaining node');
@@ -88,8 +91,72 @@ export function addRebuilding(program: Command): void {
   });
 }
 
+function addRestore(program: Command): void {
+  const restore = program
+    .command('restore')
+    .summary('create a new cluster or plain files from a backup')
+    .description(
+      "Create the data directory of a new single-member cluster from a backup, or extract a program's data.",
+    )
+    .argument(
+      '<backup>',
+      'URL or directory given with --backup-to, or a directory created by "paxosd backup"',
+    )
+    .option(
+      '--at <time>',
+      'time to restore, such as "2027-01-12 09:30" (local) or 10m-ago (default: the latest state)',
+      (text: string) => parseTime(text),
+    )
+    .option(
+      '--timeline <id>',
+      'timeline to restore, from "paxosd backup --list" (default: the one that covers --at)',
+    )
+    .addOption(backupKeyOption())
+    .option(
+      '--database <file>',
+      'write the database to this new file instead of creating a cluster; once for each --keep file',
+      (file: string, before?: readonly string[]) => [...(before ?? []), file],
+    )
+    .option('--listen <host:port>', 'address of the new member', addressOf('--listen'));
+  withFlags(restore, RESTORE_EXAMPLES);
+  restore.options.find(({ long }) => long === '--data-dir')?.makeOptionMandatory(false);
+  restore.action(async (backup: string, flags: RestoreFlags) => {
+    const { database = [], listen, dataDir } = flags;
+    const report = (line: string): void => print(`${line}\n`);
+    const [file] = database;
+    if (file !== undefined) {
+      if ((listen ?? dataDir) !== undefined)
+        throw new OptionError(
+          '--database: cannot be combined with --listen or --data-dir, which create a cluster',
+        );
+      requireAbsent(database);
+      await withBackup(backup, flags, dirname(file), report, async (opened) =>
+        extractDatabases(await replayProgram(opened), database),
+      );
+      return report(`Restored ${database.join(', ')}.`);
+    }
+    if (listen === undefined || dataDir === undefined) {
+      const flag = listen === undefined ? '--listen <host:port>' : '--data-dir <dir>';
+      return restore.error(`error: required option '${flag}' not specified`, {
+        code: 'commander.missingMandatoryOptionValue',
+      });
+    }
+    await requireEmptyTarget(dataDir);
+    await withBackup(
+      backup,
+      flags,
+      scratchParent(dataDir),
+      report,
+      async ({ source, timeline, progress }) => {
+        progress.follow(() => ({ what: 'writing the data directory', unit: 'bytes' }));
+        await make([source], { ...flags, listen, dataDir });
+        if (timeline !== undefined) await writeBackupNote(dataDir, { timeline });
+      },
+    );
+  });
+}
+
 function withFlags(command: Command, examples: string): Command {
-  command.requiredOption('--listen <host:port>', 'address of the new member', addressOf('--listen'));
   command.option(
     '--ignore-running-members',
     'proceed although a running cluster counts the --listen address as its member',

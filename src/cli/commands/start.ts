@@ -7,6 +7,7 @@ import { standardError } from '../../server/common/output.js';
 import { aboutReplica } from '../../server/members/program-status.js';
 import { Exit, exitCodeOf } from '../terminal/failure.js';
 import { configureHeap } from './heap.js';
+import { addBackupFlags, backupOptions, type BackupFlags } from '../arguments/backup-flags.js';
 import { addNodeFlags, agentOptionsFrom, type NodeFlags } from '../arguments/node-flags.js';
 import {
   addKeepFlags,
@@ -29,10 +30,11 @@ import { canDraw, columnsOfTerminal } from '../terminal/terminal.js';
 import { onClusterGone, reportToCluster } from '../cluster/supervised.js';
 import { addressOf, targetsOf } from '../arguments/values.js';
 import { joinCluster, type JoinFlags } from './join.js';
+import { prepareBackup, protectCredentials } from './start-backup.js';
 import { sharedStartFlags } from './start-line.js';
 import { addPairFlags, pairOptionsFrom, type PairFlags } from '../arguments/pair-flags.js';
 
-export interface StartFlags extends PairFlags, NodeFlags, KeepFlags, JoinFlags {
+export interface StartFlags extends BackupFlags, PairFlags, NodeFlags, KeepFlags, JoinFlags {
   readonly http?: Address;
   readonly httpRequests?: true;
   readonly logFormat?: 'pretty' | 'json';
@@ -86,7 +88,7 @@ export function addStart(program: Command): void {
       addressOf('--http'),
     )
     .option('--http-requests', 'accept client requests over HTTP; without a key they are not authenticated');
-  addKeepFlags(addPairFlags(addNodeFlags(command)))
+  addBackupFlags(addKeepFlags(addPairFlags(addNodeFlags(command))))
     .addOption(
       new Option('--log-format <format>', 'log format (default: pretty on a terminal, else json)').choices([
         'pretty',
@@ -114,12 +116,15 @@ async function start(flags: StartFlags, start_flags: readonly string[] | undefin
   const log = logThrough(logger);
   const manager = flags.supervised ? undefined : serviceManager(log);
   const progress = new ProgressWatch(displayFor(flags, log));
+  const { backup } = backupOptions(flags, data_dir);
+  protectCredentials([backup?.url, flags.tiebreaker], log);
   const agent = createAgent({
     ...agentOptionsFrom(flags),
     ...pairOptionsFrom(flags),
     ...replicaOptions(flags, data_dir),
     data_dir,
     start_flags,
+    backup,
     ...(listen !== undefined && { listen }),
     ...(http !== undefined && { http }),
     ...(http_requests !== undefined && { http_requests }),
@@ -153,6 +158,7 @@ async function start(flags: StartFlags, start_flags: readonly string[] | undefin
     agent.on('leader', (leader) => reportToCluster({ report: 'leader', leader: leader ?? null }));
     onClusterGone(() => stop.because('the cluster command exited: stopping'));
   }
+  await prepareBackup(flags, backup, log);
   await joinCluster(flags, log);
   await keeper?.open();
   await agent.start().finally(() => progress.end());

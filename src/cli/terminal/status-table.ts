@@ -1,4 +1,5 @@
 import type { AgentStatus, AppSummary, PeerStatus } from '../../index.js';
+import { backupText } from '../../server/backup/status.js';
 import { callsText } from '../../server/calls/format.js';
 import { conditionText, type KeptStatus } from '../../server/members/program-status.js';
 import { printable } from '../../common/logging.js';
@@ -44,7 +45,12 @@ export function statusText(nodes: readonly AgentStatus[]): string {
   const kept = nodes.flatMap(keptRow);
   if (kept.length > 0) tables.push(table([KEPT_HEADINGS, ...kept]));
   if (peers.length > 0) tables.push(table([PEER_HEADINGS, ...peers]));
-  for (const lines of [nodes.flatMap(problemsOf), versionsOf(nodes), pendingActionsOf(nodes)])
+  for (const lines of [
+    nodes.flatMap(problemsOf),
+    versionsOf(nodes),
+    pendingActionsOf(nodes),
+    backupOf(nodes),
+  ])
     if (lines.length > 0) tables.push(lines.map((line) => `${printable(line, MAX_LINE_LENGTH)}\n`).join(''));
   return tables.join('\n');
 }
@@ -54,6 +60,14 @@ function versionsOf(nodes: readonly AgentStatus[]): string[] {
   const knowing = nodes.filter(({ versions = [] }) => versions.length > 0);
   const { versions = [] } = knowing.find(({ role }) => role === 'leader') ?? knowing[0] ?? {};
   return versions.flatMap((text) => text.split('\n'));
+}
+
+/** Returns the state of the continuous backup, preferably as the leader reports it. */
+function backupOf(nodes: readonly AgentStatus[]): string[] {
+  const reporting = nodes.filter(({ backup }) => backup !== undefined);
+  const { backup } = reporting.find(({ role }) => role === 'leader') ?? reporting[0] ?? {};
+  if (backup === undefined) return [];
+  return [backupText(backup, Date.now()), ...backup.problems.map(({ text, advice }) => `${text} ${advice}`)];
 }
 
 /** Returns the pending alarms and outbound calls, which the leader reports. */

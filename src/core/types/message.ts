@@ -99,6 +99,24 @@ const ROLLOUT = {
   reason: TEXT,
 };
 
+/** A member's view of the continuous backup (spec.md, "Continuous backup"). Members adopt the leader's. */
+const BACKUP = {
+  /** A digest of the store's URL. */
+  target: TEXT,
+  /** The timeline being written, why it was started and when; empty until it is restorable. */
+  timeline: TEXT,
+  reason: TEXT,
+  started_ms: counter(),
+  /** The store has the entries below `uploaded`. Members retain their log from `needed`. */
+  uploaded: counter(),
+  needed: counter(),
+  /** The earliest restorable time, and the time of the last verification; 0 if there is none. */
+  from_ms: counter(),
+  verified_ms: counter(),
+  /** The cause of the current failure; empty if there is none. */
+  error: TEXT,
+};
+
 /** A member's status for the managed program (docs/explanation/sqlite-replication.md). */
 const KEEPS = {
   /** The session in which the member logs the program's changes; 0 if it has none yet. */
@@ -188,6 +206,8 @@ const GREETING = {
   standby: optional({ kind: 'object', required: true, fields: STANDBY }),
   /** Absent if the sender manages no program. */
   keeps: optional({ kind: 'object', required: true, fields: KEEPS }),
+  /** Absent if the sender has no continuous backup. */
+  backup: optional({ kind: 'object', required: true, fields: BACKUP }),
   /** The sender's clock; absent if not reported. */
   time_ms: optional(counter()),
   /** The sender's application has requested the time. */

@@ -67,14 +67,14 @@ function severity(view: ClusterView | undefined, problem: unknown): string {
   return view.troubles.length === 0 ? 'good' : 'fair';
 }
 
-function summary({ leader, voters, answering, may_fail, alarms, calls }: ClusterView): string {
+function summary({ leader, voters, answering, may_fail, alarms, calls, backup }: ClusterView): string {
   const leads = leader === null ? '' : `Node ${leader} is the leader. `;
   const spare =
     may_fail < 0
       ? 'no quorum'
       : `the cluster tolerates ${may_fail === 0 ? 'no' : may_fail} ${may_fail > 1 ? 'failures' : 'failure'}`;
   const later = [alarms, calls].map((text) => (text === '' ? '' : ` ${text}.`)).join('');
-  return `${leads}${answering} of ${voters} voters are reachable: ${spare}.${later}`;
+  return `${leads}${answering} of ${voters} voters are reachable: ${spare}.${later}${backup ? ` ${backup}` : ''}`;
 }
 
 function Problems({ view }: { view: ClusterView }): JSX.Element | null {

@@ -8,6 +8,7 @@ import type { ListenerLimits } from '../../net/clients/client-listener.js';
 import type { Identity } from '../../journal/identity.js';
 import { isLoopback } from '../../net/common/hosts.js';
 import type { Role } from '../../keys/roles.js';
+import type { BackupOptions } from './backup-options.js';
 import type { Log } from '../../common/logging.js';
 
 /** Which nodes run the application. */
@@ -58,6 +59,8 @@ export interface AgentOptions {
   readonly readmit_ms?: number;
   /** Vote and store the log, but run no application and never lead. */
   readonly witness?: boolean;
+  /** Continuous backup to S3 or a directory. All nodes need the same settings. */
+  readonly backup?: BackupOptions | undefined;
   /** Minimum journal growth between snapshots, in bytes. */
   readonly snapshot_log_bytes?: number;
   /** Resolves a host name to IP addresses. Default: the system resolver. */

@@ -16,6 +16,7 @@ export type AppReport = Pick<
   | 'lacks_save'
   | 'serves_reads'
   | 'keeps'
+  | 'backup'
   | 'time_ms'
   | 'later'
   | 'answered'

@@ -1,5 +1,6 @@
 import type { Role } from '../../core/types/membership.js';
 import type { AlarmsStatus } from '../time/format.js';
+import type { BackupStatus } from '../backup/status.js';
 import type { CallsSummary } from '../calls/calls.js';
 import type { KeptStatus, ProgramMoved } from '../members/program-status.js';
 import type { Presence } from '../members/member-list.js';
@@ -31,6 +32,8 @@ export interface ClusterView {
   readonly alarms: string;
   /** Summary of the application's pending calls; empty if there are none. */
   readonly calls: string;
+  /** Summary of the continuous backup; absent if there is none. */
+  readonly backup?: string;
   /** Current problems, most severe first. */
   readonly troubles: readonly Problem[];
 }
@@ -108,6 +111,8 @@ export interface SelfReport {
   readonly alarms: AlarmsStatus;
   /** The application's pending calls. */
   readonly calls: readonly CallsSummary[];
+  /** Used only by the node itself, which receives the leader's state in greetings. */
+  readonly backup?: BackupStatus | undefined;
   /** Per-second history as in `Plots`, plus the number of entries chosen in each second. */
   readonly seconds: Seconds;
   readonly events: readonly (NodeEvent & { readonly ago_ms: number })[];

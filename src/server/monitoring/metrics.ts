@@ -1,5 +1,6 @@
 import type { MemberList, MemberStatus } from '../members/member-list.js';
 import type { ProgramReport } from '../members/program-status.js';
+import { backupMetrics } from './backup-metrics.js';
 import type { AgentStatus } from './status.js';
 import type { DiskSpace } from './cluster-view.js';
 import type { Durations } from '../../common/durations.js';
@@ -59,6 +60,7 @@ export function metricsOf(sources: MetricSources): Metric[] {
     ...alarms(sources),
     ...calls(sources.status),
     ...keptProgram(sources),
+    ...backupMetrics(sources.status.backup),
   ];
 }
 

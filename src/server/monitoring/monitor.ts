@@ -134,8 +134,9 @@ export class Monitor {
   }
 
   get report(): SelfReport {
+    const status = this.#options.status();
     const { ready, reason, entries, uptime_ms, clients, journal, app, security, kept, alarms, calls } =
-      this.#options.status();
+      status;
     return {
       member: this.#options.state.config.self + 1,
       ready,
@@ -151,6 +152,7 @@ export class Monitor {
       kept: kept ?? null,
       alarms: alarms ?? NO_ALARMS,
       calls: calls?.open ?? [],
+      ...(status.backup && { backup: status.backup }),
       seconds: this.#history.seconds,
       events: this.#event_log.events,
     };

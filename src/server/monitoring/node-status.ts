@@ -9,6 +9,7 @@ import type { Application } from '../app/application.js';
 import type { Comparison } from '../app/divergence/comparison.js';
 import type { AlarmScheduler } from '../time/alarm-scheduler.js';
 import type { Versions } from '../upgrade/versions.js';
+import type { NodeBackup } from '../backup/node-backup.js';
 import type { Calls } from '../calls/calls.js';
 import type { NodeSnapshots } from '../snapshots/node-snapshots.js';
 import type { MemberList } from '../members/member-list.js';
@@ -37,6 +38,7 @@ export interface NodeSources {
   readonly replication: Pick<ReplicationPeers, 'status'>;
   readonly due: Pick<AlarmScheduler, 'status'>;
   readonly calls: Pick<Calls, 'status'>;
+  readonly backup: Pick<NodeBackup, 'status'>;
   readonly security: Security;
   readonly refused: Counters<string>;
   readonly started_ms: number;
@@ -83,6 +85,7 @@ export function nodeStatus(state: AgentState, sources: NodeSources): AgentStatus
     kept: replication.status,
     alarms: due.status,
     calls: calls.status,
+    backup: sources.backup.status,
     connections: listener.connections,
     watches: watches.size,
     security: {

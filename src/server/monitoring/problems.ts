@@ -45,6 +45,7 @@ export function problemsOf(findings: ProblemInputs): Problem[] {
     ...list.members.flatMap((member) => condition(member, reports.get(member.id), findings)),
     ...alarmProblems(reports.get(list.leader ?? 0)?.alarms ?? NO_ALARMS),
     ...callProblems(reports.get(list.leader ?? 0)?.calls ?? []),
+    ...(reports.get(list.self)?.backup?.problems ?? []),
     ...disks(findings),
     ...clocks(list),
     ...logTime(reports.get(list.leader ?? 0)?.alarms.time_ahead_ms),

@@ -6,6 +6,7 @@ import type { PeerState } from '../members/peer-state.js';
 import { alarmsText, NO_ALARMS } from '../time/format.js';
 import { versionLines } from '../members/version-lines.js';
 import type { ClusterView, KeptView, MemberView, SelfReport } from './cluster-view.js';
+import { backupText } from '../backup/status.js';
 import { callsText } from '../calls/format.js';
 import { formatEvents } from './format-events.js';
 import { readReport } from './read-report.js';
@@ -121,6 +122,7 @@ export class StatusCollector {
       member: report.member,
       events: report.events.map((event) => ({ ...event, ago_ms: event.ago_ms + now_ms - at_ms })),
     }));
+    const backup = reports.get(self)?.backup;
     return {
       asked: self,
       leader,
@@ -137,6 +139,7 @@ export class StatusCollector {
       versions: versionLines(known),
       alarms: alarmsText(reports.get(leader ?? 0)?.alarms ?? NO_ALARMS, Date.now()),
       calls: callsText(reports.get(leader ?? 0)?.calls ?? []),
+      ...(backup && { backup: backupText(backup, Date.now()) }),
       troubles: problemsOf({
         list: known,
         reports,

@@ -9,6 +9,7 @@ import { aboutReplica, whyNotServed, type KeptStatus } from '../members/program-
 import type { JournalSize } from '../../journal/segment-writer.js';
 import type { AlarmsStatus } from '../time/format.js';
 import type { AppSummary } from '../app/app-summary.js';
+import type { BackupStatus } from '../backup/status.js';
 import type { CallsStatus } from '../calls/calls.js';
 import type { SnapshotStatus } from '../snapshots/node-snapshots.js';
 import { whyNotReady, type ReadinessInputs } from './readiness.js';
@@ -57,6 +58,8 @@ export interface AgentStatus {
   readonly alarms?: AlarmsStatus;
   /** The application's outbound calls; absent if the node has no call targets and no pending calls. */
   readonly calls?: CallsStatus;
+  /** The continuous backup; absent if this node has none. */
+  readonly backup?: BackupStatus;
   /** Absent in releases without keys. */
   readonly security?: SecurityStatus;
   readonly clients: {
@@ -119,6 +122,7 @@ export interface StatusSources extends ReadinessInputs {
   readonly pair?: PairStatus | undefined;
   readonly alarms: AlarmsStatus;
   readonly calls: CallsStatus | undefined;
+  readonly backup?: BackupStatus | undefined;
   readonly connections: number;
   readonly watches: number;
   readonly security: Omit<SecurityStatus, 'unsealed'> & {
@@ -170,6 +174,7 @@ export function statusOf(state: AgentState, sources: StatusSources): AgentStatus
     ...(sources.pair && { pair: sources.pair }),
     alarms: sources.alarms,
     ...(sources.calls !== undefined && { calls: sources.calls }),
+    ...(sources.backup !== undefined && { backup: sources.backup }),
     security: securityOf(state, sources, addressOf),
     clients: {
       connections: sources.connections,

@@ -72,6 +72,8 @@ export interface SnapshotDeps {
   readonly app: SavingApp;
   /** Minimum journal growth between snapshots. */
   readonly log_bytes: number;
+  /** The first entry that the continuous backup still needs, if any. */
+  readonly needed?: () => Entry | undefined;
   /** Whether the running releases of all other members support this data directory format. */
   readonly allKnow: (format: number) => boolean;
 }
@@ -247,6 +249,25 @@ export class NodeSnapshots {
       });
     };
     return { name, entry: entry ?? entryOf(0), read, close: () => reader.close() };
+  }
+
+  /** Retains a snapshot, and the log after it, for some minutes. */
+  hold(entry: Entry): void {
+    this.#scheduler?.hold(entry);
+  }
+
+  /** Returns the newest snapshot if it is later than `after`. With `may_save`, saves one if there is none. */
+  async forBackup(after: Entry, may_save: boolean): Promise<{ name: string; entry: Entry } | undefined> {
+    const { app, state } = this.#deps ?? {};
+    const is_enabled = state?.learner.configuration !== undefined && !state.learner.is_membership_ahead;
+    if (may_save && this.newest <= after && is_enabled && app?.can_save === true && !this.#scheduler?.busy) {
+      await this.saveNow();
+      await this.#scheduler?.compact();
+    }
+    const { newest } = this.snapshots;
+    if (newest === undefined || newest.entry <= after) return undefined;
+    this.hold(newest.entry);
+    return { name: newest.name, entry: newest.entry };
   }
 
   /** Saves a snapshot now, including the responses from `answers_from`. Resolves to its entry. */

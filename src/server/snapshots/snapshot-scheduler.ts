@@ -57,6 +57,8 @@ export interface SnapshotSchedulerOptions {
   readonly dispatch: (event: Event) => void;
   /** Whether the running releases of all other members support this data directory format. */
   readonly allKnow: (format: number) => boolean;
+  /** The first entry that the continuous backup still needs, if any. */
+  readonly needed?: () => Entry | undefined;
   /** Fetches a snapshot of entry `least` or later from a peer. Rejects if none has one. */
   readonly copy: (least: Entry) => Promise<void>;
   /** Resolves when the journal is durable up to `position`. */
@@ -244,11 +246,14 @@ export class SnapshotScheduler {
     const { state, journal, snapshots, app, dispatch, now_ms } = this.#options;
     if (this.#loaded !== undefined && app.is_loading === true) this.hold(this.#loaded);
     for (const [entry, { until_ms }] of this.#held) if (until_ms < now_ms()) this.#held.delete(entry);
-    await snapshots.prune(state.learner.first, (entry) => this.#held.has(entry));
+    const needed = this.#options.needed?.() ?? Infinity;
+    // The log must start at a snapshot, so the backup retains the last one before the entry that it needs.
+    const anchor = snapshots.whole.findLast(({ entry }) => entry <= needed)?.entry;
+    await snapshots.prune(state.learner.first, (entry) => this.#held.has(entry) || entry === anchor);
     const [oldest, newer] = snapshots.whole;
     if (oldest === undefined || newer === undefined) return;
     const { entry: first } = oldest;
-    if (first <= state.learner.first) return;
+    if (first <= state.learner.first || first > needed) return;
     dispatch({ type: 'compacted', first });
     await journal.compact(first);
   }

@@ -1,0 +1,118 @@
+import { rm } from 'node:fs/promises';
+import { formatAfterSnapshot } from '../../core/types/configuration.js';
+import { round as roundOf } from '../../core/types/ids.js';
+import { indexOf, readMembership } from '../../core/types/membership.js';
+import { CLIENT_IDS_PER_ROUND } from '../../core/types/message.js';
+import { disk } from '../../journal/storage.js';
+import { parseAddress } from '../../server/common/options.js';
+import { writeKeyMarker } from '../../server/common/security.js';
+import { readSnapshot, snapshotsPath } from '../../snapshots/files.js';
+import { NewDirectory } from '../new-directory.js';
+import type { Archive } from './archive.js';
+import { DamagedObject } from './envelope.js';
+import { readLog, segmentAt, type History } from './history.js';
+import { infoKey, type Base } from './layout.js';
+import { explainDamage } from './restore-point.js';
+import { decreeOfLine, getSegment, hashAt } from './segment.js';
+import { bytesOfManifest, downloadSnapshot, getManifest } from './snapshot-files.js';
+
+export interface DownloadOptions {
+  readonly history: History;
+  /** The entries below this one are downloaded. */
+  readonly end: number;
+  /** The bases to try, best first. Default: all up to `end`, newest first. */
+  readonly bases?: readonly Base[];
+  readonly onProgress?: (done_bytes: number, total_bytes: number) => void;
+  /** Called when a snapshot is unusable and an earlier one is tried. */
+  readonly onSkipped?: (error: DamagedObject) => void;
+}
+
+/** The uncompressed size of the segments that a restore reads. */
+export function logBytes({ path }: History, first: number, end: number): number {
+  return path.reduce((sum, one) => sum + (one.end > first && one.first < end ? one.bytes : 0), 0);
+}
+
+/** Builds a directory like that of `paxosd backup`. On failure it leaves no files behind. */
+export async function download(archive: Archive, directory: string, options: DownloadOptions): Promise<void> {
+  const { history, end, onProgress = () => undefined } = options;
+  const info = await archive.info(history.timeline.id);
+  const membership = readMembership(info.membership);
+  const [member] = membership?.members ?? [];
+  if (membership === undefined || member === undefined)
+    throw new DamagedObject(infoKey(history.timeline.id), 'has no valid membership');
+  const identity = {
+    self: member.address,
+    agents: info.agents.map((agent) => parseAddress(agent, 'a member')),
+    cluster: info.cluster,
+    before: info.before,
+    joined: { id: membership.next, membership },
+    is_backup: true,
+    // The first journal segment is preallocated, which would dominate a small restore.
+    segment_bytes: 64 * 1024,
+  } as const;
+  const made = await NewDirectory.make(directory, identity, indexOf(member));
+  try {
+    const loaded = await loadBase(archive, made, options);
+    let { session, done } = loaded;
+    const total = done + logBytes(history, loaded.base.entry, end);
+    for await (const { lines, segment } of readLog(archive, history, loaded.base, end)) {
+      for (const line of lines) {
+        const decree = decreeOfLine(line);
+        session = Math.max(session, decree.id);
+        made.append(decree);
+      }
+      await made.drained();
+      onProgress(Math.min((done += segment.bytes), total), total);
+    }
+    // Session ids derive from rounds, so the restored cluster must start above every round that issued one.
+    await made.finish(roundOf(Math.max(info.round, Math.floor(session / CLIENT_IDS_PER_ROUND))));
+    if (info.has_key) await writeKeyMarker(made.part);
+    await made.publish();
+  } catch (error) {
+    await made.discard();
+    throw explainDamage(error, history);
+  }
+}
+
+/** Installs the first usable base. Returns it with its highest session id and its size. */
+async function loadBase(
+  archive: Archive,
+  made: NewDirectory,
+  { history, end, onProgress, onSkipped, ...options }: DownloadOptions,
+): Promise<{ readonly base: Base; readonly session: number; readonly done: number }> {
+  const { bases = history.bases.filter(({ entry }) => entry <= end).reverse() } = options;
+  for (const base of bases) {
+    if (base.key === undefined) return { base, session: 0, done: 0 };
+    try {
+      await requireOnPath(archive, history, base);
+      const manifest = await getManifest(archive, base.key);
+      const total = bytesOfManifest(manifest) + logBytes(history, base.entry, end);
+      let done = 0;
+      await downloadSnapshot(archive, manifest, made.part, (bytes) => onProgress?.((done += bytes), total));
+      const contents = await readSnapshot(disk, made.part, manifest.name);
+      if (typeof contents === 'string' || contents.snapshot.entry !== base.entry)
+        throw new DamagedObject(base.key, 'describes a damaged snapshot');
+      const { snapshot } = contents;
+      await made.startAfterSnapshot(snapshot.entry, formatAfterSnapshot(snapshot));
+      const session = [...snapshot.sessions].reduce((most, { id }) => Math.max(most, id), snapshot.floor);
+      return { base, session, done };
+    } catch (error) {
+      if (!(error instanceof DamagedObject) || base === bases.at(-1)) throw error;
+      onSkipped?.(error);
+      await rm(snapshotsPath(made.part), { recursive: true, force: true });
+    }
+  }
+  throw new Error(`cannot restore: timeline ${history.name} has no snapshot before entry ${end}`);
+}
+
+/** In a forked timeline, a snapshot may belong to another history. */
+async function requireOnPath(
+  archive: Archive,
+  history: History,
+  { key = '', entry, hash }: Base,
+): Promise<void> {
+  const segment = segmentAt(history, entry);
+  if (history.name === history.timeline.id || segment === undefined) return;
+  if (!hashAt(await getSegment(archive, segment), entry).startsWith(hash))
+    throw new DamagedObject(key, 'belongs to another cluster');
+}

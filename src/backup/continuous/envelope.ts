@@ -1,0 +1,89 @@
+/** Compression and encryption of objects. Without a key, an object is an ordinary gzip file. */
+import { createCipheriv, createDecipheriv, createHmac, hkdfSync, randomBytes } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { promisify } from 'node:util';
+import { gunzip, gzip } from 'node:zlib';
+import { describeError } from '../../common/errors.js';
+
+/** An encrypted object consists of MAGIC, the key's id, a salt, the ciphertext and the tag. */
+const MAGIC = Buffer.from('PXB1');
+const ID_BYTES = 8;
+const SALT_BYTES = 24;
+const HEADER_BYTES = MAGIC.length + ID_BYTES + SALT_BYTES;
+const TAG_BYTES = 16;
+/** Each derived key encrypts one object, so the nonce can be constant. */
+const NONCE = Buffer.alloc(12);
+const MIN_KEY_LENGTH = 32;
+
+export interface BackupKey {
+  readonly secret: Buffer;
+  readonly id: Buffer;
+}
+
+/** An object is missing, or does not have the contents that its name requires. */
+export class DamagedObject extends Error {
+  override readonly name = 'DamagedObject';
+
+  constructor(
+    readonly key: string,
+    problem: string,
+  ) {
+    super(`the backup object ${key} ${problem}`);
+  }
+}
+
+/** An object was written with another key, or only one of the object and the reader has a key. */
+export class WrongKey extends DamagedObject {}
+
+export async function readBackupKey(path: string | undefined): Promise<BackupKey | undefined> {
+  if (path === undefined) return undefined;
+  const advice = 'Create a key with: openssl rand -hex 32';
+  const text = await readFile(path, 'latin1').catch((error: unknown) => {
+    throw new Error(`cannot read the backup key: ${describeError(error)}. ${advice}`);
+  });
+  const secret = text.trim();
+  if (secret.length < MIN_KEY_LENGTH || !/^[!-~]+$/.test(secret))
+    throw new Error(
+      `the backup key ${path} must be one line of at least ${MIN_KEY_LENGTH} random characters. ${advice}`,
+    );
+  const id = createHmac('sha256', secret).update('paxosd backup key id').digest().subarray(0, ID_BYTES);
+  return { secret: Buffer.from(secret), id };
+}
+
+function objectKey({ secret }: BackupKey, salt: Buffer): Buffer {
+  return Buffer.from(hkdfSync('sha256', secret, salt, 'paxosd backup object', 32));
+}
+
+/** The name is authenticated, so that encrypted objects cannot be swapped. */
+export async function seal(name: string, contents: Buffer, key: BackupKey | undefined): Promise<Buffer> {
+  const compressed = await promisify(gzip)(contents, { level: 1, chunkSize: 256 * 1024 });
+  if (key === undefined) return compressed;
+  const salt = randomBytes(SALT_BYTES);
+  const cipher = createCipheriv('aes-256-gcm', objectKey(key, salt), NONCE).setAAD(Buffer.from(name));
+  return Buffer.concat([MAGIC, key.id, salt, cipher.update(compressed), cipher.final(), cipher.getAuthTag()]);
+}
+
+export async function unseal(name: string, stored: Buffer, key: BackupKey | undefined): Promise<Buffer> {
+  const is_encrypted = stored.subarray(0, MAGIC.length).equals(MAGIC);
+  if (is_encrypted && key === undefined)
+    throw new WrongKey(name, 'is encrypted. Pass its key with --backup-key');
+  if (is_encrypted && !key?.id.equals(stored.subarray(MAGIC.length, MAGIC.length + ID_BYTES)))
+    throw new WrongKey(name, 'is encrypted with another key. Pass that key, or use a new URL for a new key');
+  if (key !== undefined && stored[0] === 0x1f && stored[1] === 0x8b)
+    throw new WrongKey(name, 'is not encrypted. Omit --backup-key, or use a new URL for an encrypted backup');
+  try {
+    const compressed = key === undefined ? stored : decrypt(name, stored, key);
+    return await promisify(gunzip)(compressed, { chunkSize: 256 * 1024 });
+  } catch (error) {
+    throw new DamagedObject(name, `is damaged (${describeError(error)})`);
+  }
+}
+
+function decrypt(name: string, stored: Buffer, key: BackupKey): Buffer {
+  const salt = stored.subarray(HEADER_BYTES - SALT_BYTES, HEADER_BYTES);
+  const decipher = createDecipheriv('aes-256-gcm', objectKey(key, salt), NONCE, { authTagLength: TAG_BYTES });
+  decipher.setAAD(Buffer.from(name)).setAuthTag(stored.subarray(-TAG_BYTES));
+  const compressed = decipher.update(stored.subarray(HEADER_BYTES, -TAG_BYTES));
+  decipher.final();
+  return compressed;
+}

@@ -1,0 +1,104 @@
+/** The uploader process, which the leader starts with an IPC channel. It exits when that channel closes. */
+import { once } from 'node:events';
+import { setPriority } from 'node:os';
+import { setTimeout } from 'node:timers/promises';
+import { describeError } from '../../common/errors.js';
+import type {
+  NodeMessage,
+  UploaderMessage,
+  UploaderReport,
+  UploadSource,
+} from '../../server/backup/protocol.js';
+import { hideCredentials } from '../store/credentials.js';
+import { noRequests } from '../store/object-store.js';
+import { Archive } from './archive.js';
+import { Maintenance } from './maintenance.js';
+import { Uploader } from './uploader.js';
+
+const REPORT_MS = 5_000;
+/** The first run is early, so that a new backup is verified soon, but not during the failover itself. */
+const FIRST_MAINTENANCE_MS = 10_000;
+const MAINTENANCE_MS = 60_000;
+const NICENESS = 10;
+
+const send = (message: UploaderMessage): void => void process.send?.(message, () => undefined);
+const calls = new Map<number, { resolve(value: unknown): void; reject(error: Error): void }>();
+let last_call = 0;
+
+function remote<Name extends keyof UploadSource>(name: Name): UploadSource[Name] {
+  const call = (...args: unknown[]): Promise<unknown> =>
+    new Promise((resolve, reject) => {
+      calls.set(++last_call, { resolve, reject });
+      send({ type: 'call', id: last_call, name, args });
+    });
+  return call as UploadSource[Name];
+}
+
+const source: UploadSource = {
+  state: remote('state'),
+  cluster: remote('cluster'),
+  read: remote('read'),
+  barrier: remote('barrier'),
+  snapshot: remote('snapshot'),
+  hold: remote('hold'),
+};
+
+const started = once(process, 'message') as Promise<[NodeMessage & { type: 'start' }]>;
+let running: { readonly uploader: Uploader; readonly maintenance: Maintenance } | undefined;
+let upload_error = '';
+
+function report(outcome?: UploaderReport['outcome']): void {
+  const { uploader, maintenance } = running ?? {};
+  const error = upload_error || (maintenance?.error ?? '');
+  const requests = uploader?.archive.store.requests ?? noRequests();
+  send({ type: 'report', progress: uploader?.progress, error, requests, outcome });
+}
+
+async function open(): Promise<Uploader> {
+  const [{ settings }] = await started;
+  const uploader = new Uploader(
+    await Archive.open(settings.url, settings.key_file),
+    source,
+    settings.data_dir,
+  );
+  const maintenance = new Maintenance(uploader, settings);
+  uploader.onProgress = () => report();
+  running = { uploader, maintenance };
+  void (async () => {
+    for (let delay_ms = FIRST_MAINTENANCE_MS; ; delay_ms = MAINTENANCE_MS) {
+      await setTimeout(delay_ms);
+      await maintenance.run();
+      report();
+    }
+  })();
+  return uploader;
+}
+
+async function upload(): Promise<void> {
+  try {
+    await (running?.uploader ?? (await open())).upload();
+    upload_error = '';
+  } catch (error) {
+    upload_error = describeError(error);
+  }
+  report(upload_error === '' ? 'uploaded' : 'failed');
+}
+
+process.on('message', (message: NodeMessage) => {
+  if (message.type === 'upload') void upload();
+  if (message.type !== 'result') return;
+  const call = calls.get(message.id);
+  calls.delete(message.id);
+  if (message.error === undefined) call?.resolve(message.value);
+  else call?.reject(new Error(message.error));
+});
+process.on('disconnect', () => process.exit(0));
+// A terminal or a service manager signals the whole group, and the node still needs the last upload.
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => undefined);
+setInterval(report, REPORT_MS);
+hideCredentials(true);
+try {
+  setPriority(NICENESS);
+} catch {
+  // The node already runs with a lower priority.
+}

@@ -1,0 +1,121 @@
+import { join } from 'node:path';
+import { describeError } from '../../common/errors.js';
+import type { BackupOptions } from '../../server/common/backup-options.js';
+import { DAY_MS } from '../../server/backup/status.js';
+import { logBytes } from './download.js';
+import { DamagedObject } from './envelope.js';
+import { segmentAt, type History } from './history.js';
+import { addKey, verifiedKey } from './layout.js';
+import { mergeSegments } from './merge.js';
+import { expire } from './retention.js';
+import { getSegment, hashAt } from './segment.js';
+import { bytesOfManifest, getManifest, type Manifest } from './snapshot-files.js';
+import type { Uploader } from './uploader.js';
+import { verify } from './verify.js';
+
+const HOUR_MS = 3_600_000;
+/** A snapshot is uploaded when the log since the last one exceeds both this and that snapshot's size. */
+const SNAPSHOT_LOG_BYTES = 64 << 20;
+
+type Task = 'merging' | 'uploading a snapshot' | 'verification' | 'retention';
+
+/** The periodic work on a backup. It runs concurrently with uploads, which it never delays for long. */
+export class Maintenance {
+  /** The last failure of each task that has not succeeded since. */
+  readonly #errors = new Map<Task, string>();
+  /** Monotonic times before which a task does not run. */
+  readonly #paused = new Map<Task, number>();
+  #restarted_ms = -Infinity;
+  #manifest: { readonly key: string; readonly contents: Manifest } | undefined;
+
+  constructor(
+    private readonly uploader: Uploader,
+    private readonly options: Pick<BackupOptions, 'retain_ms' | 'replica'>,
+    private readonly now_ms: () => number = () => performance.now(),
+  ) {}
+
+  /** Empty if all tasks have succeeded. */
+  get error(): string {
+    return [...this.#errors].map(([task, cause]) => `${task} failed: ${cause}`).join('; ');
+  }
+
+  /** Runs the tasks that are due. Never rejects. */
+  async run(): Promise<void> {
+    const { archive, source } = this.uploader;
+    await this.#attempt('merging', 0, (history) => mergeSegments(archive, source, history));
+    await this.#attempt('uploading a snapshot', 0, (history) => this.#snapshot(history));
+    await this.#attempt('verification', HOUR_MS, (history) => this.#verify(history));
+    await this.#attempt('retention', 0, () => this.#expire());
+  }
+
+  async #attempt(task: Task, retry_ms: number, work: (history: History) => Promise<void>): Promise<void> {
+    const { history } = this.uploader.current ?? {};
+    if (history === undefined || this.now_ms() < (this.#paused.get(task) ?? -Infinity)) return;
+    try {
+      await work(history);
+      this.#errors.delete(task);
+    } catch (error) {
+      this.#errors.set(task, describeError(error));
+      this.#paused.set(task, this.now_ms() + retry_ms);
+      // A new timeline uploads all data again, so a fault that persists must not cause one every hour.
+      if (!(error instanceof DamagedObject) || this.now_ms() - this.#restarted_ms < DAY_MS) return;
+      this.#restarted_ms = this.now_ms();
+      await this.uploader.restart().catch(() => undefined);
+    }
+  }
+
+  async #snapshot(history: History): Promise<void> {
+    const { archive, source } = this.uploader;
+    const last = history.bases.at(-1);
+    if (last === undefined || last.entry >= history.end) return;
+    const { key } = last;
+    if (key !== undefined && key !== this.#manifest?.key)
+      this.#manifest = { key, contents: await getManifest(archive, key) };
+    const previous = key === undefined ? undefined : this.#manifest?.contents;
+    const { time_ms, version_from } = await source.state();
+    const is_old = time_ms - last.time_ms >= DAY_MS;
+    const is_long =
+      logBytes(history, last.entry, history.end) >
+      Math.max(SNAPSHOT_LOG_BYTES, previous ? bytesOfManifest(previous) : 0);
+    if (!is_old && !is_long && version_from <= last.entry) return;
+    const snapshot = await source.snapshot(Math.max(last.entry, version_from - 1), is_old);
+    if (snapshot === undefined) return;
+    await this.uploader.upload();
+    const now = this.uploader.current?.history;
+    const segment = now?.timeline === history.timeline ? segmentAt(now, snapshot.entry) : undefined;
+    if (segment === undefined) return;
+    const hash = hashAt(await getSegment(archive, segment), snapshot.entry);
+    await this.uploader.putSnapshot(history.timeline, snapshot, hash, previous);
+  }
+
+  async #verify(history: History): Promise<void> {
+    const { archive, source, data_dir, progress, verified_ms } = this.uploader;
+    const { timeline, bases } = history;
+    if ((await source.state()).time_ms - (progress?.verified_ms ?? 0) < DAY_MS) return;
+    const isVerified = (entry: number): boolean => timeline.verified.some((mark) => mark.entry === entry);
+    // The newest but one is preferred, because its replay can be compared with the newest.
+    const recent = bases.slice(-2);
+    const base = recent.some(({ entry }) => isVerified(entry)) ? recent.at(-1) : recent[0];
+    if (base === undefined) return;
+    const directory = join(data_dir, 'backup-verification');
+    await verify(archive, { history, base, directory, replica: this.options.replica });
+    const { time_ms } = await source.state();
+    if (!isVerified(base.entry)) {
+      const key = verifiedKey(timeline.id, base.entry, time_ms);
+      await archive.putJson(key, {});
+      addKey(timeline, key);
+    }
+    verified_ms.set(timeline.id, time_ms);
+  }
+
+  async #expire(): Promise<void> {
+    const { archive, source } = this.uploader;
+    const { timelines, date_ms } = await this.uploader.relist();
+    const { current } = this.uploader;
+    // Both clocks must agree that an object is old, so one that jumps forward expires nothing.
+    const now_ms = Math.min((await source.state()).time_ms, date_ms ?? -Infinity);
+    if (current !== undefined)
+      await expire(archive, { ...current, timelines, now_ms, retain_ms: this.options.retain_ms });
+    this.#paused.set('retention', this.now_ms() + HOUR_MS);
+  }
+}

@@ -1,0 +1,86 @@
+import { DAY_MS } from '../../server/backup/status.js';
+import { prefetch, type Archive, type TimelineInfo } from './archive.js';
+import type { History } from './history.js';
+import { infoKey, type Base, type Timeline } from './layout.js';
+import { infoIfIntact } from './resume.js';
+import { getManifest } from './snapshot-files.js';
+
+/** Merged segments stay this long, so that a running restore rarely has to list again. */
+const MERGED_GRACE_MS = 3_600_000;
+const DELETE_WINDOW = 8;
+
+export interface RetentionOptions {
+  /** The only history of the current timeline, just listed and compared with the log. */
+  readonly history: History;
+  readonly info: TimelineInfo;
+  readonly timelines: readonly Timeline[];
+  readonly retain_ms: number;
+  /** The earlier of the cluster's clock and the store's. */
+  readonly now_ms: number;
+}
+
+/** Deletes the objects that no restore within the retention period needs. */
+export async function expire(archive: Archive, options: RetentionOptions): Promise<void> {
+  const { history, info, timelines, retain_ms, now_ms } = options;
+  const { timeline, path } = history;
+  if (retain_ms === Infinity) return;
+  const on_path = new Set(path);
+  const merged = timeline.segments.filter(
+    (one) =>
+      !on_path.has(one) &&
+      one.first >= history.first &&
+      one.end <= history.end &&
+      one.time_ms < now_ms - MERGED_GRACE_MS,
+  );
+  await remove(archive, timeline.segments, merged);
+  const oldest = oldestNeeded(history, now_ms - retain_ms - DAY_MS);
+  if (oldest === undefined) return;
+  const isOlder = ({ entry }: { readonly entry: number }): boolean => entry < oldest.entry;
+  // Manifests are deleted first, so an interrupted run leaves no manifest without its chunks.
+  await remove(archive, timeline.snapshots, timeline.snapshots.filter(isOlder));
+  // A segment that ends at the snapshot stays, because it may be the last one.
+  await remove(
+    archive,
+    timeline.segments,
+    timeline.segments.filter(({ end }) => end < oldest.entry),
+  );
+  await remove(archive, timeline.verified, timeline.verified.filter(isOlder));
+  const unused = new Map(timeline.chunks.filter(isOlder).map((chunk) => [chunk.key, chunk]));
+  for (const { key } of timeline.snapshots)
+    if (key !== undefined && unused.size > 0)
+      for (const chunk of (await getManifest(archive, key)).chunks) unused.delete(chunk.key);
+  await remove(archive, timeline.chunks, [...unused.values()]);
+  for (const other of timelines) {
+    const last_ms = other.segments.reduce((most, { time_ms }) => Math.max(most, time_ms), other.started_ms);
+    if (other.id === timeline.id || last_ms > oldest.time_ms) continue;
+    const is_aborted =
+      other.segments.length === 0 && (await infoIfIntact(archive, other.id))?.origin === info.origin;
+    if (!is_aborted && !info.ancestors.includes(other.id)) continue;
+    for (const list of [other.snapshots, other.segments, other.chunks, other.verified])
+      await remove(archive, list, [...list]);
+    await archive.delete(infoKey(other.id));
+  }
+}
+
+/** The newest verified base that is older than `cutoff_ms`, as are all bases before it. */
+function oldestNeeded({ bases, timeline }: History, cutoff_ms: number): Base | undefined {
+  const recent = bases.findIndex(({ time_ms }) => time_ms >= cutoff_ms);
+  const old = recent < 0 ? bases : bases.slice(0, recent);
+  return old.findLast((base) => timeline.verified.some(({ entry }) => entry === base.entry));
+}
+
+type Keyed = { readonly key: string | undefined };
+
+/** Deletes objects from the store and from the list that contains them. */
+async function remove(archive: Archive, list: Keyed[], objects: readonly Keyed[]): Promise<void> {
+  const deleted = new Set<Keyed>();
+  const deleteOne = async (object: Keyed): Promise<Keyed> => {
+    if (object.key !== undefined) await archive.delete(object.key);
+    return object;
+  };
+  try {
+    for await (const object of prefetch(objects, DELETE_WINDOW, deleteOne)) deleted.add(object);
+  } finally {
+    for (const object of list.splice(0)) if (!deleted.has(object)) list.push(object);
+  }
+}

@@ -1,0 +1,113 @@
+/**
+ * A segment is a line with the chain hash before its first entry, then one line per entry:
+ * `[id, no, noset, value]`. The hash after an entry is the SHA-256 of the hash before it and its line.
+ */
+import { hash } from 'node:crypto';
+import type { Decree } from '../../core/types/decree.js';
+import type { ClientId, RequestNumber } from '../../core/types/ids.js';
+import { MessageType } from '../../core/types/message.js';
+import type { UploadSource } from '../../server/backup/protocol.js';
+import { timestampOf } from '../../server/backup/timestamp.js';
+import { decodeMessage } from '../../wire/codec/codec.js';
+import type { Archive } from './archive.js';
+import { DamagedObject } from './envelope.js';
+import { abbreviate, segmentKey, type Segment } from './layout.js';
+
+/** A segment ends with the batch that reaches this size. */
+export const SEGMENT_BYTES = 4 << 20;
+
+/** A point in a timeline's log. */
+export interface Position {
+  readonly entry: number;
+  readonly hash: string;
+  /** The `time_ms` of the preceding segment. */
+  readonly time_ms: number;
+}
+
+export interface SegmentContents {
+  readonly segment: Segment;
+  /** The chain hashes at its start and its end. */
+  readonly before: string;
+  readonly after: string;
+  readonly lines: readonly string[];
+}
+
+export function lineOfDecree({ id, no, noset, value }: Decree): string {
+  return JSON.stringify([id, no, Number(noset), value]);
+}
+
+export function decreeOfLine(line: string): Decree {
+  const [id, no, noset, value] = JSON.parse(line) as [ClientId, RequestNumber, number, string];
+  return { id, no, noset: noset === 1, value };
+}
+
+export function timeOfLine(line: string): number | undefined {
+  return line.startsWith('[0,0,0,') ? timestampOf(decreeOfLine(line)) : undefined;
+}
+
+export function chain(before: string, lines: readonly string[]): string {
+  return lines.reduce((last, line) => hash('sha256', last + line), before);
+}
+
+/** The chain hash at an entry in the segment, or at its end. */
+export function hashAt({ segment, before, lines }: SegmentContents, entry: number): string {
+  return chain(before, lines.slice(0, entry - segment.first));
+}
+
+/** Uploads the entries that follow `start`. Resolves when the store has acknowledged them. */
+export async function putSegment(
+  archive: Archive,
+  timeline: string,
+  start: Position,
+  lines: readonly string[],
+): Promise<{ readonly segment: Segment; readonly next: Position }> {
+  const after = chain(start.hash, lines);
+  const body = Buffer.from(`${start.hash}\n${lines.join('\n')}\n`);
+  const times = lines.flatMap((line) => timeOfLine(line) ?? []);
+  const fields = {
+    first: start.entry,
+    end: start.entry + lines.length,
+    time_ms: times.length === 0 ? start.time_ms : times.reduce((a, b) => Math.max(a, b)),
+    bytes: body.length,
+    before: abbreviate(start.hash),
+    after: abbreviate(after),
+  };
+  const segment = { key: segmentKey(timeline, fields), ...fields };
+  await archive.put(segment.key, body);
+  return { segment, next: { entry: fields.end, hash: after, time_ms: fields.time_ms } };
+}
+
+/** Downloads a segment and verifies it against its name. */
+export async function getSegment(archive: Archive, segment: Segment): Promise<SegmentContents> {
+  const [before = '', ...lines] = (await archive.get(segment.key)).toString().split('\n').slice(0, -1);
+  const after = chain(before, lines);
+  const is_intact =
+    abbreviate(before) === segment.before &&
+    abbreviate(after) === segment.after &&
+    lines.length === segment.end - segment.first;
+  if (!is_intact) throw new DamagedObject(segment.key, 'does not match the hashes in its name');
+  return { segment, before, after, lines };
+}
+
+/** Reads the node's entries in [`first`, `end`), or as many as reach `max_bytes`. */
+export async function readLocal(
+  source: Pick<UploadSource, 'read'>,
+  first: number,
+  end: number,
+  max_bytes = Infinity,
+): Promise<string[]> {
+  const lines: string[] = [];
+  for (let bytes = 0; first + lines.length < end && bytes < max_bytes;) {
+    const batch = await source.read(first + lines.length, end);
+    for (const text of new TextDecoder().decode(batch).trimEnd().split('\n')) {
+      const decoded = decodeMessage(text);
+      const message = decoded.ok ? decoded.message : undefined;
+      if (message?.type !== MessageType.LogResponse || message.entry !== first + lines.length)
+        throw new Error(`cannot read entry ${first + lines.length} from the journal`);
+      const { id, no, noset } = message.request;
+      lines.push(lineOfDecree({ id, no, noset, value: message.value }));
+    }
+    bytes += batch.length;
+  }
+  return lines;
+}

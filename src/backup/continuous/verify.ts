@@ -1,0 +1,83 @@
+import { hash } from 'node:crypto';
+import { createReadStream } from 'node:fs';
+import { mkdir, rm, statfs } from 'node:fs/promises';
+import { join } from 'node:path';
+import { readRecoverySource } from '../recovery-source.js';
+import { replayReplica } from '../replay-replica.js';
+import type { Archive } from './archive.js';
+import { download, logBytes } from './download.js';
+import { DamagedObject } from './envelope.js';
+import { readLog, type History } from './history.js';
+import type { Base } from './layout.js';
+import { bytesOfManifest, CHUNK_BYTES, getManifest, type Manifest } from './snapshot-files.js';
+
+/** Verification needs space for the download, the replica and the replica's snapshot. */
+const REPLAY_COPIES = 4;
+/** Verification never uses the last tenth of the disk, because a full disk stops the node. */
+const RESERVED_SHARE = 0.1;
+
+export interface VerifyOptions {
+  readonly history: History;
+  readonly base: Base;
+  /** A temporary directory, which is removed afterwards. */
+  readonly directory: string;
+  /** The replica's command, if the cluster manages a program. */
+  readonly replica: string | undefined;
+}
+
+/**
+ * Restores from `base` using only the store, and checks every later segment. A managed program's log is also
+ * replayed up to the next snapshot, whose contents the result must equal. Rejects with a DamagedObject if the
+ * backup is at fault.
+ */
+export async function verify(
+  archive: Archive,
+  { history, base, directory, replica }: VerifyOptions,
+): Promise<void> {
+  const next = history.bases.find(({ entry }) => entry > base.entry);
+  const end = next?.entry ?? history.end;
+  const [own, expected] = await Promise.all(
+    [base.key, next?.key].map(async (key) => (key === undefined ? undefined : getManifest(archive, key))),
+  );
+  await rm(directory, { recursive: true, force: true });
+  await mkdir(directory, { mode: 0o700 });
+  try {
+    const bytes = (own ? bytesOfManifest(own) : 0) + 2 * logBytes(history, base.entry, end);
+    await requireSpace(directory, bytes * (replica === undefined ? 1 : REPLAY_COPIES));
+    const copy = join(directory, 'backup');
+    await download(archive, copy, { history, end, bases: [base] });
+    const backup = await readRecoverySource(copy);
+    try {
+      if (backup.state.learner.committed !== end)
+        throw new DamagedObject(base.key ?? history.name, `does not restore all entries below ${end}`);
+      const saved =
+        replica === undefined
+          ? undefined
+          : (await replayReplica(backup, replica, join(directory, 'replay'))).snapshot;
+      if (saved !== undefined && expected !== undefined && !(await isSameState(saved, expected)))
+        throw new DamagedObject(next?.key ?? '', 'differs from the result of replaying the log');
+    } finally {
+      await backup.close();
+    }
+  } finally {
+    await rm(directory, { recursive: true, force: true });
+  }
+  if (next === undefined) return;
+  const rest = readLog(archive, history, next, history.end);
+  while ((await rest.next()).done !== true);
+}
+
+async function requireSpace(directory: string, bytes: number): Promise<void> {
+  const { bavail, blocks, bsize } = await statfs(directory);
+  const lacking = bytes + (blocks * RESERVED_SHARE - bavail) * bsize;
+  if (lacking > 0) throw new Error(`${directory} needs ${Math.ceil(lacking / 2 ** 20)} MiB more free space`);
+}
+
+/** Compares the application's file, which contains either the data or the checksum of each object. */
+async function isSameState(path: string, { name, files, chunks }: Manifest): Promise<boolean> {
+  const parts = files.find((file) => file.path === `${name}.app`)?.parts ?? [];
+  const hashes: string[] = [];
+  for await (const bytes of createReadStream(path, { highWaterMark: CHUNK_BYTES }))
+    hashes.push(hash('sha256', bytes as Buffer));
+  return hashes.join() === parts.map(([index]) => chunks[index]?.sha256).join();
+}

@@ -1,0 +1,111 @@
+import { resolve, sep } from 'node:path';
+import { InvalidArgumentError, Option, type Command } from 'commander';
+import { parseLocation } from '../../backup/store/location.js';
+import { describeError } from '../../common/errors.js';
+import { OptionError, type AgentOptions } from '../../index.js';
+import { resolveLinks } from '../../keep/sqlite/paths.js';
+import { DAY_MS } from '../../server/backup/status.js';
+import { replicaCommand, type KeepFlags } from './keep-flags.js';
+import { readDuration } from './times.js';
+
+/** The flags of `start` for continuous backup. */
+export interface BackupFlags {
+  readonly backupTo?: string;
+  readonly backupEvery?: number;
+  readonly backupRetain?: number;
+  readonly backupKey?: string;
+  readonly backupPing?: string;
+  readonly restoreIfEmpty?: true;
+}
+
+const DEFAULT_RETAIN_MS = 7 * DAY_MS;
+const MIN_INTERVAL_MS = 100;
+const MAX_INTERVAL_MS = 3_600_000;
+
+export function addBackupFlags(command: Command): Command {
+  return command
+    .option(
+      '--backup-to <url>',
+      'back up continuously to s3://BUCKET/PREFIX[?endpoint=URL&region=REGION] or a directory; identical on all nodes',
+    )
+    .option(
+      '--backup-every <duration>',
+      'interval between uploads, such as 500ms or 1m (default: 1s with one voter, otherwise 10s)',
+      (text: string) =>
+        duration(text, MIN_INTERVAL_MS, MAX_INTERVAL_MS, 'Expected a duration from 100ms to 1h.'),
+    )
+    .option(
+      '--backup-retain <duration>',
+      'period that stays restorable, such as 30d, or "forever" (default: 7d)',
+      (text: string) =>
+        text === 'forever'
+          ? Infinity
+          : duration(text, 3_600_000, Infinity, 'Expected at least 1h, such as 30d, or "forever".'),
+    )
+    .addOption(
+      backupKeyOption('encrypt the backup with this key; store a copy elsewhere, because a restore needs it'),
+    )
+    .option(
+      '--backup-ping <url>',
+      'URL of a heartbeat monitor, requested every minute while the backup is healthy',
+    )
+    .option(
+      '--restore-if-empty',
+      'if the data directory is empty, restore it from --backup-to, or create a single-node cluster if there is no backup',
+    );
+}
+
+export function backupKeyOption(help = 'key of an encrypted continuous backup'): Option {
+  return new Option('--backup-key <file>', help);
+}
+
+function duration(text: string, min_ms: number, max_ms: number, expected: string): number {
+  const ms = readDuration(text) ?? NaN;
+  if (ms >= min_ms && ms <= max_ms) return ms;
+  throw new InvalidArgumentError(expected);
+}
+
+/** Returns the canonical URL. It is not an argument parser, whose errors would quote a secret in the URL. */
+export function storeUrl(text: string, what: string): string {
+  try {
+    return parseLocation(text).url;
+  } catch (error) {
+    throw new OptionError(`${what}: ${describeError(error)}`);
+  }
+}
+
+/** Validates the flags and converts them to library options. */
+export function backupOptions(
+  flags: BackupFlags & KeepFlags,
+  data_dir: string,
+): Pick<AgentOptions, 'backup'> {
+  const { backupTo, backupEvery, backupRetain, backupKey, backupPing, restoreIfEmpty } = flags;
+  if (backupTo === undefined) {
+    const others = {
+      '--backup-every': backupEvery,
+      '--backup-retain': backupRetain,
+      '--backup-key': backupKey,
+      '--backup-ping': backupPing,
+      '--restore-if-empty': restoreIfEmpty,
+    };
+    const [other] = Object.entries(others).find(([, value]) => value !== undefined) ?? [];
+    if (other !== undefined) throw new OptionError(`${other}: requires --backup-to`);
+    return {};
+  }
+  const url = storeUrl(backupTo, '--backup-to');
+  for (const path of url.startsWith(sep) ? [data_dir, ...(flags.keep ?? [])] : [])
+    if ((resolveLinks(url) + sep).startsWith(resolveLinks(path) + sep))
+      throw new OptionError(`--backup-to: ${url} is inside ${path}. Choose a directory on another disk`);
+  if (backupPing !== undefined && !(/^https?:\/\//.test(backupPing) && URL.canParse(backupPing)))
+    throw new OptionError('--backup-ping: expected an http:// or https:// URL');
+  return {
+    backup: {
+      url,
+      interval_ms: backupEvery,
+      retain_ms: backupRetain ?? DEFAULT_RETAIN_MS,
+      key_file: backupKey && resolve(backupKey),
+      ping_url: backupPing,
+      replica: flags.keep && replicaCommand(),
+    },
+  };
+}

@@ -1,0 +1,78 @@
+/** `paxosd backup --list`, and `--check` for a continuous backup. */
+import { tmpdir } from 'node:os';
+import { restorableFrom } from '../../backup/continuous/history.js';
+import { infoIfIntact } from '../../backup/continuous/resume.js';
+import { lastTime, readCatalog } from '../../backup/continuous/restore-point.js';
+import { rehearse } from '../../backup/rehearsal.js';
+import { utcText } from '../../server/backup/status.js';
+import { CommandFailure } from '../terminal/failure.js';
+import { print } from '../terminal/print.js';
+import { sizeText } from '../terminal/task.js';
+import { openArchive, withBackup, type SourceFlags } from './backup-source.js';
+import { checkDatabases, hasProgram, replayProgram } from './restore-files.js';
+
+const APP_TIMEOUT_MS = 600_000;
+
+const ORIGINS = {
+  first: 'a new backup',
+  restored: 'a restored cluster',
+  diverged: 'the log differed from the previous timeline',
+  gap: 'GAP before this timeline',
+  damaged: 'the previous timeline was damaged',
+} as const;
+
+export async function listBackup(url: string, flags: SourceFlags): Promise<void> {
+  const archive = await openArchive(url, flags);
+  const { timelines, histories } = await readCatalog(archive);
+  if (histories.length === 0) throw new CommandFailure(`${archive.store.url} contains no continuous backup`);
+  for (const timeline of timelines) {
+    const info = await infoIfIntact(archive, timeline.id);
+    const lines = [
+      `Timeline ${timeline.id} (${info ? ORIGINS[info.reason] : 'DAMAGED: no description'}), ${sizeText(timeline.bytes)}`,
+    ];
+    const own = histories
+      .filter((history) => history.timeline === timeline)
+      .sort((a, b) => a.first - b.first);
+    for (const [i, history] of own.entries()) {
+      const { name, first } = history;
+      const { end: previous = first } = own[i - 1] ?? {};
+      if (previous < first) lines.push(`  GAP: entries ${previous} to ${first - 1} are missing`);
+      const from_ms = restorableFrom(history);
+      const period =
+        from_ms === undefined ? 'NOT restorable: no snapshot' : `restorable from ${utcText(from_ms)}`;
+      const branch = name === timeline.id ? '' : ` (--timeline ${name})`;
+      lines.push(`  ${period}, last write ${utcText(lastTime(history))}${branch}`);
+    }
+    if (own.length === 0) lines.push('  NOT restorable: its first upload has not finished');
+    const verified_ms = Math.max(0, ...timeline.verified.map(({ time_ms }) => time_ms));
+    lines.push(verified_ms === 0 ? '  not verified yet' : `  verified ${utcText(verified_ms)}`);
+    print(`${lines.join('\n')}\n`);
+  }
+}
+
+/** Restores into a temporary directory. */
+export function checkBackup(url: string, flags: SourceFlags & { readonly app?: string }): Promise<void> {
+  const report = (line: string): void => print(`${line}\n`);
+  return withBackup(url, flags, tmpdir(), report, async (backup) => {
+    const { app } = flags;
+    if (hasProgram(backup)) report(await checkDatabases(await replayProgram(backup), backup.scratch));
+    else if (app !== undefined) {
+      const options = {
+        backup: backup.source,
+        app,
+        against: app,
+        timeout_ms: APP_TIMEOUT_MS,
+        log: () => undefined,
+      };
+      const { compared, first } = await rehearse(options);
+      if (first !== undefined)
+        throw new CommandFailure(
+          `two replays differ at entry ${first.entry}: the application is not deterministic`,
+        );
+      report(`The application replayed ${compared.toLocaleString('en')} requests.`);
+    }
+    report(
+      `The backup is restorable, with all entries below ${backup.source.state.learner.committed.toLocaleString('en')}.`,
+    );
+  });
+}

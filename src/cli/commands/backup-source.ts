@@ -1,0 +1,119 @@
+/** Opens a one-off or continuous backup for `restore`, `backup --check` and `start --restore-if-empty`. */
+import { existsSync } from 'node:fs';
+import { mkdir, mkdtemp, rm } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
+import { removeOnSignal } from '../../backup/cleanup-on-signal.js';
+import { Archive } from '../../backup/continuous/archive.js';
+import { download } from '../../backup/continuous/download.js';
+import { chooseRestorePoint, readCatalog } from '../../backup/continuous/restore-point.js';
+import { readRecoverySource, type RecoverySource } from '../../backup/recovery-source.js';
+import { OptionError } from '../../index.js';
+import { SCRATCH_PREFIX } from '../../backup/new-directory.js';
+import { identityPath } from '../../journal/segment.js';
+import { utcText } from '../../server/backup/status.js';
+import { standardError } from '../../server/common/output.js';
+import { storeUrl } from '../arguments/backup-flags.js';
+import { CommandFailure } from '../terminal/failure.js';
+import { barOn, linesIn, ProgressWatch } from '../terminal/progress.js';
+import { canDraw, columnsOfTerminal } from '../terminal/terminal.js';
+
+export interface SourceFlags {
+  readonly at?: number;
+  readonly timeline?: string;
+  readonly backupKey?: string | undefined;
+}
+
+export interface OpenBackup {
+  readonly source: RecoverySource;
+  /** The timeline, if the backup is continuous. */
+  readonly timeline: string | undefined;
+  /** A temporary directory. */
+  readonly scratch: string;
+  readonly progress: ProgressWatch;
+}
+
+/** A restore retries longer than the uploader, because a failure discards its work. */
+const RETRY_DELAYS_MS = [100, 500, 1_000, 2_000, 4_000, 8_000, 15_000];
+
+export function isOneOffBackup(text: string): boolean {
+  return existsSync(identityPath(text));
+}
+
+export function openArchive(text: string, { backupKey }: SourceFlags): Promise<Archive> {
+  const url = storeUrl(text, 'the backup');
+  if (!url.startsWith('s3:') && !existsSync(url))
+    throw new CommandFailure(`${text} does not exist; create a backup with "paxosd backup" or --backup-to`);
+  return Archive.open(url, backupKey, RETRY_DELAYS_MS);
+}
+
+/** Calls `use` with a local copy of the backup. Temporary files are created in `parent`, and removed. */
+export async function withBackup<T>(
+  text: string,
+  flags: SourceFlags,
+  parent: string,
+  report: (line: string) => void,
+  use: (backup: OpenBackup) => Promise<T>,
+): Promise<T> {
+  const is_one_off = isOneOffBackup(text);
+  if (is_one_off && (flags.at ?? flags.timeline ?? flags.backupKey) !== undefined)
+    throw new OptionError(
+      `--at, --timeline and --backup-key need a continuous backup, but ${text} is a single copy`,
+    );
+  const archive = is_one_off ? undefined : await openArchive(text, flags);
+  const lines = linesIn((_level, _code, line) => standardError.write(`paxosd: ${line}\n`));
+  const progress = new ProgressWatch(canDraw() ? barOn(standardError, columnsOfTerminal) : lines);
+  await mkdir(parent, { recursive: true });
+  const scratch = await mkdtemp(join(resolve(parent), SCRATCH_PREFIX));
+  const cancelCleanup = removeOnSignal(scratch);
+  try {
+    const directory = archive === undefined ? text : join(scratch, 'backup');
+    const timeline = archive && (await fetchInto(archive, directory, flags, { report, progress }));
+    const source = await readRecoverySource(directory, (done, total) =>
+      progress.update({ what: 'checking the backup', unit: 'bytes', done, total }),
+    );
+    progress.end();
+    try {
+      if (source.identity.is_backup !== true)
+        throw new CommandFailure(`${text} is a data directory, not a backup; see "paxosd recover --help"`);
+      return await use({ source, timeline, scratch, progress });
+    } finally {
+      await source.close();
+    }
+  } finally {
+    progress.stop();
+    await rm(scratch, { recursive: true, force: true });
+    cancelCleanup();
+  }
+}
+
+/** The location of temporary files for a new data directory, which may be a mount point. */
+export function scratchParent(data_dir: string): string {
+  return existsSync(data_dir) ? data_dir : dirname(resolve(data_dir));
+}
+
+async function fetchInto(
+  archive: Archive,
+  directory: string,
+  { at: at_ms, timeline: name }: SourceFlags,
+  { report, progress }: { readonly report: (line: string) => void; readonly progress: ProgressWatch },
+): Promise<string> {
+  if (at_ms !== undefined) report(`Restoring the state at ${utcText(at_ms)}.`);
+  const catalog = await readCatalog(archive);
+  const { history, end, last_ms } = await chooseRestorePoint(archive, catalog, { at_ms, name });
+  report(`Using timeline ${history.name} up to ${utcText(last_ms)}.`);
+  const { ancestors } = await archive.info(history.timeline.id);
+  const isUnrelated = ({ id }: { readonly id: string }): boolean =>
+    id < history.timeline.id && !ancestors.includes(id);
+  if (name === undefined && catalog.histories.some(({ timeline }) => isUnrelated(timeline)))
+    report(
+      'The backup also has earlier timelines that this one does not continue; see "paxosd backup --list".',
+    );
+  await download(archive, directory, {
+    history,
+    end,
+    onProgress: (done, total) =>
+      progress.update({ what: 'downloading the backup', unit: 'bytes', done, total }),
+    onSkipped: ({ message }) => report(`Warning: ${message}. Replaying from an earlier state instead.`),
+  });
+  return history.timeline.id;
+}

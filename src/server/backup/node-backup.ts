@@ -1,0 +1,383 @@
+import { createHash } from 'node:crypto';
+import { statfsSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { noRequests, type Operation } from '../../backup/store/object-store.js';
+import { describeError } from '../../common/errors.js';
+import { printable, type Log } from '../../common/logging.js';
+import { servesReads } from '../../core/clients/reads.js';
+import { knownLeader } from '../../core/liveness/election.js';
+import type { Decree } from '../../core/types/decree.js';
+import { entry as entryOf, type AgentIndex, type Entry } from '../../core/types/ids.js';
+import { memberAt } from '../../core/types/membership.js';
+import {
+  MessageType,
+  type ClientConnectRequest,
+  type ClientRequest,
+  type Greeting,
+} from '../../core/types/message.js';
+import type { Journal } from '../../journal/journal.js';
+import { UploadLag } from './lag.js';
+import { readBackupNote, writeBackupNote, type BackupNote } from './note.js';
+import type { BackupOptions } from '../common/backup-options.js';
+import type { BackupProgress, UploaderReport } from './protocol.js';
+import { DAY_MS, spanText, TIMELINE_PROBLEMS, type BackupProblem, type BackupStatus } from './status.js';
+import { timestampEntry } from './timestamp.js';
+import { uploadSource, type UploadSourceOptions } from './upload-source.js';
+import { UploaderProcess } from './uploader-process.js';
+
+const TICK_MS = 100;
+/** A timestamp precedes a write if the last one is this old. This is the accuracy of `restore --at`. */
+const TIMESTAMP_MS = 10;
+const SINGLE_INTERVAL_MS = 1_000;
+const CLUSTER_INTERVAL_MS = 10_000;
+/** The delay after a failure doubles between these bounds. */
+const RETRY_MIN_MS = 500;
+const RETRY_MAX_MS = 30_000;
+/** The uploader outlives its leader's term by this time, because a change of voters starts a new term. */
+const LINGER_MS = 3_000;
+const LAST_UPLOAD_MS = 10_000;
+const MAX_LAG_MS = 5 * 60_000;
+const MAX_UNVERIFIED_MS = 2 * DAY_MS;
+const PING_MS = 60_000;
+/** Limits of the log that is retained for the backup. */
+const MAX_RETAINED_BYTES = 2 ** 30;
+const MIN_FREE_SHARE = 0.1;
+/** An error must fit into a greeting. */
+const MAX_ERROR_LENGTH = 400;
+
+const NO_PROGRESS: BackupProgress = {
+  timeline: '',
+  reason: '',
+  started_ms: 0,
+  uploaded: 0,
+  needed: 0,
+  from_ms: 0,
+  verified_ms: 0,
+};
+
+export interface NodeBackupOptions extends UploadSourceOptions {
+  readonly journal: Pick<Journal, 'bytesSince'>;
+  readonly now_ms: () => number;
+  readonly log: Log;
+}
+
+/**
+ * A node's part in the continuous backup (docs/explanation/continuous-backup.md). The leader logs timestamps
+ * and runs the uploader. Every node measures the lag and retains the log that is not uploaded.
+ */
+export class NodeBackup {
+  readonly #node: NodeBackupOptions;
+  readonly #settings: BackupOptions | undefined;
+  /** A digest of the URL, by which members detect different settings. */
+  readonly #target: string;
+  readonly #lag = new UploadLag();
+  readonly #requests = noRequests();
+  readonly #listeners = new Set<(uploaded: Entry) => void>();
+  /** The members that were started with another URL or none. */
+  readonly #differing = new Set<AgentIndex>();
+  #note: BackupNote = {};
+  #noting: Promise<void> = Promise.resolve();
+  #progress = NO_PROGRESS;
+  #error = '';
+  #logged: readonly string[] = [];
+  #uploader: UploaderProcess | undefined;
+  #timer: NodeJS.Timeout | undefined;
+  #is_uploading = false;
+  #is_urgent = false;
+  #is_stopping = false;
+  #failures = 0;
+  #retry_ms = 0;
+  #upload_ms = -Infinity;
+  #led_ms = 0;
+  #stamped_ms = -Infinity;
+  #pinged_ms = -Infinity;
+
+  constructor(node: NodeBackupOptions) {
+    this.#node = node;
+    this.#settings = node.options.backup;
+    this.#target = createHash('sha256')
+      .update(this.#settings?.url ?? '')
+      .digest('hex')
+      .slice(0, 8);
+  }
+
+  /** The store has acknowledged all entries below this one, and can restore them. */
+  get uploaded(): Entry {
+    return entryOf(this.#progress.uploaded);
+  }
+
+  /** Uploads the committed entries now, without waiting for the interval. Only the leader uploads. */
+  flush(): void {
+    this.#is_urgent = true;
+    this.#upload();
+  }
+
+  /** Calls `listener` whenever `uploaded` changes. Returns a function that removes it. */
+  onUploaded(listener: (uploaded: Entry) => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  async open(): Promise<void> {
+    const { options, log } = this.#node;
+    const note = (this.#note = await readBackupNote(options.data_dir));
+    const url = this.#settings?.url;
+    if (url !== undefined) {
+      const is_moved = note.url !== undefined && note.url !== url;
+      this.#setNote(is_moved ? { url, timeline: undefined, was_interrupted: false } : { url });
+    } else if (note.url !== undefined && note.was_interrupted !== true) {
+      log('warn', 'backup-off', `this node was backed up to ${note.url}, but now runs without --backup-to`);
+      this.#setNote({ was_interrupted: true });
+    }
+    await this.#noting;
+  }
+
+  start(): void {
+    if (this.#settings === undefined) return;
+    this.committed();
+    this.#timer = setInterval(() => this.#tick(), TICK_MS).unref();
+  }
+
+  /** Call when the commit index advances. */
+  committed(): void {
+    if (this.#settings !== undefined)
+      this.#lag.committed(this.#node.state.learner.committed, this.#node.now_ms());
+  }
+
+  /** Returns the entry to log before a client message: `time_entry` if there is one, or else a timestamp. */
+  ahead(message: ClientConnectRequest | ClientRequest, time_entry: Decree | undefined): Decree | undefined {
+    if (this.#settings === undefined || message.type !== MessageType.ClientRequest) return time_entry;
+    const { state, now_ms, time_ms } = this.#node;
+    if (message.request.noset || (message.read === true && servesReads(state))) return time_entry;
+    const at_ms = now_ms();
+    if (time_entry === undefined && at_ms - this.#stamped_ms < TIMESTAMP_MS) return undefined;
+    this.#stamped_ms = at_ms;
+    return time_entry ?? timestampEntry(time_ms());
+  }
+
+  get greeting(): Pick<Greeting, 'backup'> {
+    if (this.#settings === undefined) return {};
+    return { backup: { ...this.#progress, target: this.#target, error: this.#error } };
+  }
+
+  /** Call for each greeting from an accepted member. */
+  greeted(from: AgentIndex, { backup }: Pick<Greeting, 'backup'>): void {
+    if (this.#settings === undefined) return;
+    if (backup?.target === this.#target) this.#differing.delete(from);
+    else this.#differing.add(from);
+    if (from !== knownLeader(this.#node.state)) return;
+    if (backup === undefined) return this.#setNote({ was_interrupted: true });
+    const { target, error, ...progress } = backup;
+    if (target !== this.#target) return;
+    this.#error = error;
+    if (progress.timeline !== '') this.#advance(progress);
+  }
+
+  /** The first entry that compaction must retain; undefined if there is none or it costs too much space. */
+  get needed(): Entry | undefined {
+    if (this.#settings === undefined) return undefined;
+    const { state, journal, options } = this.#node;
+    const needed = entryOf(Math.max(this.#progress.needed, state.learner.first));
+    if (journal.bytesSince(needed) > MAX_RETAINED_BYTES) return undefined;
+    try {
+      const { bavail, blocks } = statfsSync(options.data_dir);
+      return bavail < blocks * MIN_FREE_SHARE ? undefined : needed;
+    } catch {
+      return needed;
+    }
+  }
+
+  get status(): BackupStatus | undefined {
+    if (this.#settings === undefined) return undefined;
+    const { timeline, uploaded, from_ms, verified_ms } = this.#progress;
+    return {
+      url: this.#settings.url,
+      timeline: timeline || null,
+      uploaded,
+      lag_ms: this.#lag.lag_ms(this.#node.now_ms()),
+      restorable_from_at_ms: from_ms || null,
+      verified_at_ms: verified_ms || null,
+      problems: [...this.#problems().values()],
+      requests: { ...this.#requests },
+    };
+  }
+
+  /** Keeps the uploader running after a leadership transfer, because the successor may be stopping too. */
+  beforeStop(): void {
+    this.#is_stopping = true;
+  }
+
+  /** Waits a limited time for the last upload, then ends the uploader. */
+  async stop(): Promise<void> {
+    const { state, now_ms, log } = this.#node;
+    const isPending = (): boolean => this.#is_stopping && this.uploaded < state.learner.committed;
+    const uploads =
+      this.#uploader !== undefined || (this.#timer !== undefined && state.proposer.reign !== undefined);
+    this.#retry_ms = this.#failures = 0;
+    for (const end_ms = now_ms() + LAST_UPLOAD_MS; uploads && isPending() && now_ms() < end_ms;) {
+      this.flush();
+      await new Promise((done) => setTimeout(done, TIMESTAMP_MS));
+    }
+    clearInterval(this.#timer);
+    this.#timer = undefined;
+    if (uploads && isPending())
+      log(
+        'warn',
+        'backup-incomplete',
+        `stopping before the backup has received entry ${this.uploaded} and later`,
+      );
+    await this.#endUploader();
+    await this.#noting;
+  }
+
+  get #interval_ms(): number {
+    const is_single = this.#node.state.learner.membership.voters.length === 1;
+    return this.#settings?.interval_ms ?? (is_single ? SINGLE_INTERVAL_MS : CLUSTER_INTERVAL_MS);
+  }
+
+  #tick(): void {
+    const now_ms = this.#node.now_ms();
+    if (this.#node.state.proposer.reign !== undefined) this.#led_ms = now_ms;
+    else if (now_ms - this.#led_ms > LINGER_MS && !this.#is_stopping) void this.#endUploader();
+    this.#upload();
+    this.#logProblems();
+    this.#ping(now_ms);
+  }
+
+  #upload(): void {
+    const { state } = this.#node;
+    const now_ms = this.#node.now_ms();
+    if (this.#timer === undefined || this.#is_uploading || now_ms < this.#retry_ms) return;
+    const is_due = this.#is_urgent || now_ms - this.#upload_ms >= this.#interval_ms;
+    const is_new = this.#uploader === undefined;
+    if (!is_new && this.#failures === 0 && !(is_due && this.uploaded < state.learner.committed)) return;
+    if (is_new && state.proposer.reign !== undefined) this.#startUploader();
+    if (this.#uploader === undefined) return;
+    this.#is_uploading = true;
+    this.#is_urgent = false;
+    this.#upload_ms = now_ms;
+    this.#uploader.upload();
+  }
+
+  #startUploader(): void {
+    if (this.#settings === undefined) return;
+    const settings = { ...this.#settings, data_dir: resolve(this.#node.options.data_dir) };
+    const onExit = (cause: string): void => {
+      this.#uploader = undefined;
+      this.#error = cause;
+      this.#finish(true);
+    };
+    let counted = noRequests();
+    const onReport = ({ progress, error, requests, outcome }: UploaderReport): void => {
+      for (const name of Object.keys(requests) as Operation[])
+        this.#requests[name] += requests[name] - counted[name];
+      counted = requests;
+      if (error !== '' || progress !== undefined) this.#error = printable(error, MAX_ERROR_LENGTH);
+      if (progress !== undefined) this.#advance(progress);
+      if (outcome !== undefined) this.#finish(outcome === 'failed');
+    };
+    try {
+      const source = uploadSource(this.#node, () => this.#note);
+      this.#uploader = new UploaderProcess(settings, source, { onReport, onExit });
+    } catch (error) {
+      onExit(`the uploader process could not start: ${describeError(error)}`);
+    }
+  }
+
+  async #endUploader(): Promise<void> {
+    const uploader = this.#uploader;
+    this.#uploader = undefined;
+    this.#is_uploading = false;
+    await uploader?.stop();
+  }
+
+  #finish(has_failed: boolean): void {
+    this.#is_uploading = false;
+    if (has_failed)
+      this.#retry_ms = this.#node.now_ms() + Math.min(RETRY_MAX_MS, RETRY_MIN_MS * 2 ** this.#failures);
+    this.#failures = has_failed ? this.#failures + 1 : 0;
+    this.#upload();
+  }
+
+  #advance(progress: BackupProgress): void {
+    const before = this.#progress;
+    const { timeline, uploaded, reason } = (this.#progress = progress);
+    if (timeline !== this.#note.timeline) this.#setNote({ timeline, was_interrupted: false });
+    if (timeline !== before.timeline)
+      this.#node.log('info', 'backup-timeline', `backing up to timeline ${timeline}`, { reason, uploaded });
+    if (uploaded === before.uploaded) return;
+    this.#lag.uploaded(uploaded);
+    this.committed();
+    for (const listener of this.#listeners) listener(this.uploaded);
+  }
+
+  #setNote(change: BackupNote): void {
+    const { options, log } = this.#node;
+    const note = { ...this.#note, ...change };
+    if (JSON.stringify(note) === JSON.stringify(this.#note)) return;
+    this.#note = note;
+    this.#noting = this.#noting
+      .then(() => writeBackupNote(options.data_dir, note))
+      .catch((error: unknown) => log('warn', 'backup-problem', describeError(error)));
+  }
+
+  /** The current problems, by a key that stays the same while a problem lasts. */
+  #problems(): Map<string, BackupProblem> {
+    const { state, now_ms, time_ms } = this.#node;
+    const { reason, started_ms, verified_ms } = this.#progress;
+    const found = new Map<string, BackupProblem>();
+    if (this.#error !== '')
+      found.set(this.#error.split(':')[0] ?? '', {
+        text: `The backup is failing: ${this.#error}.`,
+        advice: 'The service continues, and the leader retries.',
+      });
+    const lag_ms = this.#lag.lag_ms(now_ms());
+    if (lag_ms > Math.max(MAX_LAG_MS, 2 * this.#interval_ms))
+      found.set('lag', {
+        text: `The backup is ${spanText(lag_ms)} behind.`,
+        advice: "Check the store, and the leader's log and network.",
+      });
+    const unverified_ms = started_ms === 0 ? 0 : time_ms() - (verified_ms || started_ms);
+    if (unverified_ms > MAX_UNVERIFIED_MS)
+      found.set('unverified', {
+        text: `The backup has not been verified for ${spanText(unverified_ms)}.`,
+        advice: 'Old objects are not deleted meanwhile. Run "paxosd backup --check".',
+      });
+    const restart = TIMELINE_PROBLEMS[reason];
+    if (restart !== undefined && time_ms() - started_ms < DAY_MS) found.set(reason, restart);
+    for (const peer of this.#differing)
+      if ((memberAt(state.learner.membership, peer)?.role ?? 'gone') !== 'gone')
+        found.set(`member ${peer}`, {
+          text: `Node ${peer + 1} has a different --backup-to, or none.`,
+          advice: 'This backup stops while that node leads. Start all nodes with the same backup flags.',
+        });
+    return found;
+  }
+
+  #logProblems(): void {
+    const { log } = this.#node;
+    const problems = this.#problems();
+    for (const [key, { text, advice }] of problems)
+      if (!this.#logged.includes(key)) log('warn', 'backup-problem', `${text} ${advice}`);
+    if (problems.size === 0 && this.#logged.length > 0)
+      log('info', 'backup-healthy', 'the backup is healthy again');
+    this.#logged = [...problems.keys()];
+  }
+
+  #ping(now_ms: number): void {
+    const url = this.#settings?.ping_url;
+    const is_healthy =
+      this.#uploader !== undefined && this.#progress.timeline !== '' && this.#logged.length === 0;
+    if (url === undefined || !is_healthy || now_ms - this.#pinged_ms < PING_MS) return;
+    this.#pinged_ms = now_ms;
+    // The URL usually contains a secret, so it is never logged.
+    const warn = (cause: string): void =>
+      this.#node.log('warn', 'backup-ping', `cannot request --backup-ping: ${cause}`);
+    fetch(url, { signal: AbortSignal.timeout(LAST_UPLOAD_MS), redirect: 'manual' })
+      .then(async (response) => {
+        await response.body?.cancel();
+        if (!response.ok) warn(`HTTP ${response.status}`);
+      })
+      .catch(() => warn('no response'));
+  }
+}

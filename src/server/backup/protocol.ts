@@ -1,0 +1,97 @@
+/** The interface between a node and its uploader process (docs/explanation/continuous-backup.md). */
+import type { RequestCounts } from '../../backup/store/object-store.js';
+import type { Predecessor } from '../../journal/identity.js';
+import type { BackupOptions } from '../common/backup-options.js';
+
+/** The facts about a cluster that a restore needs in addition to its log. */
+export interface ClusterFacts {
+  /** The `members` of its greetings, which distinguish it from a restored cluster. */
+  readonly origin: string;
+  readonly agents: readonly string[];
+  readonly cluster?: string | undefined;
+  readonly before: readonly Predecessor[];
+  /** In the form of `writeMembership`. */
+  readonly membership: object;
+  readonly round: number;
+  readonly has_key: boolean;
+  readonly has_program: boolean;
+}
+
+export interface LogState {
+  /** The first entry that is not compacted. */
+  readonly first: number;
+  readonly committed: number;
+  /** The cluster's clock. */
+  readonly time_ms: number;
+  /** The entry from which the active application version must start. Earlier snapshots do not suit it. */
+  readonly version_from: number;
+  /** The timeline that this node last saw in use, or was restored from. */
+  readonly timeline: string | undefined;
+  /** Whether entries were logged without timestamps since then. */
+  readonly was_interrupted: boolean;
+}
+
+export interface LocalSnapshot {
+  readonly name: string;
+  readonly entry: number;
+}
+
+/** The calls that the uploader makes to its node. */
+export interface UploadSource {
+  state(): Promise<LogState>;
+  cluster(): Promise<ClusterFacts>;
+  /** Returns one batch of chosen entries in [`first`, `end`) as LogResponse lines. */
+  read(first: number, end: number): Promise<Uint8Array>;
+  /** Logs a unique entry and resolves when it is chosen, which proves that this node's log is current. */
+  barrier(): Promise<void>;
+  /** Returns the newest snapshot later than `after`. With `may_save`, saves one if there is none. */
+  snapshot(after: number, may_save: boolean): Promise<LocalSnapshot | undefined>;
+  /** Protects a snapshot from deletion for some minutes. */
+  hold(entry: number): Promise<void>;
+}
+
+/** The reason why a timeline was started. */
+export type TimelineReason = 'first' | 'restored' | 'diverged' | 'gap' | 'damaged';
+
+/** The state of the backup in the store. */
+export interface BackupProgress {
+  readonly timeline: string;
+  readonly reason: string;
+  readonly started_ms: number;
+  /** The store has acknowledged all entries below this one. */
+  readonly uploaded: number;
+  /** The next leader needs the log from this entry to resume the timeline. */
+  readonly needed: number;
+  /** The earliest restorable time. */
+  readonly from_ms: number;
+  /** The time of the last verification; 0 if there was none. */
+  readonly verified_ms: number;
+}
+
+export interface UploaderSettings extends BackupOptions {
+  readonly data_dir: string;
+}
+
+export type NodeMessage =
+  | { readonly type: 'start'; readonly settings: UploaderSettings }
+  | { readonly type: 'upload' }
+  | { readonly type: 'result'; readonly id: number; readonly value?: unknown; readonly error?: string };
+
+export interface UploaderReport {
+  readonly type: 'report';
+  readonly progress: BackupProgress | undefined;
+  /** The cause of the last failure; empty once the operation has succeeded. */
+  readonly error: string;
+  readonly requests: RequestCounts;
+  /** Present if this report completes an `upload` message. */
+  readonly outcome?: 'uploaded' | 'failed' | undefined;
+}
+
+export type UploaderMessage =
+  | UploaderReport
+  | {
+      readonly type: 'call';
+      readonly id: number;
+      readonly name: keyof UploadSource;
+      readonly args: unknown[];
+    };

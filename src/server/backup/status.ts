@@ -1,0 +1,66 @@
+import type { RequestCounts } from '../../backup/store/object-store.js';
+
+/** The state of the continuous backup, as one node sees it. Times ending in `_at_ms` are Unix times. */
+export interface BackupStatus {
+  readonly url: string;
+  /** Null until the leader has reported the state of the store. */
+  readonly timeline: string | null;
+  /** The store has acknowledged all entries below this one. */
+  readonly uploaded: number;
+  /** The age of the oldest chosen entry that the store has not acknowledged. */
+  readonly lag_ms: number;
+  readonly restorable_from_at_ms: number | null;
+  readonly verified_at_ms: number | null;
+  /** Each problem with its remedy. The backup is healthy if there is none. */
+  readonly problems: readonly BackupProblem[];
+  /** Requests sent by this node since it started. */
+  readonly requests: Readonly<RequestCounts>;
+}
+
+export interface BackupProblem {
+  readonly text: string;
+  readonly advice: string;
+}
+
+export const DAY_MS = 24 * 3_600_000;
+
+/** Formats a duration in its largest useful unit. */
+export function spanText(ms: number): string {
+  const s = Math.max(0, Math.round(ms / 1000));
+  if (s < 120) return `${s} s`;
+  if (s < 7_200) return `${Math.round(s / 60)} min`;
+  return ms < 2 * DAY_MS ? `${Math.round(s / 3_600)} h` : `${Math.round(ms / DAY_MS)} days`;
+}
+
+/** Formats a time in a form that `--at` accepts. */
+export function utcText(time_ms: number): string {
+  return `${new Date(time_ms).toISOString().slice(0, -1).replace('T', ' ')} UTC`;
+}
+
+/** The summary for `paxosd status` and the status page. */
+export function backupText(status: BackupStatus, now_ms: number): string {
+  const { url, lag_ms, restorable_from_at_ms: from_ms, verified_at_ms: verified_ms, requests } = status;
+  return [
+    `Backup to ${url}: ${lag_ms === 0 ? 'up to date' : `${spanText(Math.max(lag_ms, 1000))} behind`}.`,
+    from_ms === null ? 'Not restorable yet.' : `Restorable from ${utcText(from_ms)}.`,
+    verified_ms === null ? 'Not verified yet.' : `Verified ${spanText(now_ms - verified_ms)} ago.`,
+    `${requests.put.toLocaleString('en')} PUTs by this node.`,
+  ].join(' ');
+}
+
+/** The problem to report during the first day of a timeline that was started for this reason. */
+export const TIMELINE_PROBLEMS: Readonly<Record<string, BackupProblem | undefined>> = {
+  diverged: {
+    text: "The backup differed from this cluster's log, so a new timeline was started.",
+    advice:
+      'A disk was rolled back, or a copy of this cluster uses the same URL. See "paxosd backup --list".',
+  },
+  gap: {
+    text: 'The backup has a gap, because it was interrupted for too long or was switched off.',
+    advice: 'A new timeline was started. "paxosd backup --list" shows the restorable periods.',
+  },
+  damaged: {
+    text: 'The backup had missing or damaged objects, so a new timeline was started.',
+    advice: 'Check for lifecycle rules and other clients that delete objects. See "paxosd backup --list".',
+  },
+};

@@ -1,0 +1,20 @@
+import { NO_REQUEST, type Decree } from '../../core/types/decree.js';
+import { NO_CLIENT } from '../../core/types/ids.js';
+import { systemEntryOf } from '../../core/types/system-entry.js';
+import { textOf } from '../../core/types/value.js';
+
+/**
+ * A log entry that records the time for point-in-time restore (spec.md, "Backup timestamps"). It has no
+ * session, so every release skips it. A time entry is not used instead, because the first one also enables
+ * alarms and calls for all later entries.
+ */
+export function timestampEntry(time_ms: number, nonce?: string): Decree {
+  return { ...NO_REQUEST, value: JSON.stringify({ backup_ms: time_ms, nonce }) };
+}
+
+/** Returns the time in a timestamp or a system entry; undefined for any other entry. */
+export function timestampOf(decree: Decree): number | undefined {
+  if (decree.id !== NO_CLIENT || decree.no !== 0 || decree.noset) return undefined;
+  const digits = /^\{"backup_ms":(\d{1,15})[,}]/.exec(textOf(decree.value))?.[1];
+  return digits === undefined ? systemEntryOf(decree)?.time_ms : Number(digits);
+}

@@ -1,0 +1,85 @@
+import { setTimeout } from 'node:timers/promises';
+import type { AgentState } from '../../core/state/state.js';
+import { formatAddress } from '../../core/types/address.js';
+import { sameDecree, type Decree } from '../../core/types/decree.js';
+import type { Event } from '../../core/types/event.js';
+import { entry as entryOf } from '../../core/types/ids.js';
+import { writeMembership } from '../../core/types/membership.js';
+import type { Identity } from '../../journal/identity.js';
+import type { AppSource } from '../../net/log/app-stream.js';
+import { listOf } from '../common/member-lists.js';
+import type { AgentOptions } from '../common/options.js';
+import { drawHex } from '../common/platform.js';
+import type { NodeSnapshots } from '../snapshots/node-snapshots.js';
+import type { BackupNote } from './note.js';
+import type { UploadSource } from './protocol.js';
+import { timestampEntry } from './timestamp.js';
+
+/** Small enough that one read does not delay clients. */
+const READ_ENTRIES = 1024;
+const READ_BYTES = 256 * 1024;
+
+const BARRIER_POLL_MS = 10;
+const BARRIER_TIMEOUT_MS = 5_000;
+
+export interface UploadSourceOptions {
+  readonly options: AgentOptions;
+  readonly state: AgentState;
+  readonly identity: Identity;
+  readonly entries: Pick<AppSource, 'readLines'>;
+  readonly snapshots: Pick<NodeSnapshots, 'forBackup' | 'hold'>;
+  readonly dispatch: (event: Event) => void;
+  readonly time_ms: () => number;
+}
+
+/** Serves the uploader's calls from a running node. */
+export function uploadSource(node: UploadSourceOptions, note: () => BackupNote): UploadSource {
+  const { options, state, identity, entries, snapshots } = node;
+  const { learner } = state;
+  return {
+    state: () =>
+      Promise.resolve({
+        first: learner.first,
+        committed: learner.committed,
+        time_ms: node.time_ms(),
+        version_from: learner.deciding?.from ?? 0,
+        timeline: note().timeline,
+        was_interrupted: note().was_interrupted === true,
+      }),
+    cluster: () =>
+      Promise.resolve({
+        origin: listOf(state.config),
+        agents: identity.agents.map(formatAddress),
+        cluster: identity.cluster,
+        before: identity.before ?? [],
+        membership: writeMembership(learner.membership),
+        round: Math.max(state.seen, state.proposer.used, 0),
+        has_key: options.key !== undefined,
+        has_program: options.backup?.replica !== undefined,
+      }),
+    read: async (first, end) => {
+      if (first < learner.first || end > learner.committed)
+        throw new Error(`cannot read entries ${first} to ${end - 1}: they are not in this node's log`);
+      const limit = { entries: Math.min(end - first, READ_ENTRIES), bytes: READ_BYTES };
+      return (await entries.readLines(entryOf(first), limit)).bytes;
+    },
+    barrier: () => logAndAwait(node, timestampEntry(node.time_ms(), drawHex(8))),
+    snapshot: (after, may_save) => snapshots.forBackup(entryOf(after), may_save),
+    hold: (entry) => Promise.resolve(snapshots.hold(entryOf(entry))),
+  };
+}
+
+async function logAndAwait({ state, dispatch }: UploadSourceOptions, decree: Decree): Promise<void> {
+  const { learner, proposer } = state;
+  let next: number = learner.committed;
+  if (proposer.reign === undefined) throw new Error('cannot log a timestamp: this node is not the leader');
+  dispatch({ type: 'say', decree });
+  for (let waited_ms = 0; waited_ms < BARRIER_TIMEOUT_MS; waited_ms += BARRIER_POLL_MS) {
+    await setTimeout(BARRIER_POLL_MS, undefined, { ref: false });
+    for (; next < learner.committed; next++) {
+      const chosen = learner.chosen.get(entryOf(next));
+      if (chosen !== undefined && sameDecree(chosen, decree)) return;
+    }
+  }
+  throw new Error('cannot log a timestamp: the cluster is not committing entries');
+}

@@ -1,0 +1,14 @@
+export interface BackupOptions {
+  /** The canonical URL of the store. */
+  readonly url: string;
+  /** Interval between uploads. Default: 1 s with one voter, otherwise 10 s. */
+  readonly interval_ms?: number | undefined;
+  /** The period that must stay restorable; Infinity to delete nothing. */
+  readonly retain_ms: number;
+  /** Path of the encryption key. */
+  readonly key_file?: string | undefined;
+  /** A URL that the leader requests every minute while the backup is healthy. */
+  readonly ping_url?: string | undefined;
+  /** With a managed program: the replica's command without its directory, which verification replays. */
+  readonly replica?: string | undefined;
+}

@@ -1,0 +1,290 @@
+import { expect } from 'chai';
+import { once } from 'node:events';
+import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+
+import type { BackupStatus } from '../../src/server/backup/status.js';
+import { itIfEvery } from '../faults/support/mode.js';
+import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
+import { freePorts, LOOPBACK } from '../support/cluster-ports.js';
+import type { Cluster, TestNode } from '../support/cluster.js';
+import { describeWithMinio, Minio, S3_ENV } from '../support/minio.js';
+import { eventually, paxosd, PROJECT, runToEnd } from '../support/process.js';
+import { SeededRandom } from '../support/random.js';
+
+const NOTES = await readFile(`${PROJECT}examples/notes/notes.py`, 'utf8');
+const KILLS = Number(process.env['BACKUP_KILLS'] ?? 3);
+/** The accuracy of `--at`. */
+const ACCURACY_MS = 10;
+
+async function succeed(...words: readonly string[]): Promise<string> {
+  const { code, stdout, stderr } = await runToEnd(paxosd(...words), { env: S3_ENV });
+  expect(code, `${words.join(' ')}: ${stdout}${stderr}`).to.equal(0);
+  return stdout;
+}
+
+async function backupOf(
+  node: TestNode,
+  what: string,
+  test: (backup: BackupStatus) => boolean,
+): Promise<BackupStatus> {
+  return (await node.until(what, ({ backup }) => backup !== undefined && test(backup))).backup!;
+}
+
+const caughtUp = (node: TestNode): Promise<BackupStatus> =>
+  backupOf(node, 'an upload', ({ timeline, lag_ms }) => timeline !== null && lag_ms === 0);
+
+/** Returns a time that separates the writes before the call from those after it. */
+async function separator(): Promise<string> {
+  const at_ms = Date.now() + 2 * ACCURACY_MS;
+  await eventually('the clock', () => Date.now() > at_ms + 2 * ACCURACY_MS || undefined);
+  return new Date(at_ms).toISOString();
+}
+
+/** Installs the notes example for one node. Returns its flags and its URL. */
+async function installNotes(cluster: Cluster, name: string): Promise<{ flags: string[]; url: string }> {
+  const [front, port] = await freePorts(2);
+  const program = `import os\nopen("environment", "w").write(str(os.environ))\n${NOTES.replace('"data.db"', `"${name}.db"`)}`;
+  await writeFile(join(cluster.folder, `${name}.py`), program);
+  const flags = [
+    '--keep',
+    `${name}.db`,
+    '--front',
+    `${front}=${port}`,
+    '--run',
+    `python3 ${name}.py ${port}`,
+  ];
+  return { flags, url: `http://${LOOPBACK}:${front}/` };
+}
+
+async function post(url: string, text: string): Promise<true | undefined> {
+  const request = {
+    method: 'POST',
+    body: `text=${text}`,
+    redirect: 'manual',
+    signal: AbortSignal.timeout(20_000),
+  } as const;
+  const response = await fetch(url, request).catch(() => undefined);
+  return response?.status === 303 || undefined;
+}
+
+async function notesIn(file: string): Promise<string[]> {
+  const script = `import sqlite3, sys
+db = sqlite3.connect(sys.argv[1])
+print(*[row[0] for query in ("pragma integrity_check", "select text from notes") for row in db.execute(query)])`;
+  const [check, ...notes] = (await runToEnd(['python3', '-c', script, file])).stdout.trim().split(' ');
+  expect(check).to.equal('ok');
+  return notes;
+}
+
+describeWithMinio('continuous backup of running nodes', function () {
+  this.timeout(TEST_TIMEOUT_MS);
+  const clusters = useClusters();
+  let minio: Minio;
+  before(async () => (minio = await Minio.start()));
+  after(() => minio.stop());
+
+  it('restores a destroyed machine, and a database as of an earlier time', async () => {
+    const proxy = await minio.proxy();
+    const url = minio.url('notes', proxy);
+    const cluster = await clusters({ nodes: 1, starting: [], env: S3_ENV });
+    const node = cluster.nodes[0]!;
+    const key = ['--backup-key', join(cluster.folder, 'backup.key')];
+    await writeFile(key[1]!, 'a-made-up-key-of-sufficient-length');
+    const notes = await installNotes(cluster, 'one');
+    const flags = [...notes.flags, '--backup-to', url, ...key, '--backup-every', '1h'];
+
+    proxy.fault = ({ method }) => (method === 'PUT' ? { status: 403, code: 'AccessDenied' } : undefined);
+    expect((await node.refusal(...flags)).text).to.match(/--backup-to: cannot put .* AccessDenied/);
+    proxy.fault = () => undefined;
+    await node.start(...flags);
+    await eventually('a write', () => post(notes.url, 'before'));
+    await backupOf(node, 'a timeline', ({ timeline }) => timeline !== null);
+    const at = await separator();
+    expect(await post(notes.url, 'after')).to.equal(true);
+    // The interval is an hour, so only the upload at shutdown can include these writes.
+    await node.process.end('SIGTERM');
+    const { PAXOSD_S3_SECRET_ACCESS_KEY: secret } = S3_ENV;
+    expect((await readFile(join(cluster.folder, 'environment'), 'utf8')) + node.output).to.not.include(
+      secret,
+    );
+
+    let count = 0;
+    const faults = [
+      'truncate',
+      undefined,
+      'drop-request',
+      undefined,
+      { status: 503, code: 'SlowDown' },
+      undefined,
+    ] as const;
+    proxy.fault = () => faults[count++];
+    const file = join(cluster.folder, 'past.db');
+    expect(await succeed('restore', url, ...key, '--at', at, '--database', file)).to.include(
+      at.slice(11, -1),
+    );
+    expect(await notesIn(file)).to.deep.equal(['before']);
+
+    for (const name of await readdir(cluster.folder))
+      if (name === '0' || name.startsWith('one.db'))
+        await rm(join(cluster.folder, name), { recursive: true });
+    await node.start(...flags, '--restore-if-empty', '--listen', node.name);
+    await eventually('a write', () => post(notes.url, 'restored'));
+    expect(await (await fetch(notes.url)).text()).to.match(/restored.*after.*before/s);
+  });
+
+  itIfEvery('verifies a program by replaying it, reports its health, and checks it on request', async () => {
+    const monitor = createServer((_request, response) => response.end());
+    const pinged = once(monitor.listen(0, LOOPBACK).unref(), 'request');
+    await once(monitor, 'listening');
+    const url = minio.url('verified');
+    const cluster = await clusters({ nodes: 1, starting: [], env: S3_ENV });
+    const node = cluster.nodes[0]!;
+    const notes = await installNotes(cluster, 'one');
+    const ping = `http://${LOOPBACK}:${(monitor.address() as AddressInfo).port}/`;
+    await node.start(
+      ...notes.flags,
+      '--backup-to',
+      url,
+      '--backup-ping',
+      ping,
+      '--snapshot-log-bytes',
+      '20000',
+    );
+    for (let i = 0; i < 40; i++) await eventually('a write', () => post(notes.url, `n${i}`));
+    const { problems } = await backupOf(
+      node,
+      'a verification',
+      (one) => one.verified_at_ms !== null || one.problems.length > 0,
+    );
+    expect(problems).to.deep.equal([]);
+    await pinged;
+    monitor.close();
+    expect(await succeed('status', node.http_port)).to.match(
+      /Backup to s3:.*Restorable from 2.*Verified \d+ s ago/,
+    );
+    expect(await succeed('backup', '--list', url)).to.match(/restorable from .*\n {2}verified 2/);
+    expect(await succeed('backup', '--check', url)).to.include('1 of 1 databases passed');
+    const copy = join(cluster.folder, 'copy');
+    await succeed('backup', copy, '--ask', node.name);
+    await succeed('restore', copy, '--database', `${copy}.db`);
+    expect(await notesIn(`${copy}.db`)).to.have.length(40);
+
+    // An empty cluster must not take the place of the backup.
+    const other = await cluster.another();
+    await succeed('init', '--listen', other.name, '--data-dir', other.directory);
+    expect((await other.refusal('--backup-to', url)).text).to.include('is a new, empty cluster');
+  });
+
+  itIfEvery('serves and retains its log on every node while the store fails, then catches up', async () => {
+    const proxy = await minio.proxy();
+    const url = minio.url('outage', proxy);
+    const flags = [
+      '--backup-to',
+      url,
+      '--backup-every',
+      '100ms',
+      '--snapshot-log-bytes',
+      '4096',
+      '--app-on',
+      'all',
+    ];
+    const cluster = await clusters({ nodes: 3, app: 'kvapp', flags, env: S3_ENV });
+    const { leader, follower } = await cluster.roles();
+    const client = cluster.client();
+    const set = (i: number): Promise<unknown> =>
+      client.request(JSON.stringify({ op: 'set', key: `k${i}`, value: 'v'.repeat(300) }));
+    await set(0);
+    const { timeline, uploaded } = await caughtUp(leader);
+    proxy.fault = () => ({ status: 400, code: 'ExpiredToken' });
+    for (let i = 1; i < 150; i++) await set(i);
+    const failing = await backupOf(follower, 'an alert', ({ problems }) => problems.length > 0);
+    expect(failing.problems[0]?.text).to.include('ExpiredToken. Renew the credentials');
+    expect(failing.lag_ms).to.be.above(0);
+    expect(JSON.stringify((await follower.get('/cluster')).body)).to.include('The backup is failing');
+    const { snapshots } = (await follower.status())!;
+    expect(snapshots?.kept.length).to.be.at.least(2);
+    expect(snapshots?.log_from).to.be.at.most(uploaded);
+
+    await leader.kill();
+    const successor = await cluster.leader();
+    // A hung request must not count as progress.
+    proxy.fault = () => 'hang';
+    await set(150);
+    expect((await successor.status())?.backup?.lag_ms).to.be.above(0);
+    proxy.fault = () => undefined;
+    await successor.process.end('SIGKILL');
+    await cluster.start([leader, successor]);
+    await set(151);
+    expect(await caughtUp(await cluster.leader())).to.deep.include({ timeline, problems: [] });
+    expect(await succeed('backup', '--check', url, '--app', 'kvapp')).to.match(/replayed \d+ requests/);
+    for (let i = 152; i < 250; i++) await set(i);
+    await follower.until('compaction', (status) => (status.snapshots?.log_from ?? 0) > uploaded);
+  });
+
+  itIfEvery(
+    `restores exactly the acknowledged writes at random times, after ${KILLS} leader kills`,
+    async function (this: Mocha.Context) {
+      this.timeout(TEST_TIMEOUT_MS + KILLS * 30_000);
+      const proxy = await minio.proxy();
+      const random = new SeededRandom(KILLS);
+      const flags = [
+        '--backup-to',
+        minio.url('kills', proxy),
+        '--backup-every',
+        '300ms',
+        '--snapshot-log-bytes',
+        '200000',
+      ];
+      const cluster = await clusters({ nodes: 3, starting: [], flags, env: S3_ENV, default_times: true });
+      const programs = new Map<TestNode, { flags: string[]; url: string }>();
+      for (const [i, node] of cluster.nodes.entries())
+        programs.set(node, await installNotes(cluster, `n${i}`));
+      const start = (node: TestNode): Promise<void> =>
+        node.start(...programs.get(node)!.flags, '--keep-renamed');
+      await Promise.all(cluster.nodes.map(start));
+      const writes: { text: string; sent_ms: number; acknowledged_ms: number }[] = [];
+      const write = async (): Promise<true | undefined> => {
+        const one = { text: `w${writes.length}`, sent_ms: Date.now(), acknowledged_ms: Infinity };
+        writes.push(one);
+        const is_acknowledged = await post(programs.get(random.pick(cluster.running))!.url, one.text);
+        if (is_acknowledged) one.acknowledged_ms = Date.now();
+        return is_acknowledged;
+      };
+      await eventually('a write', write);
+      await caughtUp(await cluster.leader());
+      const first_ms = Date.now();
+      proxy.fault = () =>
+        random.chance(0.15) ? random.pick(['drop-request', 'drop-response', 'truncate'] as const) : undefined;
+      for (let kill = 0; kill < KILLS; kill++) {
+        for (let i = 10 + random.below(40); i > 0; i--) await eventually('a write', write);
+        const leader = await cluster.leader();
+        await Promise.all([write(), leader.kill()]);
+        await eventually('a write', write);
+        await start(leader);
+      }
+      const last_ms = Date.now();
+      await caughtUp(await cluster.leader());
+      expect((await succeed('backup', '--list', minio.url('kills'))).match(/^Timeline/gm)).to.have.length(1);
+      for (let i = 0; i <= Math.max(4, KILLS / 2); i++) {
+        const at_ms = i === 0 ? last_ms + 1 : first_ms + random.below(last_ms - first_ms);
+        const file = join(cluster.folder, `restored-${i}.db`);
+        await succeed(
+          'restore',
+          minio.url('kills'),
+          '--at',
+          new Date(at_ms).toISOString(),
+          '--database',
+          file,
+        );
+        const notes = await notesIn(file);
+        const textsOf = (test: (one: (typeof writes)[number]) => boolean): string[] =>
+          writes.filter(test).map(({ text }) => text);
+        expect(notes).to.include.members(textsOf(({ acknowledged_ms }) => acknowledged_ms < at_ms));
+        expect(textsOf(({ sent_ms }) => sent_ms <= at_ms + ACCURACY_MS + 2)).to.include.members(notes);
+      }
+    },
+  );
+});
