@@ -539,6 +539,7 @@ export class ProgramManager {
     const epoch = this.#epoch;
     if (epoch === undefined) return;
     epoch.tick();
+    if (this.#state.primary?.stage === 'left') this.#exec.abort();
     epoch.record(this.#state.program === 'frozen' ? 'unconfirmed' : 'running');
     if (epoch.takeRestart(() => !this.#proxy.is_busy)) this.#dispatch({ type: 'restart' });
     const { health } = epoch;
@@ -682,6 +683,7 @@ export class ProgramManager {
     const about = {
       program: run,
       connections: this.#proxy.counts.connections,
+      proxy: this.#proxy.counts,
       url: programUrl(this.#options.supervision, this.#options.fronts[0]?.listen, this.#peers?.address),
       file: names.join(', '),
       epoch: epochs.epoch,

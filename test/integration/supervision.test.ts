@@ -197,6 +197,23 @@ describe('integration: supervision and administration', function () {
     },
   );
 
+  itIfEvery('aborts a command that keeps writing, so that a switchover completes', async () => {
+    const all = await cluster({ nodes: 3, starting: [] });
+    const machines = await startAll(all);
+    await rows(machines[0]!);
+    const first = await primaryOf(machines);
+    const script = `import sqlite3
+db = sqlite3.connect('${first.database}', isolation_level=None)
+db.execute('create table counter as select 0 as n')
+print('started')
+while True: db.execute('update counter set n = n + 1')`;
+    const client = all.run('exec', exec(first, '--', 'python3', '-c', script));
+    await client.until('its start', () => client.stdout || undefined);
+    const moved = await all.command('move-program', othersThan(machines, first)[0]!.node.name);
+    expect(moved, moved.stderr).to.include({ code: 0 });
+    expect((await client.over('the abort')).code).to.equal(255);
+  });
+
   itIfEvery('passes input, output, signals, terminals and exit codes', async () => {
     const all = await cluster({ nodes: 1, starting: [] });
     const machines = await startAll(all);

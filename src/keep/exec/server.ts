@@ -58,7 +58,7 @@ export class ExecServer {
     return [...this.#sessions.values()].some(({ is_running }) => is_running);
   }
 
-  /** Call at the end of an epoch. */
+  /** Call at the end of an epoch, and before a switchover, which waits until nothing is written any more. */
   abort(): void {
     for (const session of this.#sessions.values()) session.abort();
   }

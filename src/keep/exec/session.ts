@@ -69,12 +69,13 @@ export class ExecSession {
     return this.#command !== undefined && this.#socket.writable;
   }
 
-  /** Reports the end of the epoch. `Program` kills the processes. */
+  /** Kills the command, because the epoch ends. */
   abort(): void {
     if (!this.is_running) return;
     const text = `${this.#name} was aborted because this node is no longer the primary; its last writes may be lost`;
     this.#host.log('warn', 'keep-exec', text);
     this.#end({ type: 'aborted' });
+    this.#command?.kill();
   }
 
   #end(response: ExecResponse): void {

@@ -29,6 +29,7 @@ export interface ProgramReport {
   readonly url?: string | undefined;
   /** The number of clients that are connected to this node's proxy. */
   readonly connections?: number | undefined;
+  readonly proxy?: ProxyTotals | undefined;
   /** The size of the local replica. */
   readonly bytes: number;
   /** The size of the program's WAL; 0 if it does not run here. */
@@ -52,6 +53,11 @@ export interface ProgramReport {
   readonly set_aside?: SetAside | undefined;
 }
 
+/** The counters of this node's proxy that are exported as metrics. */
+export type ProxyTotals = Readonly<
+  Record<'waiting' | 'requests_total' | 'retried_total' | 'failed_total' | 'refused_total', number>
+>;
+
 /** The databases that this node has moved away from the `--keep` paths, and their total size. */
 export interface SetAside {
   readonly files: number;
@@ -66,7 +72,7 @@ export interface HeldBack {
 /** The `kept` section of `/status`: the managed program as seen by one node. */
 export interface KeptStatus extends Omit<
   ProgramReport,
-  'wal_bytes' | 'held_back' | 'lately' | 'problem' | 'obstacle'
+  'wal_bytes' | 'held_back' | 'lately' | 'problem' | 'obstacle' | 'proxy'
 > {
   /** The address of the primary; null if this node knows of none. */
   readonly runs_on: string | null;

@@ -59,7 +59,7 @@ export interface MemberView {
   > | null;
 }
 
-/** Location and state of the managed program. `connections` is the sum over all nodes. */
+/** Location and state of the managed program. `connections` is the primary's count. */
 export interface KeptView extends Omit<KeptStatus, 'runs_on'> {
   /** The ID of the primary; null if the program is not running. */
   readonly member: number | null;

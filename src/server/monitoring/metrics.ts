@@ -295,6 +295,7 @@ function calls({ calls: made }: AgentStatus): Metric[] {
 function keptProgram({ status, kept }: MetricSources): Metric[] {
   if (kept === undefined) return [];
   const { address, kept: seen } = status;
+  const { proxy } = kept;
   return [
     gauge(
       'kept_running',
@@ -311,6 +312,29 @@ function keptProgram({ status, kept }: MetricSources): Metric[] {
       'kept_wal_bytes',
       "Size of the program's -wal file, which grows while a transaction or reader stays open.",
       kept.wal_bytes,
+    ),
+    gauge(
+      'kept_healthy',
+      'Whether the managed program runs on this node and passed its last health check, if it has one.',
+      seen?.primary === address && ['healthy', 'listening'].includes(seen.health ?? ''),
+    ),
+    gauge(
+      'kept_connections',
+      'Open proxy connections; on the primary, including forwarded ones.',
+      kept.connections ?? 0,
+    ),
+    gauge('kept_waiting', 'Proxy connections and requests that wait for a primary.', proxy?.waiting ?? 0),
+    counter('kept_requests_total', 'HTTP requests that the proxy received.', proxy?.requests_total ?? 0),
+    counter('kept_retried_total', 'HTTP requests that the proxy retried.', proxy?.retried_total ?? 0),
+    counter(
+      'kept_failed_total',
+      'HTTP requests that got an error from the proxy or an incomplete response.',
+      proxy?.failed_total ?? 0,
+    ),
+    counter(
+      'kept_refused_total',
+      'Connections that the proxy refused at its limit.',
+      proxy?.refused_total ?? 0,
     ),
     counter('kept_starts_total', 'Starts of the managed program on this node.', kept.starts),
     {

@@ -170,7 +170,7 @@ function keptView(reports: ReadonlyMap<number, SelfReport>, { self, members }: M
   const holder = members.find(({ id, address }) => reports.get(id)?.kept?.runs_on === address);
   const { runs_on, ...own } = asked;
   const member = holder?.id ?? members.find(({ address }) => address === runs_on)?.id ?? null;
-  const { since_ms, held_back, starts, epoch, unkept } = reports.get(member ?? self)?.kept ?? own;
-  const connections = [...reports.values()].reduce((sum, { kept }) => sum + (kept?.connections ?? 0), 0);
+  const { since_ms, held_back, starts, epoch, unkept, connections } =
+    reports.get(member ?? self)?.kept ?? own;
   return { ...own, since_ms, held_back, starts, epoch, unkept, member, connections };
 }
