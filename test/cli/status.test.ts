@@ -94,6 +94,10 @@ describe('tables of status', () => {
       unkept: ["notes/uploads isn't kept"],
       since_ms: 180_000,
       held_back: { p50_ms: 1.1, p99_ms: 4 },
+      connections: 12,
+      url: 'http://127.0.0.1:8090/',
+      pid: 4711,
+      health: 'healthy',
     };
     const nowhere = { ...kept, runs_on: null, since_ms: null, held_back: null };
     const text = statusText([
@@ -109,6 +113,7 @@ describe('tables of status', () => {
     expect(row('NODE')).to.include.members(['KEPT', 'RUNS ON', 'HELD BACK, P50, P99']);
     expect(row('127.0.0.1:7001').slice(1)).to.eql([
       ...['8090', 'notes/data.db', '1.2 MiB', '127.0.0.1:7001', '2', '3 min', '1.1 ms, 4 ms'],
+      ...['12', 'http://127.0.0.1:8090/'],
     ]);
     expect(row('127.0.0.1:7002').slice(1)).to.eql([
       '8090',
@@ -118,7 +123,10 @@ describe('tables of status', () => {
       '2',
       '-',
       '-',
+      '-',
+      '-',
     ]);
+    expect(text).to.include('primary: healthy, pid 4711');
     expect(text.trimEnd().split('\n')).to.include("127.0.0.1:7001: notes/uploads isn't kept");
     expect(statusText([STATUS])).to.not.include('KEPT');
   });

@@ -127,6 +127,11 @@ export function supervisionArguments(flags: SupervisionFlags): string[] {
   return given(flags).flat();
 }
 
+/** Returns the stop timeout, or 0 without a program. */
+export function programStop_ms({ run, stopTimeoutMs = DEFAULT_STOP_TIMEOUT_MS }: Flags): number {
+  return run === undefined ? 0 : stopTimeoutMs;
+}
+
 /** Rejects flags that would have no effect. */
 export function checkSupervisionFlags(flags: Flags): void {
   const { run, front, healthUrl, healthHost, healthCommand } = flags;

@@ -32,9 +32,9 @@ export function asReport(message: unknown): NodeReport | undefined {
 const ORPHAN_GRACE_MS = 10_000;
 
 /** Calls `stop` when the cluster command exits for any reason, so that no node outlives it. */
-export function onClusterGone(stop: () => void): void {
+export function onClusterGone(stop: () => void, program_stop_ms = 0): void {
   const end = (): void => {
-    setTimeout(() => process.exit(Exit.Failed), ORPHAN_GRACE_MS).unref();
+    setTimeout(() => process.exit(Exit.Failed), ORPHAN_GRACE_MS + program_stop_ms).unref();
     stop();
   };
   if (process.connected) process.once('disconnect', end);

@@ -24,6 +24,7 @@ import {
   keepArguments,
   type KeepFlags,
 } from '../arguments/keep-flags.js';
+import { programStop_ms } from '../arguments/supervision-flags.js';
 import { print } from '../terminal/print.js';
 import { onStopSignals, ignoreOtherSignals } from '../terminal/signals.js';
 import { canDraw, columnsOfTerminal } from '../terminal/terminal.js';
@@ -99,6 +100,7 @@ async function runCluster(flags: ClusterFlags): Promise<Exit> {
   const cluster = new Cluster({
     plans,
     argsOf: (plan) => startArguments(plan, plans.indexOf(plan), flags),
+    program_stop_ms: programStop_ms(flags),
     extra_args: ['--log-format', format, ...(canDraw() ? ['--report-progress'] : [])],
     endpoints: { app: flags.app, fronts: plans.flatMap((_, i) => frontsOf(flags, i).slice(0, 1)) },
     restart: flags.restart === true,

@@ -16,6 +16,7 @@ import {
   programManagerFrom,
   type KeepFlags,
 } from '../arguments/keep-flags.js';
+import { programStop_ms } from '../arguments/supervision-flags.js';
 import { barOn, throttled, linesIn, ProgressWatch, type Display } from '../terminal/progress.js';
 import {
   exitOnUncaught,
@@ -156,7 +157,7 @@ async function start(flags: StartFlags, start_flags: readonly string[] | undefin
   );
   if (flags.supervised) {
     agent.on('leader', (leader) => reportToCluster({ report: 'leader', leader: leader ?? null }));
-    onClusterGone(() => stop.because('the cluster command exited: stopping'));
+    onClusterGone(() => stop.because('the cluster command exited: stopping'), programStop_ms(flags));
   }
   await prepareBackup(flags, backup, log);
   await joinCluster(flags, log);
