@@ -1,4 +1,5 @@
 import type { FSWatcher } from 'node:fs';
+import { resolve } from 'node:path';
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
 import { describeError } from '../common/errors.js';
 import type { Log } from '../common/logging.js';
@@ -163,6 +164,10 @@ export class ProgramManager {
       program,
       log,
       admission: () => admission(this.#state, this.#peers, program.is_pre_start),
+      clientFile: async () => {
+        const path = (await this.#peers?.credentials()) ?? '';
+        return path && resolve(path);
+      },
       obstacle: () =>
         this.#state.primary?.is_frozen === true
           ? 'paused, because this node cannot reach a majority'
@@ -664,7 +669,7 @@ export class ProgramManager {
       names: this.#names.digests,
       modes: this.#epoch?.modes,
       tunnel: true,
-      pid: this.#program.pid,
+      pid: this.#epoch?.health?.listener ?? this.#program.pid,
       health: this.#condition,
     });
   }

@@ -308,11 +308,9 @@ while True: db.execute('update counter set n = n + 1')`;
       writeFileSync(join(folder, 'healthy'), '');
       expect(await rows(machines[0]!)).to.deep.equal([]);
       const before = await primaryOf(machines);
-      const isServer = (pid: number): boolean =>
-        readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes('program.py');
       const helpers = taggedFor(before.database).filter((pid) => processInfo(pid)?.command === 'sleep');
       expect(helpers).to.have.length(1);
-      process.kill(taggedFor(before.database).find(isServer)!, 'SIGKILL');
+      process.kill(before.pid, 'SIGKILL');
       await gone(helpers[0]!);
       await primaryOf(machines, before.pid);
       expect(await rows(before)).to.deep.equal([]);

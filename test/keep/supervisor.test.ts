@@ -13,7 +13,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { taggedFor, newProcessTag } from '../../src/keep/common/process-tags.js';
-import { isStopped } from '../../src/keep/common/processes.js';
+import { isStopped, openFilesOf } from '../../src/keep/common/processes.js';
 import { PortOwner } from '../../src/keep/program/port-owner.js';
 import type { Supervision } from '../../src/keep/program/supervision.js';
 import { Program } from '../../src/keep/program/supervisor.js';
@@ -98,7 +98,10 @@ describe('keep, the supervisor', () => {
         await start(wrap(server()));
         const { pid, port } = await listening();
         expect(program.pids()).to.include(pid).and.not.include(process.pid);
-        expect(new PortOwner(port, () => program.serverPids()).isProgram()).to.equal(true);
+        const owner = new PortOwner(port, () => program.serverPids());
+        expect(owner.isProgram()).to.equal(true);
+        // The descriptors of another user may be hidden.
+        if (openFilesOf(pid) !== undefined) expect(owner.pid).to.equal(pid);
         program.freeze();
         await until('the pause', () => program.pids().every(isStopped));
         program.thaw();

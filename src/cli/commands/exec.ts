@@ -17,7 +17,6 @@ import {
 import { readCredentials } from '../../keys/credentials.js';
 import { standardError } from '../../server/common/output.js';
 import { MAX_SWITCHOVER_MS } from '../../server/members/switchover.js';
-import { addAs, type AsFlag } from '../arguments/as.js';
 import { asTyped, commandLine, ownCommand } from '../terminal/shell.js';
 import { onStopSignals } from '../terminal/signals.js';
 import { requestMembers } from './members-request.js';
@@ -36,7 +35,7 @@ The node starts the command with the program's user, environment and working dir
 Exit codes: the command's own, once its writes are replicated; ${NOT_RUN} it was not run; ${OUTCOME_UNKNOWN} it was aborted, and some of its
 writes may be lost.`;
 
-interface ExecFlags extends AsFlag {
+interface ExecFlags {
   readonly dataDir: string;
   readonly move?: true;
   readonly tty: boolean;
@@ -70,13 +69,10 @@ export function addExec(program: Command): void {
     )
     .argument('<command...>', 'the command and its arguments, after --')
     .requiredOption('--data-dir <dir>', 'data directory of the node on this machine')
-    .option(
-      '--move',
-      'if this node is a replica, switch over to it first; with a cluster key this needs --as',
-    )
+    .option('--move', 'if this node is a replica, switch over to it first')
     .option('--no-tty', 'do not give the command a terminal, even if this command has one')
     .addHelpText('after', EXAMPLES);
-  addAs(exec).action(async (words: readonly string[], flags: ExecFlags) => {
+  exec.action(async (words: readonly string[], flags: ExecFlags) => {
     const { code, text } = await execute(words, flags);
     if (text !== undefined) standardError.write(`paxosd: ${text}\n`);
     // Standard input may still be open.
@@ -85,21 +81,11 @@ export function addExec(program: Command): void {
 }
 
 async function execute(words: readonly string[], flags: ExecFlags): Promise<Outcome> {
-  const { dataDir, move, as } = flags;
+  const { dataDir, move } = flags;
   const first = await runOnNode(words, flags);
   if (first.type === 'outcome') return first;
   if (move !== true) {
-    const credentials = as === undefined ? [] : ['--as', as];
-    const again = commandLine([
-      ...ownCommand(),
-      'exec',
-      '--data-dir',
-      dataDir,
-      '--move',
-      ...credentials,
-      '--',
-      ...words,
-    ]);
+    const again = commandLine([...ownCommand(), 'exec', '--data-dir', dataDir, '--move', '--', ...words]);
     return notRun(
       `this node is a replica. Run it on the primary, ${first.primary}, or switch over to this node:\n  ${again}`,
     );
@@ -110,9 +96,9 @@ async function execute(words: readonly string[], flags: ExecFlags): Promise<Outc
     primary,
     `move-program ${first.self}`,
     MAX_SWITCHOVER_MS,
-    await readCredentials(as),
+    first.client_file ? await readCredentials(first.client_file) : undefined,
   );
-  if (!moved.ok) return notRun(`the switchover failed: ${asTyped(moved.error, as)}`);
+  if (!moved.ok) return notRun(`the switchover failed: ${asTyped(moved.error, undefined)}`);
   const second = await runOnNode(words, flags);
   return second.type === 'outcome' ? second : notRun(`the program has moved on to ${second.primary}`);
 }

@@ -19,6 +19,8 @@ export interface NotPrimary {
   readonly type: 'replica';
   readonly self: string;
   readonly primary: string;
+  /** The path of the node's own client file, with which to request a switchover; empty without a key. */
+  readonly client_file?: string;
 }
 
 export type ExecResponse =

@@ -29,6 +29,8 @@ export type Admission =
 export interface ExecHost {
   readonly program: Pick<Program, 'startCommand' | 'stop_timeout_ms'>;
   readonly admission: () => Admission;
+  /** Resolves to `NotPrimary.client_file`. */
+  readonly clientFile: () => Promise<string>;
   /** Why replication does not proceed; undefined if it does. */
   readonly obstacle: () => string | undefined;
   /** Calls `release` once all earlier writes are replicated, and never if the epoch ends first (R4). */
@@ -114,8 +116,8 @@ export class ExecSession {
       await pause(ADMISSION_POLL_MS);
     if (admitted.type !== 'ready' || !this.#socket.writable) {
       pipes.drop();
-      if (admitted.type !== 'ready')
-        this.#end(admitted.type === 'wait' ? { type: 'refused', text: admitted.text } : admitted);
+      if (admitted.type === 'wait') throw new Error(admitted.text);
+      if (admitted.type === 'replica') this.#end({ ...admitted, client_file: await this.#host.clientFile() });
       return;
     }
     // No `await` separates the admission from the start, so the epoch cannot end between them.

@@ -75,6 +75,11 @@ export class ProgramHealth {
     return this.#ports.find(({ host }) => host !== undefined)?.host;
   }
 
+  /** The process that listens, as opposed to a wrapper that started it; undefined if none does. */
+  get listener(): number | undefined {
+    return this.#ports.find(({ host }) => host !== undefined)?.owner.pid;
+  }
+
   get condition(): ProgramCondition {
     const { program } = this.#options;
     if (program.is_pre_start) return 'pre-start';
@@ -167,7 +172,8 @@ export class ProgramHealth {
 
   async #check(pid: number): Promise<void> {
     const { program, log, onChange } = this.#options;
-    this.#stopped_checks = isStopped(pid) && !program.is_frozen ? this.#stopped_checks + 1 : 0;
+    this.#stopped_checks =
+      isStopped(this.listener ?? pid) && !program.is_frozen ? this.#stopped_checks + 1 : 0;
     for (const port of this.#ports) {
       if (port.host !== undefined && port.owner.isProgram(port.host) === false) port.host = undefined;
       if (port.host === undefined) await probe(port);

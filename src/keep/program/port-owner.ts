@@ -36,6 +36,8 @@ const CACHE_MS = 500;
 export class PortOwner {
   readonly #port: number;
   readonly #pids: () => readonly number[];
+  /** The oldest process of the program that was last seen to have the listening socket. */
+  pid: number | undefined;
   #cached: { readonly host: LoopbackHost; readonly is_own: boolean; readonly until_ms: number } | undefined;
 
   /** `pids` returns the program's processes. */
@@ -50,7 +52,8 @@ export class PortOwner {
     if (this.#cached?.host === host && this.#cached.until_ms >= now_ms) return this.#cached.is_own;
     try {
       const sockets = socketsAt(this.#port, host);
-      const is_own = sockets.length > 0 && ownsAll(this.#pids(), sockets);
+      this.pid = sockets.length === 0 ? undefined : ownerOf(sockets, this.#pids());
+      const is_own = this.pid !== undefined;
       this.#cached = { host, is_own, until_ms: now_ms + CACHE_MS };
       return is_own;
     } catch {
@@ -59,16 +62,19 @@ export class PortOwner {
   }
 }
 
-function ownsAll(pids: readonly number[], sockets: readonly string[]): boolean {
+/** Returns the first of `pids` that has one of the sockets, provided that together they have all. */
+function ownerOf(sockets: readonly string[], pids: readonly number[]): number | undefined {
   const left = new Set(sockets);
+  let owner: number | undefined;
+  let hidden: number | undefined;
   for (const pid of pids) {
     const files = openFilesOf(pid);
-    // A process that has switched users hides its descriptors. The port was free when the program started.
-    if (files === undefined) return true;
-    for (const file of files) left.delete(file);
-    if (left.size === 0) return true;
+    if (files === undefined) hidden ??= pid;
+    for (const file of files ?? []) if (left.delete(file)) owner ??= pid;
+    if (left.size === 0) return owner;
   }
-  return false;
+  // A process that has switched users hides its descriptors. The port was free when the program started.
+  return hidden;
 }
 
 /** The last listener that `isUsedByOther` found on each port. */
