@@ -316,7 +316,7 @@ function keptProgram({ status, kept }: MetricSources): Metric[] {
     gauge(
       'kept_healthy',
       'Whether the managed program runs on this node and passed its last health check, if it has one.',
-      seen?.primary === address && ['healthy', 'listening'].includes(seen.health ?? ''),
+      ['healthy', 'listening'].includes(seen?.health ?? '') && seen?.primary === address,
     ),
     gauge(
       'kept_connections',

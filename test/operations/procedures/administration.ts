@@ -26,6 +26,10 @@ async function execInsert(deployment: Deployment, machine: Machine, ...flags: st
   return code === 0;
 }
 
+function hasReplica(deployment: Deployment): boolean {
+  return isHealthySqlite(deployment) && deployment.model.members.length > 1;
+}
+
 const execThenCrash: Procedure = {
   name: 'exec-then-crash',
   precondition: isHealthySqlite,
@@ -41,7 +45,7 @@ const execThenCrash: Procedure = {
 
 const execOnReplica: Procedure = {
   name: 'exec-on-replica',
-  precondition: (deployment) => isHealthySqlite(deployment) && deployment.model.members.length > 1,
+  precondition: hasReplica,
   async run(deployment, random) {
     const replica = random.pick(await deployment.replicas());
     if ((await execInsert(deployment, replica)) && (await deployment.primary()) !== replica)
@@ -53,7 +57,7 @@ const execOnReplica: Procedure = {
 /** The documented upgrade: restart a replica with the migration as its pre-start command, and switch over. */
 const upgradeWithMigration: Procedure = {
   name: 'upgrade-with-migration',
-  precondition: execOnReplica.precondition,
+  precondition: hasReplica,
   async run(deployment, random) {
     const replica = random.pick(await deployment.replicas());
     const id = deployment.model.nextWriteId();
