@@ -1,8 +1,13 @@
 import { expect } from 'chai';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { NO_REQUEST } from '../../../src/core/types/decree.js';
 import { connectionId, entry } from '../../../src/core/types/ids.js';
 import { MessageType } from '../../../src/core/types/message.js';
 import { withMutant } from '../../../src/core/types/mutants.js';
+import { ApplicationMetadata } from '../../../src/journal/application-metadata.js';
+import { disk } from '../../../src/journal/storage.js';
 import type { ClientConnection } from '../../../src/net/clients/client-listener.js';
 import { Application } from '../../../src/server/app/application.js';
 import type { Dispatcher } from '../../../src/server/app/dispatcher.js';
@@ -21,6 +26,33 @@ describe('server, application', () => {
       await application.check();
       expect(application.version).to.equal(expected);
       expect(application.summary.version).to.equal(expected);
+    }
+  });
+
+  it('retains the version name from release 0.3.0 until a dependency changes', async () => {
+    /** The name that release 0.3.0 computes for this program. */
+    const released = 'afc5017e';
+    const directory = await mkdtemp(join(tmpdir(), 'paxosd-alias-'));
+    const versionWith = async (lock_file: string): Promise<string | undefined> => {
+      await writeFile(join(directory, 'yarn.lock'), lock_file);
+      const note = await ApplicationMetadata.open(disk, directory);
+      const command = `node '${directory}/bank.mjs'`;
+      const application = new Application({ command, note, place: 'all', hang_ms: 1, log: () => undefined });
+      await application.check();
+      const driver = { dispatch: () => undefined } as unknown as Dispatcher;
+      const logged = { deciding: { version: released, at: entry(0) }, skips: [] };
+      application.attach(new MemoryLog(), driver, () => entry(0), logged);
+      return application.version;
+    };
+    try {
+      await writeFile(join(directory, 'bank.mjs'), '// bank\n');
+      expect(await versionWith('fees 1')).to.equal(released);
+      expect(await versionWith('fees 1'), 'after a restart').to.equal(released);
+      expect(await versionWith('fees 2'))
+        .to.match(/^[0-9a-f]{8}$/)
+        .and.not.equal(released);
+    } finally {
+      await rm(directory, { recursive: true });
     }
   });
 
