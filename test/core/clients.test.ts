@@ -82,6 +82,19 @@ describe('core, clients (spec.md, "Clients")', () => {
       expect(one.told()).to.deep.equal(['redirected to 7003', 'redirected to 7003']);
     });
 
+    it('lets clients wait while the leader has no known address', () => {
+      const one = new OneAgent(0).message(2, heartbeat(2, 2));
+      const { learner } = one.state;
+      const { membership } = learner;
+      learner.membership = { ...membership, members: membership.members.slice(0, 2) };
+      expect(one.client(1, hello()).client(1, ask(1, 'x')).told()).to.be.empty;
+      learner.membership = membership;
+      expect(one.message(2, heartbeat(2, 2)).told()).to.deep.equal([
+        'redirected to 7003',
+        'redirected to 7003',
+      ]);
+    });
+
     it('tells those who wait in vain that there is no leader', () => {
       const one = new OneAgent(0).client(1, hello()).client(1, ask(7, 'x'));
       for (let tick = 0; tick < TICKS_PER_TIMEOUT; tick++) expect(one.timer('requests').told()).to.be.empty;

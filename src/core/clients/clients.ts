@@ -4,6 +4,7 @@ import {
   closeIfDone,
   connectionOf,
   fail,
+  lacksLeader,
   onClientClosed,
   redirect,
   refuse,
@@ -13,7 +14,6 @@ import {
   wait,
 } from './connections.js';
 import { decreeOf, NO_REQUEST, requestOf, sameRequest, type Decree, type Request } from '../types/decree.js';
-import { knownLeader } from '../liveness/election.js';
 import { errorText, type ErrorCode } from '../types/errors.js';
 import { entry as entryOf, NO_CLIENT, type ClientId, type ConnectionId, type Entry } from '../types/ids.js';
 import type { Event } from '../types/event.js';
@@ -108,7 +108,7 @@ function handle(
 ): void {
   const { reign } = agent.proposer;
   if (message.type === MessageType.ClientConnectRequest) {
-    const mustWait = reign === undefined ? knownLeader(agent) === undefined : hasExhaustedIds(reign);
+    const mustWait = reign === undefined ? lacksLeader(agent) : hasExhaustedIds(reign);
     if (mustWait || lacksNumbers(agent, message)) wait(agent, out, connection, message);
     else if (reign !== undefined) connect(agent, out, reign, connection, message);
     else redirect(agent, out, connection);
@@ -122,7 +122,7 @@ function handle(
   if (awaitsReadHandler(agent, message) || awaitsTransport(agent, out, connection, message))
     return wait(agent, out, connection, message);
   if (reign !== undefined) return onRequest(agent, out, reign, connection, message);
-  if (knownLeader(agent) === undefined) return wait(agent, out, connection, message);
+  if (lacksLeader(agent)) return wait(agent, out, connection, message);
   redirectRequest(agent, out, connection, message);
 }
 
@@ -135,7 +135,7 @@ function redirectRequest(
   message: ClientRequest,
 ): void {
   connection.redirected = true;
-  if (knownLeader(agent) === undefined) return wait(agent, out, connection, message);
+  if (lacksLeader(agent)) return wait(agent, out, connection, message);
   connection.outstanding--;
   redirect(agent, out, connection);
 }
@@ -386,7 +386,7 @@ export function drainQueue(agent: ClientContext, out: Outbox): void {
 /** Handles the waiting messages of each connection, in order, once a leader is known. */
 export function releaseWaiting(agent: ClientContext, out: Outbox): void {
   const { patient } = agent.clients;
-  if (patient.size === 0 || knownLeader(agent) === undefined) return;
+  if (patient.size === 0 || lacksLeader(agent)) return;
   for (const connection of [...patient]) {
     for (let next = connection.waiting[0]; next !== undefined; next = connection.waiting[0]) {
       const { reign } = agent.proposer;

@@ -95,6 +95,16 @@ export function refuse(
   fail(agent, out, connection.name, message.request, code, text);
 }
 
+/**
+ * Whether clients must wait because they can be neither served nor redirected. A leader that is missing from
+ * this node's membership has no known address.
+ */
+export function lacksLeader(agent: AgentState): boolean {
+  const leader = knownLeader(agent);
+  if (leader === undefined) return true;
+  return agent.proposer.reign === undefined && addressAt(agent.learner.membership, leader) === undefined;
+}
+
 /** Redirects a client to the leader, if one is known. */
 export function redirect(agent: AgentState, out: Outbox, connection: Connection): void {
   const leader = knownLeader(agent);

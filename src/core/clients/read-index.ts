@@ -7,7 +7,7 @@ import { knownLeader } from '../liveness/election.js';
 import type { Outbox } from '../state/outbox.js';
 import type { LeadershipCheck, ReadIndexRequest } from '../state/reads-state.js';
 import type { AgentState } from '../state/state.js';
-import { redirect } from './connections.js';
+import { lacksLeader, redirect } from './connections.js';
 
 /**
  * Follower reads (spec.md, "Follower reads"). A follower requests a read index from its leader (the wire
@@ -42,7 +42,7 @@ export function onReadIndexTimer(agent: ReadIndexContext, out: Outbox): void {
   const { reads } = agent.clients;
   const { question } = reads;
   if (question === undefined) return;
-  if (question.sent < MAX_READ_INDEX_ATTEMPTS || knownLeader(agent) === undefined)
+  if (question.sent < MAX_READ_INDEX_ATTEMPTS || lacksLeader(agent))
     return sendReadIndexRequest(agent, out, question);
   reads.question = undefined;
   for (const { connection: name } of question.reads) {
