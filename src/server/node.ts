@@ -390,7 +390,7 @@ export class Node implements StatusSource {
         this.#tiebreaker?.poll();
       },
       onAbdicate: (reason) => {
-        const level = this.#members.handover.is_under_way ? 'info' : 'warn';
+        const level = this.#members.handover.is_under_way || application.waits ? 'info' : 'warn';
         log(level, 'abdicated', `stepped down as leader: ${reason}`);
         this.#monitor.steppedDown(reason);
         this.#recovered.unanswered_index.follow();

@@ -324,9 +324,9 @@ export function whyUnfit(
   if (state.catchup.installs) return 'it is receiving a snapshot';
   if (no_substitute?.startsWith(DISK_FULL.replace('its', 'the')) === true) return DISK_FULL;
   if (!runsActiveVersion(state)) return `version ${state.clients.answers.version ?? ''} is on standby`;
-  if (state.proposer.reign === undefined && no_substitute !== undefined)
-    return no_substitute.replace(/^the /, 'its ');
-  return hasReadyApp(state) ? undefined : 'its application is not ready';
+  const reason = no_substitute?.replace(/^the /, 'its ');
+  if (!hasReadyApp(state)) return reason ?? 'its application is not ready';
+  return state.proposer.reign === undefined ? reason : undefined;
 }
 
 /** Groups the addresses of foreign nodes by the description of their cluster. */
