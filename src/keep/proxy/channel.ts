@@ -46,7 +46,10 @@ export abstract class Channel {
     else this.#onClosed.push(callback);
   }
 
-  /** Returns false if the caller must wait for `onDrain`. Output to a failed connection is discarded. */
+  /**
+   * Takes ownership of the chunk. Returns false if the caller must wait for `onDrain`. Output to a failed
+   * connection is discarded.
+   */
   write(chunk: Buffer): boolean {
     return this.#is_closed || this.#is_broken || this.sendData(chunk);
   }

@@ -1,5 +1,6 @@
 import { connect, type OnReadOpts, type Socket } from 'node:net';
 import type { Address } from '../../core/types/address.js';
+import { BLOCK_BYTES, copyChunk, freeAfterWrite } from './buffer-pool.js';
 import { Channel, type ChannelInput } from './channel.js';
 import { SOCKET_OPTIONS } from './dial.js';
 import type { ProxyLimits } from './limits.js';
@@ -8,8 +9,8 @@ import { resetAfterOutput, resetNow, surviveWriteErrors, wasReset } from './sock
 /** The memory that one buffered read uses in addition to its bytes. */
 const READ_OVERHEAD_BYTES = 256;
 
-/** All outgoing connections read into this buffer. Small reads are copied from it into pooled memory. */
-const READ_BUFFER = Buffer.allocUnsafeSlow(64 * 1024);
+/** All outgoing connections read into this buffer. Each read is copied from it into pooled memory. */
+const READ_BUFFER = Buffer.allocUnsafeSlow(BLOCK_BYTES);
 
 /** The output gate, and the limits on the output that waits in it. */
 export interface Gate {
@@ -36,7 +37,7 @@ export class SocketChannel extends Channel {
     const socket = open({
       buffer: READ_BUFFER,
       callback: (bytes) => {
-        this.#onData(Buffer.from(READ_BUFFER.subarray(0, bytes)));
+        this.#onData(copyChunk(READ_BUFFER, bytes));
         return true;
       },
     });
@@ -91,12 +92,12 @@ export class SocketChannel extends Channel {
     const socket = this.#socket;
     if (socket.destroyed) return true;
     this.#written_ms = performance.now();
-    // Chunks that the gate releases together leave in one system call.
-    if (socket.writableCorked === 0) {
+    // Small chunks that the gate releases together leave in one system call.
+    if (socket.writableCorked === 0 && chunk.length < socket.writableHighWaterMark) {
       socket.cork();
       process.nextTick(uncork, socket);
     }
-    return socket.write(chunk);
+    return socket.write(chunk, freeAfterWrite(chunk)) || socket.writableLength === 0;
   }
 
   protected sendEnd(): void {

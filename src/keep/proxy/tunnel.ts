@@ -1,4 +1,5 @@
 import { isIP, type Socket } from 'node:net';
+import { freeAfterWrite } from './buffer-pool.js';
 import { Channel, type ChannelInput } from './channel.js';
 import { Drain } from './drain.js';
 import type { Endpoints } from './proxy-protocol.js';
@@ -92,8 +93,10 @@ export class TunnelStream extends Channel {
   }
 
   protected sendData(chunk: Buffer): boolean {
-    for (let at = 0; at < chunk.length; at += MAX_DATA_BYTES)
-      this.#transport.send(Frame.Data, this.#id, chunk.subarray(at, at + MAX_DATA_BYTES));
+    let rest = chunk;
+    for (; rest.length > MAX_DATA_BYTES; rest = rest.subarray(MAX_DATA_BYTES))
+      this.#transport.send(Frame.Data, this.#id, rest.subarray(0, MAX_DATA_BYTES));
+    this.#transport.send(Frame.Data, this.#id, rest);
     this.#credit_bytes -= chunk.length;
     return this.#credit_bytes > 0;
   }
@@ -179,7 +182,7 @@ abstract class Tunnel {
     header.writeUIntBE(id, 1, 6);
     header.writeUIntBE(payload?.length ?? 0, 7, 3);
     socket.write(header);
-    if (payload !== undefined) socket.write(payload);
+    if (payload !== undefined) socket.write(payload, freeAfterWrite(payload));
   }
 
   #read(chunk: Buffer): void {
