@@ -230,7 +230,7 @@ export class Node implements StatusSource {
     const led = state.proposer.reign !== undefined;
     this.#tiebreaker?.beginStop();
     await this.#members.handover.beforeStop();
-    if (!hasEnded()) await this.#versions.beforeStop();
+    if (!hasEnded()) await this.#versions.beforeStop(this.#tiebreaker?.has_partner);
     if (!hasEnded()) await this.#tiebreaker?.awaitDemotion();
     // Keep the listener open while the application exits, so that late clients are redirected to the new
     // leader.

@@ -115,15 +115,16 @@ export class Tiebreaker {
     if (this.#phase === 'running') this.#phase = 'stopping';
   }
 
+  /** Whether this node is one of two voters, and the other would continue alone if it stopped. */
+  get has_partner(): boolean {
+    const { is_present = false, unfit, tiebreaker } = this.#peer ?? {};
+    return is_present && unfit !== STOPPING && tiebreaker !== undefined && this.#marker !== undefined;
+  }
+
   /** Resolves when the leader has demoted this stopping node, or will not do so. */
   async awaitDemotion(): Promise<void> {
     const { state } = this.#options;
-    const isOver = (): boolean => {
-      const peer = this.#peer;
-      const will_demote =
-        peer?.is_present === true && peer.unfit !== STOPPING && peer.tiebreaker !== undefined;
-      return !will_demote || this.#marker === undefined || state.proposer.reign !== undefined;
-    };
+    const isOver = (): boolean => !this.has_partner || state.proposer.reign !== undefined;
     await this.#waiter.waitFor(isOver, DEMOTION_TIMEOUTS * state.config.leader_timeout_ms);
   }
 

@@ -15,6 +15,7 @@ import type { NextVersion } from '../members/peer-state.js';
 import { nextConfiguration } from '../members/plan.js';
 import {
   countWitnesses,
+  countYielding,
   keepsOwnState,
   nextVersionStep,
   type StandbyReport,
@@ -314,7 +315,10 @@ export class Cutover {
 
   #isMajority(members: number): boolean {
     const { voters } = this.#options.state.learner.membership;
-    return members >= (mutants.state_on_one_disk ? 1 : quorumSize(voters.length));
+    return (
+      members + countYielding(this.#options.voters()) >=
+      (mutants.state_on_one_disk ? 1 : quorumSize(voters.length))
+    );
   }
 
   /** Logs the version as active and waits until the entry is chosen. */

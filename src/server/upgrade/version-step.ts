@@ -25,6 +25,11 @@ export interface VoterVersion {
   readonly is_here: boolean;
   /** Whether it is ineligible for leadership for a reason other than its version. */
   readonly is_unfit: boolean;
+  /**
+   * Set on a stopping leader that is one of two full voters. It completes the majority for the other's version,
+   * which is about to be the only one, and holds the second copy of the snapshot.
+   */
+  readonly is_yielding?: boolean;
   /** A witness runs no version. */
   readonly is_witness?: boolean;
   /** Undefined if its version is unknown or it runs no application. */
@@ -76,13 +81,19 @@ export function nextVersionStep(
     return isCommon ? { kind: 'name', version: own } : { kind: 'wait' };
   }
   const { version } = deciding;
-  const isMajority = (other: string, isAble: (standby: StandbyReport) => boolean, witnesses = 0): boolean => {
+  const isMajority = (
+    other: string,
+    isAble: (standby: StandbyReport) => boolean,
+    supporters: number,
+  ): boolean => {
     const able = here.filter((voter) => voter.version === other && voter.standby && isAble(voter.standby));
-    return able.length + witnesses >= quorumSize(voters.length);
+    return able.length + supporters >= quorumSize(voters.length);
   };
   if (own === undefined || own === version) {
     const others = new Set(here.flatMap((voter) => voter.version ?? []));
-    const next = [...others].find((other) => other !== version && isMajority(other, canFollow));
+    const next = [...others].find(
+      (other) => other !== version && isMajority(other, canFollow, countYielding(voters)),
+    );
     return next === undefined ? { kind: 'wait' } : { kind: 'take-over', version: next };
   }
   const old = here.find((voter) => voter.version === version && !voter.is_unfit);
@@ -98,4 +109,8 @@ export function nextVersionStep(
  */
 export function countWitnesses(voters: readonly VoterVersion[]): number {
   return voters.filter(({ is_here, is_witness }) => is_here && is_witness === true).length;
+}
+
+export function countYielding(voters: readonly VoterVersion[]): number {
+  return voters.filter(({ is_yielding }) => is_yielding === true).length;
 }

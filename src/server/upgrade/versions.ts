@@ -30,7 +30,7 @@ import {
   type RolloutState,
   type StandbyProgress,
 } from './rollout-state.js';
-import type { VersionStep, VoterVersion } from './version-step.js';
+import { countWitnesses, type VersionStep, type VoterVersion } from './version-step.js';
 
 /**
  * Time limit for a cutover during shutdown, and for the final snapshot. A container is killed ten seconds
@@ -109,6 +109,7 @@ export class Versions {
   #progress = { fingerprint: '', since_ms: 0 };
   /** The last rollout state that was logged. */
   #logged: string | undefined;
+  #is_yielding = false;
 
   constructor(options: VersionsOptions) {
     const { state, application, snapshots, peers, handover, driver, drawHex, after, now_ms, log } = options;
@@ -159,9 +160,12 @@ export class Versions {
   /**
    * Saves a final snapshot before shutdown if it may be needed. If the other nodes cannot continue without
    * this one, they may all restart with a new version, which then starts from this snapshot.
+   * `has_tiebreaker`: the other of two voters can continue alone.
    */
-  async beforeStop(): Promise<void> {
+  async beforeStop(has_tiebreaker = false): Promise<void> {
     const { state, application, snapshots, log } = this.#options;
+    const is_pair = this.#voters.filter(({ is_witness }) => is_witness !== true).length === 2;
+    this.#is_yielding = is_pair && (has_tiebreaker || countWitnesses(this.#voters) > 0);
     await this.#wait(SHUTDOWN_STEP_MS, this.#cutover.beforeStop());
     this.#cutover.stop();
     await this.#waiter.waitFor(() => this.#crash_snapshot.entry === undefined, SHUTDOWN_STEP_MS);
@@ -445,6 +449,7 @@ export class Versions {
           index,
           is_here: true,
           is_unfit: false,
+          is_yielding: this.#is_yielding && runsActiveVersion(state),
           version: application.version,
           standby: this.#standbyReport,
         };
