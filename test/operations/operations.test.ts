@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { itIfEvery } from '../faults/support/mode.js';
+import { MINIO } from '../support/minio.js';
 import { needsPython } from '../support/python.js';
 import { launchSeed, type SeedOptions } from './launch.js';
 
@@ -23,6 +24,17 @@ const SLOW_SEEDS: typeof SEEDS = [
   { seed: 6, steps: ['install', 'rollout-crashing', 'rollout-rolled-back'] },
 ];
 
+/** Two machines, in both modes. Only `FAULTS=every` runs these. */
+const WITNESS_SEEDS = [
+  { seed: 4, steps: ['install-witness', 'restart-pair', 'replace-in-pair'] },
+  { seed: 3, steps: ['install-witness', 'upgrade-pair-application', 'restart-witness', 'grow-to-three'] },
+];
+const TIEBREAKER_SEEDS = [
+  { seed: 1, steps: ['install-tiebreaker', 'restart-pair', 'grow-to-three'] },
+  { seed: 6, steps: ['install-tiebreaker', 'upgrade-pair-application', 'replace-in-pair'] },
+];
+const PAIR_SEEDS = [...WITNESS_SEEDS, ...(MINIO === undefined ? [] : TIEBREAKER_SEEDS)];
+
 describe('operations: reported status matches behavior', function () {
   this.timeout(TIMEOUT_MS);
   needsPython();
@@ -30,7 +42,7 @@ describe('operations: reported status matches behavior', function () {
   beforeEach(() => (cleanup = new AbortController()));
   afterEach(() => cleanup.abort());
 
-  for (const one of [...SEEDS, ...SLOW_SEEDS]) {
+  for (const one of [...SEEDS, ...SLOW_SEEDS, ...PAIR_SEEDS]) {
     const { seed, steps = [] } = one;
     (SEEDS.includes(one) ? it : itIfEvery)(`seed ${seed}: ${steps.join(', ')}`, async () => {
       const options = { seed, steps, length: steps.length, has_releases: false };

@@ -13,6 +13,10 @@ const HEAP_GROWTH_PERCENT = 150;
  */
 const MAX_YOUNG_BYTES = 48 * 1024 * 1024;
 
+/** A witness serves no clients and may run on a small machine, so it trades throughput for memory. */
+const WITNESS_HEAP_GROWTH_PERCENT = 20;
+const WITNESS_YOUNG_BYTES = 2 * 1024 * 1024;
+
 /**
  * Tunes the V8 heap for a long-running node.
  *
@@ -25,10 +29,12 @@ const MAX_YOUNG_BYTES = 48 * 1024 * 1024;
  * site survive a collection. A node caches recent entries only briefly, so pretenured entries would retain
  * memory until the next full collection.
  */
-export function configureHeap(): void {
+export function configureHeap(is_witness = false): void {
   setFlagsFromString('--no-allocation-site-pretenuring');
-  setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`);
-  limitYoungSpace(MAX_YOUNG_BYTES);
+  setFlagsFromString(
+    `--heap-growing-percent=${is_witness ? WITNESS_HEAP_GROWTH_PERCENT : HEAP_GROWTH_PERCENT}`,
+  );
+  limitYoungSpace(is_witness ? WITNESS_YOUNG_BYTES : MAX_YOUNG_BYTES);
 }
 
 /**

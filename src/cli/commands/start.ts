@@ -107,7 +107,7 @@ export function addStart(program: Command): void {
 /** Runs the node and resolves with its exit code. */
 async function start(flags: StartFlags, start_flags: readonly string[] | undefined): Promise<Exit> {
   checkKeepFlags(flags);
-  configureHeap();
+  configureHeap(flags.witness);
   const { dataDir: data_dir, listen, http, httpRequests: http_requests, logFormat: format } = flags;
   const logger = createLogger(levelFrom(process.env), format === undefined ? isatty(2) : format === 'pretty');
   const running: { agent?: Agent } = {};

@@ -6,6 +6,7 @@ import { printable } from '../../common/logging.js';
 import { alarmsText, NO_ALARMS } from '../../server/time/format.js';
 import { agoText } from './ago.js';
 import { amountText, sizeText, taskOf } from './task.js';
+import { pairText } from '../../server/members/member-list.js';
 
 const NODE_HEADINGS = [
   'NODE',
@@ -90,6 +91,10 @@ function problemsOf(node: AgentStatus): string[] {
   const busy = task ? [`${address} is ${task.what}: ${amountText(task)}`] : [];
   return [
     ...(reason ? [`${address} is not ready: ${reason}`] : []),
+    // The reason of a waiting node already includes this text.
+    ...(node.pair === undefined || node.pair.state === 'waiting'
+      ? []
+      : [`${address}: ${pairText(node.pair) ?? ''}`]),
     ...refused,
     ...busy,
     ...(kept?.unkept ?? []).map((line) => `${address}: ${line}`),

@@ -8,6 +8,9 @@ import { Recorder } from './recorder.js';
 /** Default memory limit: several minutes of a lightly loaded node. */
 export const RECORD_BYTES = 16 * 1024 * 1024;
 
+/** A witness should fit on a small machine, so it records only on request. */
+const WITNESS_RECORD_BYTES = 0;
+
 /** Relative to the data directory. */
 const FOLDER = 'recordings';
 
@@ -35,7 +38,8 @@ export class FlightRecorder {
 
   /** Starts recording an agent. Returns undefined if recording is disabled. */
   attach(state: AgentState, now_ms: () => number): Recorder | undefined {
-    const { record_bytes = RECORD_BYTES } = this.#options;
+    const { record_bytes = state.config.is_witness === true ? WITNESS_RECORD_BYTES : RECORD_BYTES } =
+      this.#options;
     this.#recorder = record_bytes === 0 ? undefined : new Recorder(state, record_bytes, now_ms);
     return this.#recorder;
   }

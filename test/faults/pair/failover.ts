@@ -22,7 +22,7 @@ import type { Rows, World } from '../support/rows.js';
 /** Faults per row. The first ones are each kind once. */
 const COUNT = Number(process.env['FAULTS_KEPT'] ?? deep(0, 250));
 
-/** If set, one JSON line per fault is appended to this file, with the longest gap between two responses. */
+/** If set, one JSON line per fault is appended to this file, with the time until the survivor was ready on its own (`alone_ms`) and the longest gap between two responses, which includes the clients' timeouts. */
 const REPORT = process.env['FAULTS_REPORT'];
 
 /** Responses between two faults. */
@@ -51,10 +51,20 @@ interface Scene {
   readonly random: SeededRandom;
   readonly start: (node: TestNode) => Promise<void>;
   readonly storeOf: (node: TestNode) => FaultProxy;
+  /** Called when the survivor is ready on its own. */
+  readonly onAlone: () => void;
 }
 
-async function untilAlone({ work }: Scene, node: TestNode): Promise<void> {
-  await node.until('running alone', ({ pair, role }) => pair?.state === 'alone' && role === 'leader');
+async function untilAlone({ work, onAlone }: Scene, node: TestNode): Promise<void> {
+  await node.until(
+    'running alone',
+    ({ pair, role, ready, address, kept }) =>
+      pair?.state === 'alone' &&
+      role === 'leader' &&
+      ready &&
+      (kept === undefined || kept.runs_on === address),
+  );
+  onAlone();
   await work.more(BETWEEN);
 }
 
@@ -185,10 +195,16 @@ async function run(
       const first = work.acknowledged.length;
       const about = { mode, fault: name, victim: victim === leader ? 'leader' : 'follower' };
       all.note(`fault ${i}: ${JSON.stringify(about)}`);
-      await FAULTS[name]!({ nodes, victim, survivor, network, work, random, start, storeOf });
+      const began_ms = performance.now();
+      let alone_ms: number | undefined;
+      const onAlone = (): void => void (alone_ms = Math.round(performance.now() - began_ms));
+      await FAULTS[name]!({ nodes, victim, survivor, network, work, random, start, storeOf, onAlone });
       await repair();
       if (REPORT !== undefined)
-        appendFileSync(REPORT, `${JSON.stringify({ ...about, gap_ms: longestGap_ms(work, first) })}\n`);
+        appendFileSync(
+          REPORT,
+          `${JSON.stringify({ ...about, alone_ms, gap_ms: longestGap_ms(work, first) })}\n`,
+        );
     }
     await work.more(BETWEEN);
     await work.stop();
