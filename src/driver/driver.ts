@@ -25,7 +25,7 @@ import { BatchTimers, MAX_BATCH_DELAY_MS } from './batching.js';
 import { Gate } from './gate.js';
 import { installSnapshot } from './install-snapshot.js';
 import { LeaderProbe } from './leader-probe.js';
-import type { ClientPort, LogFetch, Ports, SnapshotReceiver, SnapshotPart } from './ports.js';
+import type { ClientPort, LogFetch, Ports, SnapshotReceiver, SnapshotPart, ReplyGate } from './ports.js';
 import { Timers } from './timers.js';
 import { traceEffect, traceEvent } from './trace.js';
 
@@ -94,6 +94,7 @@ export interface DriverOptions {
   readonly callbacks: DriverCallbacks;
   readonly transfer: SnapshotReceiver;
   readonly watch?: RequestObserver;
+  readonly replies?: ReplyGate | undefined;
   /** Returns a system entry to propose ahead of a client message, if any. */
   readonly ahead?: (message: (Event & { type: 'client' })['message']) => Decree | undefined;
   /** Replaces the core's `step`, to record or check the steps. */
@@ -389,6 +390,16 @@ export class Driver {
     this.#options.callbacks.onFatal(error instanceof Error ? error : new Error(String(error)));
   }
 
+  /** Without a message, closes the connection. */
+  #reply(connection: ConnectionId, message: ClientReply | undefined): void {
+    const port = this.#connections.get(connection);
+    const { replies } = this.#options;
+    if (port === undefined) return;
+    if (replies !== undefined) replies.pass(port, message);
+    else if (message === undefined) port.close();
+    else port.send(message);
+  }
+
   #execute(effect: Effect): void {
     const { callbacks, journal, watch, log, limited_log, log_debug } = this.#options;
     if (log_debug) traceEffect(log, effect);
@@ -403,10 +414,9 @@ export class Driver {
         return;
       case 'reply':
         watch?.replied(effect.connection, effect.message);
-        this.#connections.get(effect.connection)?.send(effect.message);
-        return;
+        return this.#reply(effect.connection, effect.message);
       case 'close':
-        return this.#connections.get(effect.connection)?.close();
+        return this.#reply(effect.connection, undefined);
       case 'set-timer':
         if (effect.timer === 'leader') this.#probe.heard();
         return this.#timers.set(effect.timer, effect.min_ms, effect.max_ms);

@@ -63,6 +63,12 @@ export interface LogFetch {
   resume(): void;
 }
 
+/** Delays replies to clients. It must preserve their order on each connection. */
+export interface ReplyGate {
+  /** Sends `reply` now or later. Without a reply, closes the connection. */
+  pass(port: ClientPort, reply: ClientReply | undefined): void;
+}
+
 /** The connection of a client. */
 export interface ClientPort {
   readonly id: ConnectionId;

@@ -47,8 +47,10 @@ import type { AgentStatus } from './monitoring/status.js';
 import { Monitor } from './monitoring/monitor.js';
 import { whyNoSubstitute } from './app/app-summary.js';
 import { openTiebreakerStore } from './tiebreaker/open-store.js';
+import { backupCopyText } from './tiebreaker/pair-status.js';
 import { Tiebreaker } from './tiebreaker/tiebreaker.js';
 import { requireOtherLeader } from './members/witness.js';
+import { openBackupSync, type BackupSync } from './tiebreaker/backup-sync.js';
 
 /** Notifications from a node to its `Agent`. */
 export interface NodeCallbacks {
@@ -81,6 +83,7 @@ export class Node implements StatusSource {
   readonly #versions: Versions;
   readonly #scheduler: Scheduler;
   readonly #backup: NodeBackup;
+  readonly #backup_sync: BackupSync | undefined;
   /** The state that members exchange about a managed program. */
   readonly replication: ReplicationPeers;
   readonly #listener: ClientListener;
@@ -99,6 +102,9 @@ export class Node implements StatusSource {
       (event) => this.#driver.dispatch(event),
     );
     this.#backup = this.#newBackup();
+    this.#backup_sync = openBackupSync(recovered, this.#backup, {
+      peerState: (peer) => this.#peers.peerState(peer),
+    });
     this.#driver = this.#newDriver();
     this.#watches = this.#newWatches();
     this.#large_values = this.#newLargeValues();
@@ -144,6 +150,7 @@ export class Node implements StatusSource {
       due: this.#scheduler,
       calls: this.#scheduler.calls,
       backup: this.#backup,
+      backup_sync: this.#backup_sync,
       refused: this.#refused,
     };
   }
@@ -163,6 +170,7 @@ export class Node implements StatusSource {
     cleanup.add(() => this.#versions.stop());
     cleanup.add(() => application.end());
     await this.#backup.open();
+    cleanup.add(() => this.#backup_sync?.stop());
     cleanup.add(() => this.#backup.stop());
     await this.#attachApplication();
     const { http_connections: max_connections, warning } = shareDescriptors(options);
@@ -228,7 +236,7 @@ export class Node implements StatusSource {
     const { state, application } = this.#recovered;
     this.#backup.beforeStop();
     const led = state.proposer.reign !== undefined;
-    this.#tiebreaker?.beginStop();
+    await this.#tiebreaker?.beginStop();
     await this.#members.handover.beforeStop();
     if (!hasEnded()) await this.#versions.beforeStop(this.#tiebreaker?.has_partner);
     if (!hasEnded()) await this.#tiebreaker?.awaitDemotion();
@@ -279,6 +287,7 @@ export class Node implements StatusSource {
         this.#members.heard(from);
         this.#tiebreaker?.poll();
         if (this.#peers.refusal(from) === undefined) this.#backup.greeted(from, greeting);
+        this.#backup_sync?.poll();
         this.#versions.heard(from);
       },
       onStranger: (from, greeting) => this.#peers.met(from, greeting),
@@ -372,6 +381,7 @@ export class Node implements StatusSource {
       transfer: snapshots.transfer,
       ports: nodePorts({ state, here: security.here, clock, socket: this.#socket, peers: this.#peers }),
       watch: this.#monitor.stopwatch,
+      replies: this.#backup_sync,
       ahead: (message) => this.#backup.ahead(message, this.#scheduler.time.ahead(message)),
       step: recorder && ((event) => recorder.step(event)),
       log,
@@ -408,6 +418,7 @@ export class Node implements StatusSource {
         application.wake();
         this.#versions.committed();
         this.#backup.committed();
+        this.#backup_sync?.poll();
         snapshots.poll();
         this.#callbacks.onCommitted(committed);
       },
@@ -478,7 +489,7 @@ export class Node implements StatusSource {
     if (options.tiebreaker === undefined) return undefined;
     return new Tiebreaker({
       state,
-      store: openTiebreakerStore(options.tiebreaker, undefined),
+      store: openTiebreakerStore(options.tiebreaker, options.backup?.url),
       readmit_ms: options.readmit_ms,
       journal: identity.journal,
       peers: this.#peers,
@@ -490,7 +501,7 @@ export class Node implements StatusSource {
         (this.#versions.appReport.standby !== undefined ||
           whyNoSubstitute(application.summary, { follows: application.is_everywhere, is_compared: true }) ===
             undefined),
-      backup: () => ', and there is no backup',
+      backup: () => backupCopyText(this.#backup.status, options.backup_sync === true),
       command: this.#peers.command,
       drawHex,
       after: afterTimeout,

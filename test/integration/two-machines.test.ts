@@ -119,6 +119,7 @@ describeWithMinio('two machines and a bucket', function () {
     await b.process.end('SIGTERM');
     await b.start(...flagsFor(new_url));
     await untilPair(a, 'unprotected', /different buckets/);
+    await b.until('readiness', ({ ready }) => ready);
     await a.process.end('SIGTERM');
     await all.client().request('between the restarts');
     await a.start(...flagsFor(new_url));
@@ -145,6 +146,36 @@ describeWithMinio('two machines and a bucket', function () {
     expect((await members(all, a)).may_fail).to.equal(0);
     proxy.fault = () => undefined;
     await untilPair(a, 'protected');
+  });
+
+  itIfEvery('acknowledge a write of a lone node with --backup-sync only once the backup has it', async () => {
+    const proxy = await (await store()).proxy();
+    const backup = [
+      '--backup-to',
+      (await store()).url('sync', proxy),
+      '--backup-every',
+      '1h',
+      '--backup-sync',
+    ];
+    const { all, a, b } = await protectedPair(...backup, '--tiebreaker', '--request-timeout-ms', '2000');
+    const client = all.client();
+    const uploaded = async (): Promise<number> => (await a.status())?.backup?.uploaded ?? 0;
+    await a.until('a timeline', (status) => typeof status.backup?.timeline === 'string');
+    const shared = await client.request('on two disks');
+    expect(await uploaded()).to.be.at.most(shared.entry);
+    await b.kill();
+    await untilPair(a, 'alone', /on its disk and in the backup/);
+    const lone = await client.request('on one disk');
+    expect(await uploaded()).to.be.above(lone.entry);
+
+    proxy.fault = () => ({ status: 503, code: 'SlowDown' });
+    let is_acknowledged = false;
+    const held = client.request('while the store is down').finally(() => (is_acknowledged = true));
+    await a.until('a blocked write', ({ reason }) => reason?.includes('--backup-sync') === true);
+    expect(is_acknowledged).to.equal(false);
+    proxy.fault = () => undefined;
+    const { entry } = await held;
+    expect(await uploaded()).to.be.above(entry);
   });
 
   if (HAS_RELEASES)

@@ -9,6 +9,7 @@ const MAX_READMIT_MS = 3_600_000;
 export interface PairFlags {
   readonly tiebreaker?: string | true;
   readonly readmitMs?: number;
+  readonly backupSync?: true;
   readonly witness?: true;
 }
 
@@ -23,6 +24,10 @@ export function addPairFlags(command: Command): Command {
       'with --tiebreaker: time that a failed member must stay reachable before it votes again; doubles if it fails again soon (default: 25 leader timeouts)',
       wholeNumber(1, MAX_READMIT_MS),
     )
+    .option(
+      '--backup-sync',
+      'while this node is the only voter, respond only after the backup has received the write',
+    )
     .addOption(
       new Option('--witness', 'vote and store the log, but run no program and never lead').conflicts([
         'app',
@@ -34,10 +39,16 @@ export function addPairFlags(command: Command): Command {
     );
 }
 
-export function pairOptionsFrom({ tiebreaker, readmitMs, witness }: PairFlags): Partial<AgentOptions> {
+export function pairOptionsFrom({
+  tiebreaker,
+  readmitMs,
+  backupSync,
+  witness,
+}: PairFlags): Partial<AgentOptions> {
   return {
     ...(tiebreaker !== undefined && { tiebreaker }),
     ...(readmitMs !== undefined && { readmit_ms: readmitMs }),
+    ...(backupSync && { backup_sync: true }),
     ...(witness && { witness }),
   };
 }

@@ -161,9 +161,10 @@ export class NodeBackup {
   }
 
   /** Call for each greeting from an accepted member. */
-  greeted(from: AgentIndex, { backup }: Pick<Greeting, 'backup'>): void {
+  greeted(from: AgentIndex, { backup, witness }: Pick<Greeting, 'backup' | 'witness'>): void {
     if (this.#settings === undefined) return;
-    if (backup?.target === this.#target) this.#differing.delete(from);
+    // A witness never leads, so it needs no backup settings.
+    if (backup?.target === this.#target || witness === true) this.#differing.delete(from);
     else this.#differing.add(from);
     if (from !== knownLeader(this.#node.state)) return;
     if (backup === undefined) return this.#setNote({ was_interrupted: true });

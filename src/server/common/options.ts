@@ -61,6 +61,8 @@ export interface AgentOptions {
   readonly witness?: boolean;
   /** Continuous backup to S3 or a directory. All nodes need the same settings. */
   readonly backup?: BackupOptions | undefined;
+  /** While this node is the only voter, respond only after the backup has received the write. */
+  readonly backup_sync?: boolean;
   /** Minimum journal growth between snapshots, in bytes. */
   readonly snapshot_log_bytes?: number;
   /** Resolves a host name to IP addresses. Default: the system resolver. */

@@ -26,6 +26,7 @@ import { VERSION } from '../common/version.js';
 export interface NodeSources {
   readonly journal: Journal;
   readonly peers: Peers;
+  readonly backup_sync: { readonly obstacle: string | undefined } | undefined;
   readonly snapshots: NodeSnapshots;
   readonly application: Application;
   readonly comparison: Comparison;
@@ -52,6 +53,7 @@ export function readinessInputsOf({
   monitor,
   listener,
   peers,
+  backup_sync,
 }: NodeSources): ReadinessInputs {
   const { summary: app, is_everywhere: follows } = application;
   const other_version = versions.obstacle;
@@ -61,6 +63,7 @@ export function readinessInputsOf({
     no_substitute: monitor.is_disk_full
       ? NO_SPACE
       : (other_version ?? whyNoSubstitute(app, { follows, is_compared: comparison.is_over })),
+    unsynced: backup_sync?.obstacle,
     isFull: listener.isFull,
     obstacleOf: (peer) => peers.obstacleOf(peer),
   };

@@ -13,6 +13,8 @@ export interface ReadinessInputs {
   readonly other_version: string | undefined;
   /** Why this node's application could not replace the leader's; undefined if it could. */
   readonly no_substitute: string | undefined;
+  /** Why responses time out under `--backup-sync`, if they do. */
+  readonly unsynced?: string | undefined;
   /** Whether the limit on client connections is reached. */
   readonly isFull: boolean;
   /** The reason why a peer is not ready, by its own report; empty if it is ready. */
@@ -57,6 +59,7 @@ export function whyNotReady(state: AgentState, inputs: ReadinessInputs): string 
   // A rolling restart must not continue with the only voter.
   if (memberAt(state.learner.membership, state.config.self)?.demoted_ms !== undefined) return DEMOTED;
   if (inputs.isFull) return FULL;
+  if (inputs.unsynced !== undefined) return inputs.unsynced;
   if (isLeading) {
     const { app, other_version } = inputs;
     if (other_version !== undefined) return other_version;

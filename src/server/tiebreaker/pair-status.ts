@@ -24,7 +24,7 @@ export interface PairFacts {
   readonly is_spent: boolean;
   /** Whether the peer has applied the current membership. */
   readonly is_peer_current: boolean;
-  /** Describes the backup's copy of new writes, as the end of a sentence. */
+  /** The result of `backupCopyText`. */
   readonly backup: string;
   readonly command: CommandLine;
 }
@@ -51,6 +51,18 @@ export function pairStatus(facts: PairFacts): PairStatus {
   return { state: 'unprotected', text: `A failure now could stop the service: ${risk[0]}.`, advice: risk[1] };
 }
 
+/** Describes what is at risk while one member runs alone. */
+export function backupCopyText(
+  backup: { readonly problems: readonly unknown[] } | undefined,
+  is_sync: boolean,
+): string {
+  if (backup === undefined) return 'New writes are on its disk only, because there is no backup.';
+  if (is_sync) return 'New writes are acknowledged when they are on its disk and in the backup.';
+  if (backup.problems.length > 0)
+    return 'New writes may be on its disk only, because the backup has a problem.';
+  return 'New writes are on its disk only until the next upload to the backup.';
+}
+
 function timeText(time_ms: number): string {
   return `${new Date(time_ms).toISOString().slice(0, 19).replace('T', ' ')} UTC`;
 }
@@ -61,7 +73,7 @@ function alone({ state, other, backup, command }: PairFacts, since_ms: number): 
   return {
     state: 'alone',
     since_ms,
-    text: `Member ${voter} has run alone since ${timeText(since_ms)}. New writes are confirmed from its disk only${backup}.`,
+    text: `Member ${voter} has run alone since ${timeText(since_ms)}. ${backup}`,
     advice: `Member ${demoted} rejoins automatically when it is running and has caught up. If it is permanently lost, replace it:`,
     command: command(`replace ${demoted} HOST:PORT`),
   };

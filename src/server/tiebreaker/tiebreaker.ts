@@ -1,5 +1,5 @@
 import type { Log } from '../../common/logging.js';
-import { isUsingClaim } from '../../core/liveness/election.js';
+import { isOutdated, isUsingClaim } from '../../core/liveness/election.js';
 import { whyNoClaim } from '../../core/safety/claim.js';
 import type { AgentState } from '../../core/state/state.js';
 import { NEWEST_FORMAT, type ConfigurationEntry } from '../../core/types/configuration.js';
@@ -110,9 +110,16 @@ export class Tiebreaker {
     });
   }
 
-  /** Call when shutdown begins. From then on this node neither claims nor demotes a stopping peer. */
-  beginStop(): void {
+  /**
+   * Call when shutdown begins. From then on this node neither claims nor demotes a stopping peer. Resolves when a
+   * peer that was just readmitted has voted, because it cannot accept a leadership transfer before that.
+   */
+  async beginStop(): Promise<void> {
+    const { state } = this.#options;
     if (this.#phase === 'running') this.#phase = 'stopping';
+    const isSettled = (): boolean =>
+      !this.has_partner || (!isOutdated(state) && state.election.renews === undefined);
+    await this.#waiter.waitFor(isSettled, DEMOTION_TIMEOUTS * state.config.leader_timeout_ms);
   }
 
   /** Whether this node is one of two voters, and the other would continue alone if it stopped. */

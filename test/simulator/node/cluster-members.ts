@@ -120,7 +120,7 @@ export class ClusterMembers {
 
   /** The part of a graceful shutdown that concerns the tiebreaker. */
   async leave(): Promise<void> {
-    this.tiebreaker?.beginStop();
+    await this.tiebreaker?.beginStop();
     await this.handover.beforeStop();
     await this.tiebreaker?.awaitDemotion();
   }

@@ -1,0 +1,152 @@
+import type { AgentState } from '../../core/state/state.js';
+import type { ClientReply } from '../../core/types/effect.js';
+import { errorText } from '../../core/types/errors.js';
+import { entry as entryOf, type Entry } from '../../core/types/ids.js';
+import { MessageType } from '../../core/types/message.js';
+import type { After, ClientPort, ReplyGate } from '../../driver/ports.js';
+import type { Peers } from '../members/peers.js';
+import { OptionError, type AgentOptions } from '../common/options.js';
+import { afterTimeout } from '../common/platform.js';
+
+/** Beyond this total length of the held responses, the oldest fail early. */
+const MAX_HELD_LENGTH = 64 * 2 ** 20;
+/** Accounts for the memory of a reply apart from its value. */
+const REPLY_OVERHEAD = 256;
+
+const BLOCKED = 'this node runs alone with --backup-sync, and the backup has not received the latest writes';
+
+export interface BackupSyncOptions {
+  readonly state: AgentState;
+  /** `uploaded`: the store has all entries below this one. */
+  readonly backup: { readonly uploaded: Entry; flush(): void };
+  readonly peers: Pick<Peers, 'peerState'>;
+  readonly after: After;
+  readonly now_ms: () => number;
+}
+
+interface Held {
+  readonly port: ClientPort;
+  /** Undefined closes the connection. */
+  readonly reply: ClientReply | undefined;
+  /** The entries below this one must have a second copy first. */
+  readonly needed: number;
+  readonly deadline_ms: number;
+}
+
+/**
+ * `--backup-sync`: holds each response until the entries that it may depend on have a second copy, in the backup
+ * or on another voter. Entries that several voters have chosen never wait.
+ */
+export class BackupSync implements ReplyGate {
+  readonly #options: BackupSyncOptions;
+  #held: Held[] = [];
+  #held_length = 0;
+  /** The number of held items of each connection, whose later replies must not overtake them. */
+  readonly #counts = new Map<ClientPort, number>();
+  /** Entries below this may have been chosen by this node alone. After a restart, that is all of them. */
+  #exposed: number;
+  #was_alone = false;
+  /** `needed` of the last response that has timed out. */
+  #overdue = 0;
+  #cancel: (() => void) | undefined;
+
+  constructor(options: BackupSyncOptions) {
+    this.#options = options;
+    this.#exposed = options.state.learner.committed;
+    this.#update();
+  }
+
+  /** Why requests currently time out; undefined if they do not. */
+  get obstacle(): string | undefined {
+    return this.#overdue > this.#copied ? BLOCKED : undefined;
+  }
+
+  pass(port: ClientPort, reply: ClientReply | undefined): void {
+    const { state, backup, now_ms } = this.#options;
+    this.#update();
+    const needed = reply?.type === MessageType.ClientResponse ? this.#exposed : 0;
+    if (needed <= this.#copied && !this.#counts.has(port)) return deliver(port, reply);
+    this.#held.push({ port, reply, needed, deadline_ms: now_ms() + state.config.request_timeout_ms });
+    this.#held_length += lengthOf(reply);
+    this.#counts.set(port, (this.#counts.get(port) ?? 0) + 1);
+    backup.flush();
+    this.poll();
+  }
+
+  /** Call when the commit index, the uploaded position or a peer's commit index advances. */
+  poll(): void {
+    const { after, now_ms } = this.#options;
+    this.#update();
+    if (this.#held.length === 0) return;
+    const copied = this.#copied;
+    const at_ms = now_ms();
+    let count = 0;
+    for (const { reply, needed, deadline_ms } of this.#held) {
+      if (needed > copied && at_ms < deadline_ms && this.#held_length <= MAX_HELD_LENGTH) break;
+      this.#held_length -= lengthOf(reply);
+      count++;
+    }
+    // A delivery may submit the next request, so the state is updated first.
+    const released = this.#held.splice(0, count);
+    const [oldest] = this.#held;
+    if (oldest !== undefined)
+      this.#cancel ??= after(Math.max(1, oldest.deadline_ms - at_ms), () => {
+        this.#cancel = undefined;
+        this.poll();
+      });
+    for (const held of released) this.#release(held, held.needed <= copied);
+  }
+
+  stop(): void {
+    this.#cancel?.();
+    this.#held = [];
+  }
+
+  #release({ port, reply, needed }: Held, is_copied: boolean): void {
+    const left = (this.#counts.get(port) ?? 1) - 1;
+    if (left > 0) this.#counts.set(port, left);
+    else this.#counts.delete(port);
+    if (is_copied || reply?.type !== MessageType.ClientResponse) return deliver(port, reply);
+    this.#overdue = needed;
+    const error = errorText('timeout', `${BLOCKED}; the request may have been executed`);
+    port.send({ type: MessageType.Error, error, request: reply.request, entry: entryOf(0) });
+  }
+
+  #update(): void {
+    const { learner, proposer } = this.#options.state;
+    const is_alone = learner.membership.voters.length === 1 || proposer.reign?.electorate.voters.length === 1;
+    if (is_alone || this.#was_alone) this.#exposed = learner.committed;
+    this.#was_alone = is_alone;
+  }
+
+  /** The entries below this one have a second copy. */
+  get #copied(): number {
+    const { state, backup, peers } = this.#options;
+    if (this.#was_alone || this.#exposed <= backup.uploaded) return backup.uploaded;
+    const others = state.learner.membership.voters.filter((voter) => voter !== state.config.self);
+    return Math.max(backup.uploaded, ...others.map((voter) => peers.peerState(voter).committed ?? 0));
+  }
+}
+
+/** Returns undefined without `--backup-sync`. Throws an OptionError if there is no backup to wait for. */
+export function openBackupSync(
+  { options, state }: { readonly options: AgentOptions; readonly state: AgentState },
+  backup: BackupSyncOptions['backup'] & { onUploaded(listener: () => void): unknown },
+  peers: BackupSyncOptions['peers'],
+): BackupSync | undefined {
+  if (options.backup_sync !== true) return undefined;
+  if (options.backup === undefined)
+    throw new OptionError('--backup-sync: there is no backup; add --backup-to');
+  const sync = new BackupSync({ state, backup, peers, after: afterTimeout, now_ms: () => performance.now() });
+  backup.onUploaded(() => sync.poll());
+  return sync;
+}
+
+function deliver(port: ClientPort, reply: ClientReply | undefined): void {
+  if (reply === undefined) port.close();
+  else port.send(reply);
+}
+
+function lengthOf(reply: ClientReply | undefined): number {
+  return REPLY_OVERHEAD + (reply?.type === MessageType.ClientResponse ? reply.value.length : 0);
+}
