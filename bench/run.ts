@@ -16,6 +16,7 @@ import { crowd } from './measures/crowd.js';
 import { failover } from './measures/failover.js';
 import { fill, history } from './measures/history.js';
 import { half } from './measures/half.js';
+import { backup } from './measures/backup.js';
 import { keptLarge } from './measures/kept-large.js';
 import { kept, keptHttp } from './measures/kept.js';
 import { nodes } from './measures/nodes.js';
@@ -48,6 +49,7 @@ const OTHERS: readonly Measure[] = [
   kept,
   keptHttp,
   keptLarge,
+  backup,
   core,
 ];
 

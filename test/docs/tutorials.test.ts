@@ -3,11 +3,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { BUILD_TIMEOUT_MS, GO, RUST } from '../clients/native.js';
-import { some } from '../faults/support/mode.js';
+import { itIfEvery, some } from '../faults/support/mode.js';
 import { freePorts } from '../support/cluster-ports.js';
+import { describeWithMinio, Minio, S3_ENV } from '../support/minio.js';
 import { isOnPath, runToEnd } from '../support/process.js';
 import { readText } from './markdown.js';
-import { PageReader } from './page-reader.js';
+import { PageReader, type Substitutions } from './page-reader.js';
 
 /** Executes the tutorials: creates their files, runs their commands and compares the output. */
 
@@ -56,7 +57,7 @@ describe('the tutorials', function () {
   after(() => rm(around, { recursive: true }));
 
   /** Executes a page, substituting only the repository address and the ports. */
-  async function read(page: string, env: NodeJS.ProcessEnv = {}): Promise<void> {
+  async function read(page: string, env: NodeJS.ProcessEnv = {}, more: Substitutions = []): Promise<void> {
     const [base = 0, second, third, http, , , front = 0, , , program] = await freePorts(10);
     reader = new PageReader(page, {
       folder,
@@ -66,6 +67,9 @@ describe('the tutorials', function () {
         ['git+https://HOST/paxosd.git', `git+file://${around}/package`],
         ['--base-port 7001', `--base-port ${base} --http-base-port ${http}`],
         ['7001,7002,7003', [base, second, third].join(',')],
+        ...more,
+        ['--listen 127.0.0.1:7001', `--listen 127.0.0.1:${base}`],
+        ['notes.py 8000', `notes.py ${program}`],
         ['8090=8000', `${front}=${program}`],
         ['guests.py 8000', `guests.py ${program}`],
         ...[0, 1, 2].map((node) => [`127.0.0.1:${8090 + node}`, `127.0.0.1:${front + node}`] as const),
@@ -87,6 +91,14 @@ describe('the tutorials', function () {
       },
     );
   }
+
+  describeWithMinio('with a bucket', () => {
+    itIfEvery('docs/tutorials/backup.md', async () => {
+      const minio = await Minio.start();
+      const page = readText('docs/tutorials/backup.md');
+      await read(page, S3_ENV, [['s3://acme/notes', `'${minio.url('notes')}'`]]).finally(() => minio.stop());
+    });
+  });
 
   it('fail when the output differs', async () => {
     const block = (...lines: string[]): string => ['```console', ...lines, '```', ''].join('\n');

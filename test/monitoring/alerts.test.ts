@@ -107,6 +107,16 @@ describe(promtoolTitle('monitoring'), function () {
     expect(await firing(samples(1, 3), samples(1, 1))).to.eql(['PaxosdProgramFails']);
   });
 
+  withPromtool('warns of a backup that any node reports as unhealthy', async () => {
+    const samples = (healthy: number): Samples =>
+      new Map([
+        ['paxosd_is_leader{instance="a",job="paxosd"}', 1],
+        ['paxosd_backup_healthy{instance="a",job="paxosd"}', 1],
+        ['paxosd_backup_healthy{instance="b",job="paxosd"}', healthy],
+      ]);
+    expect([await firing(samples(1)), await firing(samples(0))]).to.eql([[], ['PaxosdBackupUnhealthy']]);
+  });
+
   withPromtool('warns of a disk that stays slow, and not of one slow write in an idle night', async () => {
     const samples = (flushes: number): Samples =>
       new Map([

@@ -137,7 +137,7 @@ export async function* readLog(
     } catch (error) {
       if (!(error instanceof DamagedObject) || unusable.has(error.key)) throw error;
       unusable.add(error.key);
-      const [{ segments = [] } = {}] = (await archive.list(id)).timelines;
+      const segments = (await archive.list(id)).timelines[0]?.segments ?? [];
       const [head] = history.path.slice(-1);
       const covering = pathsOf(segments.filter(({ key }) => !unusable.has(key))).filter(
         (one) => (one[0]?.first ?? Infinity) <= entry && (one.at(-1)?.end ?? 0) >= end,

@@ -65,7 +65,7 @@ export function uploadSource(node: UploadSourceOptions, note: () => BackupNote):
     },
     barrier: () => logAndAwait(node, timestampEntry(node.time_ms(), drawHex(8))),
     snapshot: (after, may_save) => snapshots.forBackup(entryOf(after), may_save),
-    hold: (entry) => Promise.resolve(snapshots.hold(entryOf(entry))),
+    hold: (entry) => Promise.resolve(entryOf(entry)).then((held) => snapshots.hold(held)),
   };
 }
 

@@ -53,11 +53,13 @@ export class UploaderProcess {
       this.#watchdog.refresh();
       if (message.type === 'report') return callbacks.onReport(message);
       const { id, name, args } = message;
-      const call = async (): Promise<unknown> => (source[name] as (...all: unknown[]) => unknown)(...args);
-      call().then(
-        (value) => this.#send({ type: 'result', id, value }),
-        (error: unknown) => this.#send({ type: 'result', id, error: describeError(error) }),
-      );
+      const call = (): unknown => (source[name] as (...all: unknown[]) => unknown)(...args);
+      Promise.resolve()
+        .then(call)
+        .then(
+          (value) => this.#send({ type: 'result', id, value }),
+          (error: unknown) => this.#send({ type: 'result', id, error: describeError(error) }),
+        );
     });
     this.#send({ type: 'start', settings });
   }

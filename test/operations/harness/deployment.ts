@@ -41,6 +41,7 @@ export interface NodeStatus {
   readonly leader: string | null;
   readonly entries: { readonly chosen: number };
   readonly kept?: { readonly runs_on: string | null };
+  readonly backup?: { readonly timeline: string | null; readonly lag_ms: number; readonly uploaded: number };
   readonly security?: { readonly key: string | null };
 }
 

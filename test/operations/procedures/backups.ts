@@ -23,7 +23,7 @@ const backup: Procedure = {
 };
 
 /** Starts the only member of a restored or recovered cluster, then adds the others, on old or new machines. */
-async function regrow(deployment: Deployment, first: Machine, random: SeededRandom): Promise<void> {
+export async function regrow(deployment: Deployment, first: Machine, random: SeededRandom): Promise<void> {
   const { model } = deployment;
   const old_machines = model.members.filter((machine) => machine !== first);
   model.members = [first];

@@ -1,5 +1,6 @@
 import { ADMINISTRATION } from './administration.js';
 import { BACKUPS } from './backups.js';
+import { CONTINUOUS_BACKUP } from './continuous-backup.js';
 import { INSTALLATION } from './installation.js';
 import { KEYS } from './keys.js';
 import { MEMBERSHIP } from './membership.js';
@@ -17,6 +18,7 @@ export const PROCEDURES: readonly Procedure[] = [
   ...ROLLOUTS,
   ...MEMBERSHIP,
   ...BACKUPS,
+  ...CONTINUOUS_BACKUP,
   ...KEYS,
   ...PROXY,
   ...ADMINISTRATION,
