@@ -252,6 +252,7 @@ export class Node implements StatusSource {
 
   /** Fails all pending client requests, then halts. */
   failOpenRequests(): void {
+    this.#backup.beforeStop();
     this.#watches.stop();
     this.#driver.failOpenRequests();
     this.halt();

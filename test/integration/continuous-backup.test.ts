@@ -5,79 +5,25 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 
-import type { BackupStatus } from '../../src/server/backup/status.js';
+import {
+  ACCURACY_MS,
+  backupOf,
+  caughtUp,
+  installNotes,
+  notesIn,
+  post,
+  separator,
+  succeed,
+} from '../backup/continuous/support.js';
 import { itIfEvery } from '../faults/support/mode.js';
 import { TEST_TIMEOUT_MS, useClusters } from '../support/cluster-hooks.js';
-import { freePorts, LOOPBACK } from '../support/cluster-ports.js';
-import type { Cluster, TestNode } from '../support/cluster.js';
+import { LOOPBACK } from '../support/cluster-ports.js';
+import type { TestNode } from '../support/cluster.js';
 import { describeWithMinio, Minio, S3_ENV } from '../support/minio.js';
-import { eventually, paxosd, PROJECT, runToEnd } from '../support/process.js';
+import { eventually } from '../support/process.js';
 import { SeededRandom } from '../support/random.js';
 
-const NOTES = await readFile(`${PROJECT}examples/notes/notes.py`, 'utf8');
 const KILLS = Number(process.env['BACKUP_KILLS'] ?? 3);
-/** The accuracy of `--at`. */
-const ACCURACY_MS = 10;
-
-async function succeed(...words: readonly string[]): Promise<string> {
-  const { code, stdout, stderr } = await runToEnd(paxosd(...words), { env: S3_ENV });
-  expect(code, `${words.join(' ')}: ${stdout}${stderr}`).to.equal(0);
-  return stdout;
-}
-
-async function backupOf(
-  node: TestNode,
-  what: string,
-  test: (backup: BackupStatus) => boolean,
-): Promise<BackupStatus> {
-  return (await node.until(what, ({ backup }) => backup !== undefined && test(backup))).backup!;
-}
-
-const caughtUp = (node: TestNode): Promise<BackupStatus> =>
-  backupOf(node, 'an upload', ({ timeline, lag_ms }) => timeline !== null && lag_ms === 0);
-
-/** Returns a time that separates the writes before the call from those after it. */
-async function separator(): Promise<string> {
-  const at_ms = Date.now() + 2 * ACCURACY_MS;
-  await eventually('the clock', () => Date.now() > at_ms + 2 * ACCURACY_MS || undefined);
-  return new Date(at_ms).toISOString();
-}
-
-/** Installs the notes example for one node. Returns its flags and its URL. */
-async function installNotes(cluster: Cluster, name: string): Promise<{ flags: string[]; url: string }> {
-  const [front, port] = await freePorts(2);
-  const program = `import os\nopen("environment", "w").write(str(os.environ))\n${NOTES.replace('"data.db"', `"${name}.db"`)}`;
-  await writeFile(join(cluster.folder, `${name}.py`), program);
-  const flags = [
-    '--keep',
-    `${name}.db`,
-    '--front',
-    `${front}=${port}`,
-    '--run',
-    `python3 ${name}.py ${port}`,
-  ];
-  return { flags, url: `http://${LOOPBACK}:${front}/` };
-}
-
-async function post(url: string, text: string): Promise<true | undefined> {
-  const request = {
-    method: 'POST',
-    body: `text=${text}`,
-    redirect: 'manual',
-    signal: AbortSignal.timeout(20_000),
-  } as const;
-  const response = await fetch(url, request).catch(() => undefined);
-  return response?.status === 303 || undefined;
-}
-
-async function notesIn(file: string): Promise<string[]> {
-  const script = `import sqlite3, sys
-db = sqlite3.connect(sys.argv[1])
-print(*[row[0] for query in ("pragma integrity_check", "select text from notes") for row in db.execute(query)])`;
-  const [check, ...notes] = (await runToEnd(['python3', '-c', script, file])).stdout.trim().split(' ');
-  expect(check).to.equal('ok');
-  return notes;
-}
 
 describeWithMinio('continuous backup of running nodes', function () {
   this.timeout(TEST_TIMEOUT_MS);

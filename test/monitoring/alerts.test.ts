@@ -75,7 +75,7 @@ describe(promtoolTitle('monitoring'), function () {
   });
 
   withPromtool('has rules and a dashboard that ask for what there is', async () => {
-    expect((await promtool(['check', 'rules', ALERTS])).text).to.contain('11 rules found');
+    expect((await promtool(['check', 'rules', ALERTS])).text).to.contain('12 rules found');
     const queries = await dashboardQueries();
     const known = namesIn(await metrics());
     const asked = queries.join().match(/\b(?:paxosd|process|nodejs)_\w+/g) ?? [];

@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { describeError } from '../../common/errors.js';
 import type { BackupOptions } from '../../server/common/backup-options.js';
+import { VERIFICATION_DIRECTORY } from '../../server/backup/protocol.js';
 import { DAY_MS } from '../../server/backup/status.js';
 import { logBytes } from './download.js';
 import { DamagedObject } from './envelope.js';
@@ -97,7 +98,7 @@ export class Maintenance {
     const recent = bases.slice(-2);
     const base = recent.some(({ entry }) => isVerified(entry)) ? recent.at(-1) : recent[0];
     if (base === undefined) return;
-    const directory = join(data_dir, 'backup-verification');
+    const directory = join(data_dir, VERIFICATION_DIRECTORY);
     await verify(archive, { history, base, directory, replica: this.options.replica });
     const { time_ms } = await source.state();
     if (!isVerified(base.entry)) {

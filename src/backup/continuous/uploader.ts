@@ -5,6 +5,7 @@ import type {
   TimelineReason,
   UploadSource,
 } from '../../server/backup/protocol.js';
+import { StoreError } from '../store/object-store.js';
 import type { Archive, TimelineInfo } from './archive.js';
 import { historyOf, pathsOf, type History } from './history.js';
 import { abbreviate, emptyTimeline, infoKey, newTimelineId, type Timeline } from './layout.js';
@@ -176,7 +177,14 @@ export class Uploader {
     const cursor = this.#cursor;
     if (cursor === undefined) return;
     const { timeline } = cursor;
-    if (cursor.initial !== undefined) await this.putSnapshot(timeline, cursor.initial, cursor.next.hash);
+    const { initial } = cursor;
+    if (initial !== undefined)
+      await this.putSnapshot(timeline, initial, cursor.next.hash).catch(async (error: unknown) => {
+        // The local snapshot is damaged or was deleted, so the next attempt starts from a newer one.
+        if (!(error instanceof StoreError) && (await this.source.snapshot(initial.entry, true)))
+          this.#cursor = undefined;
+        throw error;
+      });
     cursor.initial = undefined;
     const { committed } = await this.source.state();
     while (cursor.next.entry < committed) {

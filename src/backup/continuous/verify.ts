@@ -1,7 +1,8 @@
 import { hash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { mkdir, rm, statfs } from 'node:fs/promises';
+import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { spareBytes } from '../../server/backup/disk-space.js';
 import { readRecoverySource } from '../recovery-source.js';
 import { replayReplica } from '../replay-replica.js';
 import type { Archive } from './archive.js';
@@ -13,8 +14,6 @@ import { bytesOfManifest, CHUNK_BYTES, getManifest, type Manifest } from './snap
 
 /** Verification needs space for the download, the replica and the replica's snapshot. */
 const REPLAY_COPIES = 4;
-/** Verification never uses the last tenth of the disk, because a full disk stops the node. */
-const RESERVED_SHARE = 0.1;
 
 export interface VerifyOptions {
   readonly history: History;
@@ -43,7 +42,9 @@ export async function verify(
   await mkdir(directory, { mode: 0o700 });
   try {
     const bytes = (own ? bytesOfManifest(own) : 0) + 2 * logBytes(history, base.entry, end);
-    await requireSpace(directory, bytes * (replica === undefined ? 1 : REPLAY_COPIES));
+    const lacking = bytes * (replica === undefined ? 1 : REPLAY_COPIES) - spareBytes(directory);
+    if (lacking > 0)
+      throw new Error(`${directory} needs ${Math.ceil(lacking / 2 ** 20)} MiB more free space`);
     const copy = join(directory, 'backup');
     await download(archive, copy, { history, end, bases: [base] });
     const backup = await readRecoverySource(copy);
@@ -65,12 +66,6 @@ export async function verify(
   if (next === undefined) return;
   const rest = readLog(archive, history, next, history.end);
   while ((await rest.next()).done !== true);
-}
-
-async function requireSpace(directory: string, bytes: number): Promise<void> {
-  const { bavail, blocks, bsize } = await statfs(directory);
-  const lacking = bytes + (blocks * RESERVED_SHARE - bavail) * bsize;
-  if (lacking > 0) throw new Error(`${directory} needs ${Math.ceil(lacking / 2 ** 20)} MiB more free space`);
 }
 
 /** Compares the application's file, which contains either the data or the checksum of each object. */

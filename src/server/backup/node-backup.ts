@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
-import { statfsSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { rm } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
 import { noRequests, type Operation } from '../../backup/store/object-store.js';
 import { describeError } from '../../common/errors.js';
 import { printable, type Log } from '../../common/logging.js';
@@ -16,10 +16,11 @@ import {
   type Greeting,
 } from '../../core/types/message.js';
 import type { Journal } from '../../journal/journal.js';
+import { spareBytes } from './disk-space.js';
 import { UploadLag } from './lag.js';
 import { readBackupNote, writeBackupNote, type BackupNote } from './note.js';
 import type { BackupOptions } from '../common/backup-options.js';
-import type { BackupProgress, UploaderReport } from './protocol.js';
+import { VERIFICATION_DIRECTORY, type BackupProgress, type UploaderReport } from './protocol.js';
 import { DAY_MS, spanText, TIMELINE_PROBLEMS, type BackupProblem, type BackupStatus } from './status.js';
 import { timestampEntry } from './timestamp.js';
 import { uploadSource, type UploadSourceOptions } from './upload-source.js';
@@ -39,9 +40,8 @@ const LAST_UPLOAD_MS = 10_000;
 const MAX_LAG_MS = 5 * 60_000;
 const MAX_UNVERIFIED_MS = 2 * DAY_MS;
 const PING_MS = 60_000;
-/** Limits of the log that is retained for the backup. */
+/** The most log that is retained for the backup. */
 const MAX_RETAINED_BYTES = 2 ** 30;
-const MIN_FREE_SHARE = 0.1;
 /** An error must fit into a greeting. */
 const MAX_ERROR_LENGTH = 400;
 
@@ -130,6 +130,7 @@ export class NodeBackup {
       this.#setNote({ was_interrupted: true });
     }
     await this.#noting;
+    await this.#removeTemporaryFiles();
   }
 
   start(): void {
@@ -179,13 +180,9 @@ export class NodeBackup {
     if (this.#settings === undefined) return undefined;
     const { state, journal, options } = this.#node;
     const needed = entryOf(Math.max(this.#progress.needed, state.learner.first));
-    if (journal.bytesSince(needed) > MAX_RETAINED_BYTES) return undefined;
-    try {
-      const { bavail, blocks } = statfsSync(options.data_dir);
-      return bavail < blocks * MIN_FREE_SHARE ? undefined : needed;
-    } catch {
-      return needed;
-    }
+    const is_affordable =
+      journal.bytesSince(needed) <= MAX_RETAINED_BYTES && spareBytes(options.data_dir) > 0;
+    return is_affordable ? needed : undefined;
   }
 
   get status(): BackupStatus | undefined {
@@ -289,7 +286,15 @@ export class NodeBackup {
     const uploader = this.#uploader;
     this.#uploader = undefined;
     this.#is_uploading = false;
-    await uploader?.stop();
+    if (uploader === undefined) return;
+    await uploader.stop();
+    await this.#removeTemporaryFiles();
+  }
+
+  /** An uploader that exits during a verification leaves a copy of the data behind. */
+  async #removeTemporaryFiles(): Promise<void> {
+    const directory = join(this.#node.options.data_dir, VERIFICATION_DIRECTORY);
+    await rm(directory, { recursive: true, force: true, maxRetries: 3 }).catch(() => undefined);
   }
 
   #finish(has_failed: boolean): void {
@@ -302,9 +307,16 @@ export class NodeBackup {
 
   #advance(progress: BackupProgress): void {
     const before = this.#progress;
-    const { timeline, uploaded, reason } = (this.#progress = progress);
-    if (timeline !== this.#note.timeline) this.#setNote({ timeline, was_interrupted: false });
-    if (timeline !== before.timeline)
+    const { timeline, uploaded, reason } = progress;
+    const is_same = timeline === before.timeline;
+    // Repeated verifications of an idle backup are not recorded in the store.
+    this.#progress = {
+      ...progress,
+      verified_ms: Math.max(progress.verified_ms, is_same ? before.verified_ms : 0),
+    };
+    if (timeline !== this.#note.timeline || (is_same && uploaded > before.uploaded))
+      this.#setNote({ timeline, was_interrupted: false });
+    if (!is_same)
       this.#node.log('info', 'backup-timeline', `backing up to timeline ${timeline}`, { reason, uploaded });
     if (uploaded === before.uploaded) return;
     this.#lag.uploaded(uploaded);

@@ -3,6 +3,9 @@ import type { RequestCounts } from '../../backup/store/object-store.js';
 import type { Predecessor } from '../../journal/identity.js';
 import type { BackupOptions } from '../common/backup-options.js';
 
+/** The uploader's temporary files, in the data directory. */
+export const VERIFICATION_DIRECTORY = 'backup-verification';
+
 /** The facts about a cluster that a restore needs in addition to its log. */
 export interface ClusterFacts {
   /** The `members` of its greetings, which distinguish it from a restored cluster. */
@@ -46,7 +49,7 @@ export interface UploadSource {
   barrier(): Promise<void>;
   /** Returns the newest snapshot later than `after`. With `may_save`, saves one if there is none. */
   snapshot(after: number, may_save: boolean): Promise<LocalSnapshot | undefined>;
-  /** Protects a snapshot from deletion for some minutes. */
+  /** Protects a snapshot from deletion for some minutes, unless the disk is nearly full. */
   hold(entry: number): Promise<void>;
 }
 

@@ -11,6 +11,7 @@ import { listOf } from '../common/member-lists.js';
 import type { AgentOptions } from '../common/options.js';
 import { drawHex } from '../common/platform.js';
 import type { NodeSnapshots } from '../snapshots/node-snapshots.js';
+import { spareBytes } from './disk-space.js';
 import type { BackupNote } from './note.js';
 import type { UploadSource } from './protocol.js';
 import { timestampEntry } from './timestamp.js';
@@ -65,7 +66,10 @@ export function uploadSource(node: UploadSourceOptions, note: () => BackupNote):
     },
     barrier: () => logAndAwait(node, timestampEntry(node.time_ms(), drawHex(8))),
     snapshot: (after, may_save) => snapshots.forBackup(entryOf(after), may_save),
-    hold: (entry) => Promise.resolve(entryOf(entry)).then((held) => snapshots.hold(held)),
+    hold: (entry) => {
+      if (spareBytes(options.data_dir) > 0) snapshots.hold(entryOf(entry));
+      return Promise.resolve();
+    },
   };
 }
 

@@ -14,7 +14,7 @@ import type {
 /** The uploader reports every few seconds, so it is hung after this long without a message. */
 const SILENCE_MS = 120_000;
 
-/** Time for the uploader to remove its temporary files before it is killed. */
+/** Time for the uploader to exit before it is killed. */
 const EXIT_GRACE_MS = 2_000;
 
 export interface UploaderCallbacks {

@@ -8,6 +8,7 @@ import { readBackupKey } from '../../../src/backup/continuous/envelope.js';
 import { readLog } from '../../../src/backup/continuous/history.js';
 import { describeError } from '../../../src/common/errors.js';
 import { DAY_MS } from '../../../src/server/backup/status.js';
+import { appPath } from '../../../src/snapshots/files.js';
 import { FakeNode, MemoryStore } from './fake-node.js';
 
 const HOUR_MS = 3_600_000;
@@ -107,6 +108,15 @@ describe('continuous backup', () => {
         2,
         'a',
       ]);
+    });
+
+    it('does not upload a damaged local snapshot, and starts from a newer one', async () => {
+      node = new FakeNode((store = new MemoryStore()), folder);
+      node.write('a');
+      await writeFile(appPath(folder, (await node.save()).name), 'damaged');
+      expect(await failure(node.upload('b'))).to.include('cannot upload the snapshot');
+      await node.upload('c');
+      expect(await restored()).to.equal('abc');
     });
 
     it('packs small files, and does not upload unchanged ones again', async () => {

@@ -1,0 +1,42 @@
+/**
+ * Adds a backup made by this build to test/backup/fixtures: `node dist/test/backup/continuous/make-fixture.js`.
+ * Run it for each release that changes a stored format. Existing fixtures are never replaced.
+ */
+import { existsSync } from 'node:fs';
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+
+import { VERSION } from '../../../src/server/common/version.js';
+import { Cluster } from '../../support/cluster.js';
+import { eventually, PROJECT, runToEnd } from '../../support/process.js';
+import { caughtUp, installNotes, post, separator } from './support.js';
+
+const archive = `${PROJECT}test/backup/fixtures/${VERSION}-database.tar.gz`;
+if (existsSync(archive)) throw new Error(`${archive} exists`);
+const cluster = await Cluster.create({ nodes: 1 });
+try {
+  const node = cluster.nodes[0]!;
+  const { flags, url } = await installNotes(cluster, 'notes');
+  const earlier = Array.from({ length: 10 }, (_, i) => `n${i}`);
+  await node.start(...flags, '--snapshot-log-bytes', '2048');
+  for (const text of earlier) await eventually('a write', () => post(url, text));
+  await node.until('a snapshot', ({ snapshots }) => snapshots?.kept[0] !== undefined);
+  await node.process.end('SIGTERM');
+  await writeFile(join(cluster.folder, 'key'), 'a-made-up-key-for-the-backup-fixtures\n');
+  await node.start(...flags, '--backup-to', 'store', '--backup-key', 'key');
+  await eventually('a write', () => post(url, 'before'));
+  await caughtUp(node);
+  const at = await separator();
+  await eventually('a write', () => post(url, 'after'));
+  await node.process.end('SIGTERM');
+  await writeFile(
+    join(cluster.folder, 'expected.json'),
+    JSON.stringify({ at, notes: [...earlier, 'before'] }),
+  );
+  await mkdir(join(archive, '..'), { recursive: true });
+  await runToEnd(['tar', '-czf', archive, '--owner=0', '--group=0', 'store', 'key', 'expected.json'], {
+    cwd: cluster.folder,
+  });
+} finally {
+  await cluster.release();
+}
