@@ -46,12 +46,12 @@ export async function readBackupKey(path: string | undefined): Promise<BackupKey
     throw new Error(
       `the backup key ${path} must be one line of at least ${MIN_KEY_LENGTH} random characters. ${advice}`,
     );
-  const id = createHmac('sha256', secret).update('paxosd backup key id').digest().subarray(0, ID_BYTES);
+  const id = createHmac('sha256', secret).update('paxosd-backup-key-id').digest().subarray(0, ID_BYTES);
   return { secret: Buffer.from(secret), id };
 }
 
 function objectKey({ secret }: BackupKey, salt: Buffer): Buffer {
-  return Buffer.from(hkdfSync('sha256', secret, salt, 'paxosd backup object', 32));
+  return Buffer.from(hkdfSync('sha256', secret, salt, 'paxosd-backup-object', 32));
 }
 
 /** The name is authenticated, so that encrypted objects cannot be swapped. */

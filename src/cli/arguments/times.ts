@@ -1,5 +1,5 @@
 /** Parsers for durations and points in time. */
-import { InvalidArgumentError } from 'commander';
+import { OptionError } from '../../index.js';
 
 const UNITS: readonly (readonly [RegExp, number])[] = [
   [/^(ms|milliseconds?)$/, 1],
@@ -27,9 +27,9 @@ const ZONE = String.raw`(?<zone>z|utc|gmt|[+-](?:[01]\d|2[0-3])(?::?[0-5]\d)?)`;
 const TIME = new RegExp(`^(?:(?:${DATE})(?:[t _]|$))?(?:${CLOCK})? ?${ZONE}?$`);
 
 const FORMS =
-  'Expected a time such as "2027-01-12 09:30", 2027-01-12T08:30:00Z, "yesterday 17:00", 09:30 or 10m-ago.';
+  '--at: expected a time such as "2027-01-12 09:30", 2027-01-12T08:30:00Z, "yesterday 17:00", 09:30 or 10m-ago';
 
-/** Parses a past time into Unix milliseconds. A time without a zone is local. */
+/** Parses the value of `--at` into Unix milliseconds. A time without a zone is local. */
 export function parseTime(text: string, now_ms = Date.now()): number {
   const lower = text.trim().toLowerCase();
   const [, before, after] = /^-(.+)$|^(.+?)[ -]?ago$/.exec(lower) ?? [];
@@ -42,10 +42,10 @@ export function parseTime(text: string, now_ms = Date.now()): number {
         : relative === undefined
           ? absoluteTime(lower, now_ms)
           : now_ms - (readDuration(relative) ?? NaN);
-  if (!(time_ms >= 0)) throw new InvalidArgumentError(FORMS);
+  if (!(time_ms >= 0)) throw new OptionError(FORMS);
   if (time_ms > now_ms)
-    throw new InvalidArgumentError(
-      `${new Date(time_ms).toISOString()} is in the future. Omit --at to restore the latest state.`,
+    throw new OptionError(
+      `--at: ${new Date(time_ms).toISOString()} is in the future. Omit --at to restore the latest state`,
     );
   return time_ms;
 }
@@ -81,8 +81,8 @@ function absoluteTime(text: string, now_ms: number): number {
   const candidates = [-86_400_000, 86_400_000].map((shift) => wall_ms - offsetAt(wall_ms + shift));
   const [time_ms, other] = new Set(candidates.filter((ms) => ms + offsetAt(ms) === wall_ms));
   if (time_ms === undefined || other !== undefined)
-    throw new InvalidArgumentError(
-      `This local time ${time_ms === undefined ? 'does not exist' : 'occurs twice'} because of daylight saving time. Add an offset such as +01:00.`,
+    throw new OptionError(
+      `--at: this local time ${time_ms === undefined ? 'does not exist' : 'occurs twice'} because of daylight saving time. Add an offset such as +01:00`,
     );
   return time_ms;
 }

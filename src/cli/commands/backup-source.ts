@@ -13,12 +13,13 @@ import { identityPath } from '../../journal/segment.js';
 import { utcText } from '../../server/backup/status.js';
 import { standardError } from '../../server/common/output.js';
 import { storeUrl } from '../arguments/backup-flags.js';
+import { parseTime } from '../arguments/times.js';
 import { CommandFailure } from '../terminal/failure.js';
 import { barOn, linesIn, ProgressWatch } from '../terminal/progress.js';
 import { canDraw, columnsOfTerminal } from '../terminal/terminal.js';
 
 export interface SourceFlags {
-  readonly at?: number;
+  readonly at?: string;
   readonly timeline?: string;
   readonly backupKey?: string | undefined;
 }
@@ -42,7 +43,7 @@ export function isOneOffBackup(text: string): boolean {
 export function openArchive(text: string, { backupKey }: SourceFlags): Promise<Archive> {
   const url = storeUrl(text, 'the backup');
   if (!url.startsWith('s3:') && !existsSync(url))
-    throw new CommandFailure(`${text} does not exist; create a backup with "paxosd backup" or --backup-to`);
+    throw new CommandFailure(`${text} does not exist; create one with "paxosd backup" or --backup-to`);
   return Archive.open(url, backupKey, RETRY_DELAYS_MS);
 }
 
@@ -54,6 +55,7 @@ export async function withBackup<T>(
   report: (line: string) => void,
   use: (backup: OpenBackup) => Promise<T>,
 ): Promise<T> {
+  const at_ms = flags.at === undefined ? undefined : parseTime(flags.at);
   const is_one_off = isOneOffBackup(text);
   if (is_one_off && (flags.at ?? flags.timeline ?? flags.backupKey) !== undefined)
     throw new OptionError(
@@ -67,7 +69,8 @@ export async function withBackup<T>(
   const cancelCleanup = removeOnSignal(scratch);
   try {
     const directory = archive === undefined ? text : join(scratch, 'backup');
-    const timeline = archive && (await fetchInto(archive, directory, flags, { report, progress }));
+    const timeline =
+      archive && (await fetchInto(archive, directory, { at_ms, name: flags.timeline }, { report, progress }));
     const source = await readRecoverySource(directory, (done, total) =>
       progress.update({ what: 'checking the backup', unit: 'bytes', done, total }),
     );
@@ -94,7 +97,7 @@ export function scratchParent(data_dir: string): string {
 async function fetchInto(
   archive: Archive,
   directory: string,
-  { at: at_ms, timeline: name }: SourceFlags,
+  { at_ms, name }: { readonly at_ms: number | undefined; readonly name: string | undefined },
   { report, progress }: { readonly report: (line: string) => void; readonly progress: ProgressWatch },
 ): Promise<string> {
   if (at_ms !== undefined) report(`Restoring the state at ${utcText(at_ms)}.`);

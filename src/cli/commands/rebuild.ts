@@ -14,7 +14,6 @@ import { standardError } from '../../server/common/output.js';
 import { list } from '../../server/members/plan.js';
 import { needsKey, noKeyWarning } from '../../server/common/security.js';
 import { backupKeyOption } from '../arguments/backup-flags.js';
-import { parseTime } from '../arguments/times.js';
 import { addFolderFlags } from '../arguments/node-flags.js';
 import { addressOf, reachableMembers, wholeNumber } from '../arguments/values.js';
 import { CommandFailure } from '../terminal/failure.js';
@@ -105,7 +104,6 @@ function addRestore(program: Command): void {
     .option(
       '--at <time>',
       'time to restore, such as "2027-01-12 09:30" (local) or 10m-ago (default: the latest state)',
-      (text: string) => parseTime(text),
     )
     .option(
       '--timeline <id>',

@@ -39,7 +39,7 @@ describe('times of a backup', () => {
 
   it('are rejected if they are invalid, ambiguous or in the future', () => {
     for (const text of ['', '10m', '2027', '01/02/2027', '2027-02-30', '25:00', '13:00 pm', '10 ago', 'z'])
-      expect(() => parseTime(text, now_ms), text).to.throw('Expected a time');
+      expect(() => parseTime(text, now_ms), text).to.throw('expected a time');
     expect(() => parseTime('2027-10-31 02:30', now_ms)).to.throw('occurs twice');
     expect(() => parseTime('2027-03-28 02:30', now_ms)).to.throw('does not exist');
     expect(() => parseTime('14:00', now_ms)).to.throw('in the future');
