@@ -13,13 +13,8 @@ export function generatePairPlan(seed: number): Plan {
   const random = new Random(seed, 'pair');
   const has_witness = random.chance(WITNESS_SHARE);
   const nodes = has_witness ? 3 : random.pick([1, 2, 2, 2, 2, 3]);
-  const {
-    older: _older,
-    strange_lists: _lists,
-    time,
-    versions: _versions,
-    ...usual
-  } = generatePlan(seed, 20_000, nodes);
+  const usual = without(generatePlan(seed, 20_000, nodes), 'older', 'strange_lists', 'versions');
+  const { time } = usual;
   const isSupported = ({ kind }: Action): boolean =>
     !['go-back', 'update', 'version', 'voters'].includes(kind);
   const plan: Plan = {
@@ -29,9 +24,8 @@ export function generatePairPlan(seed: number): Plan {
     actions: usual.actions.filter(isSupported),
   };
   if (has_witness) {
-    const { spares: _spares, ...fixed } = plan;
     const actions = plan.actions.filter(({ kind }) => !['add', 'remove'].includes(kind));
-    return { ...fixed, actions, witness: random.below(nodes) };
+    return { ...without(plan, 'spares'), actions, witness: random.below(nodes) };
   }
   const flaw = random.chance(0.25) ? undefined : random.pick(BUCKET_FLAWS);
   const spares = Math.max(plan.spares ?? 0, nodes === 1 ? 1 : random.below(2));
@@ -51,6 +45,12 @@ export function generatePairPlan(seed: number): Plan {
     bucket: { ...(flaw && { flaw }), faults: random.chance(0.3) ? 0 : random.spread(0.01, 0.3) },
     actions: [...stretched, ...generatePairActions(random, nodes, nodes + spares)],
   };
+}
+
+function without(plan: Plan, ...features: readonly (keyof Plan)[]): Plan {
+  const copy = { ...plan };
+  for (const feature of features) Reflect.deleteProperty(copy, feature);
+  return copy;
 }
 
 function generatePairActions(random: Random, nodes: number, machines: number): TimedAction[] {

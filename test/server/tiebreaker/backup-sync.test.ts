@@ -10,7 +10,7 @@ import { OneAgent } from '../../support/one-agent.js';
 
 function setUp(voters: number) {
   const { state } = new OneAgent(0, voters);
-  const backup = { uploaded: entry(0), flushes: 0, flush: () => void backup.flushes++ };
+  const backup = { uploaded: entry(0), flushes: 0, flush: (): number => ++backup.flushes };
   const world = { now_ms: 0, peer_committed: 0, timers: [] as (() => void)[] };
   const seen: string[] = [];
   const describeReply = (reply: ClientReply): string =>

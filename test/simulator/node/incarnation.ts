@@ -248,8 +248,7 @@ export class Incarnation implements Core {
     const { next, members } = learner.membership;
     const changed = members.map((member): Member => {
       if (indexOf(member) !== agent) return member;
-      const { demoted_ms: _demoted, ...plain } = member;
-      return { ...plain, role: member.role === 'voter' ? 'learner' : 'voter' };
+      return { ...member, role: member.role === 'voter' ? 'learner' : 'voter' };
     });
     const configuration = { ...this.#drawConfiguration(), list: { next, members: changed } };
     this.driver.dispatch({ type: 'configure', configuration });
