@@ -1,6 +1,6 @@
 import type { RemoteInfo, Socket } from 'node:dgram';
 
-import { formatAddress, nameOf, type Address } from '../../core/types/address.js';
+import { formatAddress, indexOfName, isNameOfId, nameOf, type Address } from '../../core/types/address.js';
 import { agentIndex, type AgentIndex } from '../../core/types/ids.js';
 import { MAX_DATAGRAM_BYTES } from '../../core/types/limits.js';
 import {
@@ -209,7 +209,12 @@ class UdpAgentSocket implements AgentSocket {
         this.#received++;
         this.#receiveFrom(from, bytes);
       },
-      onUnread: (code, text) => this.#dropped(code, text),
+      onUnread: (code, text, sender) => {
+        // A replacement at the same address sends under its new id before this node has applied the change.
+        const claimed = sender && isNameOfId(sender) ? indexOfName(this.#options.agents, sender) : undefined;
+        if (claimed !== undefined && claimed > index) this.#options.onDropped('datagram-stranger');
+        else this.#dropped(code, text);
+      },
       now_ms: this.#now_ms,
     });
   }

@@ -9,15 +9,18 @@ import { LeadershipCheckReader } from '../../wire/bytes/leadership-check-reader.
 /** The reason for dropping a peer's input. */
 export type UnreadCode = 'datagram-malformed' | 'datagram-forged';
 
+/** Reports dropped input. `sender` is the name in a message that is not the peer's. */
+export type OnUnread = (code: UnreadCode, text: string, sender?: Address) => void;
+
 /** Parses one peer's input from UDP or TCP. Every message must name that peer as its sender. */
 export class PeerReader {
   readonly #peer: Address;
   readonly #proposals: RawReader<typeof MessageType.AcceptRequest>;
   readonly #votes: RawReader<typeof MessageType.Accepted>;
   readonly #probes: LeadershipCheckReader;
-  readonly #dropped: (code: UnreadCode, text: string) => void;
+  readonly #dropped: OnUnread;
 
-  constructor(peer: Address, dropped: (code: UnreadCode, text: string) => void) {
+  constructor(peer: Address, dropped: OnUnread) {
     this.#peer = peer;
     this.#proposals = new RawReader(templateOf(MessageType.AcceptRequest, peer));
     this.#votes = new RawReader(templateOf(MessageType.Accepted, peer));
@@ -55,7 +58,11 @@ export class PeerReader {
       } else if (decoded.from === undefined || !sameAddress(decoded.from, this.#peer)) {
         const claim = decoded.from === undefined ? 'no address' : formatAddress(decoded.from);
         const from = formatAddress(this.#peer);
-        this.#dropped('datagram-forged', `dropped a datagram from ${from} that names ${claim} as its sender`);
+        this.#dropped(
+          'datagram-forged',
+          `dropped a datagram from ${from} that names ${claim} as its sender`,
+          decoded.from,
+        );
         return undefined;
       } else messages.push(decoded.message);
     }

@@ -6,7 +6,7 @@ import { DatagramSize } from './datagram-size.js';
 import { UnreachablePeerThrottle } from './unreachable-peer-throttle.js';
 import { LargeValueReceiver } from './large-value-receiver.js';
 import { LargeValueSender } from './large-value-sender.js';
-import { PeerReader, type UnreadCode } from './peer-reader.js';
+import { PeerReader, type OnUnread } from './peer-reader.js';
 import { Lane } from './send-queue.js';
 import { hostFor, isLoopback, type LocalEndpoint } from '../common/hosts.js';
 import type { PeerAuth } from './peer-auth.js';
@@ -57,7 +57,7 @@ export interface PeerOptions {
   readonly joiner: DatagramJoiner;
   /** Receives messages that arrived over TCP, in datagram format. */
   readonly onLarge: (peer: Peer, bytes: Buffer) => void;
-  readonly onUnread: (code: UnreadCode, text: string) => void;
+  readonly onUnread: OnUnread;
   readonly now_ms: () => number;
 }
 
