@@ -93,7 +93,9 @@ front: [8090=8000, 8091=8001]
     ['http-name:\n\t- a', 'c.yaml:3: invalid YAML: Tabs are not allowed'],
     ['---\napp: x', 'c.yaml:2: invalid YAML: a second document'],
     ['app: “python3 app.py”', 'c.yaml:2: app: the value is in typographic quotes'],
-    ['app: python3\u00A0app.py', 'c.yaml:2: app: the value contains the invisible character U+00A0'],
+    ['app: python3\u00A0app.py', 'c.yaml:2: the line contains the invisible character U+00A0'],
+    ['app:\u00A0kvapp', 'c.yaml:2: the line contains the invisible character'],
+    ['```', 'c.yaml:2: the line is a Markdown code fence'],
     [Buffer.from('app: café', 'latin1'), 'c.yaml:2: the line is not UTF-8'],
   ];
   for (const [line, message] of ERRORS)

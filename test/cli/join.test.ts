@@ -120,6 +120,8 @@ describe('paxosd start --join', function () {
 
   it('forms a cluster from one file in any start order, and is ignored at a restart', async () => {
     await bootstrap();
+    const twice = await run('init', '--bootstrap', ...flagsOf(1));
+    expect(twice.stderr).to.include(`only the first node of the --join list, ${addresses[0]}`);
     const [second, third] = [start(1), start(2)];
     await Promise.all([second, third].map((node) => node.logged('join-waits')));
     const first = start(0);

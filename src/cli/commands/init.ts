@@ -70,7 +70,7 @@ export function addInit(program: Command): void {
     .addOption(
       new Option(
         '--bootstrap',
-        'create a cluster that other nodes will join, and the --key file if it is missing; fails if a node runs at a --join address',
+        'create a cluster that other nodes will join, and the --key file if it is missing; with --join, this node must be first in the list and no other may be running',
       ).conflicts('peers'),
     );
   addFolderFlags(init)
@@ -104,11 +104,18 @@ async function bootstrap(flags: InitFlags): Promise<void> {
       "--bootstrap: requires --listen, or a --join list that includes this machine's address",
     );
   const { self, listen, others } = await requireOwnAddress(flags);
+  // Otherwise the same command on each machine would create several clusters behind one load balancer.
+  const [first] = flags.join ?? [];
+  if (first !== undefined && others.includes(first))
+    throw new OptionError(
+      `--bootstrap: only the first node of the --join list, ${formatAddress(first)}, creates the cluster, and this is ` +
+        `${formatAddress(self)}. Run "paxosd start" here, or reorder the list on all machines`,
+    );
   const [running] = await runningNodes(others);
   if (running !== undefined)
     throw new CommandFailure(
       `cannot create a cluster: a node already runs at ${formatAddress(running)}. ` +
-        'Use --bootstrap on one machine only; "paxosd start --join" adds this one',
+        'Run "paxosd start" with --join to add this machine to that cluster',
     );
   await requireInitialisable(dataDir);
   const is_new_key = key !== undefined && !existsSync(key);

@@ -149,7 +149,7 @@ async function findCluster(
   }
   const waiting =
     `no member responds at ${nodes.map(formatAddress).join(', ')}. ` +
-    'If the cluster does not exist yet, run "paxosd init --bootstrap" on one machine';
+    'If the cluster does not exist yet, run "paxosd init --bootstrap" on the first machine';
   return { waiting };
 }
 

@@ -20,10 +20,7 @@ export interface NodeSettings {
  * An address or `--as` on the command line takes precedence.
  */
 export async function addressNode(command: Command, path: string, settings: NodeSettings): Promise<void> {
-  if (settings.key !== undefined && command.getOptionValue('as') === undefined) {
-    setDefaultCredentials(ownCredentials(await readKeyring(settings.key), 'operate'));
-    suggestConfig(path);
-  }
+  await useKey(command, path, settings);
   const is_status = command.name() === 'status';
   const nodes = is_status ? httpAddresses(settings) : await nodeAddress(settings);
   if (nodes.length === 0) return;
@@ -31,6 +28,13 @@ export async function addressNode(command: Command, path: string, settings: Node
     if (command.args.length === 0) command.processedArgs[0] = nodes;
   } else if (command.getOptionValue('ask') === undefined)
     command.setOptionValueWithSource('ask', nodes, 'config');
+}
+
+/** Authorizes the command's requests with the file's cluster key, unless it has `--as`. */
+export async function useKey(command: Command, path: string, { key }: NodeSettings): Promise<void> {
+  if (key === undefined || command.getOptionValue('as') !== undefined) return;
+  setDefaultCredentials(ownCredentials(await readKeyring(key), 'operate'));
+  suggestConfig(path);
 }
 
 async function nodeAddress({ dataDir, listen, join = [] }: NodeSettings): Promise<Address[]> {

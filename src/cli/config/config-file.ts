@@ -43,13 +43,24 @@ export async function readSettings(path: string): Promise<Setting[]> {
   });
   if (bytes.length > MAX_FILE_BYTES) throw new OptionError(`${path} is too large for a configuration file`);
   if (isUtf16(bytes)) throw new OptionError(`${path} ${UTF16_ERROR}`);
-  const broken = bytes
+  for (const [i, line] of bytes
     .toString('latin1')
-    .split('\n')
-    .findIndex((line) => !isUtf8(Buffer.from(line, 'latin1')));
-  if (broken >= 0)
-    throw new OptionError(`${path}:${broken + 1}: the line is not UTF-8; save the file as UTF-8`);
+    .split(/\r\n?|\n/)
+    .entries()) {
+    const fault = faultOfLine(Buffer.from(line, 'latin1'));
+    if (fault !== undefined) throw new OptionError(`${path}:${i + 1}: ${fault}`);
+  }
   return parseSettings(decodeTextFile(bytes), path);
+}
+
+/** Detects the accidents of editors and of copying from a page, which YAML would misread or report obscurely. */
+function faultOfLine(bytes: Buffer): string | undefined {
+  if (!isUtf8(bytes)) return 'the line is not UTF-8; save the file as UTF-8';
+  const line = decodeTextFile(bytes);
+  if (line.startsWith('```')) return 'the line is a Markdown code fence; remove it';
+  const [invisible] = /[\0\u00A0\u200B\u202F\uFEFF]/.exec(line.replace(/^\s*#.*/, '')) ?? [];
+  const code = invisible?.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0');
+  return code && `the line contains the invisible character U+${code}; retype it`;
 }
 
 async function parseSettings(text: string, path: string): Promise<Setting[]> {
@@ -98,8 +109,5 @@ function checked(name: string, value: Located): Located {
   if (text === '') throw new OptionError(`${where}: ${name} has no value; set one or remove the line`);
   if (/^[“”‘’„]/.test(text))
     throw new OptionError(`${where}: ${name}: the value is in typographic quotes; use " or '`);
-  const [invisible] = /[\0\u00A0\u200B\u202F\uFEFF]/.exec(text) ?? [];
-  if (invisible === undefined) return value;
-  const code = invisible.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0');
-  throw new OptionError(`${where}: ${name}: the value contains the invisible character U+${code}; retype it`);
+  return value;
 }

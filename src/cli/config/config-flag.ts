@@ -1,6 +1,6 @@
 import type { Command, Option } from 'commander';
 import { OptionError } from '../../index.js';
-import { addressNode } from './admin-config.js';
+import { addressNode, useKey } from './admin-config.js';
 import { readSettings } from './config-file.js';
 import { configurable, flagsOf, parseValues, type ParsedSetting } from './settings.js';
 
@@ -36,13 +36,18 @@ export function addConfigFlags(program: Command): void {
         },
       );
     } else if (name === 'exec') {
-      onConfig(command, "the node's configuration file, for its data directory", async (path) => {
-        const settings = parseValues(await readSettings(path), nodeOptions(program));
-        apply(
-          command,
-          settings.filter(({ option }) => option.long === '--data-dir'),
-        );
-      });
+      onConfig(
+        command,
+        "the node's configuration file, for its data directory and cluster key",
+        async (path) => {
+          const settings = parseValues(await readSettings(path), nodeOptions(program));
+          apply(
+            command,
+            settings.filter(({ option }) => option.long === '--data-dir'),
+          );
+          await useKey(command, path, flagsOf(settings));
+        },
+      );
     } else if (
       name === 'members' ||
       name === 'status' ||
