@@ -6,54 +6,75 @@ import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { PROJECT } from './project.js';
 
-/** The commits of the releases that compatibility tests run. */
-const COMMITS = { '0.2.0': 'a690255', '0.3.0': '788ea381' } as const;
+/** The commit of each release from which a rolling upgrade must work. */
+export const RELEASES = { '0.1.0': '53c6164', '0.2.0': 'a690255', '0.3.0': '788ea381' } as const;
 
-export type Release = keyof typeof COMMITS;
+export type Release = keyof typeof RELEASES;
 
-/** Below node_modules, so that a release finds its dependencies. */
+/** Below node_modules, so that a release finds the project's dependencies. */
 const CACHE = join(PROJECT, 'node_modules/.cache/paxosd-releases');
+
+/** For checkouts that TypeScript compiles. Below a node_modules it cannot resolve a package's own name. */
+const CHECKOUT_CACHE = join(PROJECT, 'data/release-checkouts');
+
+const BUILD_TIMEOUT_MS = 600_000;
 
 const run = promisify(execFile);
 
 /** False in a shallow clone or a source archive. */
-export const HAS_RELEASES: boolean = Object.values(COMMITS).every(
+export const HAS_RELEASES: boolean = Object.values(RELEASES).every(
   (commit) => spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: PROJECT }).status === 0,
 );
 
 /** `describe`, skipped without the Git history. */
-export const describeWithReleases: Mocha.SuiteFunction | Mocha.PendingSuiteFunction = HAS_RELEASES
-  ? describe
-  : describe.skip;
-
-/** Builds a release from the Git history, unless it is cached, and returns the path of its `paxosd` script. */
-export async function releasedScript(release: Release): Promise<string> {
-  const folder = join(CACHE, COMMITS[release]);
-  if (!existsSync(folder)) {
-    await mkdir(CACHE, { recursive: true });
-    const staging = await mkdtemp(`${folder}-`);
-    try {
-      await buildInto(staging, COMMITS[release]);
-      await rename(staging, folder);
-    } catch (error) {
-      // A parallel test may have finished the same build first.
-      if (!existsSync(folder)) throw error;
-    } finally {
-      await rm(staging, { recursive: true, force: true });
-    }
-  }
-  return join(folder, 'dist/src/cli/paxosd.js');
+export function describeWithReleases(title: string, body: (this: Mocha.Suite) => void): void {
+  (HAS_RELEASES ? describe : describe.skip)(title, body);
 }
 
-/** The build steps of the release, without the type check, the web pages and the manual page. */
-async function buildInto(cwd: string, commit: string): Promise<void> {
-  const sources = ['src', 'clients/typescript'];
-  const generators = ['compile-schemas.js', 'compile-scan.js'];
+/** Builds a release from the Git history, unless it is cached, and returns its directory. */
+export async function releaseDirectory(release: Release): Promise<string> {
+  // Release 0.1.0 needs packages that the project no longer has.
+  const [cache, buildInto] = release === '0.1.0' ? [CHECKOUT_CACHE, installAndBuild] : [CACHE, transpile];
+  const folder = join(cache, RELEASES[release]);
+  if (existsSync(folder)) return folder;
+  await mkdir(cache, { recursive: true });
+  const staging = await mkdtemp(`${folder}-`);
+  try {
+    await buildInto(staging, RELEASES[release]);
+    await rename(staging, folder);
+  } catch (error) {
+    // A parallel test may have finished the same build first.
+    if (!existsSync(folder)) throw error;
+  } finally {
+    await rm(staging, { recursive: true, force: true });
+  }
+  return folder;
+}
+
+/** Returns the path of a release's `paxosd` script. */
+export async function releasedScript(release: Release): Promise<string> {
+  return join(await releaseDirectory(release), 'dist/src/cli/paxosd.js');
+}
+
+async function extract(cwd: string, commit: string, paths: readonly string[] = []): Promise<void> {
   const archive = join(cwd, 'source.tar');
-  const paths = [...sources, ...generators, 'schema', 'package.json', 'tsconfig.json'];
   await run('git', ['archive', '--output', archive, commit, ...paths], { cwd: PROJECT });
   await run('tar', ['-xf', archive], { cwd });
   await rm(archive);
+}
+
+/** The release's own build, which needs the npm registry. */
+async function installAndBuild(cwd: string, commit: string): Promise<void> {
+  await extract(cwd, commit);
+  await run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd, timeout: BUILD_TIMEOUT_MS });
+  await run('npm', ['run', 'build'], { cwd, timeout: BUILD_TIMEOUT_MS });
+}
+
+/** The build steps of the release, without the type check, the web pages and the manual page. */
+async function transpile(cwd: string, commit: string): Promise<void> {
+  const sources = ['src', 'clients/typescript'];
+  const generators = ['compile-schemas.js', 'compile-scan.js'];
+  await extract(cwd, commit, [...sources, ...generators, 'schema', 'package.json', 'tsconfig.json']);
   const files = (await readdir(cwd, { recursive: true })).filter((file) => /(?<!\.d)\.ts$/.test(file));
   const common = { absWorkingDir: cwd, target: 'node20', logLevel: 'error' } as const;
   await build({ ...common, entryPoints: files, outdir: 'dist', outbase: '.', tsconfig: 'tsconfig.json' });

@@ -1,6 +1,7 @@
 import { existsSync, mkdirSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { BUILD_UNDER_TEST, releaseBuild, RELEASES, type Release } from '../harness/builds.js';
+import { releaseDirectory, RELEASES, type Release } from '../../support/releases.js';
+import { Build, BUILD_UNDER_TEST } from '../harness/builds.js';
 import type { Deployment } from '../harness/deployment.js';
 import type { Machine } from '../harness/machine.js';
 import { programCommand } from '../harness/services.js';
@@ -85,7 +86,7 @@ function installRelease(release: Release): Procedure {
       return !isInstalled(deployment) && has_releases && is_supported;
     },
     async run(deployment, random) {
-      deployment.installFrom(releaseBuild(release));
+      deployment.installFrom(new Build(await releaseDirectory(release)));
       await install.run(deployment, random);
     },
   };
