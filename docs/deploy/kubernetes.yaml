@@ -67,7 +67,7 @@ spec:
     metadata:
       labels: { app: paxosd }
     spec:
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 60
       # The pause container becomes process 1 and reaps the application's orphans.
       shareProcessNamespace: true
       securityContext:

@@ -12,3 +12,7 @@ http: 0.0.0.0:8001
 run: python3 notes.py 8000
 keep: /srv/notes/data.db
 front: 0.0.0.0:8090=8000
+# HTTP mode passes on client addresses, and holds requests during a switchover. Omit it for other protocols.
+front-mode: http
+# The load balancer, whose X-Forwarded-For header is trusted. Omit it if there is none.
+front-trust: 10.0.0.9

@@ -1,4 +1,4 @@
-"""A notebook web application: python3 notes.py PORT. It stores its notes in data.db next to this file."""
+"""A notebook web application: python3 notes.py PORT [DATABASE]. The default is data.db next to this file."""
 
 import html
 import sqlite3
@@ -8,7 +8,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from urllib.parse import parse_qs
 
-DATABASE = Path(__file__).with_name("data.db")
+DATABASE = Path(sys.argv[2]) if len(sys.argv) > 2 else Path(__file__).with_name("data.db")
 
 PAGE = """<!doctype html>
 <title>Notes</title>

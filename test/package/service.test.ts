@@ -1,14 +1,16 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
+import { basename } from 'node:path';
 import { expect } from 'chai';
+import { parse } from 'yaml';
 import { serviceManager } from '../../src/cli/terminal/service-manager.js';
 import { run, useWorkshop } from '../cli/support.js';
 import { freePorts } from '../support/cluster-ports.js';
 import { itWith } from '../support/it-with.js';
 import { Program } from '../support/process.js';
 
-const UNITS = ['docs/deploy/paxosd.service', 'docs/deploy/paxosd-sqlite.service'];
+const UNITS = ['docs/deploy/paxosd.service', 'docs/deploy/paxosd@.service'];
 
 /** Prints what is said to a datagram socket with this name. */
 const LISTENER = `
@@ -26,7 +28,7 @@ describe('a node as a service of systemd', function () {
 
   for (const file of UNITS) {
     itWith('systemd-analyze')(`${file} is valid and sandboxed`, async () => {
-      const unit = path('paxosd.service');
+      const unit = path(basename(file).replace('@', '@notes'));
       const text = readFileSync(file, 'utf8');
       // Neither the command nor its user is on this machine.
       await writeFile(
@@ -40,20 +42,20 @@ describe('a node as a service of systemd', function () {
       expect(analyze('verify', '--man=no')).to.equal('');
       // By default systemd gives a unit up after five failures within ten seconds.
       expect(text).to.match(/^\[Unit\]$[^[]*^StartLimitIntervalSec=0$/m);
-      const [, exposure] = /exposure level for paxosd.service: ([\d.]+)/.exec(
+      const [, exposure] = /exposure level for paxosd\S*\.service: ([\d.]+)/.exec(
         analyze('security', '--offline=true', '--no-pager'),
       )!;
       expect(Number(exposure)).to.be.below(2.5);
     });
   }
 
-  it('lets a SQLite program write to the directory of its database', () => {
-    const text = readFileSync('docs/deploy/paxosd-sqlite.service', 'utf8');
-    const [, directory] = / --keep (\S+)\/[^/\s]+ /.exec(text)!;
-    expect(text.split('\n')).to.include.members([
-      `WorkingDirectory=${directory}`,
-      `ReadWritePaths=${directory}`,
-    ]);
+  it('the template provides the paths of the example configuration', () => {
+    const unit = readFileSync('docs/deploy/paxosd@.service', 'utf8').replaceAll('%i', 'notes');
+    const setting = (name: string): string => new RegExp(`^${name}=(.*)$`, 'm').exec(unit)![1]!;
+    const config = parse(readFileSync('docs/deploy/notes.yaml', 'utf8')) as Record<string, string>;
+    expect(config['keep']).to.match(new RegExp(`^${setting('ReadWritePaths')}/`));
+    expect(config['data-dir']).to.equal(`/var/lib/${setting('StateDirectory')}`);
+    expect(setting('ExecStartPre')).to.equal(`+chown ${setting('User')} ${config['key']}`);
   });
 
   itWith('systemd-notify', 'python3')('says when it serves, that it lives, and when it stops', async () => {

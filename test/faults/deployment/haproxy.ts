@@ -1,0 +1,82 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { Program } from '../../support/process.js';
+import type { Rows } from '../support/rows.js';
+import {
+  BALANCER,
+  Clients,
+  deploy,
+  deployFile,
+  primaryOf,
+  withSite,
+  type Machine,
+  type Site,
+} from './site.js';
+
+/** Runs the shipped configuration in the namespace of the row, which has no syslog and may have no users. */
+async function startHaproxy({ machines, daemons }: Site): Promise<Program> {
+  const file = join(machines[0].root, 'haproxy.cfg');
+  const text = deployFile('haproxy.cfg').replace('log /dev/log', 'log stderr');
+  writeFileSync(file, text.replaceAll(/^ +(user|group) .*$/gm, ''));
+  const haproxy = new Program('haproxy', ['haproxy', '-W', '-db', '-f', file]);
+  daemons.push(haproxy);
+  await haproxy.until('its start', () => haproxy.stderr.includes('Loading success') || undefined);
+  expect(haproxy.stderr).not.to.include('[WARNING]');
+  return haproxy;
+}
+
+/** Waits until the last state that HAProxy has logged for the machine is `state`. */
+async function seenAs(haproxy: Program, { machines }: Site, machine: Machine, state: string): Promise<void> {
+  const server = `notes-ready/node-${machines.indexOf(machine) + 1}`;
+  const last = (): string | undefined => haproxy.stderr.match(new RegExp(`${server} is \\w+`, 'g'))?.at(-1);
+  await haproxy.until(`${server} is ${state}`, () => last()?.endsWith(state) === true || undefined);
+}
+
+export const rows: Rows = {
+  'a switchover and a rolling reboot fail no request': () =>
+    withSite(async (site) => {
+      const { machines, network } = site;
+      await deploy(site);
+      const haproxy = await startHaproxy(site);
+      const clients = new Clients(BALANCER, 80);
+      await clients.more();
+      const before = await primaryOf(machines);
+      await machines[2].admin('move-program');
+      const primary = await primaryOf(machines);
+      expect(primary).not.to.equal(before);
+      // The primary goes first, so that the program moves at least twice.
+      for (const machine of new Set([primary, ...machines])) {
+        await clients.more();
+        machine.node.signal('SIGTERM');
+        expect((await machine.node.over('the stop')).code).to.equal(0);
+        await network.plug(machines.indexOf(machine), 'down');
+        await seenAs(haproxy, site, machine, 'DOWN');
+        await clients.more();
+        await network.plug(machines.indexOf(machine), 'up');
+        machine.start();
+        await seenAs(haproxy, site, machine, 'UP');
+      }
+      await clients.more();
+      await clients.finish();
+      expect(clients.failures).to.eql([]);
+    }),
+
+  'a crash of the primary fails only the writes in progress': () =>
+    withSite(async (site) => {
+      await deploy(site);
+      const haproxy = await startHaproxy(site);
+      const clients = new Clients(BALANCER, 80);
+      await clients.more();
+      const primary = await primaryOf(site.machines);
+      await primary.node.end('SIGKILL');
+      await seenAs(haproxy, site, primary, 'DOWN');
+      await clients.more();
+      primary.start();
+      await seenAs(haproxy, site, primary, 'UP');
+      await clients.more();
+      await clients.finish();
+      expect(clients.failures.length, clients.failures.join('\n')).to.be.at.most(2);
+      for (const failure of clients.failures) expect(failure).to.match(/^note-\w-\d+: 502 /);
+    }),
+};
