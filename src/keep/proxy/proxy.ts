@@ -29,6 +29,12 @@ const MAX_NOTICE_MS = 5_000;
 /** The time in which a connection that was just accepted normally sends its request. */
 const FIRST_REQUEST_MS = 200;
 
+/**
+ * A tunnel that closes usually means that the primary has crashed. In HTTP mode the node stays ready for this
+ * long, in which the failover begins.
+ */
+const TUNNEL_GRACE_MS = 5_000;
+
 /** The `--front-*` flags. */
 export interface ProxySettings {
   /** By front; undefined if no mode was given, which means `tcp`. */
@@ -142,10 +148,11 @@ export class ProgramProxy {
   get problem(): string | undefined {
     if (this.#is_closing) return 'this node is stopping';
     const upstream = this.#router.unreached;
-    if (upstream === undefined) return undefined;
+    const is_recent = performance.now() - this.#router.tunnel_open_ms < TUNNEL_GRACE_MS;
+    if (upstream === undefined || (is_recent && this.is_holding)) return undefined;
     const address = formatAddress(upstream.address);
     return upstream.type === 'tunnel'
-      ? `cannot forward clients to the primary at ${address}. Allow TCP connections to that port`
+      ? `cannot forward clients to the primary at ${address}. If that node is running, allow TCP connections to its port`
       : `cannot connect to the primary's proxy at ${address}. Give --front an address that other nodes can reach, such as 0.0.0.0`;
   }
 

@@ -72,6 +72,8 @@ interface DialState {
 export class Router {
   /** The requests that this node has sent to its own program. */
   readonly local_drain = new Drain();
+  /** When a tunnel to the current primary was last open. */
+  tunnel_open_ms = -Infinity;
   readonly #options: RouterOptions;
   /** By front. */
   readonly #dials: (DialState | undefined)[] = [];
@@ -196,6 +198,7 @@ export class Router {
   #dropRemote(): void {
     const tunnel = this.#tunnel;
     [this.#tunnel, this.#tunnel_ms, this.#has_tunnel_failed] = [undefined, -Infinity, false];
+    this.tunnel_open_ms = -Infinity;
     this.#dials.length = 0;
     tunnel?.close();
     for (const channel of [...this.#direct]) channel.abort();
@@ -205,6 +208,7 @@ export class Router {
   #tunnelTo({ address }: Upstream): TunnelClient | undefined {
     if (this.#tunnel?.is_open === true) {
       this.#has_tunnel_failed = false;
+      this.tunnel_open_ms = performance.now();
       return this.#tunnel;
     }
     if (this.#tunnel?.is_closed === false) return undefined;

@@ -396,6 +396,7 @@ describe('the proxy in HTTP mode', () => {
       primary.proxy.close();
       for (const { status, headers, body } of await Promise.all(others))
         expect([status, headers['paxosd-outcome'], body]).to.match(/^502,unknown,.*The outcome is unknown/);
+      expect([entry.proxy.problem, entry.proxy.is_holding], 'readiness').to.deep.equal([undefined, true]);
       promote(next, await rig.httpProgram(mirror), 2, [entry]);
       expect([(await get).status, seenIn(await put).body]).to.deep.equal([200, 'small']);
       expect(entry.proxy.counts).to.include({ retried_total: 2, failed_total: 2 });
