@@ -1,12 +1,15 @@
 import {
   constants,
   close,
+  closeSync,
   fchmod,
   fdatasync,
   fstat,
   fsync,
   open,
+  openSync,
   read,
+  readSync,
   write,
   writeFileSync,
   writeSync,
@@ -39,6 +42,11 @@ export interface Storage {
   syncDirectory(path: string): Promise<void>;
   /** Pauses to yield the disk to other writes. If absent, writes are never paced. */
   rest?(ms: number): Promise<void>;
+  /**
+   * Reads the start of a file synchronously and returns the number of bytes read. For a small file this is
+   * several times cheaper than five round trips to the thread pool.
+   */
+  readNow?(path: string, buffer: Uint8Array): number;
   /** The space available on the file system of `path`. If absent, it is unlimited. */
   freeBytes?(path: string): Promise<number>;
 }
@@ -214,6 +222,14 @@ export const disk: Storage = {
     }
   },
   rest: (ms) => setTimeout(ms),
+  readNow(path, buffer) {
+    const fd = openSync(path, OPEN_FLAGS.read);
+    try {
+      return readSync(fd, buffer, 0, buffer.length, 0);
+    } finally {
+      closeSync(fd);
+    }
+  },
   async freeBytes(path) {
     const { bavail, bsize } = await statfs(path);
     return bavail * bsize;

@@ -5,10 +5,16 @@ import { unreadable, type Storage } from '../journal/storage.js';
 import { ObjectDownload, type DownloadOptions, type ObjectSource } from './object-download.js';
 import { ObjectFault, ObjectReader } from './object-reader.js';
 import { PARTIAL_SUFFIX } from './object-writer.js';
-import { objectName, parseObjectName, parseObjectNames, type SnapshotObject } from './objects.js';
+import {
+  MAX_REQUEST_OBJECTS,
+  objectName,
+  parseObjectName,
+  parseObjectNames,
+  type SnapshotObject,
+} from './objects.js';
 
 /** The suffix of a damaged object. It may be the only copy, so it is kept until an intact one has arrived. */
-const DAMAGED_SUFFIX = '.bad';
+export const DAMAGED_SUFFIX = '.bad';
 
 /** The object files that the snapshots of one data directory share (spec.md, "Snapshot objects"). */
 export class ObjectDirectory {
@@ -24,7 +30,8 @@ export class ObjectDirectory {
     return join(this.directory, name);
   }
 
-  async #list(): Promise<Set<string>> {
+  /** The names of all files. */
+  async list(): Promise<Set<string>> {
     try {
       return new Set(await this.storage.list(this.directory));
     } catch (error) {
@@ -35,32 +42,22 @@ export class ObjectDirectory {
 
   /** Returns the objects that have no file. Reads no contents. */
   async missing(objects: readonly SnapshotObject[]): Promise<SnapshotObject[]> {
-    return lacking(await this.#list(), objects);
-  }
-
-  /** Returns the objects whose files exist but are not in `verified`, or were found damaged since. */
-  async unverified(
-    objects: readonly SnapshotObject[],
-    verified: ReadonlySet<string>,
-  ): Promise<SnapshotObject[]> {
-    const files = await this.#list();
-    return objects.filter((object) => {
-      const name = objectName(object);
-      return files.has(name) && (!verified.has(name) || files.has(name + DAMAGED_SUFFIX));
-    });
+    return lacking(await this.list(), objects);
   }
 
   /** Reads the objects and returns the missing and damaged ones. Rejects on a system error. */
   async verify(objects: readonly SnapshotObject[], signal?: AbortSignal): Promise<ObjectFault[]> {
     const faults: ObjectFault[] = [];
-    for (const object of objects) {
-      const reader = this.reader([object]);
+    for (let first = 0; first < objects.length;) {
+      const reader = this.reader(objects.slice(first, first + MAX_REQUEST_OBJECTS));
       try {
         while ((await reader.read()).length > 0) signal?.throwIfAborted();
       } catch (error) {
         if (!(error instanceof ObjectFault)) throw error;
         faults.push(error);
+        first++;
       } finally {
+        first += reader.count;
         await reader.close();
       }
     }
@@ -110,7 +107,7 @@ export class ObjectDirectory {
     await storage.makeDirectory(directory).catch((error: unknown) => {
       if (!hasCode(error, 'EEXIST')) throw error;
     });
-    const files = await this.#list();
+    const files = await this.list();
     const missing = lacking(files, objects);
     if (missing.length > 0)
       await new ObjectDownload(storage, directory, files, missing, options).run(sources);
@@ -126,7 +123,7 @@ export class ObjectDirectory {
    * Other files remain.
    */
   async collect(used: ReadonlySet<string>, mayContinue: () => boolean): Promise<void> {
-    for (const file of await this.#list()) {
+    for (const file of await this.list()) {
       if (used.has(file)) continue;
       const name = file.endsWith(PARTIAL_SUFFIX) ? file.slice(0, -PARTIAL_SUFFIX.length) : file;
       if (parseObjectName(name) === undefined) continue;

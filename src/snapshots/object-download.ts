@@ -1,6 +1,6 @@
 import { describeError } from '../common/errors.js';
 import { JournalError } from '../journal/journal-error.js';
-import { unwritable, type Storage } from '../journal/storage.js';
+import { unwritable, type Storage, type StorageFile } from '../journal/storage.js';
 import { ObjectWriter, PARTIAL_SUFFIX } from './object-writer.js';
 import { bytesOf, MAX_REQUEST_OBJECTS, objectName, type SnapshotObject } from './objects.js';
 
@@ -28,6 +28,9 @@ export interface DownloadOptions {
  */
 const CONCURRENT_FLUSHES = 3;
 
+/** Complete objects that are being written or wait for their flush. Each holds a file descriptor. */
+const CONCURRENT_COMMITS = 16;
+
 /** Space that a download leaves free, because a node stops if it cannot extend its journal. */
 const RESERVE_BYTES = 64 * 1024 * 1024;
 
@@ -43,6 +46,8 @@ export class ObjectDownload {
   /** The object whose next byte is expected. It stays open across requests. */
   #writer: ObjectWriter | undefined;
   readonly #commits = new Set<Promise<void>>();
+  /** The last flush in each of CONCURRENT_FLUSHES queues. */
+  readonly #flushes: Promise<unknown>[] = Array.from({ length: CONCURRENT_FLUSHES }, () => Promise.resolve());
   /** Objects that were received with a wrong checksum in the current request. */
   #rejected: string[] = [];
   /** A local failure, which no other source can remedy. */
@@ -92,7 +97,7 @@ export class ObjectDownload {
     if (partial !== undefined) {
       this.#writer = this.#writerFor(partial);
       await this.#writer.resume();
-      await this.#commitIfComplete(this.#writer);
+      if (this.#writer.offset === partial.size) await this.#commit(this.#writer);
     }
     await this.#settle();
   }
@@ -149,9 +154,13 @@ export class ObjectDownload {
       const writer = (this.#writer ??= this.#writerFor(object));
       const bytes = rest.subarray(0, object.size - writer.offset);
       rest = rest.subarray(bytes.length);
-      await writer.write(bytes).catch((error: unknown) => this.#fail(error));
+      if (writer.offset + bytes.length < object.size)
+        await writer.write(bytes).catch((error: unknown) => this.#fail(error));
+      else {
+        queue.shift();
+        await this.#commit(writer, bytes);
+      }
       if (this.#failure !== undefined) throw this.#failure;
-      if (await this.#commitIfComplete(writer)) queue.shift();
     }
     this.options.onProgress?.(this.#stored_bytes + (this.#writer?.offset ?? 0), this.#total_bytes);
   }
@@ -160,18 +169,18 @@ export class ObjectDownload {
     return new ObjectWriter(this.storage, this.directory, object);
   }
 
-  async #commitIfComplete(writer: ObjectWriter): Promise<boolean> {
-    if (writer.offset < writer.object.size) return false;
-    this.#writer = undefined;
-    await this.#commit(writer);
-    return true;
+  #flush(file: StorageFile): Promise<void> {
+    const flush = (this.#flushes.shift() ?? Promise.resolve()).then(() => file.sync());
+    this.#flushes.push(flush.catch(() => undefined));
+    return flush;
   }
 
-  /** Starts a commit, and resolves when there is room for another. */
-  async #commit(writer: ObjectWriter): Promise<void> {
+  /** Starts to write the last bytes of an object and commit it. Resolves when there is room for another. */
+  async #commit(writer: ObjectWriter, bytes: Buffer = Buffer.alloc(0)): Promise<void> {
     const name = objectName(writer.object);
+    this.#writer = undefined;
     const commit: Promise<void> = writer
-      .commit()
+      .commit(bytes, (file) => this.#flush(file))
       .then((is_intact) => {
         if (!is_intact) return void this.#rejected.push(name);
         this.#missing.delete(name);
@@ -180,7 +189,7 @@ export class ObjectDownload {
       .catch((error: unknown) => this.#fail(error))
       .finally(() => this.#commits.delete(commit));
     this.#commits.add(commit);
-    if (this.#commits.size >= CONCURRENT_FLUSHES) await Promise.race(this.#commits);
+    if (this.#commits.size >= CONCURRENT_COMMITS) await Promise.race(this.#commits);
   }
 
   #fail(error: unknown): void {

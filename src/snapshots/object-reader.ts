@@ -1,5 +1,6 @@
 import { join } from 'node:path';
-import { RunningChecksum } from '../common/block-checksum.js';
+import { setImmediate } from 'node:timers/promises';
+import { checksumOfBlocks, RunningChecksum } from '../common/block-checksum.js';
 import { hasCode } from '../common/errors.js';
 import { JournalError } from '../journal/journal-error.js';
 import { unreadable, type Storage, type StorageFile } from '../journal/storage.js';
@@ -8,6 +9,9 @@ import { PART_BYTES } from './text.js';
 
 /** Objects per chunk. This bounds the time between two chunks of small files. */
 const MAX_CHUNK_OBJECTS = 64;
+
+/** Synchronous reads yield to the event loop after this time. */
+const SLICE_MS = 2;
 
 /** An object file that is missing or does not match its name. */
 export class ObjectFault extends JournalError {
@@ -27,6 +31,7 @@ export class ObjectFault extends JournalError {
  */
 export class ObjectReader {
   #index = 0;
+  #slice_end_ms = 0;
   #file: StorageFile | undefined;
   #checksum = new RunningChecksum();
   /** A failure that is reported after the chunk that precedes it. */
@@ -40,6 +45,11 @@ export class ObjectReader {
     private readonly objects: readonly SnapshotObject[],
     private offset = 0,
   ) {}
+
+  /** The number of objects that have been read completely. */
+  get count(): number {
+    return this.#index;
+  }
 
   /** Returns the next chunk, which is empty at the end. Rejects with an ObjectFault or another JournalError. */
   read(): Promise<Buffer> {
@@ -56,7 +66,9 @@ export class ObjectReader {
       if (object === undefined) break;
       const path = join(this.directory, objectName(object));
       try {
-        const bytes = await this.#readFrom(object, path, PART_BYTES - length);
+        if (performance.now() > this.#slice_end_ms) await this.#yield();
+        const room = PART_BYTES - length;
+        const bytes = this.#readSmall(object, path, room) ?? (await this.#readFrom(object, path, room));
         if (bytes.length > 0) chunks.push(bytes);
         length += bytes.length;
       } catch (error) {
@@ -65,6 +77,22 @@ export class ObjectReader {
     }
     if (length === 0 && this.#failure !== undefined) throw this.#failure;
     return Buffer.concat(chunks);
+  }
+
+  async #yield(): Promise<void> {
+    await setImmediate();
+    this.#slice_end_ms = performance.now() + SLICE_MS;
+  }
+
+  /** Reads a whole object that fits into the chunk. Returns undefined if `#readFrom` must be used. */
+  #readSmall(object: SnapshotObject, path: string, max_bytes: number): Buffer | undefined {
+    if (this.storage.readNow === undefined || this.offset > 0 || object.size > max_bytes) return undefined;
+    const buffer = Buffer.allocUnsafe(object.size + 1);
+    const bytes = buffer.subarray(0, this.storage.readNow(path, buffer));
+    // `#readFrom` describes the damage.
+    if (bytes.length !== object.size || checksumOfBlocks(bytes, 0) !== object.checksum) return undefined;
+    this.#index++;
+    return bytes;
   }
 
   async #readFrom(object: SnapshotObject, path: string, max_bytes: number): Promise<Buffer> {

@@ -64,11 +64,17 @@ export class ObjectWriter {
     }
   }
 
-  /** Resolves to false, and removes the file, if the checksum is wrong. The caller flushes the directory. */
-  async commit(): Promise<boolean> {
-    const is_intact = this.#checksum.checksum === this.object.checksum;
+  /**
+   * Writes the last bytes. Resolves to false, and removes the file, if the checksum is wrong. The caller
+   * flushes the directory.
+   */
+  async commit(bytes: Buffer, flush: (file: StorageFile) => Promise<void>): Promise<boolean> {
+    let is_intact: boolean;
     try {
-      if (is_intact) await (this.#file ??= await this.#create()).sync();
+      const file = (this.#file ??= await this.#create());
+      await this.write(bytes);
+      is_intact = this.#checksum.checksum === this.object.checksum;
+      if (is_intact) await flush(file);
     } finally {
       await this.close();
     }

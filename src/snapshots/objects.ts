@@ -19,7 +19,8 @@ export interface SnapshotObject {
   readonly checksum: bigint;
 }
 
-const OBJECT_NAME = /^(\d{1,15})-(\d{1,15})-(\d{1,15})-([0-9a-f]{16})$/;
+/** Leading zeros would give one object several names. */
+const OBJECT_NAME = /^(0|[1-9]\d{0,14})-(0|[1-9]\d{0,14})-(0|[1-9]\d{0,14})-([0-9a-f]{16})$/;
 
 export function objectName({ id, version, size, checksum }: SnapshotObject): string {
   return `${id}-${version}-${size}-${formatChecksum(checksum)}`;
@@ -29,10 +30,7 @@ export function objectName({ id, version, size, checksum }: SnapshotObject): str
 export function parseObjectName(name: string): SnapshotObject | undefined {
   const [, id, version, size, checksum] = OBJECT_NAME.exec(name) ?? [];
   if (checksum === undefined) return undefined;
-  const numbers = { id: Number(id), version: Number(version), size: Number(size) };
-  const object = { ...numbers, checksum: BigInt(`0x${checksum}`) };
-  // Leading zeros would give one object several names.
-  return objectName(object) === name ? object : undefined;
+  return { id: Number(id), version: Number(version), size: Number(size), checksum: BigInt(`0x${checksum}`) };
 }
 
 /** The most objects in one request to a peer. Their names fit into 64 KiB. */
@@ -72,29 +70,48 @@ const READ_BYTES = 64 * 1024;
 /** No valid name is longer. */
 const MAX_NAME_LENGTH = 64;
 
-/**
- * Returns the distinct objects that the snapshot file at `path` names, or undefined if it has no object list.
- * Rejects with a JournalError if the list is invalid.
- */
+/** Returns the distinct objects that the snapshot file at `path` names, or undefined if it has no list. */
 export async function readObjectList(storage: Storage, path: string): Promise<SnapshotObject[] | undefined> {
+  const names = new Set<string>();
+  const has_list = await visitObjectList(storage, path, (name) => names.add(name));
+  return has_list ? objectsNamed([...names]) : undefined;
+}
+
+/** Parses names that are known to be valid. */
+export function objectsNamed(names: readonly string[]): SnapshotObject[] {
+  return names.flatMap((name) => parseObjectName(name) ?? []);
+}
+
+/** The size in a valid name. */
+export function sizeInName(name: string): number {
+  return Number(OBJECT_NAME.exec(name)?.[3]);
+}
+
+/**
+ * Calls `visit` with each name in the object list of the snapshot file at `path`. Resolves to whether it has
+ * a list. Rejects with a JournalError if the list is invalid.
+ */
+export async function visitObjectList(
+  storage: Storage,
+  path: string,
+  visit: (name: string) => unknown,
+): Promise<boolean> {
   const file = await storage.open(path, 'read');
   const invalid = (why: string): JournalError =>
     new JournalError('corrupt', `The object list in ${path} is invalid: ${why}.`, path);
   try {
     const buffer = Buffer.allocUnsafe(READ_BYTES);
     const magic = buffer.subarray(0, OBJECT_LIST_MAGIC.length);
-    if (!startsWithObjectList(magic.subarray(0, await file.read(magic, 0)))) return undefined;
-    const objects = new Map<string, SnapshotObject>();
+    if (!startsWithObjectList(magic.subarray(0, await file.read(magic, 0)))) return false;
     let rest = '';
     for (let at = magic.length; at < file.size && rest.length <= MAX_NAME_LENGTH; at += READ_BYTES) {
       const lines = (rest + buffer.toString('latin1', 0, await file.read(buffer, at))).split('\n');
       rest = lines.pop() ?? '';
       for (const line of lines) {
-        if (line === '') return [...objects.values()];
-        const object = parseObjectName(line);
-        if (object === undefined)
+        if (line === '') return true;
+        if (!OBJECT_NAME.test(line))
           throw invalid(`${JSON.stringify(line.slice(0, MAX_NAME_LENGTH))} is not an object name`);
-        objects.set(line, object);
+        visit(line);
       }
     }
     throw invalid('it does not end with an empty line');

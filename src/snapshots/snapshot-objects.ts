@@ -2,15 +2,22 @@ import { describeError } from '../common/errors.js';
 import type { Log } from '../journal/log.js';
 import type { Storage } from '../journal/storage.js';
 import { appPath, objectsPath, readSnapshot } from './files.js';
-import { ObjectDirectory } from './object-directory.js';
+import { DAMAGED_SUFFIX, ObjectDirectory } from './object-directory.js';
 import type { DownloadOptions, ObjectSource } from './object-download.js';
 import type { ObjectFault } from './object-reader.js';
-import { bytesOf, objectName, readObjectList, type SnapshotObject } from './objects.js';
+import { MAX_REQUEST_OBJECTS, objectsNamed, sizeInName, visitObjectList } from './objects.js';
 import type { ObjectTotals } from './text.js';
 
 export interface ObjectFetch extends DownloadOptions {
   /** The sources of the objects of the named snapshot, in order of preference. */
   readonly sources: (snapshot: string) => readonly ObjectSource[];
+}
+
+interface Survey {
+  count: number;
+  bytes: number;
+  readonly missing: string[];
+  readonly unverified: string[];
 }
 
 /** A received snapshot is intact, but its objects could not be fetched. The transfer can be resumed. */
@@ -31,60 +38,77 @@ export class SnapshotObjects {
     this.files = new ObjectDirectory(storage, objectsPath(directory));
   }
 
-  /** The objects of a complete snapshot, or a string that describes the damage in its two files. */
-  async of(snapshot: string): Promise<SnapshotObject[] | string> {
+  /** Describes the damage in the two files of a complete snapshot; undefined if they are intact. */
+  async faultOf(snapshot: string): Promise<string | undefined> {
     const contents = await readSnapshot(this.storage, this.directory, snapshot);
-    return typeof contents === 'string' ? contents : this.#list(snapshot);
+    return typeof contents === 'string' ? contents : undefined;
   }
 
-  async #list(snapshot: string): Promise<SnapshotObject[]> {
-    return (await readObjectList(this.storage, appPath(this.directory, snapshot))) ?? [];
+  /** Lists are streamed and names are parsed only as needed, because a snapshot may have a million. */
+  async #visit(snapshot: string, visit: (name: string) => unknown): Promise<void> {
+    await visitObjectList(this.storage, appPath(this.directory, snapshot), visit);
   }
 
   /** The names of the objects of `snapshots`. `fault` is set if one of the lists is damaged. */
   async #namesIn(snapshots: readonly string[]): Promise<{ names: Set<string>; fault?: string }> {
     const found: { names: Set<string>; fault?: string } = { names: new Set() };
     for (const snapshot of snapshots) {
-      const objects = await this.of(snapshot);
-      if (typeof objects === 'string') found.fault = `the snapshot ${snapshot} is damaged: ${objects}`;
-      else for (const object of objects) found.names.add(objectName(object));
+      const fault = await this.faultOf(snapshot);
+      if (fault !== undefined) found.fault = `the snapshot ${snapshot} is damaged: ${fault}`;
+      else await this.#visit(snapshot, (name) => found.names.add(name));
     }
     return found;
   }
 
   /**
-   * Checks a snapshot that the application has just saved: all its objects must exist, and those that none of
-   * the `earlier` snapshots names must be intact.
+   * Finds the objects of a snapshot that are missing, and those that are unverified: none of the `earlier`
+   * snapshots names them, or they were found damaged since.
    */
-  async checkSaved(snapshot: string, earlier: readonly string[]): Promise<ObjectTotals> {
-    const objects = await this.#list(snapshot);
-    const { names } = await this.#namesIn(earlier);
-    const fresh = await this.files.unverified(objects, names);
-    const [fault] = await this.verify(fresh);
-    if (fault !== undefined) throw new DamagedStateError(fault.message);
-    const [missing] = await this.files.missing(objects);
-    if (missing !== undefined)
-      throw new Error(`the snapshot object ${this.files.path(objectName(missing))} is missing`);
-    return { count: objects.length, bytes: bytesOf(objects), new_bytes: bytesOf(fresh) };
+  async survey(snapshot: string, earlier: readonly string[] = []): Promise<Survey> {
+    const { names: verified } = await this.#namesIn(earlier);
+    const files = await this.files.list();
+    for (const file of files)
+      if (file.endsWith(DAMAGED_SUFFIX)) verified.delete(file.slice(0, -DAMAGED_SUFFIX.length));
+    const found: Survey = { count: 0, bytes: 0, missing: [], unverified: [] };
+    await this.#visit(snapshot, (name) => {
+      found.count++;
+      found.bytes += sizeInName(name);
+      if (!files.has(name)) found.missing.push(name);
+      else if (!verified.has(name)) found.unverified.push(name);
+    });
+    return found;
   }
 
-  /** Fetches the objects of a received snapshot. Files that none of `earlier` names are verified. */
+  /** Checks a snapshot that the application has just saved: all objects must exist, and new ones be intact. */
+  async checkSaved(snapshot: string, earlier: readonly string[]): Promise<ObjectTotals> {
+    const { count, bytes, missing, unverified } = await this.survey(snapshot, earlier);
+    if (missing[0] !== undefined)
+      throw new Error(`the snapshot object ${this.files.path(missing[0])} is missing`);
+    const [fault] = await this.verify(unverified);
+    if (fault !== undefined) throw new DamagedStateError(fault.message);
+    return { count, bytes, new_bytes: unverified.reduce((sum, name) => sum + sizeInName(name), 0) };
+  }
+
+  /** Fetches the missing objects of a received snapshot, and replaces unverified ones that are damaged. */
   async complete(snapshot: string, earlier: readonly string[], fetch: ObjectFetch): Promise<void> {
     try {
-      const objects = await this.#list(snapshot);
-      const unverified = await this.files.unverified(objects, (await this.#namesIn(earlier)).names);
-      await this.files.fetch(objects, fetch.sources(snapshot), fetch);
-      const faults = await this.verify(unverified, fetch.signal);
-      if (faults.length > 0) await this.files.fetch(objects, fetch.sources(snapshot), fetch);
+      const { missing, unverified } = await this.survey(snapshot, earlier);
+      await this.files.fetch(objectsNamed(missing), fetch.sources(snapshot), fetch);
+      const damaged = (await this.verify(unverified, fetch.signal)).map(({ object }) => object);
+      if (damaged.length > 0) await this.files.fetch(damaged, fetch.sources(snapshot), fetch);
     } catch (error) {
       throw new IncompleteSnapshotError(describeError(error), { cause: error });
     }
   }
 
-  /** Reads the objects, and quarantines and returns the damaged ones. */
-  async verify(objects: readonly SnapshotObject[], signal?: AbortSignal): Promise<ObjectFault[]> {
-    const faults = (await this.files.verify(objects, signal)).filter(({ is_missing }) => !is_missing);
-    for (const { object, file = '', message: reason } of faults) {
+  /** Reads the objects, quarantines the damaged ones, and returns those and the missing ones. */
+  async verify(names: readonly string[], signal?: AbortSignal): Promise<ObjectFault[]> {
+    const faults: ObjectFault[] = [];
+    for (let first = 0; first < names.length; first += MAX_REQUEST_OBJECTS) {
+      const objects = objectsNamed(names.slice(first, first + MAX_REQUEST_OBJECTS));
+      faults.push(...(await this.files.verify(objects, signal)));
+    }
+    for (const { object, file = '', message: reason } of faults.filter(({ is_missing }) => !is_missing)) {
       const text = 'a snapshot object is damaged; renaming it to *.bad';
       this.log('error', 'snapshot-object-damaged', text, { file, reason });
       await this.files.quarantine(object);

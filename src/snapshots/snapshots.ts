@@ -21,7 +21,7 @@ import {
 } from './files.js';
 import { IncomingSnapshot } from './incoming-snapshot.js';
 import { OpenFiles } from './open-files.js';
-import { objectName, type SnapshotObject } from './objects.js';
+import { objectName, objectsNamed, type SnapshotObject } from './objects.js';
 import { SnapshotObjects, type ObjectFetch } from './snapshot-objects.js';
 import type { Contents, ObjectTotals } from './text.js';
 
@@ -252,28 +252,24 @@ export class Snapshots {
   async repair(fetch: ObjectFetch, is_thorough: boolean): Promise<void> {
     this.#repairs++;
     try {
-      const verified = new Set<string>();
+      const verified: string[] = [];
       for (const name of this.#with_objects.reverse()) {
-        const objects = await this.#objectsOf(name);
-        if (objects === undefined) continue;
-        if (is_thorough) {
-          const unread = objects.filter((object) => !verified.has(objectName(object)));
-          await this.objects.verify(unread, fetch.signal);
-          for (const object of unread) verified.add(objectName(object));
-        }
-        await this.#refetch(name, await this.objects.files.missing(objects), fetch);
+        if (!(await this.#isIntact(name))) continue;
+        const { missing, unverified } = await this.objects.survey(name, is_thorough ? verified : []);
+        const faults = is_thorough ? await this.objects.verify(unverified, fetch.signal) : [];
+        await this.#refetch(name, [...objectsNamed(missing), ...faults.map(({ object }) => object)], fetch);
+        verified.push(name);
       }
     } finally {
       this.#repairs--;
     }
   }
 
-  /** Undefined if the snapshot has been removed, or is damaged and now quarantined. */
-  async #objectsOf(name: string): Promise<SnapshotObject[] | undefined> {
-    const objects = await this.objects.of(name);
-    if (typeof objects !== 'string') return objects;
-    if (this.#with_objects.includes(name)) await this.#quarantine(name, objects);
-    return undefined;
+  /** False if the snapshot has been removed, or one of its two files is damaged and now quarantined. */
+  async #isIntact(name: string): Promise<boolean> {
+    const fault = await this.objects.faultOf(name);
+    if (fault !== undefined && this.#with_objects.includes(name)) await this.#quarantine(name, fault);
+    return fault === undefined;
   }
 
   async #refetch(name: string, missing: readonly SnapshotObject[], fetch: ObjectFetch): Promise<void> {
@@ -420,8 +416,7 @@ export class Snapshots {
     const whole = this.usable.find((one) => one.name === name) ?? this.newest;
     if (whole === undefined || whole.entry < entry) return undefined;
     // A file with an object list is small, so it can be verified before the first chunk is due.
-    if (whole.objects !== undefined && (await this.#objectsOf(whole.name)) === undefined)
-      return this.open(name, entry);
+    if (whole.objects !== undefined && !(await this.#isIntact(whole.name))) return this.open(name, entry);
     return OpenFiles.open(this.options.storage, this.options.directory, whole);
   }
 

@@ -2,6 +2,7 @@ import { entry as entryOf, type Entry } from '../../core/types/ids.js';
 import { describeError } from '../../common/errors.js';
 import type { Log } from '../../common/logging.js';
 import type { ObjectFault } from '../../snapshots/object-reader.js';
+import { objectName } from '../../snapshots/objects.js';
 import type { ObjectFetch } from '../../snapshots/snapshot-objects.js';
 import type { Snapshots } from '../../snapshots/snapshots.js';
 
@@ -52,9 +53,9 @@ export class SnapshotRepair {
     if (is_missing && now_ms() - this.#checked_ms < CHECK_INTERVAL_MS) return;
     this.#checked_ms = now_ms();
     void this.#run(async () => {
-      const faults = is_missing ? [] : await snapshots.objects.verify([object], fetch.signal);
+      const faults = is_missing ? [] : await snapshots.objects.verify([objectName(object)], fetch.signal);
       // The application's state may contain a hard link to the damaged file.
-      if (faults.length > 0) reload();
+      if (faults.some((fault) => !fault.is_missing)) reload();
       await snapshots.repair(fetch, false);
     });
   }
