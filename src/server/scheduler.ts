@@ -73,7 +73,7 @@ export class Scheduler {
         const replayed = Math.max(divergence.replay_to, reign.gap + reign.inherited.length);
         return entryOfKey(key) >= divergence.from && entryOfKey(key) < replayed;
       },
-      propose: (entry) => this.due.propose(entry),
+      propose: (entry) => this.due.proposeSoon(entry),
       keyOf: (call) => callKey(call, state.learner.configuration?.cluster ?? '', identity.before),
     });
   }

@@ -135,7 +135,7 @@ describe('integration: calls', function () {
         await node.start('--app-version', '2');
       }
     });
-    await leader.process.logged('version', ({ msg }) => String(msg).includes('version 2'));
+    await leader.process.logged('version', ({ msg }) => msg.includes('version 2'));
     await untilIs(client, '17', 'done charged 17');
   });
 

@@ -17,7 +17,7 @@ const MAX_PROPOSED = 256;
 /** No more alarms are proposed while more than this many are in flight, because large batches are cheaper. */
 const REFILL_THRESHOLD = MAX_PROPOSED / 2;
 
-/** Alarms that become due within this interval are proposed as one batch. */
+/** Alarms that become due within this interval are proposed as one batch, and so are entries about calls. */
 const GATHER_MS = 5;
 
 /**
@@ -74,6 +74,8 @@ export class AlarmScheduler {
   #done: Entry | undefined;
   /** Monotonic time of the last batch. */
   #gathered_ms = -Infinity;
+  /** Entries about calls that wait for the next batch. */
+  readonly #gathered: Omit<SystemEntry, 'time_ms'>[] = [];
   #is_stopped = false;
   /** Latency from an alarm's due time to its delivery to the local application. */
   readonly delay = new Durations();
@@ -110,6 +112,16 @@ export class AlarmScheduler {
   /** Proposes a system entry about a scheduled action. The proposal may be lost. */
   propose(own: Omit<SystemEntry, 'time_ms'>): void {
     this.#options.dispatch(this.#eventOf(own));
+  }
+
+  /** Like `propose`, but entries of the same interval share one journal write. */
+  proposeSoon(own: Omit<SystemEntry, 'time_ms'>): void {
+    if (this.#gathered.push(own) > 1) return;
+    const { after, reign, dispatch } = this.#options;
+    after(GATHER_MS, () => {
+      const events = this.#gathered.splice(0).map((one) => this.#eventOf(one));
+      if (!this.#is_stopped && reign() !== undefined) dispatch({ type: 'several', events });
+    });
   }
 
   #eventOf(own: Omit<SystemEntry, 'time_ms'>): Event {

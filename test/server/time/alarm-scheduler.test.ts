@@ -140,3 +140,16 @@ describe('server, what is due for an application (spec.md, "Alarms")', () => {
     expect(leader.at(9_999)).to.have.length(1);
   });
 });
+
+describe('entries about calls', () => {
+  it('are proposed in batches, and only by a leader', () => {
+    const leader = new Leader();
+    leader.due.proposeSoon({ of: 'a' });
+    expect(leader.at(4)).to.eql([]);
+    leader.due.proposeSoon({ of: 'b' });
+    expect(leader.at(5)).to.eql(['a', 'b']);
+    leader.due.proposeSoon({ of: 'c' });
+    leader.reign = undefined;
+    expect(leader.at(100)).to.eql(['a', 'b']);
+  });
+});
