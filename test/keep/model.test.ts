@@ -23,6 +23,7 @@ const BREAKS: Readonly<Record<Mutant, string>> = {
   later_words_unchecked: 'R4',
   late_answer_counts: 'R4',
   blocked_poll_releases: 'R4',
+  staged_data_releases: 'R4',
   error_counts: 'R4',
   other_change_repeated: 'R4',
   own_files_read: 'R3',

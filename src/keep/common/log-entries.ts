@@ -24,6 +24,10 @@ export interface Epochs {
   readonly has_files: boolean;
   /** The number of databases, fixed by the first epoch. */
   readonly files: number;
+  /** Whether the chunks of this epoch describe a directory (docs/explanation/directory-replication.md). */
+  readonly is_directory?: true;
+  /** Whether a directory has been committed. From then on, only epochs for a directory start. */
+  readonly has_tree?: true;
 }
 
 export const NO_EPOCH: Epochs = {
@@ -46,6 +50,8 @@ export interface Hold {
   readonly session: number;
   /** The number of databases (default: 1). */
   readonly files?: number;
+  /** Whether the epoch replicates a directory. Such an entry has `"format":2` instead of `files`. */
+  readonly is_directory?: true;
 }
 
 /** A piece of a changeset. Most changesets have only one. */
@@ -98,6 +104,9 @@ const FROM_ONE = '([1-9]\\d{0,15})';
 const HOLD = new RegExp(
   `^\\{"hold":${FROM_ONE},"node":${NUMBER},"session":${FROM_ONE}(?:,"files":([2-${MAX_FILES}]))?\\}$`,
 );
+const DIRECTORY_HOLD = new RegExp(
+  `^\\{"hold":${FROM_ONE},"node":${NUMBER},"session":${FROM_ONE},"format":2\\}$`,
+);
 const PART = new RegExp(
   `^\\{"hold":${FROM_ONE},"no":${FROM_ONE}(?:,"file":([1-${MAX_FILES - 1}]))?,"(pages|part)":"`,
 );
@@ -112,8 +121,9 @@ const FOREIGN = JSON.stringify({
   error: 'this log belongs to a program that is kept: use another cluster for other values',
 });
 
-export function formatHold({ epoch, node, session, files = 1 }: Hold): string {
-  const more = files === 1 ? '' : `,"files":${files}`;
+export function formatHold({ epoch, node, session, files = 1, is_directory }: Hold): string {
+  const databases = files === 1 ? '' : `,"files":${files}`;
+  const more = is_directory ? ',"format":2' : databases;
   return `{"hold":${epoch},"node":${node},"session":${session}${more}}`;
 }
 
@@ -128,9 +138,16 @@ export function formatEpochCheck(epoch: number): string {
 }
 
 export function parseHold(text: string): Hold | undefined {
-  const [epoch, node, session, files] = numbersOf(HOLD, text) ?? [];
+  const directory = numbersOf(DIRECTORY_HOLD, text);
+  const [epoch, node, session, files] = directory ?? numbersOf(HOLD, text) ?? [];
   if (epoch === undefined || node === undefined || session === undefined) return undefined;
-  return { epoch, node, session, ...(files !== undefined && { files }) };
+  return {
+    epoch,
+    node,
+    session,
+    ...(files !== undefined && { files }),
+    ...(directory && { is_directory: true }),
+  };
 }
 
 export function parseChunk(text: string): Chunk | undefined {
@@ -179,13 +196,24 @@ export function respondToEpochCheck(epochs: Epochs, value: string): string {
  * effect. A node with a different number of databases than the log cannot be promoted.
  */
 function applyHold(epochs: Epochs, hold: Hold): Applied {
-  const { epoch, node, session, files = 1 } = hold;
+  const { epoch, node, session, is_directory } = hold;
+  const files = is_directory ? epochs.files : (hold.files ?? 1);
   const isMine = epoch === epochs.epoch && node === epochs.node && session === epochs.session;
   if (isMine) return unchanged(epochs, counts(epochs));
   const isNext = epoch === epochs.epoch + 1 || (mutants.epoch_begins_twice && epoch === epochs.epoch);
   const hasAll = epochs.epoch === 0 || files === epochs.files;
-  if (!isNext || !hasAll) return unchanged(epochs, over(epochs));
-  const begun = { ...epochs, epoch, node, session, files, no: 0, unfinished: 0 };
+  const { has_files, has_tree } = epochs;
+  if (!isNext || !hasAll || (has_tree && !is_directory)) return unchanged(epochs, over(epochs));
+  const begun = {
+    epoch,
+    node,
+    session,
+    no: 0,
+    unfinished: 0,
+    has_files,
+    files,
+    ...flagsOf({ is_directory, has_tree }),
+  };
   const action = mutants.unfinished_parts_stay ? undefined : ({ type: 'begin' } as const);
   return { epochs: begun, answer: counts(begun), action };
 }
@@ -193,7 +221,7 @@ function applyHold(epochs: Epochs, hold: Hold): Applied {
 /** R2: a chunk is accepted only in its epoch, from the primary's session, and in sequence. */
 function applyChunk(epochs: Epochs, part: Chunk, session: number): Applied {
   const { epoch, no, is_last, content, file = 0 } = part;
-  if (file >= epochs.files) return unchanged(epochs, over(epochs));
+  if (file >= (epochs.is_directory ? 1 : epochs.files)) return unchanged(epochs, over(epochs));
   const isHolder = session === epochs.session || mutants.any_session_counts;
   const isEarlier = mutants.earlier_epoch_counts && epoch < epochs.epoch;
   if (!(epoch === epochs.epoch && isHolder) && !isEarlier) return unchanged(epochs, over(epochs));
@@ -207,8 +235,20 @@ function applyChunk(epochs: Epochs, part: Chunk, session: number): Applied {
     no: epochs.no + 1,
     unfinished: is_last ? 0 : epochs.unfinished + 1,
     has_files: epochs.has_files || is_last,
+    ...flagsOf({ has_tree: epochs.is_directory && is_last }),
   };
   return { epochs: next, answer: counts(next), action: { type: is_last ? 'apply' : 'keep', content, file } };
+}
+
+/** The flags are absent unless true, so that the state of `--keep FILE` is saved as in 0.3.0. */
+function flagsOf({
+  is_directory,
+  has_tree,
+}: {
+  readonly is_directory?: unknown;
+  readonly has_tree?: unknown;
+}): Pick<Epochs, 'is_directory' | 'has_tree'> {
+  return { ...(is_directory === true && { is_directory }), ...(has_tree === true && { has_tree }) };
 }
 
 function unchanged(epochs: Epochs, answer: string): Applied {
@@ -227,15 +267,16 @@ function over({ epoch, node }: Epochs): string {
 export function saveEpochs(epochs: Epochs): string {
   const { epoch, node, session, no, unfinished, has_files, files } = epochs;
   const more = files === 1 ? {} : { files };
-  return JSON.stringify({ epoch, node, session, no, unfinished, has_files, ...more });
+  return JSON.stringify({ epoch, node, session, no, unfinished, has_files, ...more, ...flagsOf(epochs) });
 }
 
 /** Parses the output of `saveEpochs` of this or an earlier release. Throws a RangeError on other input. */
 export function loadEpochs(text: string): Epochs {
-  const { epoch, node, session, no, unfinished, has_files, files } = { ...NO_EPOCH, ...parseObject(text) };
+  const saved = { ...NO_EPOCH, ...parseObject(text) };
+  const { epoch, node, session, no, unfinished, has_files, files } = saved;
   const numbers = [epoch, node, session, no, unfinished, files];
   if (numbers.every((n) => Number.isSafeInteger(n) && n >= 0) && typeof has_files === 'boolean')
-    return { epoch, node, session, no, unfinished, has_files, files };
+    return { epoch, node, session, no, unfinished, has_files, files, ...flagsOf(saved) };
   throw notSaved(text);
 }
 

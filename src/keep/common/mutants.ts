@@ -39,6 +39,32 @@ export const mutants = {
   end_ignored: false,
   /** R7: a new run starts before the previous one has exited. */
   earlier_program_stays: false,
+  /** D5: a round that only staged data releases output. */
+  staged_data_releases: false,
+};
+
+/** Likewise for the rules of docs/explanation/directory-replication.md, which tests on real files detect. */
+export const directoryMutants = {
+  /** D5: bytes that an earlier epoch staged remain in the store. */
+  staged_bytes_stay: false,
+  /** D2: a round counts as a cut although files changed while it was read. */
+  cut_unvalidated: false,
+  /** D4: lost events cause no rescan. */
+  overflow_unnoticed: false,
+  /** D3: a new directory is watched but not listed. */
+  new_directory_unlisted: false,
+  /** D3: a file with a name outside the directory gets no watch of its own. */
+  file_unwatched: false,
+  /** Any file that grows is read only by its tail. */
+  growth_is_appending: false,
+  /** Files with a writable shared mapping are compared only after an event. */
+  mappings_ignored: false,
+  /** D7: checkpointed pages are taken from the frames that were seen, although some were missed. */
+  missed_frames_unnoticed: false,
+  /** D8: a file with an unchanged stamp is reused although the store has a later version. */
+  rollback_by_stamp: false,
+  /** A write to the store also changes the snapshot object that shares the file. */
+  snapshot_object_overwritten: false,
 };
 
 export type Mutant = keyof typeof mutants;

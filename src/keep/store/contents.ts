@@ -1,0 +1,241 @@
+import {
+  closeSync,
+  constants,
+  copyFileSync,
+  fstatSync,
+  ftruncateSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readSync,
+  renameSync,
+  rmSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { BLOCK_BYTES, checksumOfBlocks } from '../../common/block-checksum.js';
+import { hasCode } from '../../common/errors.js';
+import type { Work } from '../common/work.js';
+import { writeAt } from '../sqlite/pages.js';
+import { databaseInode, FIRST_FREE_INODE } from './inode-table.js';
+
+/** The local copy of the replicated data differs from what the log produced. */
+export class DamagedReplicaError extends Error {
+  override readonly name = 'DamagedReplicaError';
+}
+
+export interface Content {
+  /** The length of the file, which includes staged bytes. */
+  size: number;
+  /** See block-checksum.ts. If `is_unverified`, the next verification establishes it. */
+  checksum: bigint;
+  is_unverified?: boolean;
+  /** The log entry of the last write. */
+  version: number;
+  /** `linked`: a snapshot shares the file, so a write must copy it first. `rewritten`: that has happened. */
+  sharing: 'private' | 'linked' | 'rewritten';
+}
+
+/** A verification in progress: the checksum of the blocks before `offset`. Writes keep it current. */
+interface Cursor {
+  readonly id: number;
+  offset: number;
+  checksum: bigint;
+}
+
+export const PIECE_BYTES = 256 * 1024;
+const MAX_OPEN_FILES = 64;
+
+/** Returns the file with an inode's contents. The databases of `--keep FILE` keep the names of 0.3.0. */
+export function contentPath(folder: string, id: number): string {
+  if (id >= FIRST_FREE_INODE) return `${folder}/store/${id}`;
+  const file = id - databaseInode(0);
+  return join(folder, file === 0 ? 'data.db' : `data-${file + 1}.db`);
+}
+
+/**
+ * The contents of the replicated files: one file per inode, named by its number (D9), with a checksum that
+ * every write updates (D10). The update uses the old blocks as they are on disk, so damage remains visible
+ * even after the damaged block was overwritten. Nothing is flushed: the log and snapshots are durable.
+ */
+export class Contents {
+  readonly #folder: string;
+  readonly #contents = new Map<number, Content>();
+  /** In the order of their last use. */
+  readonly #descriptors = new Map<number, number>();
+  readonly #cursors = new Set<Cursor>();
+  readonly #piece = Buffer.allocUnsafeSlow(PIECE_BYTES + 2 * BLOCK_BYTES);
+  /** The log entry that is being applied. */
+  entry = 0;
+
+  constructor(folder: string) {
+    this.#folder = folder;
+    mkdirSync(join(folder, 'store'), { recursive: true, mode: 0o700 });
+  }
+
+  path(id: number): string {
+    return contentPath(this.#folder, id);
+  }
+
+  get(id: number): Content | undefined {
+    return this.#contents.get(id);
+  }
+
+  all(): MapIterator<[number, Content]> {
+    return this.#contents.entries();
+  }
+
+  sizeOf(id: number): number {
+    return this.#contents.get(id)?.size ?? 0;
+  }
+
+  /** Registers a file that is already at `path(id)`. */
+  adopt(id: number, content: Content): void {
+    this.#contents.set(id, content);
+  }
+
+  /** Returns a descriptor, creating the file if necessary. Only those of databases stay open indefinitely. */
+  descriptor(id: number): number {
+    const fd = this.#descriptors.get(id) ?? this.#open(id);
+    this.#descriptors.delete(id);
+    this.#descriptors.set(id, fd);
+    if (this.#descriptors.size > MAX_OPEN_FILES)
+      this.#close([...this.#descriptors.keys()].find((one) => one >= FIRST_FREE_INODE) ?? id);
+    return fd;
+  }
+
+  #open(id: number): number {
+    const path = this.path(id);
+    if (!this.#contents.has(id)) {
+      // A file from an earlier run may be linked to a snapshot.
+      rmSync(path, { force: true });
+      const fd = openSync(path, 'wx+', 0o600);
+      this.#contents.set(id, { size: 0, checksum: 0n, version: this.entry, sharing: 'private' });
+      return fd;
+    }
+    try {
+      return openSync(path, 'r+');
+    } catch (error) {
+      throw hasCode(error, 'ENOENT') ? this.damaged(id, 'it is missing') : error;
+    }
+  }
+
+  #close(id: number): void {
+    const fd = this.#descriptors.get(id);
+    if (fd !== undefined) closeSync(fd);
+    this.#descriptors.delete(id);
+  }
+
+  damaged(id: number, reason: string): DamagedReplicaError {
+    return new DamagedReplicaError(`the replica file ${this.path(id)} is damaged: ${reason}`);
+  }
+
+  /** Fills `buffer` from `offset`, with zeros beyond the end of the file, and returns it. */
+  read(id: number, buffer: Buffer, offset: number): Buffer {
+    const length = Math.max(0, Math.min(buffer.length, this.sizeOf(id) - offset));
+    try {
+      if (length > 0 && readSync(this.descriptor(id), buffer, 0, length, offset) < length)
+        throw this.damaged(id, 'it is truncated');
+    } catch (error) {
+      throw hasCode(error, 'EIO') ? this.damaged(id, 'it is unreadable') : error;
+    }
+    return buffer.fill(0, length);
+  }
+
+  write(id: number, offset: number, bytes: Buffer): void {
+    for (let done = 0; done < bytes.length; done += PIECE_BYTES) {
+      const [at, piece] = [offset + done, bytes.subarray(done, done + PIECE_BYTES)];
+      const content = this.#writable(id);
+      const start = at - (at % BLOCK_BYTES);
+      const length = Math.ceil((at + piece.length - start) / BLOCK_BYTES) * BLOCK_BYTES;
+      const blocks = this.read(id, this.#piece.subarray(0, length), start);
+      if (start < content.size) this.#toggle(id, content, blocks, start);
+      piece.copy(blocks, at - start);
+      this.#toggle(id, content, blocks, start);
+      writeAt(this.descriptor(id), at, piece);
+      content.size = Math.max(content.size, at + piece.length);
+    }
+  }
+
+  truncate(id: number, size: number): void {
+    if (size === this.sizeOf(id)) return;
+    const content = this.#writable(id);
+    if (size === 0) {
+      content.checksum = 0n;
+      for (const cursor of this.#cursors) if (cursor.id === id) cursor.checksum = 0n;
+    }
+    const start = size - (size % BLOCK_BYTES);
+    for (let at = start; size > 0 && size < content.size && at < content.size; at += PIECE_BYTES) {
+      const blocks = this.read(id, this.#piece.subarray(0, Math.min(PIECE_BYTES, content.size - at)), at);
+      this.#toggle(id, content, blocks, at);
+      if (at === start) this.#toggle(id, content, blocks.subarray(0, size - start), at);
+    }
+    ftruncateSync(this.descriptor(id), size);
+    content.size = size;
+  }
+
+  /** Adds blocks to the checksums, or removes them. */
+  #toggle(id: number, content: Content, blocks: Buffer, offset: number): void {
+    content.checksum ^= checksumOfBlocks(blocks, offset);
+    for (const cursor of this.#cursors)
+      if (cursor.id === id && cursor.offset > offset)
+        cursor.checksum ^= checksumOfBlocks(blocks.subarray(0, cursor.offset - offset), offset);
+  }
+
+  #writable(id: number): Content {
+    this.descriptor(id);
+    const content = this.#contents.get(id) as Content;
+    if (content.sharing === 'linked') {
+      const path = this.path(id);
+      this.#close(id);
+      copyFileSync(path, `${path}.new`, constants.COPYFILE_FICLONE);
+      renameSync(`${path}.new`, path);
+      content.sharing = 'rewritten';
+    }
+    content.version = this.entry;
+    return content;
+  }
+
+  remove(id: number): void {
+    this.#close(id);
+    if (this.#contents.delete(id)) rmSync(this.path(id), { force: true });
+  }
+
+  /** Forgets all contents. The files remain until `sweep`, so that a snapshot can reuse them. */
+  forget(): void {
+    for (const id of this.#descriptors.keys()) this.#close(id);
+    this.#contents.clear();
+  }
+
+  /** Deletes the files of earlier runs that belong to no inode. */
+  sweep(): void {
+    const directory = join(this.#folder, 'store');
+    for (const name of readdirSync(directory))
+      if (!this.#contents.has(Number(name))) rmSync(join(directory, name), { force: true });
+  }
+
+  /** Throws a DamagedReplicaError if a file lacks its checksum. The file may be written meanwhile. */
+  *verify(id: number): Work {
+    const content = this.#contents.get(id);
+    if (content === undefined) return;
+    const cursor: Cursor = { id, offset: 0, checksum: 0n };
+    this.#cursors.add(cursor);
+    try {
+      while (cursor.offset < content.size) {
+        const length = Math.min(PIECE_BYTES, content.size - cursor.offset);
+        const blocks = this.read(id, this.#piece.subarray(0, length), cursor.offset);
+        cursor.checksum ^= checksumOfBlocks(blocks, cursor.offset);
+        cursor.offset += PIECE_BYTES;
+        yield;
+        if (this.#contents.get(id) !== content) return;
+      }
+    } finally {
+      this.#cursors.delete(cursor);
+    }
+    if (content.is_unverified === true)
+      Object.assign(content, { checksum: cursor.checksum, is_unverified: false });
+    const { size, nlink } = fstatSync(this.descriptor(id));
+    if (nlink === 0) throw this.damaged(id, 'it was deleted or replaced');
+    if (size !== content.size) throw this.damaged(id, `it has ${size} bytes instead of ${content.size}`);
+    if (cursor.checksum !== content.checksum) throw this.damaged(id, 'its checksum is wrong');
+  }
+}

@@ -1,0 +1,36 @@
+import { execFile } from 'node:child_process';
+import { open } from 'node:fs/promises';
+import { promisify } from 'node:util';
+import { hasCode } from '../../common/errors.js';
+
+/** Beyond this many files, flushing their whole file system is faster than flushing each. */
+const MAX_SINGLE_FLUSHES = 200;
+
+/** Makes files durable. All are on the file system of `directory`. Those deleted meanwhile are skipped. */
+export async function flushFiles(directory: string, paths: readonly (string | Buffer)[]): Promise<void> {
+  if (paths.length > MAX_SINGLE_FLUSHES && (await flushFileSystem(directory))) return;
+  for (const path of paths) {
+    try {
+      await flushFile(path);
+    } catch (error) {
+      if (!hasCode(error, 'ENOENT')) throw error;
+    }
+  }
+}
+
+export async function flushFile(path: string | Buffer): Promise<void> {
+  const file = await open(path, 'r');
+  try {
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+}
+
+/** Node.js has no `syncfs`, but coreutils and BusyBox do. */
+export function flushFileSystem(directory: string): Promise<boolean> {
+  return promisify(execFile)('sync', ['-f', directory]).then(
+    () => true,
+    () => false,
+  );
+}

@@ -1,0 +1,208 @@
+import { deflateRawSync, inflateRawSync } from 'node:zlib';
+import { ChangesetError, MAX_CHUNK_BYTES } from '../sqlite/changeset.js';
+
+/**
+ * The records that describe changes to a directory, and their encoding as chunks
+ * (docs/explanation/directory-replication.md). Names and link targets are byte strings in `latin1`, because
+ * Linux does not require them to be UTF-8.
+ */
+export type ChangeRecord = DataRecord | InodeRecord | NameRecord | SettingsRecord;
+
+export interface DataRecord {
+  readonly kind: 'data';
+  readonly id: number;
+  readonly offset: number;
+  readonly bytes: Buffer;
+}
+
+export const FILE_TYPES = ['file', 'directory', 'symlink'] as const;
+export type FileType = (typeof FILE_TYPES)[number];
+
+/** `size` and `mtime_ms` are 0 except for a file, and `target` is empty except for a symbolic link. */
+export interface Attributes {
+  readonly type: FileType;
+  readonly mode: number;
+  readonly size: number;
+  readonly mtime_ms: number;
+  readonly target: string;
+}
+
+export interface InodeRecord extends Attributes {
+  readonly kind: 'inode';
+  readonly id: number;
+}
+
+export interface NameRecord {
+  readonly kind: 'name';
+  readonly parent: number;
+  readonly name: string;
+  /** 0 removes the name. */
+  readonly id: number;
+}
+
+export interface SettingsRecord {
+  readonly kind: 'settings';
+  readonly ignore: readonly string[];
+}
+
+/** Half of what ext4 supports, so that no valid record can fail on a replica with EFBIG. */
+export const MAX_FILE_BYTES = 2 ** 43;
+export const MAX_DATA_BYTES = 256 * 1024;
+export const PERMISSION_BITS = 0o777;
+export const MAX_NAME_BYTES = 255;
+const MAX_TARGET_BYTES = 4_095;
+/** The year 2446, where the timestamps of ext4 end. */
+export const MAX_MTIME_MS = 15_000_000_000_000;
+
+const KINDS = ['data', 'inode', 'name', 'settings'] as const;
+const NUMBER_BYTES = 6;
+const LENGTH_BYTES = 3;
+/** An upper bound on the fixed fields of a record. */
+const HEADER_BYTES = 32;
+
+/** The first byte of a chunk. */
+const ENCODING = { plain: 0, deflated: 1 } as const;
+const MAX_BODY_BYTES = MAX_CHUNK_BYTES - 1;
+/** Compressing less than this costs more time than it saves. */
+const MIN_DEFLATED_BYTES = 1_024;
+/** A large body is compressed only if a sample shrinks, because most uploads are compressed already. */
+const SAMPLE_BYTES = 16_384;
+const MAX_SAMPLE_RATIO = 0.9;
+
+/** Shared by all encoders. Each chunk is built in it without yielding. */
+const body = Buffer.allocUnsafeSlow(MAX_BODY_BYTES);
+
+/** Encodes records as chunks in base64url. Each chunk can be decoded alone. */
+export function* encodeRecords(records: Iterable<ChangeRecord>): Generator<string> {
+  let at = 0;
+  for (const record of records) {
+    const payload = payloadOf(record);
+    if (at + HEADER_BYTES + payload.length > MAX_BODY_BYTES) {
+      yield toChunk(body.subarray(0, at));
+      at = 0;
+    }
+    at = body.writeUIntLE(payload.length, writeFields(record, at), LENGTH_BYTES);
+    at += payload.copy(body, at);
+  }
+  if (at > 0) yield toChunk(body.subarray(0, at));
+}
+
+function payloadOf(record: ChangeRecord): Buffer {
+  if (record.kind === 'data') return record.bytes;
+  if (record.kind === 'settings') return Buffer.from(record.ignore.join('\0'));
+  return Buffer.from(record.kind === 'name' ? record.name : record.target, 'latin1');
+}
+
+function writeFields(record: ChangeRecord, start: number): number {
+  let at = body.writeUInt8(KINDS.indexOf(record.kind), start);
+  if (record.kind === 'settings') return at;
+  at = body.writeUIntLE(record.id, at, NUMBER_BYTES);
+  if (record.kind === 'data') return body.writeUIntLE(record.offset, at, NUMBER_BYTES);
+  if (record.kind === 'name') return body.writeUIntLE(record.parent, at, NUMBER_BYTES);
+  at = body.writeUInt16LE(record.mode, body.writeUInt8(FILE_TYPES.indexOf(record.type), at));
+  return body.writeDoubleLE(record.mtime_ms, body.writeUIntLE(record.size, at, NUMBER_BYTES));
+}
+
+function toChunk(bytes: Buffer): string {
+  const deflate = (input: Buffer): Buffer => deflateRawSync(input, { level: 1 });
+  const middle = bytes.length >>> 1;
+  const is_worthwhile =
+    bytes.length < 4 * SAMPLE_BYTES
+      ? bytes.length >= MIN_DEFLATED_BYTES
+      : deflate(bytes.subarray(middle, middle + SAMPLE_BYTES)).length < SAMPLE_BYTES * MAX_SAMPLE_RATIO;
+  const shorter = is_worthwhile ? deflate(bytes) : bytes;
+  const parts =
+    shorter.length < bytes.length
+      ? [Buffer.of(ENCODING.deflated), shorter]
+      : [Buffer.of(ENCODING.plain), bytes];
+  return Buffer.concat(parts).toString('base64url');
+}
+
+/** Decodes one chunk. Throws a ChangesetError unless every record is well-formed. */
+export function decodeRecords(chunk: string): ChangeRecord[] {
+  const reader = new FieldReader(bodyOf(Buffer.from(chunk, 'base64url')));
+  const records: ChangeRecord[] = [];
+  while (!reader.is_done) records.push(readRecord(reader));
+  return records;
+}
+
+export function invalid(reason: string): ChangesetError {
+  return new ChangesetError(`cannot apply the change to the replica: ${reason}.`);
+}
+
+function bodyOf(chunk: Buffer): Buffer {
+  if (chunk[0] === ENCODING.plain) return chunk.subarray(1);
+  if (chunk[0] !== ENCODING.deflated) throw invalid('its encoding is unknown');
+  try {
+    return inflateRawSync(chunk.subarray(1), { maxOutputLength: MAX_BODY_BYTES });
+  } catch {
+    throw invalid('its compressed data is corrupt');
+  }
+}
+
+function readRecord(reader: FieldReader): ChangeRecord {
+  const kind = KINDS[reader.number(1)];
+  if (kind === undefined) throw invalid('a record type is unknown');
+  if (kind === 'settings') return { kind, ignore: reader.payload().toString().split('\0').filter(Boolean) };
+  const id = reader.number(NUMBER_BYTES);
+  if (kind === 'name') {
+    const parent = reader.number(NUMBER_BYTES);
+    const name = reader.payload().toString('latin1');
+    if (!isName(name)) throw invalid(`${JSON.stringify(name)} is not a file name`);
+    return { kind, id, parent, name };
+  }
+  if (id === 0) throw invalid('a record has no inode');
+  if (kind === 'inode') return { kind, id, ...readAttributes(reader) };
+  const offset = reader.number(NUMBER_BYTES);
+  const bytes = reader.payload();
+  if (bytes.length > MAX_DATA_BYTES || offset + bytes.length > MAX_FILE_BYTES)
+    throw invalid('a write is too large');
+  return { kind, id, offset, bytes };
+}
+
+/** D9: a name is one path component. */
+function isName(name: string): boolean {
+  return (
+    name.length <= MAX_NAME_BYTES && !/^\.{0,2}$/.test(name) && !name.includes('/') && !name.includes('\0')
+  );
+}
+
+function readAttributes(reader: FieldReader): Attributes {
+  const type = FILE_TYPES[reader.number(1)];
+  const mode = reader.number(2);
+  const size = reader.number(NUMBER_BYTES);
+  const mtime_ms = reader.take(8).readDoubleLE();
+  const target = reader.payload().toString('latin1');
+  const is_target_valid =
+    (type === 'symlink') === (target !== '') && target.length <= MAX_TARGET_BYTES && !target.includes('\0');
+  const is_in_range = mode <= PERMISSION_BITS && mtime_ms >= 0 && mtime_ms <= MAX_MTIME_MS;
+  if (type === undefined || !is_target_valid || !is_in_range || size > (type === 'file' ? MAX_FILE_BYTES : 0))
+    throw invalid('an inode has invalid attributes');
+  return { type, mode, size, mtime_ms, target };
+}
+
+class FieldReader {
+  readonly #bytes: Buffer;
+  #at = 0;
+
+  constructor(bytes: Buffer) {
+    this.#bytes = bytes;
+  }
+
+  get is_done(): boolean {
+    return this.#at === this.#bytes.length;
+  }
+
+  take(length: number): Buffer {
+    if (this.#at + length > this.#bytes.length) throw invalid('a record is truncated');
+    return this.#bytes.subarray(this.#at, (this.#at += length));
+  }
+
+  number(length: number): number {
+    return this.take(length).readUIntLE(0, length);
+  }
+
+  payload(): Buffer {
+    return this.take(this.number(LENGTH_BYTES));
+  }
+}

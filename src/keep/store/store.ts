@@ -1,0 +1,215 @@
+import { appendFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { linesOf } from '../common/lines.js';
+import { directoryMutants as mutants } from '../common/mutants.js';
+import { Contents } from './contents.js';
+import { databaseInode, FIRST_FREE_INODE, InodeTable, ROOT, type Inode } from './inode-table.js';
+import {
+  decodeRecords,
+  encodeRecords,
+  invalid,
+  type ChangeRecord,
+  type DataRecord,
+  type InodeRecord,
+  type NameRecord,
+} from './records.js';
+
+/** What a commit has changed. */
+export interface Commit {
+  readonly names: readonly NameRecord[];
+  /** The inodes whose attributes or contents changed, as they were before; undefined for a new one. */
+  readonly inodes: ReadonlyMap<number, Readonly<Inode> | undefined>;
+  /** The overwritten ranges of each file. All bytes beyond its previous size are new too. */
+  readonly overwrites: ReadonlyMap<number, readonly (readonly [start: number, end: number])[]>;
+  readonly has_settings: boolean;
+}
+
+/**
+ * A node's copy of the replicated data. A transaction consists of any number of staged chunks and a final
+ * one. Bytes beyond a file's committed size are written on arrival, because nothing reads them yet. All other
+ * records are spooled, and take effect with the final chunk (D5).
+ */
+export class Store {
+  readonly table = new InodeTable();
+  readonly contents: Contents;
+  /** The spooled records, as one chunk per line. */
+  readonly spool_path: string;
+  /** The ignore patterns of the primary. */
+  ignore: readonly string[] = [];
+  /** The total size of the files. */
+  bytes = 0;
+  /** The inodes with staged bytes. */
+  readonly #staged = new Set<number>();
+  #has_spool = true;
+
+  constructor(folder: string) {
+    this.contents = new Contents(folder);
+    this.spool_path = join(folder, 'spool');
+  }
+
+  /** Whether the first transaction has committed. */
+  get has_tree(): boolean {
+    return this.table.get(ROOT) !== undefined;
+  }
+
+  /** Forgets everything, before a snapshot is loaded or the log is applied from its start. */
+  reset(): void {
+    this.contents.forget();
+    this.table.clear();
+    this.table.next_id = FIRST_FREE_INODE;
+    this.#staged.clear();
+    this.ignore = [];
+    this.bytes = 0;
+    this.#has_spool = true;
+    this.#dropSpool();
+  }
+
+  /** Derives the remaining state after the table, the contents and the spool were loaded. */
+  loaded(): void {
+    this.#has_spool = true;
+    for (const [id, { size, version }] of this.contents.all()) {
+      const inode = this.table.get(id);
+      if (inode !== undefined) inode.version = version;
+      if (size !== inode?.size) this.#staged.add(id);
+    }
+    for (const [, { size }] of this.table.all()) this.bytes += size;
+  }
+
+  /**
+   * Starts an epoch, which drops the open transaction. Before the first commit, the first `databases`
+   * databases of `--keep FILE` become inodes that the transaction can name.
+   */
+  begin(databases: number): void {
+    if (!mutants.staged_bytes_stay) this.#dropStaged();
+    this.#dropSpool();
+    if (this.has_tree) return;
+    this.contents.sweep();
+    this.table.clear();
+    this.bytes = 0;
+    for (let file = 0; file < databases; file++) {
+      const id = databaseInode(file);
+      const content = this.contents.get(id);
+      const size = content?.size ?? 0;
+      // The snapshots of `--keep FILE` have no versions, so until now they differ between replicas.
+      if (content !== undefined) content.version = this.contents.entry;
+      this.table.set(id, { type: 'file', mode: 0o600, size, mtime_ms: 0, target: '' });
+      this.bytes += size;
+    }
+  }
+
+  #dropStaged(): void {
+    for (const id of this.#staged) this.#fit(id);
+    this.#staged.clear();
+  }
+
+  /** Gives the contents the size that the table has. */
+  #fit(id: number): void {
+    const inode = this.table.get(id);
+    if (inode?.type === 'file') this.contents.truncate(id, inode.size);
+    else this.contents.remove(id);
+  }
+
+  #dropSpool(): void {
+    if (this.#has_spool) rmSync(this.spool_path, { force: true });
+    this.#has_spool = false;
+  }
+
+  /** Checks a chunk that is not the last of its transaction. Returns a function that applies it. */
+  stage(chunk: string): () => undefined {
+    const { early, late } = this.#split(decodeRecords(chunk));
+    return () => {
+      this.#write(early);
+      for (const line of encodeRecords(late)) {
+        appendFileSync(this.spool_path, `${line}\n`, { mode: 0o600 });
+        this.#has_spool = true;
+      }
+    };
+  }
+
+  /**
+   * Commits a transaction to the table, and returns a function that writes the contents. Throws a
+   * ChangesetError, with the store unchanged, if the transaction is invalid.
+   */
+  commit(chunk: string): () => Commit {
+    const { early, late } = this.#split(decodeRecords(chunk));
+    const records = new Map<number, InodeRecord>();
+    const names: NameRecord[] = [];
+    let ignore: readonly string[] | undefined;
+    for (const record of this.#spooled(late)) {
+      if (record.kind === 'inode') records.set(record.id, record);
+      else if (record.kind === 'name') names.push(record);
+      else if (record.kind === 'settings') ignore = record.ignore;
+    }
+    const inodes = new Map([...records.keys()].map((id) => [id, this.table.get(id)]));
+    const removed = this.table.commit(records, names);
+    this.ignore = ignore ?? this.ignore;
+    return () => {
+      this.#write(early);
+      const overwrites = this.#overwrite(late, inodes);
+      this.#dropStaged();
+      this.#dropSpool();
+      for (const [id, before] of inodes) this.#settle(id, before);
+      for (const id of removed) {
+        if (!inodes.has(id)) this.bytes -= this.contents.sizeOf(id);
+        this.contents.remove(id);
+      }
+      return { names, inodes, overwrites, has_settings: ignore !== undefined };
+    };
+  }
+
+  #settle(id: number, before: Inode | undefined): void {
+    const inode = this.table.get(id);
+    this.#fit(id);
+    this.bytes += (inode?.size ?? 0) - (before?.size ?? 0);
+    if (inode !== undefined) inode.version = this.contents.get(id)?.version ?? 0;
+  }
+
+  /** Writes the spooled data. Data for a file without an inode record in the transaction has no effect. */
+  #overwrite(late: readonly ChangeRecord[], inodes: Commit['inodes']): Commit['overwrites'] {
+    const overwrites = new Map<number, [number, number][]>();
+    for (const record of this.#spooled(late)) {
+      if (record.kind !== 'data' || !inodes.has(record.id)) continue;
+      const { id, offset, bytes } = record;
+      this.contents.write(id, offset, bytes);
+      const ranges = overwrites.get(id) ?? [];
+      ranges.push([offset, offset + bytes.length]);
+      overwrites.set(id, ranges);
+    }
+    return overwrites;
+  }
+
+  *#spooled(last: readonly ChangeRecord[]): Generator<ChangeRecord> {
+    if (this.#has_spool) for (const line of linesOf(this.spool_path)) yield* decodeRecords(line);
+    yield* last;
+  }
+
+  /** Separates the data beyond the committed sizes from the records that must wait for the commit. */
+  #split(records: readonly ChangeRecord[]): { early: DataRecord[]; late: ChangeRecord[] } {
+    const [early, late]: [DataRecord[], ChangeRecord[]] = [[], []];
+    for (const record of records) {
+      const is_reserved = record.kind !== 'settings' && record.id > ROOT && record.id < FIRST_FREE_INODE;
+      if (is_reserved && this.table.get(record.id) === undefined)
+        throw invalid('an inode number is reserved');
+      if (record.kind !== 'data') {
+        late.push(record);
+        continue;
+      }
+      const { id, offset, bytes } = record;
+      const inode = this.table.get(id);
+      if (id === ROOT || (inode?.type ?? 'file') !== 'file')
+        throw invalid('it writes to a directory or link');
+      const committed = Math.min(Math.max(0, (inode?.size ?? 0) - offset), bytes.length);
+      if (committed > 0) late.push({ ...record, bytes: bytes.subarray(0, committed) });
+      if (committed < bytes.length)
+        early.push({ ...record, offset: offset + committed, bytes: bytes.subarray(committed) });
+    }
+    return { early, late };
+  }
+
+  #write(records: readonly DataRecord[]): void {
+    for (const { id, offset, bytes } of records) {
+      this.#staged.add(id);
+      this.contents.write(id, offset, bytes);
+    }
+  }
+}
