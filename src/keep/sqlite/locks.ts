@@ -64,6 +64,11 @@ export class Hold {
     return tryLockRange(this.#shm, READ_FILE, 'shared');
   }
 
+  /** Releases read slot 0, so that the program checkpoints by itself. */
+  end(): void {
+    unlockRange(this.#shm, READ_FILE);
+  }
+
   /** Whether other processes are prevented from checkpointing into the main file. */
   get isHolding(): boolean {
     return this.#state !== 'aside';

@@ -24,11 +24,13 @@ export function resolveLinks(path: string, depth = 0): string {
 
 /** Whether a resolved path is a mount point, such as a file that is mounted into a container. */
 export function isMountPoint(path: string): boolean {
+  return mountPointsIn(readFileSync('/proc/self/mountinfo', 'utf8')).includes(path);
+}
+
+export function mountPointsIn(mountinfo: string): string[] {
   const unescape = (field: string): string =>
     field.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)));
-  return readFileSync('/proc/self/mountinfo', 'utf8')
-    .split('\n')
-    .some((line) => unescape(line.split(' ')[4] ?? '') === path);
+  return mountinfo.split('\n').map((line) => unescape(line.split(' ')[4] ?? ''));
 }
 
 /** Identifies one version of one file. The device number is left out, because it can change at a reboot. */

@@ -1,0 +1,39 @@
+import { closeSync } from 'node:fs';
+import type { Work } from '../common/work.js';
+import { PIECE_BYTES } from '../store/contents.js';
+import type { Inode } from '../store/inode-table.js';
+import type { Store } from '../store/store.js';
+import { openFile, readAt } from './paths.js';
+
+/** Identifies the committed contents of a file in one cluster. See `Node.content`. */
+export function contentOf(id: number, { version, size }: Inode): string {
+  return [id, version, size].join('/');
+}
+
+const local = Buffer.allocUnsafeSlow(PIECE_BYTES);
+const stored = Buffer.allocUnsafeSlow(PIECE_BYTES);
+
+/**
+ * Whether the file at `path` differs from the committed contents of inode `id`, or is gone. Pieces are
+ * skipped while `isComparable` returns false, so that a file that keeps changing is still checked in part.
+ */
+export function* differs(
+  path: string,
+  store: Store,
+  id: number,
+  isComparable = (): boolean => true,
+): Work<boolean> {
+  const fd = openFile(path);
+  if (fd === undefined) return true;
+  try {
+    for (let offset = 0; ; offset += PIECE_BYTES) {
+      const length = Math.min(PIECE_BYTES, (store.table.get(id)?.size ?? 0) - offset);
+      if (length <= 0) return false;
+      const [a, b] = [local.subarray(0, length), stored.subarray(0, length)];
+      if (isComparable() && !readAt(fd, a, offset).equals(store.contents.read(id, b, offset))) return true;
+      yield;
+    }
+  } finally {
+    closeSync(fd);
+  }
+}

@@ -1,0 +1,103 @@
+import { existsSync, mkdirSync, readdirSync, renameSync, type BigIntStats } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import type { Log } from '../../common/logging.js';
+import { KeepError } from '../common/errors.js';
+import { identityOf, lstat, raw, shown, toBytePath } from './paths.js';
+import type { DirectoryMarker } from './state-directory.js';
+
+/** A node with this many `before-N` directories moves nothing more aside. It never deletes them. */
+export const MAX_SET_ASIDE_DIRECTORIES = 10;
+
+/** Returns the `before-N` directories. */
+export function setAsideDirectories(state_path: string): string[] {
+  const names = existsSync(state_path) ? readdirSync(state_path) : [];
+  return names.filter((name) => /^before-\d+$/.test(name)).map((name) => join(state_path, name));
+}
+
+/**
+ * D8: retains the files that the checkout removes but cannot prove redundant. Those written while this node
+ * maintained the directory were never acknowledged, or are outdated; they go to `discarded`, which holds one
+ * generation. All others are the user's and go to `before-N`.
+ */
+export class Displaced {
+  readonly #state_path: string;
+  readonly #marker: DirectoryMarker | undefined;
+  readonly #log: Log;
+  /** The watched files whose ctime the checkout has changed, by adding or removing one of their names. */
+  readonly #renamed = new Set<string>();
+  #discarded: string | undefined;
+  #set_aside: string | undefined;
+
+  /** `marker` is undefined unless it belongs to this cluster. */
+  constructor(state_path: string, marker: DirectoryMarker | undefined, log: Log) {
+    this.#state_path = state_path;
+    this.#marker = marker;
+    this.#log = log;
+  }
+
+  /** Whether a file or directory last changed while this node watched the directory. */
+  wasWatched(stats: BigIntStats): boolean {
+    const { ctimeMs } = stats;
+    if (this.#renamed.has(identityOf(stats))) return true;
+    return (
+      this.#marker?.periods.some(([since_ms, until_ms]) => ctimeMs >= since_ms && ctimeMs <= until_ms) ===
+      true
+    );
+  }
+
+  noteRenamed(stats: BigIntStats): void {
+    if (this.wasWatched(stats)) this.#renamed.add(identityOf(stats));
+  }
+
+  /** `origin` is the file's absolute path in the replicated directory, and `relative` its path below it. */
+  move(path: string, stats: BigIntStats, origin: string, relative: string, is_discarded: boolean): void {
+    if (is_discarded) {
+      this.noteRenamed(stats);
+      this.#discarded ??= this.#newDiscarded();
+      if (moveInto(this.#discarded, relative, path)) return;
+    }
+    const is_empty = this.#set_aside === undefined || !existsSync(this.#set_aside);
+    if (!is_empty && moveInto(this.#set_aside ?? '', relative, path)) return;
+    this.#set_aside = this.#newSetAside(origin);
+    moveInto(this.#set_aside, relative, path);
+    const text = `moving files that the cluster does not have to ${this.#set_aside}, starting with ${shown(origin)}. Copy them to the primary if they are needed`;
+    this.#log('warn', 'keep-aside', text);
+  }
+
+  #newDiscarded(): string {
+    const path = join(this.#state_path, 'discarded');
+    const previous = `${path}.${Date.now()}`;
+    if (existsSync(path)) renameSync(path, previous);
+    for (const name of readdirSync(this.#state_path).filter((one) => /^discarded\.\d+$/.test(one)))
+      void rm(join(this.#state_path, name), { recursive: true, force: true }).catch(() => undefined);
+    const text = `moving files with writes that were never acknowledged to ${path}. The next such files replace them`;
+    this.#log('info', 'keep-aside', text);
+    return path;
+  }
+
+  #newSetAside(origin: string): string {
+    if (setAsideDirectories(this.#state_path).length >= MAX_SET_ASIDE_DIRECTORIES) {
+      throw new KeepError(
+        'exists',
+        `cannot move ${shown(origin)} aside: there are already ${MAX_SET_ASIDE_DIRECTORIES} directories named ${this.#state_path}/before-N. Review them, move them elsewhere, and stop whatever writes on this replica`,
+      );
+    }
+    for (let i = 1; ; i++) {
+      const path = join(this.#state_path, `before-${i}`);
+      if (!existsSync(path)) return path;
+    }
+  }
+}
+
+/** Returns false if the name is taken. No parent may be a link, which could lead anywhere. */
+function moveInto(directory: string, relative: string, path: string): boolean {
+  const top = toBytePath(directory);
+  const to = top + relative;
+  for (let parent = dirname(to); parent.length > top.length; parent = dirname(parent))
+    if (lstat(parent)?.isDirectory() === false) return false;
+  if (lstat(to) !== undefined) return false;
+  mkdirSync(raw(dirname(to)), { recursive: true, mode: 0o700 });
+  renameSync(raw(path), raw(to));
+  return true;
+}

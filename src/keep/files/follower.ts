@@ -1,0 +1,94 @@
+import { setImmediate as turn } from 'node:timers/promises';
+import { describeError } from '../../common/errors.js';
+import { runSliced } from '../common/work.js';
+import { DamagedReplicaError } from '../store/contents.js';
+import type { Commit } from '../store/store.js';
+import { Checkout, type CheckoutOptions } from './checkout.js';
+import type { MarkerKeeper } from './state-directory.js';
+
+/** Changes are collected for this long, so that a page that changes often is copied once. */
+const DELAY_MS = 100;
+const RETRY_MS = 1_000;
+
+export interface FollowerOptions extends CheckoutOptions {
+  readonly marker: MarkerKeeper;
+  readonly onDamaged: (error: DamagedReplicaError) => void;
+}
+
+/** Runs the checkout of a replica whenever the store or the directory has changed. */
+export class Follower {
+  readonly #options: FollowerOptions;
+  readonly checkout: Checkout;
+  readonly #stopped = new AbortController();
+  #timer: NodeJS.Timeout | undefined;
+  #pass: Promise<void> | undefined;
+  /** Whether the directory has been equal to the store at least once. */
+  is_ready = false;
+  /** Why the last pass failed. */
+  problem: string | undefined;
+
+  constructor(options: FollowerOptions) {
+    this.#options = options;
+    this.checkout = new Checkout(options);
+    options.tree.onEvent = (is_relevant) => is_relevant && this.schedule();
+    this.schedule(0);
+  }
+
+  onCommit(commit: Commit): void {
+    this.checkout.onCommit(commit);
+    this.schedule();
+  }
+
+  schedule(delay_ms = DELAY_MS): void {
+    if (this.#timer !== undefined || this.#stopped.signal.aborted) return;
+    this.#timer = setTimeout(() => {
+      const next = (next_ms: number): void => {
+        this.#timer = undefined;
+        if (!this.checkout.is_current) this.schedule(next_ms);
+      };
+      this.#runPass().then(
+        () => next(this.is_ready ? DELAY_MS : 0),
+        () => next(RETRY_MS),
+      );
+    }, delay_ms).unref();
+  }
+
+  /** Resolves when the directory equals the store, which must not be changing. Rejects if a pass fails. */
+  async settle(): Promise<void> {
+    do await this.#runPass();
+    while (!this.checkout.is_current);
+  }
+
+  #runPass(): Promise<void> {
+    return (this.#pass ??= this.#update().finally(() => (this.#pass = undefined)));
+  }
+
+  async #update(): Promise<void> {
+    const { tree, marker, known, onDamaged } = this.#options;
+    const wait = async (): Promise<void> => {
+      await turn();
+      marker.touch();
+    };
+    try {
+      await tree.drain();
+      this.#stopped.signal.throwIfAborted();
+      if (!this.checkout.is_current) marker.touch();
+      await runSliced(this.checkout.update(), this.#stopped.signal, wait);
+      this.problem = undefined;
+    } catch (error) {
+      if (error instanceof DamagedReplicaError) onDamaged(error);
+      this.problem = describeError(error);
+      throw error;
+    }
+    if (!this.checkout.has_all_names) return;
+    this.is_ready = true;
+    known.clear();
+    marker.coverAll();
+  }
+
+  /** The tree stays open, for the caller to close or to capture. */
+  stop(): void {
+    this.#stopped.abort();
+    clearTimeout(this.#timer);
+  }
+}

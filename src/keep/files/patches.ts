@@ -1,0 +1,117 @@
+import { BLOCK_BYTES } from '../../common/block-checksum.js';
+import { MAX_DATA_BYTES, type DataRecord } from '../store/records.js';
+
+/** The changed ranges of one block, relative to its start, and its new contents. */
+interface Patch {
+  readonly block: Buffer;
+  readonly ranges: readonly (readonly [start: number, end: number])[];
+}
+
+/** Ranges separated by fewer equal bytes are merged, because each costs a record header. */
+const MIN_GAP_BYTES = 32;
+const WORD_BYTES = 4;
+
+/**
+ * The differences between the local files and the store that are not in the log yet. A file may be compared
+ * several times before its cut is valid, and each comparison of a block replaces the previous result.
+ */
+export class Patches {
+  readonly #unsent = new Map<number, Map<number, Patch>>();
+  /** The offsets of the blocks that were sent but take effect only with the commit, by inode. */
+  readonly #spooled = new Map<number, Set<number>>();
+  /** The memory that the unsent blocks occupy. */
+  bytes = 0;
+
+  /** Whether the store lacks the result of an earlier comparison of this block. */
+  isPending(id: number, offset: number): boolean {
+    return this.#unsent.get(id)?.has(offset) === true || this.#spooled.get(id)?.has(offset) === true;
+  }
+
+  /** Whether `isPending` is true for any block of the file. */
+  hasPending(id: number): boolean {
+    return (this.#unsent.get(id)?.size ?? 0) > 0 || this.#spooled.has(id);
+  }
+
+  /**
+   * Records how the block at `offset` differs from the store's, which is `stored` and undefined beyond its end.
+   * Returns the offset of the first difference.
+   */
+  compare(id: number, offset: number, block: Buffer, stored: Buffer | undefined): number | undefined {
+    const patches = this.#unsent.get(id) ?? new Map<number, Patch>();
+    if (patches.delete(offset)) this.bytes -= BLOCK_BYTES;
+    const is_spooled = this.#spooled.get(id)?.has(offset) === true;
+    if (!is_spooled && block.equals(stored ?? ZEROS.subarray(0, block.length))) return undefined;
+    const ranges =
+      is_spooled || stored === undefined ? [[0, block.length] as const] : differences(stored, block);
+    this.#unsent.set(id, patches.set(offset, { block: Buffer.from(block), ranges }));
+    this.bytes += BLOCK_BYTES;
+    return offset + (ranges[0]?.[0] ?? 0);
+  }
+
+  drop(id: number): void {
+    this.bytes -= (this.#unsent.get(id)?.size ?? 0) * BLOCK_BYTES;
+    this.#unsent.delete(id);
+  }
+
+  /** Returns the unsent data. `committedSize` is the size below which the store spools a write. */
+  take(committedSize: (id: number) => number): DataRecord[] {
+    const records: DataRecord[] = [];
+    for (const [id, patches] of this.#unsent) {
+      const committed = committedSize(id);
+      for (const offset of patches.keys())
+        if (offset < committed)
+          this.#spooled.set(id, (this.#spooled.get(id) ?? new Set<number>()).add(offset));
+      for (const { offset, pieces } of runsOf(patches))
+        records.push({ kind: 'data', id, offset, bytes: Buffer.concat(pieces) });
+    }
+    this.#unsent.clear();
+    this.bytes = 0;
+    return records;
+  }
+
+  committed(): void {
+    this.#spooled.clear();
+  }
+}
+
+const ZEROS = Buffer.alloc(BLOCK_BYTES);
+
+interface Run {
+  readonly offset: number;
+  length: number;
+  readonly pieces: Buffer[];
+}
+
+/** Joins adjacent ranges. */
+function runsOf(patches: ReadonlyMap<number, Patch>): Run[] {
+  const runs: Run[] = [];
+  for (const [at, { block, ranges }] of patches) {
+    for (const [start, end] of ranges) {
+      let run = runs.at(-1);
+      if (
+        run === undefined ||
+        run.offset + run.length !== at + start ||
+        run.length + end - start > MAX_DATA_BYTES
+      )
+        runs.push((run = { offset: at + start, length: 0, pieces: [] }));
+      run.pieces.push(block.subarray(start, end));
+      run.length += end - start;
+    }
+  }
+  return runs;
+}
+
+/** Both buffers start on a word boundary. */
+function differences(before: Buffer, after: Buffer): [number, number][] {
+  const words = Math.floor(after.length / WORD_BYTES);
+  const [a, b] = [before, after].map(({ buffer, byteOffset }) => new Int32Array(buffer, byteOffset, words));
+  const ranges: [number, number][] = [];
+  const add = (start: number, end: number): void => {
+    const last = ranges.at(-1);
+    if (last !== undefined && start - last[1] < MIN_GAP_BYTES) last[1] = end;
+    else ranges.push([start, end]);
+  };
+  for (let i = 0; i < words; i++) if (a?.[i] !== b?.[i]) add(i * WORD_BYTES, (i + 1) * WORD_BYTES);
+  for (let i = words * WORD_BYTES; i < after.length; i++) if (before[i] !== after[i]) add(i, i + 1);
+  return ranges;
+}

@@ -1,0 +1,92 @@
+import { closeSync, constants, lstatSync, openSync, readdirSync, readSync, type BigIntStats } from 'node:fs';
+import { hasCode } from '../../common/errors.js';
+import type { FileType } from '../store/records.js';
+
+/**
+ * File system calls on byte paths. Linux allows any bytes in a name, so this layer holds paths as `latin1`
+ * strings, which preserve them.
+ */
+
+export function toBytePath(text: string): string {
+  return Buffer.from(text).toString('latin1');
+}
+
+/** Converts a byte path for a system call. */
+export function raw(path: string): Buffer {
+  return Buffer.from(path, 'latin1');
+}
+
+/** Converts a byte path for a message. */
+export function shown(path: string): string {
+  return raw(path).toString();
+}
+
+/** Whether the error means that a path, or one of its directories, was removed or replaced. */
+export function isGone(error: unknown): boolean {
+  return ['ENOENT', 'ENOTDIR', 'ELOOP'].some((code) => hasCode(error, code));
+}
+
+/** Returns undefined if the file is gone. */
+export function unlessGone<T>(act: () => T): T | undefined {
+  try {
+    return act();
+  } catch (error) {
+    if (isGone(error)) return undefined;
+    throw error;
+  }
+}
+
+export function lstat(path: string): BigIntStats | undefined {
+  return unlessGone(() => lstatSync(raw(path), { bigint: true, throwIfNoEntry: false }));
+}
+
+export function list(path: string): string[] {
+  return unlessGone(() => readdirSync(raw(path), 'latin1')) ?? [];
+}
+
+/** Never follows a link, and never waits for a FIFO that has taken the file's place. */
+export function openFile(path: string, flags = constants.O_RDONLY): number | undefined {
+  return unlessGone(() => openSync(raw(path), flags | constants.O_NOFOLLOW | constants.O_NONBLOCK, 0o600));
+}
+
+/** Fills `buffer` from `offset`, with zeros beyond the end of the file, and returns it. */
+export function readAt(fd: number, buffer: Buffer, offset: number): Buffer {
+  return buffer.fill(0, readSync(fd, buffer, 0, buffer.length, offset));
+}
+
+/** Returns the first bytes of a file, or zeros. */
+export function headOf(path: string, length: number): Buffer {
+  const fd = openFile(path);
+  if (fd === undefined) return Buffer.alloc(length);
+  try {
+    return readAt(fd, Buffer.alloc(length), 0);
+  } finally {
+    closeSync(fd);
+  }
+}
+
+/** Returns undefined for sockets, FIFOs and devices, which are not replicated. */
+export function typeOf(stats: BigIntStats): FileType | undefined {
+  if (stats.isFile()) return 'file';
+  if (stats.isDirectory()) return 'directory';
+  return stats.isSymbolicLink() ? 'symlink' : undefined;
+}
+
+/** D3: identifies a file independently of its names. The device is left out, because a reboot can change it. */
+export function identityOf({ ino, birthtimeNs, mode }: BigIntStats): string {
+  return [ino, birthtimeNs, mode >> 12n].join('/');
+}
+
+/** Changes with every write, except for writes within one tick of the kernel's clock. */
+export function stampOf({ size, mtimeNs, ctimeNs }: BigIntStats): string {
+  return [size, mtimeNs, ctimeNs].join('/');
+}
+
+/** Whether two stamps differ at most in ctime, which also changes when a name is added or removed. */
+export function isSameButForNames(stamp: string, other: string): boolean {
+  return stamp.startsWith(other.slice(0, other.lastIndexOf('/') + 1));
+}
+
+export function isWithin(path: string, directory: string): boolean {
+  return path === directory || path.startsWith(`${directory}/`);
+}

@@ -1,0 +1,156 @@
+import {
+  accessSync,
+  constants,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
+import writeFileAtomic from 'write-file-atomic';
+import { linesOf } from '../common/lines.js';
+import { isMountPoint } from '../sqlite/paths.js';
+import { flushFiles } from '../store/flush.js';
+import { raw } from './paths.js';
+import type { Node, Tree } from './tree.js';
+
+/** The name of the state directory if it is inside the replicated directory. */
+export const INNER_STATE = '.paxosd';
+
+/**
+ * Returns the directory for a node's files that must be on the same file system as `directory`. It is next to
+ * it if possible, because some programs require an empty directory or publish everything in it.
+ */
+export function statePathOf(directory: string): string {
+  const [inner, outer] = [join(directory, INNER_STATE), `${directory}.paxosd`];
+  if (existsSync(inner) || isMountPoint(directory)) return inner;
+  try {
+    if (statSync(dirname(directory)).dev !== statSync(directory).dev) return inner;
+    if (!existsSync(outer)) accessSync(dirname(directory), constants.W_OK);
+    return outer;
+  } catch {
+    return inner;
+  }
+}
+
+/** Which node last maintained the directory, and when. */
+export interface DirectoryMarker {
+  /** The name of the node's journal, and the number of entries that it knew to be chosen. */
+  readonly journal: string;
+  readonly entry: number;
+  /** The periods in which the node watched the directory, in Unix time. */
+  readonly periods: readonly (readonly [since_ms: number, until_ms: number])[];
+}
+
+/** Returns undefined if the marker is missing or torn, which proves nothing. */
+export function readDirectoryMarker(state_path: string): DirectoryMarker | undefined {
+  try {
+    const marker = JSON.parse(
+      readFileSync(join(state_path, 'marker'), 'utf8'),
+    ) as Partial<DirectoryMarker> | null;
+    return typeof marker?.journal === 'string' && Array.isArray(marker.periods)
+      ? (marker as DirectoryMarker)
+      : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Activity is recorded this far ahead, so that the marker need not be written for each change. */
+const LEASE_MS = 2_000;
+/** File timestamps lag behind the clock by up to one tick. */
+const TICK_MS = 20;
+const MAX_PERIODS = 8;
+
+/** Records in the marker that changes to the directory come from the checkout or from the primary's program. */
+export class MarkerKeeper {
+  readonly #path: string;
+  #earlier: DirectoryMarker['periods'];
+  #since_ms = Date.now() - TICK_MS;
+  #until_ms = 0;
+  owner: Pick<DirectoryMarker, 'journal' | 'entry'>;
+
+  constructor(state_path: string, owner: MarkerKeeper['owner'], earlier: DirectoryMarker | undefined) {
+    this.#path = join(state_path, 'marker');
+    this.owner = owner;
+    this.#earlier = earlier?.periods.slice(1 - MAX_PERIODS) ?? [];
+  }
+
+  /** Every file in the directory is replicated, however old it is. */
+  coverAll(): void {
+    if (this.#since_ms === 0) return;
+    [this.#earlier, this.#since_ms, this.#until_ms] = [[], 0, 0];
+    this.touch();
+  }
+
+  /** The directory is changing now. */
+  touch(lease_ms = LEASE_MS): void {
+    if (Date.now() + LEASE_MS / 2 < this.#until_ms) return;
+    this.#until_ms = Date.now() + lease_ms;
+    const marker: DirectoryMarker = {
+      ...this.owner,
+      periods: [...this.#earlier, [this.#since_ms, this.#until_ms]],
+    };
+    try {
+      writeFileSync(`${this.#path}.new`, JSON.stringify(marker), { mode: 0o600 });
+      renameSync(`${this.#path}.new`, this.#path);
+    } catch {
+      // The disk is full. Without a current marker, differing files are set aside instead of discarded.
+    }
+  }
+
+  /** Ends the period now, once the program has exited. Any later change is the user's. */
+  end(): void {
+    this.#until_ms = 0;
+    this.touch(0);
+  }
+}
+
+/** D8: the files that were equal to replicated contents. Maps an identity to the stamp and `Node.content`. */
+export type KnownFiles = Map<string, string>;
+
+export function addKnownFiles(known: KnownFiles, tree: Tree, isProven: (node: Node) => boolean): void {
+  for (const node of tree.nodes)
+    if (node.content !== undefined && isProven(node))
+      known.set(node.identity, `${node.stamp} ${node.content}`);
+}
+
+export function loadKnownFiles(state_path: string): KnownFiles {
+  const known: KnownFiles = new Map();
+  for (const line of linesOf(join(state_path, 'known'))) {
+    const space = line.indexOf(' ');
+    known.set(line.slice(0, space), line.slice(space + 1));
+  }
+  return known;
+}
+
+/** Empties a state directory of what another cluster, or a later state of this one, has recorded. */
+export function resetState(state_path: string): void {
+  mkdirSync(state_path, { recursive: true, mode: 0o700 });
+  for (const name of ['known', 'marker']) rmSync(join(state_path, name), { force: true });
+}
+
+/**
+ * Saves the known files, so that a restart compares only the others. Those changed after `flushed_ms` are
+ * flushed first, because after a power failure a file can have its stamp without its contents.
+ */
+export async function saveKnownFiles(
+  state_path: string,
+  tree: Tree,
+  isProven: (node: Node) => boolean,
+  flushed_ms: number,
+): Promise<void> {
+  const lines: string[] = [];
+  const unflushed: Buffer[] = [];
+  for (const node of tree.nodes) {
+    if (node.content === undefined || !isProven(node)) continue;
+    lines.push(`${node.identity} ${node.stamp} ${node.content}\n`);
+    const ctime_ms = Number(node.stamp.slice(node.stamp.lastIndexOf('/') + 1)) / 1e6;
+    if (node.type === 'file' && ctime_ms >= flushed_ms) unflushed.push(raw(tree.pathOf(node) ?? ''));
+  }
+  await flushFiles(state_path, unflushed);
+  await writeFileAtomic(join(state_path, 'known'), lines.join(''), { mode: 0o600 });
+}

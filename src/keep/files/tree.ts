@@ -1,0 +1,277 @@
+import { readFileSync, watch, type BigIntStats, type FSWatcher } from 'node:fs';
+import { setImmediate as turn } from 'node:timers/promises';
+import { hasCode } from '../../common/errors.js';
+import { KeepError } from '../common/errors.js';
+import { directoryMutants as mutants } from '../common/mutants.js';
+import { ROOT } from '../store/inode-table.js';
+import type { FileType } from '../store/records.js';
+import type { IgnoreRules } from './ignore.js';
+import { identityOf, isGone, lstat, raw, shown, stampOf, typeOf } from './paths.js';
+
+/** A file, directory or link in the local directory, as last seen. */
+export interface Node {
+  /** Its inode in the store; 0 if it has none. */
+  id: number;
+  readonly type: FileType;
+  readonly identity: string;
+  links: readonly Link[];
+  readonly entries: Map<string, Node> | undefined;
+  watcher: FSWatcher | undefined;
+  stamp: string;
+  /** Identifies the replicated contents that the file had at `stamp`; undefined if that is not known. */
+  content: string | undefined;
+}
+
+export interface Link {
+  readonly directory: Node;
+  readonly name: string;
+}
+
+/** Only a tree that is being rearranged has longer chains, which may be cycles. */
+const MAX_DEPTH = 2_048;
+
+function inotifyLimit(name: string, fallback: number): number {
+  try {
+    return Number(readFileSync(`/proc/sys/fs/inotify/${name}`, 'latin1'));
+  } catch {
+    return fallback;
+  }
+}
+
+/**
+ * The local directory as last seen, and the parts of it that inotify has reported changed since. The checkout
+ * maintains it on a replica and hands it to the capture at promotion, so a failover reads no files.
+ */
+export class Tree {
+  /** The byte path of the directory, with links resolved. */
+  readonly path: string;
+  readonly root: Node;
+  readonly device: bigint;
+  ignore: IgnoreRules;
+  readonly #by_identity = new Map<string, Node>();
+  readonly #by_id = new Map<number, Node>();
+  /** The names to examine in each directory. The value is true if an event concerned the name. */
+  readonly dirty_names = new Map<Node, Map<string, boolean>>();
+  readonly dirty_files = new Set<Node>();
+  /** The directories that must be watched and listed again. */
+  readonly unlisted = new Set<Node>();
+  watches = 0;
+  readonly max_watches = inotifyLimit('max_user_watches', Infinity);
+  readonly #half_queue = Math.ceil(inotifyLimit('max_queued_events', 16_384) / 2);
+  /** The events in this turn of the event loop, and the watches closed in it. */
+  #burst = 0;
+  /** Called for each event, with false if it concerns an ignored path. */
+  onEvent: (is_relevant: boolean) => void = () => undefined;
+
+  constructor(path: string, ignore: IgnoreRules) {
+    const stats = lstat(path);
+    if (stats?.isDirectory() !== true) throw new KeepError('missing', `${shown(path)} is not a directory`);
+    this.path = path;
+    this.ignore = ignore;
+    this.device = stats.dev;
+    this.root = this.add(ROOT, stats);
+  }
+
+  get size(): number {
+    return this.#by_identity.size;
+  }
+
+  get nodes(): MapIterator<Node> {
+    return this.#by_identity.values();
+  }
+
+  byId(id: number): Node | undefined {
+    return this.#by_id.get(id);
+  }
+
+  byStats(stats: BigIntStats): Node | undefined {
+    return this.#by_identity.get(identityOf(stats));
+  }
+
+  has(node: Node): boolean {
+    return this.#by_identity.get(node.identity) === node;
+  }
+
+  /** Adds a node without a name. A directory is listed later. */
+  add(id: number, stats: BigIntStats): Node {
+    const type = typeOf(stats) ?? 'file';
+    const node: Node = {
+      id,
+      type,
+      identity: identityOf(stats),
+      links: [],
+      entries: type === 'directory' ? new Map<string, Node>() : undefined,
+      watcher: undefined,
+      stamp: stampOf(stats),
+      content: undefined,
+    };
+    this.#by_identity.set(node.identity, node);
+    this.#by_id.set(id, node);
+    if (type === 'directory') this.unlisted.add(node);
+    return node;
+  }
+
+  /** Separates a node from its inode in the store. */
+  unbind(node: Node): void {
+    if (this.#by_id.get(node.id) === node) this.#by_id.delete(node.id);
+    node.id = 0;
+  }
+
+  /** Sets or removes a name, and returns the node that it referred to before. */
+  setName(directory: Node, name: string, node: Node | undefined): Node | undefined {
+    const before = directory.entries?.get(name);
+    if (before === node) return before;
+    if (before !== undefined)
+      before.links = before.links.filter((link) => link.directory !== directory || link.name !== name);
+    if (node === undefined) directory.entries?.delete(name);
+    else {
+      directory.entries?.set(name, node);
+      node.links = node.links.concat({ directory, name });
+    }
+    return before;
+  }
+
+  /** Removes a node, and the descendants that have no other name. */
+  forget(node: Node, onForgotten?: (node: Node) => void): void {
+    for (const pending = [node]; pending.length > 0;) {
+      const next = pending.pop() as Node;
+      if (!this.has(next)) continue;
+      for (const { directory, name } of next.links) this.setName(directory, name, undefined);
+      for (const [name, child] of next.entries ?? []) {
+        this.setName(next, name, undefined);
+        if (child.links.length === 0) pending.push(child);
+      }
+      this.#by_identity.delete(next.identity);
+      if (this.#by_id.get(next.id) === next) this.#by_id.delete(next.id);
+      this.unwatch(next);
+      for (const set of [this.dirty_names, this.dirty_files, this.unlisted]) set.delete(next);
+      onForgotten?.(next);
+    }
+  }
+
+  /** Returns the path relative to the root, with a leading slash; undefined if the node is unreachable. */
+  relativePath(node: Node): string | undefined {
+    if (node === this.root) return '';
+    for (const first of node.links) {
+      let path = '';
+      let link: Link | undefined = first;
+      for (let depth = 0; link !== undefined && depth < MAX_DEPTH; depth++) {
+        path = `/${link.name}${path}`;
+        if (link.directory === this.root) return path;
+        link = link.directory.links[0];
+      }
+    }
+    return undefined;
+  }
+
+  pathOf(node: Node): string | undefined {
+    const relative = this.relativePath(node);
+    return relative === undefined ? undefined : this.path + relative;
+  }
+
+  /** Returns the node's path and status, if it is still at that path. */
+  locate(node: Node): { readonly path: string; readonly stats: BigIntStats } | undefined {
+    const path = this.pathOf(node);
+    const stats = path === undefined ? undefined : lstat(path);
+    return path !== undefined && stats !== undefined && identityOf(stats) === node.identity
+      ? { path, stats }
+      : undefined;
+  }
+
+  /** `path` is absolute. */
+  isIgnored(path: string): boolean {
+    return this.ignore.matches(path.slice(this.path.length + 1));
+  }
+
+  markName(directory: Node, name: string, has_event = false): void {
+    const names = this.dirty_names.get(directory) ?? new Map<string, boolean>();
+    this.dirty_names.set(directory, names.set(name, has_event || names.get(name) === true));
+  }
+
+  markLinks(node: Node): void {
+    for (const { directory, name } of node.links) this.markName(directory, name);
+  }
+
+  /** Schedules a directory and all directories below it to be listed again. */
+  markSubtree(top: Node): void {
+    const directories = new Set([top]);
+    for (const directory of directories) {
+      this.unlisted.add(directory);
+      for (const child of directory.entries?.values() ?? []) if (child.entries) directories.add(child);
+    }
+  }
+
+  /** Starts or renews the watch on a node. It follows the inode, wherever that is moved. */
+  watch(node: Node, path: string): void {
+    const own_name = path.slice(path.lastIndexOf('/') + 1);
+    let watcher: FSWatcher;
+    try {
+      watcher = watch(raw(path), { encoding: 'latin1', persistent: false }, (kind, name) => {
+        this.#count();
+        if (node.entries === undefined) this.dirty_files.add(node);
+        this.onEvent(node.entries === undefined || this.#note(node, name ?? '', kind === 'change', own_name));
+      });
+    } catch (error) {
+      // The event that reports the removal brings the caller back here.
+      if (isGone(error)) return;
+      throw hasCode(error, 'ENOSPC') || hasCode(error, 'EMFILE') ? exhausted(path, error) : error;
+    }
+    this.unwatch(node);
+    node.watcher = watcher.on('error', () => this.markSubtree(this.root));
+    this.watches++;
+  }
+
+  /** Returns false for an ignored path. */
+  #note(directory: Node, name: string, is_write: boolean, own_name: string): boolean {
+    // An event about the directory itself has its name. If it was deleted, another may have its identity.
+    if (name === own_name) this.unlisted.add(directory);
+    const child = directory.entries?.get(name);
+    if (child === undefined && this.isIgnored(`${this.pathOf(directory) ?? ''}/${name}`)) return false;
+    if (is_write && child?.type === 'file') this.dirty_files.add(child);
+    else this.markName(directory, name, true);
+    return true;
+  }
+
+  unwatch(node: Node): void {
+    if (node.watcher === undefined) return;
+    node.watcher.close();
+    node.watcher = undefined;
+    this.watches--;
+    // Closing a watch queues an event that libuv does not pass on.
+    this.#count();
+  }
+
+  /**
+   * D4: libuv drops IN_Q_OVERFLOW, but it empties the queue in one turn of the event loop. A burst of half the
+   * queue's length therefore counts as an overflow, after which everything is examined.
+   */
+  #count(): void {
+    if (this.#burst++ === 0) setImmediate(() => (this.#burst = 0));
+    if (this.#burst !== this.#half_queue || mutants.overflow_unnoticed) return;
+    this.markSubtree(this.root);
+    this.onEvent(true);
+  }
+
+  /**
+   * D1: resolves when all events of system calls that have returned are processed. The kernel queues an event
+   * before the call returns, and two turns include one complete poll phase.
+   */
+  async drain(): Promise<void> {
+    await turn();
+    await turn();
+  }
+
+  close(): void {
+    this.onEvent = () => undefined;
+    for (const node of this.nodes) node.watcher?.close();
+  }
+}
+
+function exhausted(path: string, cause: unknown): KeepError {
+  const limit = hasCode(cause, 'ENOSPC') ? 'max_user_watches=1048576' : 'max_user_instances=1024';
+  return new KeepError(
+    'unreadable',
+    `cannot watch ${shown(path)}: the inotify limit is reached. Raise it as root: sysctl -w fs.inotify.${limit}`,
+    { cause },
+  );
+}
